@@ -43,7 +43,10 @@ export async function readAccessFile(path: string): Promise<readonly AccessEntry
   return entries;
 }
 
-/** Errors leave out the value, because a user may have pasted a token in place of its digest. */
+/**
+ * Creates the error for an invalid entry. The message must omit the invalid value, because a user may have pasted a
+ * secret token in place of its digest.
+ */
 type MakeError = (problem: string, ...keys: string[]) => SynodError;
 
 function readEntry(name: string, value: unknown, makeError: MakeError): AccessEntry {

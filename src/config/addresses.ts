@@ -19,7 +19,10 @@ const PORT_MAX = 65_535;
 const HOST_BYTES_MAX = 253;
 const LOOPBACK = '127.0.0.1';
 
-/** Pass 0 as `portMin` to allow port 0, for which the operating system picks a free port. */
+/**
+ * The value type of an address setting. Pass 0 as `portMin` to allow port 0, for which the operating system picks a
+ * free port.
+ */
 export function address(portMin: 0 | 1): Range {
   return {
     allowed: `host:port, [IPv6]:port, or a port of ${LOOPBACK}; ports ${portMin} to ${PORT_MAX}`,
@@ -101,8 +104,8 @@ function readMembers(value: unknown): readonly Member[] | undefined {
   const complete = read as Member[];
   const ids = new Set(complete.map(({ id }) => id));
   const addresses = new Set(complete.map(formatAddress));
-  // Members refer to each other by index, so every node must use the same order, whatever its configuration lists
-  // first.
+  // Members refer to each other by their index in this list. Sorting by id gives every node the same indexes, even if
+  // their configurations list the members in different orders.
   complete.sort((a, b) => a.id - b.id);
   return ids.size === items.length && addresses.size === items.length ? Object.freeze(complete) : undefined;
 }

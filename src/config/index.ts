@@ -1,4 +1,4 @@
-/** The part of `config` that other areas import. */
+/** The exports of `config` that the other source directories may import. */
 export { type AccessEntry, ROLES, type Role, readAccessFile } from './access-file.ts';
 export { type Address, checkMembers, formatAddress, formatMember, isLoopback, type Member } from './addresses.ts';
 export { type ConfigSources, type LoadedConfig, loadConfig, loadNodeConfig } from './load.ts';

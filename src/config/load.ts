@@ -59,8 +59,8 @@ export async function loadNodeConfig(sources: ConfigSources<NodeOptions>): Promi
 }
 
 /**
- * Validates a configuration that several nodes or programs share. Returns the names of the settings that each must
- * still supply.
+ * Validates a configuration that several nodes or programs share. Returns the names of the missing settings, such as
+ * `id`, that each node or program must supply itself.
  */
 export async function checkShared(kind: 'cluster' | 'node', sources: ConfigSources<object>): Promise<string[]> {
   const settings = kind === 'node' ? NODE_SETTINGS : CLUSTER_SETTINGS;
@@ -83,7 +83,10 @@ async function layersOf(settings: readonly Setting[], sources: ConfigSources<obj
   return [...layers, file];
 }
 
-/** Rejects `bootstrap` in a file. A file applies to every start, but a cluster is created only once (S13). */
+/**
+ * Rejects `bootstrap: true` in a configuration file. The file applies to every start, but a cluster must be created
+ * only once (rule S13).
+ */
 function refuseStandingBootstrap(file: Layer): void {
   const given = file.get('bootstrap');
   if (given?.value === true)

@@ -12,7 +12,10 @@ import { suggestName } from '../base/suggest.ts';
 import type { Setting } from './settings.ts';
 import { show } from './value-types.ts';
 
-/** A setting's value in one layer. `source` is empty for options given in code. */
+/**
+ * A setting's value as one source (options, flags, environment or file) gives it. `source` names that source in errors,
+ * and is empty for options given in code.
+ */
 export interface Given {
   value: unknown;
   source: string;
@@ -26,7 +29,10 @@ export type Resolved = Map<string, Given>;
 const DEFAULT = 'default';
 const DEPTH_MAX = 2;
 
-/** `layers` is ordered by falling precedence. Overridden values are validated too. */
+/**
+ * Returns the final value of each setting. `layers` has the values of each configuration source, highest precedence
+ * first. Overridden values are validated too.
+ */
 export function resolveSettings(settings: readonly Setting[], layers: readonly Layer[]): Resolved {
   const names = settings.map(({ name }) => name);
   const resolved: Resolved = new Map();
@@ -50,8 +56,9 @@ function readFrom({ name, allowed, read }: Setting, given: Given | undefined): G
 }
 
 /**
- * Flattens nested options into a layer. It reads only own enumerable keys and descends only into known groups, so that
- * a polluted prototype or a malicious file cannot inject settings.
+ * Flattens nested options into a map from dotted names, such as `tls.ca`, to values. It reads only own enumerable keys
+ * and descends only into known groups of settings, so that a polluted prototype or a malicious file cannot inject
+ * settings.
  */
 export function layerOfObject(
   settings: readonly Setting[],

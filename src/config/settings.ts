@@ -58,7 +58,10 @@ export interface Setting extends Range {
 }
 
 const LANE_BYTES_MAX = 1 << 28;
-/** This is longer than the gaps between the steps of a single command, so a worker stays awake for all of them. */
+/**
+ * The default time that a worker polls for work before it sleeps. It exceeds the gaps between the steps of replicating
+ * one command, so the worker stays awake until that command is done.
+ */
 const SPIN_US = 300;
 const SPIN_US_MAX = 5000;
 const BATCH_BYTES_MIN = 4096;
@@ -78,11 +81,17 @@ const SEED_MAX = 2 ** 32 - 1;
 const SNAPSHOT_INTERVAL_MS_DEFAULT = 3_600_000;
 const SNAPSHOTS_KEPT_MAX = 16;
 const SNAPSHOT_SEND_DEFAULT = 1 << 27;
-/** At a lower rate, the receiver would mistake the pause between two parts for a loss. */
+/**
+ * The lowest allowed rate for sending snapshots, in bytes per second. At a lower rate, the receiver would mistake the
+ * pause between two parts of a snapshot for a lost message.
+ */
 const SNAPSHOT_SEND_MIN = 1 << 20;
 const MEMORY_LOG_BYTES_DEFAULT = 1 << 30;
 const MEMORY_LOG_BYTES_MAX = 2 ** 40;
-/** The largest reply must fit half of a completion ring. */
+/**
+ * The minimum size of a completion ring, which carries replies from a worker to a caller. The largest reply must fit in
+ * half of the ring.
+ */
 const COMPLETION_BYTES_MIN = 4 * REPLY_BYTES_MAX;
 const PAYLOAD_BYTES_MIN = 64;
 

@@ -1,6 +1,6 @@
 /**
- * Converts flags and environment variables into layers for `resolveSettings`. Each setting's value type parses the
- * text. An empty variable counts as unset.
+ * Converts command-line flags and environment variables into the maps of setting values that `resolveSettings` merges.
+ * Each setting's value type parses the text. An empty variable counts as unset.
  */
 import { SynodError } from '../base/errors.ts';
 import { suggestName } from '../base/suggest.ts';
@@ -17,12 +17,15 @@ const OTHER_VARIABLES = ['SYNOD_CONFIG', 'SYNOD_CONTRACTS', 'SYNOD_THREAD_OPTION
  */
 const OF_SERVICES = /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_\w+)?$/;
 const SERVICE_ADDRESS = /^(tcp|udp|sctp):\/\//;
-/** Shorter names are not suggested, because they resemble too many others. SYNOD_UID is not a misspelled SYNOD_ID. */
-const TELLING_LENGTH = 4;
+/**
+ * A setting is suggested as the correction of an unknown variable only if its name has at least this many characters.
+ * Shorter names resemble too many others: SYNOD_UID is not a misspelled SYNOD_ID.
+ */
+const SUGGESTION_LENGTH_MIN = 4;
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** `texts` is keyed by setting name. */
+/** Parses the values of command-line flags. `texts` holds the unparsed values, keyed by setting name. */
 export function layerOfFlags(settings: readonly Setting[], texts: Readonly<Record<string, unknown>>): Layer {
   const layer = new Map<string, Given>();
   for (const { name, parse } of settings) {
@@ -52,6 +55,6 @@ export function layerOfEnvironment(settings: readonly Setting[], environment: En
 function refuseMisspelt(variable: string, known: readonly string[]): void {
   const bare = (name: string): string => name.slice(PREFIX.length);
   const near = suggestName(bare(variable), known.map(bare));
-  if (near === undefined || near.length < TELLING_LENGTH) return;
+  if (near === undefined || near.length < SUGGESTION_LENGTH_MIN) return;
   throw new SynodError('ERR_SYNOD_CONFIG', `${variable} (environment): unknown option; did you mean ${PREFIX}${near}?`);
 }

@@ -59,7 +59,7 @@ export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
   refuseUnspecified(resolved, members, self.id);
   const client = get<Address | 'off'>(resolved, 'client.listen');
   const tls = readTls(resolved);
-  checkSecrecy(resolved, members, listen, tls);
+  checkEncryption(resolved, members, listen, tls);
   const config = pick(resolved, PLAIN_NODE_SETTINGS) as unknown as NodeConfig;
   config.tls = tls;
   config.client = {
@@ -81,12 +81,16 @@ function pick(resolved: Resolved, settings: readonly Setting[]): Record<string, 
   return Object.fromEntries(settings.map(({ name }) => [name, get(resolved, name)]));
 }
 
-/** A kv worker applies commands faster than a calling thread and the transport thread together can supply them. */
+/**
+ * A new kv node gets one worker per this many cores. More would not help, because one kv worker applies commands faster
+ * than a calling thread and the transport thread together can supply them.
+ */
 const CORES_PER_KV_WORKER = 4;
 
 /**
- * Each worker has a log of its own, and shards on different logs cannot share a flush. A new kv node therefore gets
- * few workers. An existing one keeps a worker per log, since a worker flushes its logs one after another.
+ * Returns a node's default number of workers. Each worker has its own write-ahead log (WAL), and shards in different
+ * WALs cannot share an fsync, so a new kv node gets few workers. An existing node keeps one worker per WAL, because a
+ * worker with several WALs syncs them one after another.
  */
 function nodeWorkers(resolved: Resolved): number {
   const cores = availableParallelism();
@@ -133,7 +137,10 @@ function checkRelations(resolved: Resolved): void {
   }
 }
 
-/** A record with its header may take at most half of its lane. */
+/**
+ * Returns the smallest size of a request ring for payloads of `payloadBytesMax`. A command with its header may fill at
+ * most half of the ring.
+ */
 function laneBytesFor(payloadBytesMax: number): number {
   return 2 ** Math.ceil(Math.log2(2 * (payloadBytesMax + COMMAND_HEADER_BYTES)));
 }
@@ -153,7 +160,7 @@ function readTls(resolved: Resolved): TlsFiles | undefined {
 }
 
 /** Rejects unencrypted traffic on addresses other than loopback, unless an `insecure` setting allows it. */
-function checkSecrecy(
+function checkEncryption(
   resolved: Resolved,
   members: readonly Member[],
   listen: Address,
@@ -188,7 +195,10 @@ function failAt(resolved: Resolved, name: string, allowed: string): never {
   return fail(name, resolved.get(name)?.source ?? '', get(resolved, name), allowed);
 }
 
-/** Also freezes nested settings. Members and addresses are already frozen, and the user's logger must stay mutable. */
+/**
+ * Freezes the configuration and its nested settings. Members and addresses are already frozen, and the user's logger
+ * must stay mutable.
+ */
 function freeze<T extends Config | NodeConfig>(config: T): Readonly<T> {
   if ('tls' in config && config.tls !== undefined) Object.freeze(config.tls);
   if ('client' in config) Object.freeze(config.client);
@@ -213,7 +223,7 @@ function storedCount(directory: string, field: 'shards' | 'logs'): number | unde
       const count: unknown = JSON.parse(readFileSync(join(directory, name), 'utf8'))[field];
       if (Number.isSafeInteger(count)) return count as number;
     } catch {
-      // reason: most directories have at most one of these files.
+      // reason: it is normal for a metadata file to be missing, because most directories have at most one of them.
     }
   }
   return undefined;

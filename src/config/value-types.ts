@@ -14,7 +14,7 @@ export interface Range {
   read(value: unknown): unknown;
   /** Converts text to a value that `read` then validates. It is absent for settings that only code can give. */
   parse?: (text: string) => unknown;
-  /** A flag without a value means true. */
+  /** True if the setting's command-line flag may be given without a value, which then means true. */
   isSwitch?: boolean;
 }
 
@@ -85,7 +85,7 @@ export function textOrUrl(allowed: string): Range {
   return { allowed, read, parse: (words) => words };
 }
 
-/** Accepts an object that JSON keeps exactly, or the JSON text of one. */
+/** Accepts an object that survives a JSON round trip unchanged, or the JSON text of an object. */
 export function jsonObject(): Range {
   const read = (value: unknown): unknown => {
     try {
@@ -119,7 +119,7 @@ export function yesOrNo(): Range {
   };
 }
 
-/** Accepts an object that has these methods. Only code can supply one. */
+/** Accepts an object that has all the given methods. Such a setting cannot come from a flag, a variable or a file. */
 export function withMethods(...methods: string[]): Range {
   const has = (value: unknown, method: string): boolean =>
     typeof (value as Record<string, unknown>)[method] === 'function';
@@ -130,7 +130,7 @@ export function withMethods(...methods: string[]): Range {
   };
 }
 
-/** Accepts a function. Only code can supply one. */
+/** Accepts a function. Such a setting cannot come from a flag, a variable or a file. */
 export function aFunction(): Range {
   return { allowed: 'a function', read: (value) => (typeof value === 'function' ? value : undefined) };
 }

@@ -1,4 +1,7 @@
-/** Whether a node votes and reaches a majority: for readiness, for the causes of timeouts, and for the log. */
+/**
+ * Determines whether a node votes and whether it reaches a majority. The results are used to report readiness, to
+ * explain timeouts, and to log outages.
+ */
 import type { EngineEvents } from '../api/events.ts';
 import type { LinkStatus, MemberStatus, ReplicaStatus } from '../api/status.ts';
 import type { Logger } from '../config/index.ts';
@@ -8,7 +11,7 @@ const LISTED_MAX = 16;
 /** Leader changes within this time share a log line, because a failover can move thousands of shards. */
 const LEADER_BATCH_MS = 100;
 
-/** A node that has reached no majority this long after its start logs that. */
+/** If a node has not reached a majority within this time after its start, it logs an error. */
 const FIRST_MAJORITY_MS = 10_000;
 
 /** What a node knows about the other members. */
@@ -87,7 +90,7 @@ export class AvailabilityLog {
     this.#timer ??= setTimeout(() => this.#logLeaders(), LEADER_BATCH_MS).unref();
   }
 
-  /** Ends logging, because the links that a closing node drops are no outage. */
+  /** Stops logging, so that the links that a closing node drops are not reported as an outage. */
   close(): void {
     this.#isClosed = true;
     clearTimeout(this.#timer);

@@ -72,7 +72,7 @@ export class Cluster extends Engine {
     this.#links.set(replica, other, isUp);
   }
 
-  /** Returns the replicas from which `setLink` has cut this one off. */
+  /** Returns the replicas whose link to `replica` has been cut with `setLink`. */
   unlinkedOf(replica: number): number[] {
     return this.#links.cutFrom(replica);
   }
@@ -85,8 +85,8 @@ export class Cluster extends Engine {
   }
 
   /**
-   * Advances a shard's log time at once, so that keys expire. It requires durability `'memory'`. `synod/testing` uses
-   * it.
+   * Moves a shard's log time (the replicated clock by which keys expire) forward by `ms` at once. It requires
+   * durability `'memory'`, and is used by `synod/testing`.
    */
   async advanceLogTime(shard: number, ms: number): Promise<void> {
     if (this.#config.durability !== 'memory' || !Number.isSafeInteger(ms) || ms < 0)

@@ -81,8 +81,8 @@ export class Engine<_Router = unknown> extends Handle {
   }
 
   /**
-   * Starts the workers. `settle` is called once all WALs are open, with the replicas whose WAL is shorter than
-   * recorded.
+   * Starts the workers. Once all WALs are open, `settle` is called with the replicas whose WAL is shorter than their
+   * data directory records.
    *
    * @internal
    */
@@ -123,10 +123,10 @@ export class Engine<_Router = unknown> extends Handle {
    */
   port(): MessagePort {
     if (this.isClosing) throw closed();
-    return this.#threads.open(Promise.resolve(this.routing).then((routing) => this.#birth(routing)));
+    return this.#threads.open(Promise.resolve(this.routing).then((routing) => this.#threadInit(routing)));
   }
 
-  #birth(routing: Routing): ThreadInit {
+  #threadInit(routing: Routing): ThreadInit {
     const { shards, machine, payloadBytesMax, laneBytes, completionBytes } = this.#config;
     const { timeoutMs, waitersMax, closeTimeoutMs, native, spinUs } = this.#config;
     const limits = { payloadBytesMax, laneBytes, completionBytes, timeoutMs, waitersMax, closeTimeoutMs };
@@ -185,8 +185,8 @@ export class Engine<_Router = unknown> extends Handle {
   }
 
   /**
-   * A member's replies differ from the majority's. A replica in this process is told to stop the shard. For a remote
-   * one, the operator is warned.
+   * Handles a leader's report that a member's replies differ from the majority's. If that member is in this process,
+   * its replica of the shard is stopped. Otherwise the operator is warned.
    */
   #onDeviates({ groupId, memberIndex, slot }: Extract<WorkerMessage, { kind: 'deviates' }>): void {
     if (memberIndex < 0) {
@@ -240,7 +240,10 @@ export class Engine<_Router = unknown> extends Handle {
     this.tell('warning', text);
   }
 
-  /** A logger may throw, for example after its pipe has closed. That must not affect the engine. */
+  /**
+   * Logs a message and ignores exceptions. A logger may throw, for example after its pipe has closed, and that must not
+   * affect the engine.
+   */
   #log(level: 'info' | 'warn' | 'error', fields: object, text: string): void {
     try {
       this.#config.logger?.[level](fields, text);
@@ -385,7 +388,7 @@ export interface EngineParts {
   makeWorkers(engine: Engine): Supervisor;
   clusterId: number;
   machine?: MachineDeployment | undefined;
-  /** The current vote payload, which restarted workers receive in their startup data. */
+  /** Holds the integer last passed to `setVotePayload`, which restarted workers receive in their startup data. */
   leading: { payload: number };
   /** Returns a reader for the snapshots of a group on a replica in this process. */
   images(replica: number, group: GroupId): SnapshotReader;

@@ -23,7 +23,7 @@ import { shareNewestSnapshots } from './machine-snapshot-sharing.ts';
 
 const MACHINE_FILE = 'machine.json';
 
-/** `version` is the highest one that a shard has switched to. */
+/** The contents of `machine.json`. `version` is the highest machine version that any shard has switched to. */
 interface MachineFile extends MachineIdentity, Pick<MachineSetup, 'beganVersioned' | 'machineOptions'> {}
 
 /** Loads the machine and checks it against the directory. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH. */
@@ -33,11 +33,11 @@ export async function prepareMachine(config: CommonConfig, isNode: boolean): Pro
 
 export class MachineDeployment {
   readonly machine: MachineDescription;
-  /** Read whenever a worker starts. */
+  /** The state machine's settings for the workers. They are read again whenever a worker starts. */
   readonly setup: MachineSetup & { agreement: Agreement };
   readonly snapshotsAtClose: boolean;
   readonly warnings: string[] = [];
-  /** Empty if nothing is stored. */
+  /** The data directory, or '' if nothing is stored on disk. */
   readonly #directory: string;
   readonly #stored: MachineFile | undefined;
   readonly #optionsHash: string;
@@ -72,15 +72,16 @@ export class MachineDeployment {
     };
   }
 
-  /** What this node says in its handshakes. */
+  /** The description of the state machine that this node sends in its handshakes. */
   get announced(): AnnouncedMachine {
     const [optionsHash, activeVersion, isInstalled] = [this.#optionsHash, this.#activeVersion, this.#isInstalled];
     return { ...this.machine.identity, beganAsKv: this.setup.beganAsKv, optionsHash, activeVersion, isInstalled };
   }
 
   /**
-   * Lets the replicas of an in-process cluster replay the same slots, if changed code could otherwise give them
-   * different states without being refused. Call it with the directory locked, before the workers start.
+   * Copies each shard's newest snapshot to all replicas of an in-process cluster, so that they replay the same slots.
+   * This is done only if changed machine code could go undetected at startup and give the replicas different states.
+   * Call it with the directory locked, before the workers start.
    */
   alignReplicas(
     directory: Pick<OpenedDirectory, 'snapshotDirectory' | 'hasLostState'>,
@@ -98,7 +99,10 @@ export class MachineDeployment {
     if (warning !== undefined) this.warnings.push(warning);
   }
 
-  /** Call it once the workers have restored their snapshots, before any command is accepted. */
+  /**
+   * Writes `machine.json` if its contents have changed. Call it once the workers have restored their snapshots, before
+   * any command is accepted.
+   */
   record(): void {
     this.#isStarted = true;
     const file = this.#isInstalled ? this.#describe() : ({ kind: 'kv', version: 0 } as const);
@@ -112,7 +116,8 @@ export class MachineDeployment {
     const { beganAsKv, beganVersioned, machineOptions } = this.setup;
     return {
       kind,
-      // Until the switch, the previous code may return, even if it had no name.
+      // Keep the stored name until a shard has switched to the new version. Until then the operator may roll back to
+      // the previous code, which may have had no name.
       name: this.#stored === undefined || this.#activeVersion === version ? name : this.#stored.name,
       version: this.#activeVersion,
       ...(beganAsKv && { beganAsKv }),
@@ -121,7 +126,7 @@ export class MachineDeployment {
     };
   }
 
-  /** A shard has switched to `version`, so older code must be refused from now on. */
+  /** Records that a shard has switched to `version`, so that older machine code is rejected from now on. */
   noteActive(version: number): void {
     if (version <= this.#activeVersion && this.#isInstalled) return;
     this.#activeVersion = Math.max(version, this.#activeVersion);
@@ -129,7 +134,10 @@ export class MachineDeployment {
     if (this.#isStarted) this.record();
   }
 
-  /** An empty node has learned that its cluster added the machine to kv data. Its workers must be restarted. */
+  /**
+   * Records that the cluster began as a kv cluster and got its user machine later, which a node without data learns
+   * from a peer. The caller must then restart the node's workers.
+   */
   adoptKvOrigin(isInstalled: boolean): void {
     this.setup.beganAsKv = true;
     this.#isInstalled = isInstalled;
@@ -161,7 +169,10 @@ function checkDirectory(
   );
 }
 
-/** What is needed to replay `home`, which is a data directory or a replica's folder in one. */
+/**
+ * Returns the machine options needed to replay the log in `home`, which is a data directory or one replica's folder
+ * inside a data directory.
+ */
 export function hostingOptionsOf(home: string): HostingOptions {
   const path = [home, dirname(resolve(home))].map((folder) => join(folder, MACHINE_FILE)).find(existsSync);
   return path === undefined ? {} : readJson<MachineFile>(path);
@@ -175,16 +186,23 @@ function detect(directory: string): Detected {
   }
 }
 
-/** Returns undefined if the directory is empty or the evidence is ambiguous; it then adopts the machine. */
+/**
+ * Converts the result of inspecting a directory to a machine identity. Returns undefined if the directory is empty or
+ * the evidence is ambiguous, in which case the configured machine is accepted.
+ */
 function inferIdentity(found: Detected, machine: MachineDescription): MachineFile | undefined {
   if (typeof found === 'object') return found;
   if (found === 'kv' || (found === 'kv-like' && machine.isDistinctFromKv)) return { kind: 'kv', version: 0 };
-  // Keyed commands come from a store-backed machine, or by chance from a raw one.
+  // Commands in the keyed format come from a machine that keeps its state in the store, or by coincidence from a
+  // byte-level user machine.
   if (found === 'keyed') return { kind: machine.identity.kind === 'user' ? 'user' : 'store', version: 0 };
   return found === 'user' ? { kind: 'user', version: 0 } : undefined;
 }
 
-/** Returns the remedy if the machine must not open the stored data. Any machine can be added to kv data. */
+/**
+ * Returns advice for the operator if the given machine must not open the data of the `stored` machine, and otherwise
+ * undefined. Any machine may open kv data.
+ */
 function conflict(stored: MachineIdentity, { kind, name, version }: MachineIdentity): string | undefined {
   if (stored.kind === 'kv') return undefined;
   if (kind !== stored.kind || (stored.name !== undefined && name !== stored.name))
@@ -193,7 +211,10 @@ function conflict(stored: MachineIdentity, { kind, name, version }: MachineIdent
 }
 
 const POLL_MS = 2;
-/** Extends the wait while a large state is serialized, during which a worker reports no progress. */
+/**
+ * How long closing waits for the next snapshot to complete. The limit is generous because a worker reports no progress
+ * while it serializes a large state.
+ */
 const SNAPSHOT_WAIT_MS = 10_000;
 
 /**

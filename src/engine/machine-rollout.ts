@@ -26,11 +26,14 @@ interface RolloutWorker {
 
 export interface RolloutPorts extends ComparisonPorts {
   shards: number;
-  /** Replaces what later handshakes say about this node's machine. */
+  /** Sets the description of this node's state machine that is sent in future handshakes. */
   announce(machine: AnnouncedMachine): void;
-  /** The first release cannot link to a cluster that routes by hash tag. */
+  /**
+   * True if the cluster routes keys by hash tag. In that case no member can be running Synod's first release, which
+   * cannot connect to such a cluster.
+   */
   routesByTag(): boolean;
-  /** True if no shard has applied a command here. */
+  /** True if no shard in this process has applied a command. */
   isEmpty(): boolean;
   isClosing(): boolean;
   workers(): readonly RolloutWorker[];
@@ -39,25 +42,31 @@ export interface RolloutPorts extends ComparisonPorts {
 
 interface Member {
   kvVersion: number;
-  /** Undefined for an earlier release. */
+  /**
+   * The state machine that the member announced. Undefined if the member runs an earlier release of Synod, which
+   * announces none.
+   */
   machine: AnnouncedMachine | undefined;
 }
 
 /** The kv version that a protocol level supports (LEVEL in transport/connection/hello). */
 const kvVersionOfLevel = (level: number): number => (level >= 3 ? KV_VERSION_LATEST : level >= 1 ? KV_VERSION : 1);
 const NOT_INSTALLED = -1;
-/** How often held commands look at their deadline and signal. */
+/** The interval at which a command that waits for a version switch checks its deadline and its abort signal. */
 const HOLD_POLL_MS = 20;
 
 export class MachineRollout {
-  /** Undefined unless the machine was made by `defineMachine`. */
+  /** Determines which machine version a command requires. Undefined unless the machine was made by `defineMachine`. */
   readonly gate: CommandGate | undefined;
   readonly states: StateComparison;
   readonly #deployment: MachineDeployment;
   readonly #ports: RolloutPorts;
-  /** A member that is down keeps its entry, and its next handshake replaces it. */
+  /**
+   * The versions that each member announced, by node id. A member that is down keeps its entry until its next handshake
+   * replaces it.
+   */
   readonly #members = new Map<number, Member>();
-  /** The active version of each shard here, and the lowest of them. */
+  /** The machine version that is active in each local shard. `#lowest` is the minimum of these versions. */
   readonly #active: number[];
   #lowest: number;
 
@@ -84,7 +93,10 @@ export class MachineRollout {
     this.update();
   }
 
-  /** The log that this empty node is about to receive begins with kv commands. Its links stay refused meanwhile. */
+  /**
+   * Restarts the workers of a node without data, after it has learned that the cluster's log begins with kv commands.
+   * Peers refuse links to this node until it announces the same origin.
+   */
   async #adoptKvOrigin(isInstalled: boolean): Promise<void> {
     this.#lowest = NOT_INSTALLED;
     this.#active.fill(NOT_INSTALLED);
@@ -93,12 +105,15 @@ export class MachineRollout {
     this.#ports.announce(this.#deployment.announced);
   }
 
-  /** Returns false if the note is not for this class. */
+  /** Handles a message from another node's handle. Returns false if the message is not a state hash. */
   onNews(nodeId: number, bytes: Uint8Array): boolean {
     return this.states.onNews(nodeId, bytes);
   }
 
-  /** Call it whenever the members or the routing may have changed. */
+  /**
+   * Recomputes which versions all members support, and tells the workers if the result has changed. Call it whenever
+   * the members or the routing of keys may have changed.
+   */
   update(): void {
     const { setup, announced } = this.#deployment;
     const others = this.#ports.others();
@@ -125,7 +140,8 @@ export class MachineRollout {
     try {
       this.#deployment.noteActive(version);
     } catch (error) {
-      // The log and the snapshots refuse older code too, only later.
+      // A warning is enough, because the log and the snapshots also reject older machine code, only later during
+      // startup.
       this.#warnUnrecorded(error);
     }
     this.#ports.announce(this.#deployment.announced);
@@ -135,7 +151,10 @@ export class MachineRollout {
     this.#ports.warn(`The machine's version cannot be recorded in the data directory: ${String(error)}`);
   }
 
-  /** True while a switch that all members agree on has not been applied to the shard here. */
+  /**
+   * True if all members run the new machine version, but the local replica of the shard has not yet applied the switch
+   * to that version.
+   */
   isSwitching(shard: number): boolean {
     return this.#deployment.setup.agreement.isAgreed && this.#active[shard] < this.#deployment.machine.identity.version;
   }
@@ -148,7 +167,10 @@ export class MachineRollout {
     return (this.gate?.requiredVersion(command) ?? 0) > this.#lowest;
   }
 
-  /** Returns a promise if the command must wait for a switch. It rejects if the call times out or is aborted. */
+  /**
+   * Returns a promise if the command must wait until a newer machine version is active. The promise rejects if the call
+   * times out or is aborted.
+   */
   hold(command: Uint8Array, options: ProposeOptions | undefined, timeoutMs: number): Promise<void> | undefined {
     if (!this.#isEarly(command) || validateCallOptions(options ?? null) !== undefined) return undefined;
     return this.#awaitSwitch(performance.now() + resolveTimeout(options?.timeout ?? timeoutMs), options?.signal);

@@ -8,8 +8,9 @@ import { makeDirectory, syncDirectory, syncFile } from '../storage/datadir/files
 import { listSnapshots, snapshotFileName } from '../storage/snapshot/file-store.ts';
 
 /**
- * `homes` are the replicas' snapshot directories, and no worker may be running. A copy looks like a snapshot that the
- * replica received from a peer just before it stopped. Returns a warning if a copy failed.
+ * Copies each shard's newest snapshot to the replicas that lack it. `homes` are the replicas' snapshot directories, and
+ * no worker may be running. To a replica, the copy looks like a snapshot that it received from a peer just before it
+ * stopped. Returns a warning if a copy failed.
  */
 export function shareNewestSnapshots(homes: readonly string[], shards: number): string | undefined {
   try {

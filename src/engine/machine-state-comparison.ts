@@ -1,10 +1,11 @@
 /**
- * Compares the hashes that replicas take of a plain state at the same slots (replica/apply/state-scanner).
+ * Detects diverging replicas of a machine whose state is a plain JavaScript value, by comparing the hashes of that
+ * state that the replicas compute at the same slots (replica/apply/state-scanner).
  *
- *   worker ─▶ hash at a watermark ─▶ here, and as a note to the other nodes ─▶ two hashes differ ─▶ report
+ *   worker ─▶ hash at a watermark ─▶ stored here and sent to the other nodes ─▶ two hashes differ ─▶ report
  *
- * A replica that differs from a majority is stopped if the machine has a version. A machine without one is only
- * reported: it may have been written for a release that did not compare states, or be in an unversioned deployment.
+ * A replica that differs from a majority is stopped if the machine declares a version. Otherwise the difference is only
+ * reported, because the machine may predate state comparison, or its code may be being replaced without a version.
  */
 
 export interface ComparisonPorts {
@@ -24,7 +25,9 @@ interface StateHash {
 }
 
 const PREFIX = Buffer.from('{"stateHash":');
-/** The recent watermarks per shard whose hashes are kept for replicas that lag. */
+/**
+ * The number of recent log positions per shard whose hashes are kept, so that lagging replicas can still be compared.
+ */
 const WATERMARKS_KEPT = 16;
 
 export class StateComparison {
@@ -49,7 +52,7 @@ export class StateComparison {
     this.#add(this.#ports.localIds[replica], stateHash);
   }
 
-  /** Returns false if the note is not a hash. */
+  /** Handles a message from another node. Returns false if the message is not a state hash. */
   onNews(nodeId: number, bytes: Uint8Array): boolean {
     if (Buffer.compare(bytes.subarray(0, PREFIX.length), PREFIX) !== 0) return false;
     try {
@@ -57,7 +60,7 @@ export class StateComparison {
       if ([stateHash.groupId, stateHash.watermark, stateHash.hash].every(Number.isInteger))
         this.#add(nodeId, stateHash);
     } catch {
-      // A malformed note is dropped, like a lost one.
+      // A malformed message is ignored, as if it had been lost.
     }
     return true;
   }

@@ -35,7 +35,10 @@ export interface NodeParts extends EngineParts {
   accord: FeatureNegotiation;
   /** Creates the transport worker, which reports to the node, without starting it. */
   makeTransport(node: Node): TransportSupervisor;
-  /** True while the directory is unverified, so that the node counts only in an election by all members (I24). */
+  /**
+   * True while the data directory may be a stale copy. The node's vote then counts only in an election in which all
+   * members take part (rule I24).
+   */
   isUnverified(): boolean;
   /** Renews and announces the generation stamp a last time, after the workers have stopped. */
   closeStamps(): Promise<void>;
@@ -51,7 +54,7 @@ export class Node extends Engine {
   readonly #linkStatus: SharedArrayBuffer;
   readonly #transport: TransportSupervisor;
   readonly #isUnverified: () => boolean;
-  readonly #accord: FeatureNegotiation;
+  readonly #negotiation: FeatureNegotiation;
   readonly #closeStamps: () => Promise<void>;
   readonly #members: MembershipChanges;
   readonly #availability: AvailabilityLog;
@@ -68,7 +71,7 @@ export class Node extends Engine {
     this.#config = parts.config;
     this.#availability = new AvailabilityLog(parts.config.logger, () => this.#memberView());
     this.on('leader', (change) => this.#availability.onLeader(change));
-    this.#accord = parts.accord;
+    this.#negotiation = parts.accord;
     this.#linkStatus = parts.memory.linkStatus;
     this.#transport = parts.makeTransport(this);
     this.#isUnverified = parts.isUnverified;
@@ -103,15 +106,15 @@ export class Node extends Engine {
   }
 
   override get routing(): Routing | Promise<Routing> {
-    return this.#accord.routing;
+    return this.#negotiation.routing;
   }
 
   override shardOf(key: string): number {
-    return this.#accord.shardOf(key);
+    return this.#negotiation.shardOf(key);
   }
 
   protected override holdCall(key: string, command?: Uint8Array, options?: ProposeOptions): Promise<void> | undefined {
-    if (this.#accord.mustWait(key, command)) return this.#agreed(options);
+    if (this.#negotiation.mustWait(key, command)) return this.#agreed(options);
     return command === undefined ? undefined : this.rollout?.hold(command, options, this.#config.timeoutMs);
   }
 
@@ -121,7 +124,7 @@ export class Node extends Engine {
   }
 
   #agreed(options: ProposeOptions = {}): Promise<void> {
-    return this.#accord.decided(options, this.#config.timeoutMs);
+    return this.#negotiation.decided(options, this.#config.timeoutMs);
   }
 
   /** The URL of the HTTP endpoint for clients; undefined unless `client.listen` is set. */
@@ -176,7 +179,7 @@ export class Node extends Engine {
   async ready(timeoutMs = this.#config.startTimeoutMs): Promise<void> {
     const deadline = performance.now() + timeoutMs;
     for (let shard = 0; shard < this.#config.shards; ) {
-      const isLed = this.router.leaderOf(shard) >= 0 && !this.#accord.isOpen;
+      const isLed = this.router.leaderOf(shard) >= 0 && !this.#negotiation.isOpen;
       if (isLed || this.failureOf(shard) !== undefined) {
         shard += 1;
         continue;
@@ -297,8 +300,8 @@ export class Node extends Engine {
   }
 
   /**
-   * Restarts all workers after a disk rollback, so that none uses what it had read. Resolves once the old threads have
-   * exited.
+   * Restarts all workers after a disk rollback was detected, so that none keeps using state that it read from the
+   * outdated directory. Resolves once the old threads have exited.
    *
    * @internal
    */
@@ -318,7 +321,7 @@ export class Node extends Engine {
     if (message.kind === 'warning') this.warn(message.message);
     else if (message.kind === 'refused') this.warn(message.message);
     else if (message.kind === 'link') this.#onLink(message);
-    else if (message.kind === 'told') this.#onTold(message);
+    else if (message.kind === 'told') this.#onHandshake(message);
     else if (message.kind === 'machine') this.rollout?.onHandshake(message.nodeId, message.level, message.machine);
     else if (message.kind === 'news') this.#onNews(message.memberIndex, message.bytes);
   }
@@ -335,9 +338,9 @@ export class Node extends Engine {
     return this.#members.members.map(({ id }) => id).filter((id) => id !== this.id);
   }
 
-  #onTold(message: Extract<TransportMessage, { kind: 'told' }>): void {
+  #onHandshake(message: Extract<TransportMessage, { kind: 'told' }>): void {
     const { memberIndex, keys, level } = message;
-    const decided = this.#accord.heard(this.topology.nodeIds[memberIndex] ?? 0, keys, level);
+    const decided = this.#negotiation.heard(this.topology.nodeIds[memberIndex] ?? 0, keys, level);
     if (decided !== undefined) this.#transport.post({ kind: 'keys', keys: decided });
     this.rollout?.update();
   }
@@ -374,7 +377,7 @@ export class Node extends Engine {
   }
 
   protected override async stopWorkers(): Promise<void> {
-    await this.#handOver();
+    await this.#transferLeaderships();
     await super.stopWorkers();
     await this.#closeStamps();
     await this.#transport.close();
@@ -384,7 +387,7 @@ export class Node extends Engine {
    * Transfers this node's leaderships before it stops, so that no client waits for an election. The wait is limited,
    * because there may be no eligible successor.
    */
-  async #handOver(): Promise<void> {
+  async #transferLeaderships(): Promise<void> {
     const start = performance.now();
     const led = this.#statuses().filter(({ role }) => role === ROLE_LEADER);
     let asked = 0;
@@ -397,7 +400,10 @@ export class Node extends Engine {
     }
   }
 
-  /** A successor counts only once it has announced that it leads, and not while it is still campaigning. */
+  /**
+   * Returns true if a peer is connected and one of the shards in `led` has no new leader yet. A new leader counts only
+   * once it has announced its leadership, not while it is campaigning.
+   */
   #awaitsSuccessor(led: readonly StatusReader[]): boolean {
     const isLed = ({ role, leaderHint }: StatusReader): boolean => role !== ROLE_LEADER && leaderHint >= 0;
     const isUp = this.topology.nodeIds.some((_, member) => readLinkStatus(this.#linkStatus, member).state === 'up');

@@ -29,7 +29,8 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
   const publisher = new SnapshotPublisher(config.native);
   /** The workers in which every group has confirmed that its state is not a stale copy. */
   const verified = new Set<WorkerSlot>();
-  // A failure here is only a warning: the replica stays marked as unverified and repeats the check at its next start.
+  // Records in the directory that a replica's state is not a stale copy. A failed write is only a warning: the replica
+  // stays marked as unverified and repeats the check at its next start.
   const trust = (replica: number, warn: (text: string) => void): void => {
     try {
       homes.trust(replica);
@@ -64,7 +65,8 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
           // vice versa.
           wakerOf: (block) => (binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block)),
           startTimeoutMs: config.startTimeoutMs,
-          // A dead worker's pending WAL writes still read its memory. Wait for them before that memory is reused (S22).
+          // A dead worker's pending WAL writes still read its memory. Closing its logs waits for those writes, before
+          // the memory is reused (rule S22).
           closeLog: (replica, worker) => {
             for (const log of logsOfWorker(worker, topology.logs, topology.workers)) {
               const path = homes.logDirectory(replica, log);
@@ -85,7 +87,8 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
             }
           },
           onDown: (slot, error) => {
-            // The restarted worker is unverified again if the directory is still marked so.
+            // After its restart, the worker must confirm again that its state is not a stale copy, if the directory is
+            // still marked as unverified.
             verified.delete(slot);
             engine.onWorkerDown(slot, error);
           },
@@ -137,9 +140,15 @@ export async function openHandle<Handle extends Engine>(
   }
 }
 
-/** V8's default budget is eleven times as large. */
+/**
+ * The amount of bytecode that V8 executes in a function before it considers optimizing it. V8's default is eleven times
+ * as large.
+ */
 const INTERRUPT_BUDGET = 6000;
-/** From this V8 version on, Maglev is the first optimizing tier, and its budgets have other flags. */
+/**
+ * From this V8 version on, Maglev is the first optimizing compiler, and `--interrupt-budget` no longer controls when
+ * functions are optimized.
+ */
 const V8_WITH_MAGLEV = 12;
 
 /**

@@ -26,7 +26,7 @@ export async function startClusterMonitor(cluster: Cluster, config: Config): Pro
 export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<void> {
   const extras = extrasOf(node, config.directory);
   const certificateEnd = () => certificateEndOf(config.tls?.cert);
-  const news = newsOf(node, config, certificateEnd);
+  const news = startStatusExchange(node, config, certificateEnd);
   const observe = () => {
     const status = node.status();
     const { entries } = node;
@@ -53,8 +53,15 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
   await watch(node, config.monitorListen, source, { ownMetrics });
 }
 
-/** Every node answers its peers' status requests, even if it has no monitor itself. */
-function newsOf(node: Node, { directory }: NodeConfig, certificateEnd: () => number | null): PeerStatusExchange {
+/**
+ * Sets up the exchange of status reports with the other nodes. Every node answers its peers' status requests, even if
+ * it has no monitor itself.
+ */
+function startStatusExchange(
+  node: Node,
+  { directory }: NodeConfig,
+  certificateEnd: () => number | null,
+): PeerStatusExchange {
   const self = node.place;
   const hostOf = (member: number): string => node.entries.find(({ place }) => place === member)?.host ?? '';
   const news = new PeerStatusExchange({

@@ -132,8 +132,9 @@ function describeSnapshot(status: StatusReader): SnapshotStatus {
 }
 
 /**
- * Describes a worker. `logs` has one status block per WAL: that of its first group, whose number equals the WAL's.
- * States and flush times are the worst of all WALs, and counters are summed.
+ * Builds a worker's entry in `status()`. `logs` has one status reader for each of the worker's WALs; the figures of WAL
+ * n are stored in the status of group n. The state and the fsync time are the worst of all WALs, and counters are
+ * summed.
  */
 function describeWorker(slot: WorkerSlot, logs: readonly StatusReader[]): WorkerStatus {
   const sum = (figure: (status: StatusReader) => number): number =>

@@ -1,6 +1,7 @@
 /**
- * Determines which machine wrote a directory that has no `machine.json`: a restored backup, whose snapshots name it, or
- * a directory of an earlier release, for which the shape of its images and commands must do.
+ * Determines which state machine wrote a data directory that has no `machine.json`. In a restored backup, the snapshots
+ * name the machine. In a directory of an earlier release, the machine is inferred from the format of the snapshots and
+ * of the logged commands.
  */
 import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,13 +27,14 @@ import { readSnapshot, readSnapshotName } from '../../storage/snapshot/format.ts
 import { ENTRY_HEADER_BYTES, ENTRY_VALUE_LENGTH_WORD } from '../../storage/wal/format.ts';
 
 /**
- * 'kv-like': the log holds kv commands, which a raw machine may have used as its own format. 'unknown': there is a
- * snapshot that says nothing about its machine.
+ * The state machine that a directory's contents suggest. 'kv-like' means that the log holds commands in the kv format,
+ * which a byte-level user machine may also have used. 'unknown' means that there is a snapshot, but it does not reveal
+ * its machine.
  */
 export type Detected = MachineIdentity | 'kv' | 'kv-like' | 'keyed' | 'user' | 'unknown' | 'nothing';
 
 const LOG_BYTES_READ = 1 << 21;
-/** The length of the first chunk of a kv image, by image version. */
+/** The length in bytes of the first chunk of a serialized kv state, by format version. */
 const KV_HEAD_BYTES: Readonly<Record<number, number>> = { 2: 4 * (7 + CLASSES), 3: 40, 4: 40 };
 const STRONGEST_FIRST = ['kv', 'kv-like', 'keyed', 'user', 'unknown'] as const;
 
@@ -78,14 +80,17 @@ function detectInSnapshot(folder: string): Detected {
     const isKv = head[1] === 0 && head[2] === 0 && head[3] === 0 && KV_HEAD_BYTES[head[0]] === head.length;
     return isKv ? 'kv' : 'unknown';
   } catch {
-    // Recovery reports a damaged snapshot.
+    // The snapshot is damaged. Recovery reports that error later, when the directory is opened.
     return 'unknown';
   } finally {
     source.close();
   }
 }
 
-/** Yields, for each command at the start of a segment, the kind of machine that its shape suggests. */
+/**
+ * Yields, for each command near the start of a WAL segment file, the kind of state machine that the command's format
+ * suggests.
+ */
 function* classifyCommands(segment: string): Generator<Detected> {
   const words = new Int32Array(LOG_BYTES_READ / 4);
   const file = openSync(segment, 'r');
@@ -104,7 +109,8 @@ function* classifyCommands(segment: string): Generator<Detected> {
       const hasKey = op >= 1 && op <= 6 && keyLength > 0 && keyLength <= KEY_BYTES_MAX && length >= 8 + keyLength;
       const isKv = hasKey || ((first === 7 || first === 10) && length >= 16);
       const payload = at + COMMAND_HEADER_BYTES;
-      // Beside a user's machine, this command would have the sidecar's mark.
+      // A plain kv upgrade command proves that the machine is kv. If kv ran as the sidecar of a user machine, the
+      // command would start with the sidecar's prefix.
       if (op === KV_UPGRADE && isUpgrade(new Uint8Array(words.buffer).subarray(payload, payload + length))) yield 'kv';
       else yield isKv ? 'kv-like' : op === KEYED ? 'keyed' : 'user';
     }

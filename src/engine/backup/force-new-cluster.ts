@@ -32,11 +32,17 @@ export interface RecoverOptions {
   addresses?: Readonly<Record<string, string>> | undefined;
   /** The node's state machine. It overrides the one stored in the directory. */
   machine?: string | undefined;
-  /** Reports the node's state without changing anything. */
+  /** If true, this is a dry run: the node's state is reported and nothing is changed. */
   isTrial?: boolean;
-  /** The directories of other stopped survivors. Each shard is taken from the directory that knows most of it. */
+  /**
+   * The data directories of other surviving nodes, which must be stopped. Each shard is taken from the directory whose
+   * log of that shard is most complete.
+   */
   others?: readonly string[] | undefined;
-  /** Revisions continue above this number. It is needed only if the clock is behind the stored revisions. */
+  /**
+   * The new cluster issues kv revisions above this number. By default they start at the current time in microseconds,
+   * so this option is needed only if the stored revisions are higher than that.
+   */
   minRevision?: number | undefined;
   onProgress?(progress: BackupProgress): void;
 }
@@ -50,14 +56,14 @@ export interface Recovery {
   machine: string;
   /** When the node last recorded activity, in milliseconds since 1970. */
   workedMs: number;
-  /** `from` is the id of the node whose copy of the shard is used, if that is another survivor. */
+  /** How far each shard's log reaches. If a shard is taken from another surviving node, `from` is that node's id. */
   shards: (ShardReach & { from?: number })[];
   damages: readonly string[];
 }
 
 /**
- * Nothing is changed if it rejects with ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG or
- * ERR_SYNOD_QUORUM.
+ * Turns the data directory of a stopped node into that of a new cluster. If the call rejects with
+ * ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG or ERR_SYNOD_QUORUM, nothing was changed.
  */
 export async function forceNewCluster(path: string, options: RecoverOptions = {}): Promise<Recovery> {
   takeBackMove(path);
@@ -85,7 +91,10 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
   }
 }
 
-/** Chosen slots count before votes, because a longer run of votes may be a deposed leader's. */
+/**
+ * Picks the most complete replica of each shard. Replicas are compared by chosen slots first and by accepted slots
+ * second, because a longer tail of accepted values may come from a deposed leader.
+ */
 function furthest([own, ...others]: readonly OfflineReplica[]): Recovery['shards'] {
   const shards: Recovery['shards'] = own.reach();
   for (const other of others) {
@@ -162,7 +171,10 @@ async function refuseQuorum(home: OfflineDirectory, addresses: Readonly<Record<s
   );
 }
 
-/** A node that the directory does not know was added by a change that it missed, and may be part of a live majority. */
+/**
+ * Rejects the recovery if a running node is unknown to this directory. Such a node was added by a reconfiguration that
+ * this member missed, and may be part of a live majority.
+ */
 async function refuseLaterMembers(home: OfflineDirectory, addresses: Readonly<Record<string, string>>): Promise<void> {
   const known = [home.nodeId, ...home.voterIds, ...Object.keys(home.addresses).map(Number)];
   for (const id of Object.keys(addresses).filter((id) => !known.includes(Number(id)))) {

@@ -46,7 +46,10 @@ export interface BackupEnd {
   bytes: number;
 }
 
-/** Converts the `machine` setting to the value that a backup's head stores. */
+/**
+ * Converts the `machine` setting to the value in a backup's first line: the name of a built-in machine, or '' for a
+ * user machine.
+ */
 export function machineInHead(machine: string): string {
   return Object.hasOwn(BUILTIN_MACHINES, machine) ? machine : '';
 }
@@ -87,7 +90,10 @@ export function cutShort(name: string): SynodError {
   return noBackup(`${name} is truncated: its end is missing. Use a complete backup. Nothing was changed.`);
 }
 
-/** Encodes an image as snapshot blocks outside a worker, one chunk per step. A block is valid only during `append`. */
+/**
+ * Encodes the chunks of a serialized state as the blocks of a snapshot file, without a worker thread. The generator
+ * yields after each chunk. A block is valid only during the `append` call that receives it.
+ */
 export function* encodeImage(
   name: SnapshotName,
   crc: Crc,

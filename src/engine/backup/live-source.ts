@@ -1,6 +1,6 @@
 /**
- * The backup source of a running cluster or node. For each shard it first waits until everything acknowledged so far
- * has been applied here, and then requests a snapshot.
+ * Supplies the snapshots for a backup of a running cluster or node. For each shard it waits until a local replica has
+ * applied every command acknowledged so far, and then requests a snapshot.
  */
 
 import type { ProposeOptions, SessionOptions } from '../../api/options.ts';
@@ -13,14 +13,17 @@ import type { OpenImage, SnapshotReader } from '../../storage/snapshot/reader.ts
 import { machineInHead } from './format.ts';
 import type { BackupSource } from './take.ts';
 
-/** A query that any machine may receive. Only the read barrier matters, not the reply. */
+/**
+ * A dummy query that is safe to send to any state machine. It is sent as a linearizable read to wait for earlier
+ * writes, and its reply is ignored.
+ */
 const BARRIER_QUERY = new Uint8Array(8);
 
 /** The parts of an engine that a backup uses. */
 export interface LiveBackupPort {
   clusterId: number;
   machine: Parameters<typeof machineInHead>[0];
-  /** The routing at startup. A node may still be negotiating whether hash tags apply. */
+  /** The mapping of keys to shards at startup. A new node may still be negotiating whether hash tags apply. */
   initialRouting: Routing;
   routing: Routing | Promise<Routing>;
   images(replica: number, shard: GroupId): SnapshotReader;
@@ -52,19 +55,26 @@ export function liveBackupSource(port: LiveBackupPort): BackupSource {
   };
 }
 
-/** Returns a slot that covers every command acknowledged before the call. */
+/**
+ * Waits until a local replica has applied every command acknowledged before the call, and returns the replica's next
+ * slot.
+ */
 export async function awaitApplied(port: BarrierPort, shard: GroupId, key: string, timeout?: number): Promise<Slot> {
   const options = timeout === undefined ? {} : { timeout };
   const applied = (): number => Math.max(...port.statusesOf(shard).map((status) => status.applied));
   await port.read(key, BARRIER_QUERY, options).catch(ignoreMachineError);
   const failure = port.failureOf(shard);
   if (failure !== undefined) throw failure;
-  // An unused shard has no image, but it may hand out revisions later. Opening a session logs a first entry.
+  // A shard with an empty log cannot take a snapshot, but the backup needs one because the shard may issue revisions
+  // later. Opening a session writes a first log entry.
   if (applied() === 0) (await port.session({ key, ...options })).close();
   return Math.max(1, applied()) as Slot;
 }
 
-/** If the machine rejects the query, the read has passed its barrier all the same. */
+/**
+ * Ignores an error with which the state machine rejects the dummy query. The read has then still waited for all earlier
+ * writes, which is its only purpose.
+ */
 function ignoreMachineError(error: unknown): void {
   const passedBarrier = ['ERR_SYNOD_MACHINE_FAILED', 'ERR_SYNOD_PAYLOAD_TOO_LARGE'];
   if (!(error instanceof SynodError) || !passedBarrier.includes(error.code)) throw error;

@@ -70,7 +70,10 @@ export class NewDirectory {
     });
   }
 
-  /** Publishes the snapshots. A node or a cluster can then start in the directory. */
+  /**
+   * Moves the staged snapshots to their final location and marks the directory as restored. A node or a cluster can
+   * then start in it.
+   */
   finish(home: RestoredDirectory): void {
     syncDirectory(this.#stage);
     if (this.#replaces) moveAside(this.directory);
@@ -129,7 +132,10 @@ function moveAside(directory: string): void {
   syncDirectory(directory);
 }
 
-/** Moves the old data back if a process died while moving it aside, which left the directory without `node.json`. */
+/**
+ * Undoes an interrupted forced recovery. If a process died while moving the old data into `replaced-<time>/`, the
+ * directory has no `node.json`, and this function moves the data back.
+ */
 export function takeBackMove(directory: string): void {
   const names = existsSync(directory) ? readdirSync(directory) : [];
   const last = names
@@ -146,11 +152,10 @@ export function takeBackMove(directory: string): void {
 }
 
 /**
- * Rewrites a shard's image for a new cluster: the same state and log time, no sessions, and new revisions from
- * `leastRevision` on. Sessions are dropped because a client of the old cluster may have seen replies to commands that
- * the image lacks, and would otherwise continue as if nothing were missing.
- *
- * `chunks` come from an Applier, and `machine` is the value in a backup's head.
+ * Rewrites a shard's serialized state for a new cluster. The result has the same machine state and log time, has no
+ * sessions, and issues new revisions from `leastRevision` on. Sessions are dropped because a client of the old cluster
+ * may have seen replies to commands that this state lacks, and would otherwise continue as if nothing were missing.
+ * `chunks` come from an Applier, and `machine` is the machine name in a backup's first line.
  */
 export function* rebornImage(
   chunks: Iterator<Uint8Array>,
@@ -161,7 +166,7 @@ export function* rebornImage(
   const table = new Float64Array(nextOf(chunks).slice().buffer);
   const [serial = 0, end = 0] = table;
   for (let i = 0; i < end; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) nextOf(chunks);
-  // The serial continues, so that no session id is issued twice.
+  // The empty session table keeps the counter for session ids, so that no id is issued twice.
   const none = new Float64Array(IMAGE_HEADER);
   none[0] = serial;
   yield new Uint8Array(none.buffer);

@@ -32,8 +32,11 @@ import { hostingOptionsOf } from '../machine-deployment.ts';
 import { machineInHead } from './format.ts';
 import { ValueReader } from './value-reader.ts';
 
-/** The replica state is never ticked, so these timeouts have no effect. */
-const STILL = {
+/**
+ * Placeholder protocol settings. The Paxos state of an offline replica is never ticked, so these timeouts have no
+ * effect.
+ */
+const UNUSED_TUNING = {
   heartbeatTicks: 1,
   electionTimeoutTicks: 4,
   electionJitterTicks: 1,
@@ -123,10 +126,15 @@ export class OfflineReplica {
   #recordsOf(groupId: GroupId, log: FileSegmentReader): ShardRecords {
     const { nodeId, memberIds } = this.home;
     const place = memberIds.indexOf(nodeId);
-    // A member that joined later has no index in the first epoch.
+    // A node that joined after the cluster was created has no member index in the first epoch.
     const configuration = place < 0 ? Configuration.unknown(1, 0, nodeId) : new Configuration(1, memberIds, place);
     // Nothing is ever sent, so all shards share one outbox.
-    const state = new ReplicaState(configuration, STILL, () => true, this.#shards.find(Boolean)?.replica.state.outbox);
+    const state = new ReplicaState(
+      configuration,
+      UNUSED_TUNING,
+      () => true,
+      this.#shards.find(Boolean)?.replica.state.outbox,
+    );
     const index = new SlotIndex();
     return { groupId, replica: { state }, index, log, recoverIndex: (slot, position) => index.set(slot, position) };
   }
@@ -153,8 +161,8 @@ export class OfflineReplica {
   }
 
   /**
-   * Builds the state of a shard with all slots below `end` applied, in steps. Throws ERR_SYNOD_LOG_DAMAGED if no
-   * snapshot and log lead to that slot.
+   * Rebuilds the state of a shard with all slots below `end` applied, yielding regularly. Throws ERR_SYNOD_LOG_DAMAGED
+   * if the stored snapshots and log are not sufficient to reach that slot.
    */
   *replay(group: GroupId, end: Slot): Generator<void, Applier> {
     const shard = this.#of(group);
@@ -178,7 +186,9 @@ export class OfflineReplica {
     return new Applier(machine, new SessionTable(), this.#memory);
   }
 
-  /** Returns false if the snapshot is damaged, so that the caller can try an older one. */
+  /**
+   * Loads a snapshot into `applier`. Returns false if the snapshot is damaged, so that the caller can try an older one.
+   */
   *#restore(applier: Applier, group: GroupId, watermark: Slot): Generator<void, boolean> {
     const source = openSnapshotFile(join(this.#snapshots(group), snapshotFileName(watermark)));
     try {

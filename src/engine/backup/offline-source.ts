@@ -55,7 +55,10 @@ function stoppedSource(member: OfflineReplica, until: ReadonlyMap<number, Slot>)
   };
 }
 
-/** The stream states a snapshot's size before its bytes, so the machine produces its image twice. */
+/**
+ * Replays a shard up to `watermark` and returns its snapshot. A backup states a snapshot's size before its bytes, so
+ * the state is serialized twice: once to measure it and once to write it.
+ */
 function imageOf(member: OfflineReplica, group: number, watermark: Slot, crc: Crc): OpenImage {
   const steps = member.replay(group, watermark);
   let step = steps.next();

@@ -70,7 +70,8 @@ export class BackupReader {
   }
 
   /**
-   * Returns the next shard, or undefined after the last. The previous shard's source must have been read to its end.
+   * Returns the header of the next shard's snapshot, or undefined after the last shard. The caller must have read the
+   * previous snapshot to its end.
    */
   next(): BackupPart | undefined {
     const before = this.#position;

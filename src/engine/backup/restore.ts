@@ -21,20 +21,23 @@ import type { BackupProgress } from './take.ts';
 
 const US_PER_MS = 1000;
 const OPTIONS = ['shards', 'machine', 'machineOptions', 'minRevision', 'onProgress'];
-/** Leaves a tenth of the safe integers for later revisions. */
+/** The highest allowed `minRevision`. It leaves a tenth of JavaScript's safe integers for later revisions. */
 export const MIN_REVISION_MAX = 8e15;
 
 export interface RestoreOptions {
   /** The shard count of the new cluster, from 1 to 16,384. The default is that of the backup. */
   shards?: number | undefined;
   /**
-   * The path or URL of the user machine that wrote the backup. It is needed only to change the shard count of a machine
-   * that is not store-backed.
+   * The path or URL of the user machine that wrote the backup. It is needed only to change the shard count, and only if
+   * the machine does not keep its state in the built-in store.
    */
   machine?: string | URL | undefined;
-  /** The `machineOptions` setting of that machine. */
+  /** The `machineOptions` setting of the user machine that wrote the backup. */
   machineOptions?: object | undefined;
-  /** Revisions continue above this number. It is needed only if the clock is behind the stored revisions. */
+  /**
+   * The new cluster issues kv revisions above this number. By default they start at the current time in microseconds,
+   * so this option is needed only if the stored revisions are higher than that.
+   */
   minRevision?: number | undefined;
   /** Called every few milliseconds. When the shard count changes, it counts the old shards and then the new ones. */
   onProgress?(progress: BackupProgress): void;
@@ -50,7 +53,7 @@ export interface Restored {
   machine: string;
   /** The size of the snapshots that were written. */
   bytes: number;
-  /** What the caller should know about the move. Absent if there is nothing. */
+  /** A warning about the change of the shard count, if there is one. */
   warning?: string;
 }
 
@@ -78,7 +81,10 @@ export async function restore(file: string, directory: string, options: RestoreO
   }
 }
 
-/** Returns the options that are also settings of a cluster, validated in the same way. */
+/**
+ * Validates the restore options. Returns a cluster configuration that contains their `shards`, `machine` and
+ * `machineOptions`.
+ */
 function checkOptions(options: RestoreOptions): Config {
   if (typeof options !== 'object' || options === null)
     throw new SynodError(
@@ -97,12 +103,18 @@ function checkOptions(options: RestoreOptions): Config {
   return validateOptions({ shards, machine, machineOptions, durability: 'memory' });
 }
 
-/** `machine` is '' if a user machine wrote the backup and its module was not named. */
+/**
+ * Returns what resharding needs to know about the state machine that wrote the backup. `machine` is '' if it was a user
+ * machine and the caller did not name its module.
+ */
 async function ownerOf(machine: string, machineOptions: unknown): Promise<ImageOwner> {
   return machine === '' ? { kind: 'store' } : loadImageOwner(machine, machineOptions);
 }
 
-/** `owner` is undefined if the shard count stays the same. */
+/**
+ * Writes all shards of the backup into the new directory. `owner` describes the state machine for resharding, and is
+ * undefined if the shard count stays the same.
+ */
 async function restoreAll(
   reader: BackupReader,
   directory: string,
@@ -115,7 +127,8 @@ async function restoreAll(
   const crc = snapshotChecksum(loadNative('auto').binding);
   const home = new NewDirectory(directory, clusterId, crc);
   const repartition = owner && new Repartition({ from, to: shards, routesByTag }, owner);
-  // Revisions never repeat, even if a backup is restored twice, because no shard issues one per microsecond for long.
+  // New revisions start at the current time in microseconds. No shard sustains one revision per microsecond, so
+  // revisions never repeat, even if the same backup is restored twice.
   const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
   const progress = { done: 0, shards: from + (owner === undefined ? 0 : shards) };
   const runner = new StepRunner(() => onProgress?.({ ...progress, bytes: home.bytes }));
@@ -142,7 +155,10 @@ async function restoreAll(
   return { directory: home.directory, shards, madeAt, machine, bytes: home.bytes, ...warning };
 }
 
-/** Yields a shard's image for the new cluster. It throws when it reaches a damaged block. */
+/**
+ * Yields a shard's serialized state, rewritten for the new cluster. Throws when it reaches a damaged block of the
+ * backup.
+ */
 function* rebornPart(reader: BackupReader, part: BackupPart, crc: Crc, leastRevision: number): Generator<Uint8Array> {
   const { clusterId, machine } = reader.head;
   const chunks = readSnapshot(reader.source(part), { clusterId, group: part.shard, watermark: part.slot }, crc);

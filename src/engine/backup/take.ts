@@ -12,13 +12,16 @@ import { BACKUP_FORMAT, type BackupHead, lineOf } from './format.ts';
 
 /** The number of shards whose read barriers run concurrently. */
 const SETTLED_AT_ONCE = 16;
-const LOOK_MS = 10;
-/** The snapshot request is repeated at this interval, because a restarted worker has forgotten it. */
+const POLL_MS = 10;
+/** A snapshot request is repeated at this interval, because the request is lost if the worker restarts. */
 const ASK_MS = 5000;
 
 /** The cluster, node or stopped directory from which a backup is taken. */
 export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'shards' | 'machine'> {
-  /** A new node knows this at the latest once a shard has answered. */
+  /**
+   * True if a key's hash tag selects its shard. At a new node this is a promise, which resolves no later than the first
+   * reply from a shard.
+   */
   routesByTag: boolean | Promise<boolean>;
   /** Waits until every acknowledged command is applied locally. Resolves with the next slot, which is at least 1. */
   settle(shard: number, timeoutMs: number | undefined): Promise<Slot>;
@@ -91,8 +94,8 @@ async function nextImage(
     const failure = source.failure(shard);
     if (failure !== undefined) throw failure;
     refuseAborted(signal);
-    if (look % (ASK_MS / LOOK_MS) === 0) source.ask(shard);
-    await delay(LOOK_MS);
+    if (look % (ASK_MS / POLL_MS) === 0) source.ask(shard);
+    await delay(POLL_MS);
   }
 }
 

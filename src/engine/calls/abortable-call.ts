@@ -22,9 +22,15 @@ function subscribe(signal: AbortSignal): Subscription {
   return subscription;
 }
 
-/** Passes on the first outcome and drops a reply that arrives after the abort. */
+/**
+ * Forwards the first outcome of a call (reply, error or abort) to its receiver. A reply that arrives after the abort is
+ * dropped.
+ */
 export class AbortableCall implements Receiver<unknown> {
-  /** Must fail the call. The owner chooses the error, which depends on whether the command was published. */
+  /**
+   * Called when the signal is aborted, and must fail the call. The callback chooses the error, which depends on whether
+   * the command has already been sent to a worker.
+   */
   readonly onAbort: (call: AbortableCall) => void;
   readonly #receiver: Receiver<unknown>;
   readonly #context: unknown;

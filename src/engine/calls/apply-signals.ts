@@ -1,15 +1,15 @@
 /**
- * Wakes watches when a replica in this process has applied new slots of a shard. A waiter sets the WATCHED word of the
- * shard's status blocks and waits on it; the worker clears the word and notifies. A shard without a waiter costs its
- * worker one load per batch, and an idle shard costs nothing.
+ * Wakes key watches when a replica in this process has applied new slots of a shard. A waiter sets the WATCHED word in
+ * the shared-memory status of each replica and waits on that word; the worker clears the word and notifies the waiter.
+ * A shard without a waiter costs its worker one memory load per batch, and an idle shard costs nothing.
  */
 import { STATUS_CHANGE_WORD, STATUS_WATCHED_WORD } from '../../platform/memory/layout.ts';
 
 interface ShardSignal {
-  /** The shard's status block on each replica, and whether an asynchronous wait on it is pending. */
+  /** The shard's shared-memory status on each replica, and whether an `Atomics.waitAsync` on it is pending. */
   replicas: { words: Int32Array; isArmed: boolean }[];
   waiters: Set<() => void>;
-  /** Counts wake-ups that have another cause than applied slots. */
+  /** Counts the wake-ups caused by `interrupt` rather than by newly applied slots. */
   interruptions: number;
 }
 
@@ -17,18 +17,21 @@ export class ApplySignals {
   readonly #status: readonly (readonly SharedArrayBuffer[])[];
   readonly #shards = new Map<number, ShardSignal>();
 
-  /** `status` holds the status blocks by replica and shard. */
+  /** `status` holds the shared-memory status of each replica, indexed by replica and then by shard. */
   constructor(status: readonly (readonly SharedArrayBuffer[])[]) {
     this.#status = status;
   }
 
-  /** A number that changes whenever the shard may have changed. Take it before the read whose result is awaited. */
+  /**
+   * Returns a counter that changes whenever the shard's state may have changed. Call this before reading the state, and
+   * pass the result to `wait`, so that no change is missed.
+   */
   mark(shard: number): number {
     const { replicas, interruptions } = this.#signalOf(shard);
     return replicas.reduce((sum, { words }) => sum + Atomics.load(words, STATUS_CHANGE_WORD), interruptions);
   }
 
-  /** Resolves once the shard's mark may differ from `mark`, or `signal` is aborted. */
+  /** Resolves once the shard may have changed since `mark()` returned the given value, or once `signal` is aborted. */
   wait(shard: number, mark: number, signal: AbortSignal): Promise<void> {
     const { replicas, waiters } = this.#signalOf(shard);
     return new Promise((resolve) => {
@@ -40,7 +43,8 @@ export class ApplySignals {
       waiters.add(wake);
       signal.addEventListener('abort', wake);
       for (const replica of replicas) this.#arm(replica, waiters);
-      // The mark is read after the words are set, so either this thread sees the change or the worker sees the word.
+      // The change counter is read after the WATCHED words are set. Therefore either this thread sees a concurrent
+      // change, or the worker sees the word and notifies this thread.
       if (signal.aborted || this.mark(shard) !== mark) wake();
     });
   }
@@ -55,7 +59,10 @@ export class ApplySignals {
     });
   }
 
-  /** Wakes the shard's waiters because reads go to another replica now, or fail. */
+  /**
+   * Wakes the shard's waiters although no slot was applied. It is called when the shard's reads move to another replica
+   * or start to fail.
+   */
   interrupt(shard: number): void {
     const signal = this.#shards.get(shard);
     if (signal === undefined) return;

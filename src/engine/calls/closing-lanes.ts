@@ -1,13 +1,14 @@
 /**
- * Closed lanes whose sessions are being ended in the log. They stay routed until that is done or times out. Otherwise a
- * client that opens and closes many lanes would fill the session table before the sessions expire.
+ * Ends the sessions of closed lanes (the shared-memory channels between a caller and a shard). A closed lane stays
+ * connected to its worker until the end of its session is applied or a timeout expires. Otherwise a client that opens
+ * and closes many lanes would fill the session table before the sessions expire.
  *
  *   closeLane ─▶ CLOSE_SESSION ─▶ applied: the session has ended ─▶ the lane is withdrawn from the workers
  */
 import type { LaneClient, OnCompleted } from './lane-client.ts';
 
-/** After this long, the session is left to expire. */
-const PATIENCE_MS = 2000;
+/** If a session has not ended within this time, its lane is removed anyway and the session is left to expire. */
+const END_TIMEOUT_MS = 2000;
 const POLL_LIMIT = 4096;
 
 interface Ending {
@@ -30,18 +31,21 @@ export class ClosingLanes {
 
   /** Starts to end the lane's session. Replies to commands that are still in flight are discarded. */
   add(lane: LaneClient): void {
-    // A lane that is still opening may already have a session in the log. It is ended once the lane learns its id.
+    // A lane that is still opening may already have a session in the log. That session is ended once its id has
+    // arrived.
     const mayHaveSession = lane.isOpen || lane.routedTo >= 0;
     if (lane.isReads || !mayHaveSession || lane.endStatus !== 0) {
       this.#remove(lane);
       return;
     }
-    const ending = { lane, isSent: false, deadline: performance.now() + PATIENCE_MS };
+    const ending = { lane, isSent: false, deadline: performance.now() + END_TIMEOUT_MS };
     this.#endings.push(ending);
     this.#pollOne(ending);
   }
 
-  /** Returns the amount of work done. */
+  /**
+   * Polls the closing lanes and removes those that are finished. Returns the number of replies and removals handled.
+   */
   poll(): number {
     if (this.#endings.length === 0) return 0;
     const now = performance.now();
@@ -56,7 +60,10 @@ export class ClosingLanes {
     return work;
   }
 
-  /** If a lane throws, no caller is left to receive the error. Its session expires, and the other lanes continue. */
+  /**
+   * Sends the request that ends a lane's session, and polls for the reply. An exception is swallowed, because no caller
+   * is left to receive it: that session expires later, and the other lanes continue.
+   */
   #pollOne(ending: Ending): number {
     try {
       const { lane } = ending;

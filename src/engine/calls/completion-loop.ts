@@ -1,21 +1,22 @@
 /**
- * The asynchronous loop of an application thread. It updates routes, delivers replies and sleeps on the client
- * doorbell. Its wait on shared memory does not keep the process alive; the running workers do.
+ * The asynchronous loop that delivers replies on an application thread. It also updates which replica serves each
+ * shard. When idle, it sleeps on the client doorbell, a shared-memory word through which workers wake it. That sleep
+ * does not keep the process alive; the running workers do.
  *
- * Waking from that sleep adds some 40 µs to a single write. The loop therefore polls the doorbell first, but only
- * for a sequential caller: one that reacts to its last reply with exactly one new call. Polling blocks the event loop,
- * so a call that an I/O event or a timer started, such as an HTTP request's, never causes it.
+ * Waking from the sleep adds some 40 µs to a single write. The loop therefore polls the doorbell first, but only for a
+ * sequential caller, which reacts to its last reply with exactly one new call. Polling blocks the event loop, so it is
+ * never done for a call that an I/O event (such as an HTTP request) or a timer started.
  */
 import { IDLE_MS } from '../../base/limits.ts';
 import type { Sleeper } from '../../platform/memory/doorbell.ts';
 
-/** The longest sleep while calls are pending. Routes and deadlines are checked at least this often. */
+/** The longest sleep while calls are pending. Leader changes and call deadlines are checked at least this often. */
 const SLEEP_MS = 20;
 
 export interface SequentialSpin {
   /** The number of calls that wait for a reply. */
   inFlight(): number;
-  /** Polls the doorbell for a bounded time, and returns true if it rang. */
+  /** Busy-waits for a bounded time, and returns true if a worker signaled a reply meanwhile. */
   spin(): boolean;
 }
 
@@ -92,13 +93,17 @@ export class CompletionLoop {
       this.#wakeWaiters();
       if (work === 0) continue;
       this.#isSequential = false;
-      // This loop runs in a microtask, so the tick comes after the callers' continuations and before any I/O event.
+      // This loop runs in a microtask, so the `nextTick` callback runs after the callers have reacted to the reply and
+      // before any I/O event. A call in flight at that point was therefore made in reaction to the reply.
       if (work === 1 && this.#sequential?.inFlight() === 0) process.nextTick(this.#checkSequential);
       await nextTurn();
     }
   }
 
-  /** Spins at most once per reply. Returns true if the doorbell rang. */
+  /**
+   * Busy-waits for the next reply if the caller is sequential, at most once per reply. Returns true if a worker
+   * signaled a reply.
+   */
   #spin(): boolean {
     if (!this.#isSequential) return false;
     this.#isSequential = false;

@@ -13,7 +13,7 @@ export function closed(): SynodError {
   return new SynodError('ERR_SYNOD_CLOSED', 'The handle is closed. Open a new one.');
 }
 
-/** The error for commands that were published but not answered when their handle or session closed. */
+/** The error for commands that were sent to a worker but not yet answered when their handle or session closed. */
 export function unknown(what: string): SynodError {
   return new SynodError(
     'ERR_SYNOD_OUTCOME_UNKNOWN',
@@ -22,8 +22,9 @@ export function unknown(what: string): SynodError {
 }
 
 /**
- * The error for commands that were published but not answered when their shard failed in this process. Other replicas
- * may still choose them, so the error must not be retryable: the HTTP client would send them again.
+ * The error for commands that were sent to a worker but not yet answered when their shard failed in this process. Other
+ * replicas may still choose these commands, so the error must not be retryable, or the HTTP client would send them
+ * again.
  */
 export function publishedBefore(failure: SynodError): SynodError {
   if (!failure.retryable) return failure;

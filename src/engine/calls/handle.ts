@@ -39,20 +39,29 @@ import { laneKindOf, resolveTimeout, validatePayload } from './validate.ts';
 
 /** How long `close` waits for the log to end the sessions. Sessions that remain expire later. */
 const ENDING_MS = 500;
-/** A caller waits for a whole write, and a worker only for one step of it. */
+/**
+ * A calling thread busy-waits this many times as long as a worker does, because it waits for a whole write, whereas a
+ * worker waits for only one step of the write.
+ */
 const CALLER_SPIN_FACTOR = 2;
 
 export interface HandleParts {
   config: EngineConfig;
   topology: Topology;
   routing: Routing;
-  /** The status blocks, by replica and group. */
+  /** The shared-memory status of each local replica, indexed by replica and then by group. */
   status: readonly (readonly SharedArrayBuffer[])[];
-  /** Workers ring this doorbell when they have replies for this thread. */
+  /** The shared memory through which workers wake this thread when they have replies for it. */
   clientDoorbell: SharedArrayBuffer;
-  /** Holds a counter of changes in `status`. Without it, every poll reads the status blocks. */
+  /**
+   * Holds a counter that workers increment when they change `status`. If it is absent, every poll reads all of
+   * `status`.
+   */
   news?: SharedArrayBuffer | undefined;
-  /** The lane counters shared by all handles of the engine. The first handle creates them. */
+  /**
+   * The last lane id and the number of open lanes per group, shared by the handles of all threads. The first handle
+   * allocates this memory.
+   */
   laneCounts?: SharedArrayBuffer;
 }
 
@@ -78,7 +87,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /** Indexed by the kind of lane, then by group. */
   readonly #tables: readonly (Proposals | undefined)[][] = Array.from({ length: LANE_READS_STALE + 1 }, () => []);
   readonly #active = new Set<Proposals>();
-  /** The active lanes that are in use. Idle ones are not polled, because there may be thousands. */
+  /**
+   * The open lanes that have been used recently. Only these are polled for replies, because there may be thousands of
+   * idle ones.
+   */
   readonly #polled = new Set<Proposals>();
   readonly #calls: CallTracer;
   readonly #localReads: LocalReads | undefined;
@@ -120,7 +132,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     this.pump = new CompletionLoop(
       new Sleeper(clientDoorbell, 0, new AtomicsWaker(clientDoorbell)),
       () => this.#turn(),
-      () => this.#putAsideIdle(),
+      () => this.#dropIdleLanes(),
       this.#sequentialSpin(clientDoorbell),
     );
   }
@@ -128,7 +140,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   #sequentialSpin(doorbell: SharedArrayBuffer): SequentialSpin | undefined {
     const { binding } = loadNative(this.#config.spinUs === 0 ? 'off' : this.#config.native);
     if (binding === undefined) return undefined;
-    // The loop's sleeper keeps the doorbell alive.
+    // The addon may use the doorbell's memory safely, because the completion loop's `Sleeper` holds a reference to it.
     const id = binding.attach(new Uint8Array(doorbell), true);
     const spinner = new Spinner(binding, id, CALLER_SPIN_FACTOR * this.#config.spinUs);
     return { inFlight: () => this.inFlight, spin: () => spinner.spin(0, DOORBELL_ASLEEP) };
@@ -247,7 +259,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     context: C,
     options?: ProposeOptions,
   ): void {
-    // An invalid payload is passed on as it is and rejected later.
+    // The payload is copied, because the caller may reuse its buffer while the call waits. An invalid payload is passed
+    // on unchanged and rejected later.
     const copy = validatePayload(bytes, Number.POSITIVE_INFINITY) === undefined ? new Uint8Array(bytes) : bytes;
     held.then(
       () => this.#send(kind, key, copy, to, context, options),
@@ -255,7 +268,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     );
   }
 
-  /** Returns a promise if the call must wait, as it must at a new node that has not yet agreed on the routing. */
+  /**
+   * Returns a promise if the call must wait before it is sent, for example at a new node that has not yet agreed with
+   * its peers on how keys map to shards.
+   */
   protected holdCall(_key: string, _command?: Uint8Array, _options?: ProposeOptions): Promise<void> | undefined {
     return undefined;
   }
@@ -266,7 +282,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   /**
-   * Opens a low-level lane to the shard of `key`, which needs no promise per command. Close it when you are done.
+   * Opens a lane, a low-level shared-memory channel to the shard of `key` that needs no promise per command. Close it
+   * when you are done.
    *
    * @param options `reads` opens a lane of queries with that consistency instead of a lane of commands.
    * @throws {SynodError} `ERR_SYNOD_FULL`: the shard has the maximum number of lanes.
@@ -291,11 +308,11 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    */
   async session({ key = SESSION_KEY, token, timeout }: SessionOptions = {}): Promise<Session> {
     if (this.#closing !== undefined) throw closed();
-    const patienceMs = resolveTimeout(timeout ?? this.#config.timeoutMs);
+    const timeLimitMs = resolveTimeout(timeout ?? this.#config.timeoutMs);
     const isNew = token === undefined;
     const place = isNew ? { shard: this.shardOf(key), nonce: mintId() } : parseToken(token, this.#config.shards);
     const lane = this.lanes.makeKept(place.shard, place.nonce, isNew ? place.nonce : mintId());
-    return new Session(sessionToken(place.shard, place.nonce), this.#attach(lane), this).opened(patienceMs);
+    return new Session(sessionToken(place.shard, place.nonce), this.#attach(lane), this).opened(timeLimitMs);
   }
 
   closeSession(proposals: Proposals, isOver: boolean): void {
@@ -306,7 +323,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     else this.lanes.remove(proposals.lane);
   }
 
-  /** How keys map to shards. It is a promise while a new node has not yet met the other members. */
+  /** How keys map to shards. This is a promise until a new node has agreed on the mapping with the other members. */
   get routing(): Routing | Promise<Routing> {
     return this.#routing;
   }
@@ -330,7 +347,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
       const refusal = tooNew ?? this.router.refusalFor(group, kind, command);
       if (refusal !== undefined) return refusal;
       const proposals = this.#tables[kind]?.[group];
-      // An idle lane is not polled, so its session may have ended unnoticed.
+      // An idle lane is not polled for replies, so its session may have ended unnoticed. Poll it once before using it.
       if (proposals?.isIdle) proposals.poll();
       if (proposals !== undefined && !proposals.isOver) return proposals;
       if (proposals !== undefined) this.#discard(proposals);
@@ -389,7 +406,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return this.router.growthRefusalOf(shard, command);
   }
 
-  /** Returns an error if a member of an earlier version would apply the command differently. */
+  /** Returns an error if a member that runs an earlier version would apply the command differently. */
   versionRefusalOf(_command: Uint8Array): SynodError | undefined {
     return undefined;
   }
@@ -405,14 +422,18 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   /** Stops polling idle lanes, and returns whether any lane is still polled. */
-  #putAsideIdle(): boolean {
+  #dropIdleLanes(): boolean {
     for (const proposals of this.#polled) if (proposals.becomeIdle()) this.#polled.delete(proposals);
     return this.#polled.size > 0;
   }
 
-  /** Emits in a separate microtask, so that a listener that throws cannot stop the completion loop or a restart. */
+  /**
+   * Emits an event in a separate microtask, so that a listener that throws cannot interrupt the delivery of replies or
+   * the restart of a worker.
+   */
   protected tell<Name extends keyof EngineEvents>(event: Name, ...details: EngineEvents[Name]): void {
-    // A leader change, a stop or a restart may send a watch's reads to another replica.
+    // After a leader change, a stop or a restart, another replica may serve the shard's reads, so wake the key watches
+    // to read again.
     const { shard } = (details[0] ?? {}) as { shard?: number };
     if (shard === undefined) this.applySignals.interruptAll();
     else this.applySignals.interrupt(shard);
@@ -426,7 +447,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     if (this.router.failureOf(shard) !== undefined || wouldBeFatal) setImmediate(() => this.#failShard(shard));
   }
 
-  /** After a worker restart, errors of its shards are reported again. */
+  /**
+   * Handles the restart of a worker. The recorded errors of its shards are cleared, so that new errors are reported
+   * again.
+   */
   protected onRestart(replica: number, worker: number): void {
     for (let group = 0; group < this.#config.shards; group++)
       if (this.workerOf(group) === worker) this.router.forget(replica, group);

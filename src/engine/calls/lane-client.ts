@@ -1,10 +1,12 @@
 /**
- * The client side of a lane: one session of one client with one group, without a promise per command.
+ * The client side of a lane, the shared-memory channel that carries one session's commands to one group and its replies
+ * back. It creates no promise per command.
  *
  *   claim ─▶ write in place ─▶ publish ─▶ … ─▶ poll: replies in request-number order, each exactly once
  *
- * Each replica has its own completion ring. Only completions after the mark of the current route are accepted, so a
- * record is freed only after the routed worker has passed it (platform/memory/lane-writer).
+ * Each replica returns replies in its own completion ring, in runs of consecutive request numbers. When the lane is
+ * routed to a replica, that replica's worker writes a route marker to its ring. Only replies after the current marker
+ * are accepted, so a request is freed only after that worker has read past it (platform/memory/lane-writer).
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -73,9 +75,15 @@ export class LaneClient {
   readonly #consumers: RingConsumer[];
   readonly #doorbells: readonly Bell[];
   readonly #numbers = new Float64Array(2);
-  /** The highest applied watermark in any reply or local read. All lanes of one handle to one shard share it. */
+  /**
+   * The highest applied log position that any reply or local read has shown. Session reads must not see an older state.
+   * All lanes from one handle to one shard share this array.
+   */
   seen = new Float64Array(1);
-  /** The byte offset of the next reply in the current run. `#repliesLeft` is 0 if there is no current run. */
+  /**
+   * The byte offset of the next reply in the completion record (a run of consecutive replies) that is being delivered.
+   * `#repliesLeft` is 0 if there is no such record.
+   */
   #replyAt = 0;
   #repliesLeft = 0;
   #runRing = -1;
@@ -132,12 +140,12 @@ export class LaneClient {
     return this.writer.words;
   }
 
-  /** The number of commands that are published and not completed. */
+  /** The number of commands that were sent to the worker and whose replies have not been delivered. */
   get inFlight(): number {
     return this.writer.inFlight;
   }
 
-  /** The request number of the last published command. */
+  /** The request number of the last command that was sent to the worker. */
   get lastNumber(): number {
     return this.writer.nextNumber - 1;
   }
@@ -153,7 +161,7 @@ export class LaneClient {
     return this.writer.claim(bytes, this.isReads ? TYPE_QUERY : TYPE_COMMAND);
   }
 
-  /** Makes all claimed records visible to the routed worker, and wakes it. */
+  /** Makes all requests reserved with `claim` visible to the worker that serves the lane, and wakes that worker. */
   publish(): void {
     this.publishSilently();
     this.ring();
@@ -166,7 +174,7 @@ export class LaneClient {
     this.writer.publish();
   }
 
-  /** Discards everything claimed since the last publish. */
+  /** Discards the requests reserved with `claim` since the last `publish`. */
   abandon(): void {
     this.writer.abandon();
   }
@@ -176,7 +184,7 @@ export class LaneClient {
     if (this.routedTo >= 0) (this.#doorbells[this.routedTo] as Bell).ring();
   }
 
-  /** Routes the lane to a replica. Its worker reads every record whose reply has not been polled yet. */
+  /** Makes `replica` serve this lane. Its worker then reads every request whose reply has not been polled yet. */
   route(replica: MemberIndex, serial: number): void {
     this.#dropRun();
     this.#isMarked = false;
@@ -186,7 +194,10 @@ export class LaneClient {
     this.ring();
   }
 
-  /** Withdraws the commands that no worker has taken, so they have no effect. `onCommand` gets each, oldest first. */
+  /**
+   * Takes back the commands that no worker has read yet, so that they have no effect. `onCommand` is called for each of
+   * them, oldest first.
+   */
   withdraw(onCommand: (offset: number, length: number) => void): void {
     if (!this.isOpen || this.isReads || this.#isEnding || this.endStatus !== 0 || !this.writer.hasUntaken) return;
     this.writer.withdraw(onCommand);
@@ -220,7 +231,9 @@ export class LaneClient {
     return delivered;
   }
 
-  /** Frees the records whose replies were delivered, and releases the space in the completion ring. */
+  /**
+   * Frees the requests whose replies were delivered, and releases the space of those replies in the completion ring.
+   */
   #settle(): void {
     if (this.#unsettled > 0) {
       this.writer.free(this.#unsettled);
@@ -230,7 +243,10 @@ export class LaneClient {
     this.#runRing = -1;
   }
 
-  /** Finds the next run of replies of the current route. Returns false if there is none. */
+  /**
+   * Advances to the next record of consecutive replies from the replica that serves the lane. Returns false if there is
+   * none.
+   */
   #nextRun(): boolean {
     if (this.routedTo < 0) return false;
     const consumer = this.#consumers[this.routedTo] as RingConsumer;
@@ -251,7 +267,10 @@ export class LaneClient {
     return Atomics.load(this.writer.words, LANE_ROUTE_CHANGE_WORD);
   }
 
-  /** Makes a run the current one, skipping replies that were already delivered. Handles the opening of the session. */
+  /**
+   * Prepares the record of consecutive replies at `at` for delivery, skipping replies that were already delivered.
+   * Returns false if none remain, or if the record is the response that opens the session.
+   */
   #takeRun(consumer: RingConsumer, at: number, high: number): boolean {
     const word = at >> 2;
     const numbers = this.#numbers;
@@ -293,13 +312,16 @@ export class LaneClient {
     const id = consumer.words[payload];
     const last = fromWords(consumer.words[payload + 2], consumer.words[payload + 3]);
     this.writer.free(1);
-    if (this.writer.isResumed) this.#goOn(last);
+    if (this.writer.isResumed) this.#resumeNumbering(last);
     this.writer.setSession(id);
     this.isOpen = true;
   }
 
-  /** Continues the numbering of a resumed session. A new route tells the worker the next number. */
-  #goOn(last: number): void {
+  /**
+   * Continues the request numbers of a resumed session after `last`. Routing the lane again makes the worker read the
+   * new starting number.
+   */
+  #resumeNumbering(last: number): void {
     this.lastApplied = last;
     this.writer.beginAt(last + 1);
     this.#numbers[EXPECTED] = last + 1;
@@ -339,7 +361,7 @@ export class LaneClient {
     return delivered;
   }
 
-  /** The session has ended, so nothing in flight will be answered. */
+  /** Records that the session has ended, so that no command in flight will be answered. */
   #ended(status: number, delivered: number): number {
     this.endStatus = status;
     this.#repliesLeft = 0;

@@ -20,18 +20,21 @@ import type { Router } from './router.ts';
 
 /** What the registry needs from the workers. */
 export interface LaneWorkers {
-  /** Returns the doorbells of the workers that host `group`, by replica. */
+  /** Returns the objects that wake the workers hosting `group`, indexed by replica. */
   bellsOf(group: GroupId): readonly Bell[];
-  /** If `isKept`, the lane's session outlives this handle. */
+  /** Tells the workers about a new lane. If `isKept`, the lane's session outlives this handle. */
   announce(lane: LaneClient, isKept: boolean): void;
   withdraw(laneId: number, group: GroupId): void;
 }
 
-/** The index of a group's lane count, over all threads, in `counts`. Word 0 holds the last lane id. */
+/**
+ * Returns the index of the word in `counts` that holds a group's number of lanes across all threads. Word 0 holds the
+ * last lane id.
+ */
 const countOf = (group: GroupId): number => 1 + group;
 
 export class LaneRegistry {
-  /** Shared with the registries of other threads. */
+  /** The last lane id and the number of lanes per group. This memory is shared with the registries of other threads. */
   readonly counts: SharedArrayBuffer;
   readonly #countWords: Int32Array;
   readonly #config: EngineConfig;
@@ -57,7 +60,10 @@ export class LaneRegistry {
     return this.#make(group, kind, nonce, nonce, false);
   }
 
-  /** Creates a lane whose session outlives this handle. If `attempt` differs from `nonce`, it resumes the session. */
+  /**
+   * Creates a lane whose session outlives this handle. `nonce` identifies the session. If `attempt` equals `nonce`, the
+   * session is new; otherwise an existing session is resumed.
+   */
   makeKept(group: GroupId, nonce: number, attempt: number): LaneClient {
     const lane = this.#make(group, LANE_WRITES, nonce, attempt, true);
     this.#kept.add(lane);
@@ -96,7 +102,7 @@ export class LaneRegistry {
     return client;
   }
 
-  /** Records that a lane has been withdrawn from the workers. */
+  /** Decrements the group's lane count, after a lane has been removed from the workers. */
   uncount(group: GroupId): void {
     Atomics.sub(this.#countWords, countOf(group), 1);
   }
@@ -122,7 +128,7 @@ export class LaneRegistry {
     return this.#endings.count;
   }
 
-  /** Returns the amount of work done. */
+  /** Polls the lanes whose sessions are being ended. Returns the number of replies and removals handled. */
   poll(): number {
     return this.#endings.poll();
   }

@@ -40,17 +40,17 @@ export class Lane {
     return this.#client.words;
   }
 
-  /** True once the log has opened the session, so that commands can be claimed. */
+  /** True once the shard has opened the lane's session. Until then, `claim` returns -1. */
   get isOpen(): boolean {
     return this.#client.isOpen;
   }
 
-  /** The number of commands that are published and whose replies `poll` has not yet delivered. */
+  /** The number of commands that `publish` has sent and whose replies `poll` has not yet delivered. */
   get inFlight(): number {
     return this.#client.inFlight;
   }
 
-  /** The request number of the last published command. Numbers start at 1. */
+  /** The request number of the last command that `publish` has sent. Numbers start at 1. */
   get lastNumber(): number {
     return this.#client.lastNumber;
   }
@@ -84,7 +84,7 @@ export class Lane {
     this.#client.publish();
   }
 
-  /** Discards everything claimed since the last publish. */
+  /** Discards the payloads reserved with `claim` since the last `publish`. */
   abandon(): void {
     this.#client.abandon();
   }

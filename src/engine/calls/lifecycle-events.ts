@@ -4,7 +4,10 @@ import type { Topology } from '../workers/topology.ts';
 
 const LIFECYCLE = channel('synod:lifecycle');
 
-/** `event` is 'opened', 'closed' or the name of a handle event. The message also contains the fields of `details`. */
+/**
+ * Publishes an event on the diagnostics channel, together with the fields of `details`. `event` is 'opened', 'closed'
+ * or the name of an event that handles emit.
+ */
 export function publishLifecycle(event: string, details: unknown): void {
   if (!LIFECYCLE.hasSubscribers) return;
   const fields = typeof details === 'object' && details !== null ? details : { message: details };

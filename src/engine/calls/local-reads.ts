@@ -30,20 +30,23 @@ import type { Callee } from './tracing.ts';
 import { validateCallOptions } from './validate.ts';
 
 const QUERY_BYTES = KV_HEADER_BYTES + KEY_BYTES_MAX;
-/** A longer answer comes through the lane, where the copy costs more than the thread hop. */
+/**
+ * The largest answer that is read on the calling thread. Longer answers are left to the worker, because copying them
+ * costs more than the switch of threads.
+ */
 const ANSWER_BYTES = 1 << 15;
 /**
- * Local reads per turn of the event loop, about a millisecond. Further reads use the lane, so that a loop that polls a
- * key cannot starve timers and replies.
+ * The maximum number of local reads per iteration of the event loop, about a millisecond of work. Further reads are
+ * sent to the worker, so that a loop that polls a key cannot starve timers and replies.
  */
 const READS_PER_TURN = 2048;
 
 export class LocalReads {
   readonly #addon: NativeBinding;
-  /** By replica and shard. */
+  /** The shared-memory status of each local replica, indexed by replica and then by shard. */
   readonly #status: readonly (readonly SharedArrayBuffer[])[];
   readonly #hasAllReplicas: boolean;
-  /** The query, followed by the answer. */
+  /** The buffer shared with the addon. It holds the query, followed by the answer. */
   readonly #bytes = new Uint8Array(new SharedArrayBuffer(QUERY_BYTES + ANSWER_BYTES));
   readonly #callees = new WeakMap<Proposals, Callee>();
   readonly #lease = new Float64Array(2);
@@ -61,7 +64,10 @@ export class LocalReads {
     this.#hasAllReplicas = hasAllReplicas;
   }
 
-  /** Returns a callee that answers gets locally if it can, and passes everything else to `lane`. */
+  /**
+   * Returns a wrapper of `lane` that answers single-key gets on this thread if it can, and sends all other queries
+   * through `lane`.
+   */
   calleeFor(lane: Proposals): Callee {
     if (!this.#hasAllReplicas && lane.lane.kind === LANE_READS) return lane;
     return this.#callees.get(lane) ?? this.#open(lane);
@@ -70,7 +76,8 @@ export class LocalReads {
   #open(lane: Proposals): Callee {
     const { shard } = lane;
     const ids = this.#status.map((replica) => windowIdOf(replica[shard]));
-    // The reader keeps the windows alive, so it is opened before the first read through the lane.
+    // The native reader keeps the replicas' read windows (their views of the kv state for other threads) alive. It is
+    // therefore opened before the first read is sent to a worker.
     const reader = this.#addon.readerOpen(this.#bytes, QUERY_BYTES, lane.lane.seen, ids);
     const needsLease = !this.#hasAllReplicas && lane.lane.kind === LANE_READS_LEASE;
     const status = new StatusReader(this.#status[0][shard]);
@@ -86,7 +93,10 @@ export class LocalReads {
     return callee;
   }
 
-  /** True if the lease is valid now. The lane's floor is then at least the read index. */
+  /**
+   * Returns true if this node holds a valid leader lease and has applied the lease's read index. In that case it also
+   * raises `seen`, the lowest log position that later reads may observe, to that index.
+   */
   #holdsLease({ words, seen }: LaneClient, status: StatusReader): boolean {
     const lease = this.#lease;
     if (!loadLease(words, lease) || status.applied < lease[LEASE_INDEX]) return false;
@@ -110,7 +120,10 @@ export class LocalReads {
   }
 }
 
-/** False for options that make the call fail, which the lane then reports. */
+/**
+ * Returns false if the options are invalid, already aborted or leave no time. Such a call takes the normal path to the
+ * worker, which handles these cases.
+ */
 function allowsRead(options: ProposeOptions): boolean {
   return validateCallOptions(options) === undefined && options?.signal?.aborted !== true && (options?.timeout ?? 1) > 0;
 }

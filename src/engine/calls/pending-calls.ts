@@ -7,11 +7,14 @@ import type { Receiver } from '../../api/calls.ts';
 export interface PendingCall {
   receiver: Receiver<unknown>;
   context: unknown;
-  /** On the clock of `performance.now()`. */
+  /** The time at which the call times out, on the clock of `performance.now()`. */
   deadline: number;
 }
 
-/** The deadline of a call that uses the default timeout, until `published` sets the real one. */
+/**
+ * The placeholder deadline of a call that uses the default timeout. `published()` replaces it with the real deadline
+ * when the call is sent.
+ */
 export const DEFAULT_DEADLINE = Number.MAX_VALUE;
 
 const INITIAL_CAPACITY = 64;
@@ -24,7 +27,10 @@ export class PendingCalls {
   #slots = new Array<unknown>(2 * INITIAL_CAPACITY).fill(undefined);
   #deadlines = new Float64Array(INITIAL_CAPACITY).fill(NEVER);
 
-  /** `oldest` is the lowest number that can still get a reply. It keeps its index even if its call has timed out. */
+  /**
+   * Registers a call under its request number. `oldest` is the lowest request number that can still get a reply; its
+   * array entry stays reserved even if that call has timed out.
+   */
   add<C>(number: number, oldest: number, receiver: Receiver<C>, context: C, deadline: number): void {
     while (number - oldest > this.#mask) this.#grow(oldest);
     const index = number & this.#mask;
@@ -50,7 +56,10 @@ export class PendingCalls {
     this.#deadlines = deadlines;
   }
 
-  /** Sets the deadline of those among the `count` calls from `first` that use the default timeout. */
+  /**
+   * Sets `deadline` for the `count` calls starting at request number `first`, except for calls that have their own
+   * timeout.
+   */
   published(first: number, count: number, deadline: number): void {
     for (let i = 0; i < count; i++) {
       const index = (first + i) & this.#mask;
@@ -67,7 +76,9 @@ export class PendingCalls {
     receiver?.reply(context, bytes, offset, length);
   }
 
-  /** Removes a call without settling it. If it has already failed, the result has a receiver that does nothing. */
+  /**
+   * Removes and returns a call without settling it. If the call has already failed, the returned receiver does nothing.
+   */
   remove(number: number): PendingCall {
     const index = number & this.#mask;
     const receiver = (this.#slots[2 * index] as Receiver<unknown> | undefined) ?? NOBODY;

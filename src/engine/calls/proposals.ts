@@ -1,6 +1,7 @@
 /**
- * The calls of one lane. Each command or query is copied into the lane, the calls of one job are published together,
- * and `poll` hands the replies to their receivers in request-number order.
+ * Manages the calls of one lane, the shared-memory channel to a shard. Each command or query is copied into the lane.
+ * The calls made in one synchronous stretch of JavaScript (a job) are published to the worker together, and `poll`
+ * hands the replies to their receivers in request-number order.
  *
  *   send ─▶ capacity? ─▶ claim, copy ─▶ (end of the job) publish ─▶ poll ─▶ receiver
  *              └▶ bounded wait queue
@@ -21,18 +22,25 @@ interface QueuedCall extends PendingCall {
   bytes: Uint8Array;
 }
 
-/** Replies per poll. With more, the results would leave the CPU cache before their callers run. */
+/**
+ * The maximum number of replies delivered per poll. With more, the results would leave the CPU cache before their
+ * callers run.
+ */
 const POLL_LIMIT = 1024;
 /**
- * A job publishes early once it has claimed this much. The workers and the disk then process the first part of a burst
- * while this thread encodes the rest. Smaller parts cost more in WAL writes than they gain.
+ * A burst of calls is sent to the worker early once it reaches this many commands or bytes. The workers and the disk
+ * then process the first part of the burst while this thread encodes the remainder. Smaller parts cost more in WAL
+ * writes than they gain.
  */
 const PUBLISH_COMMANDS = 512;
 const PUBLISH_BYTES = 1 << 18;
-/** Withdrawing costs time for every command in the lane, so it is not repeated at every deadline of a stalled lane. */
+/**
+ * The minimum pause between attempts to take unread commands back from a stalled worker. Each attempt takes time in
+ * proportion to the commands in the lane, so it is not repeated at every call's deadline.
+ */
 const WITHDRAW_PAUSE_MS = 25;
 const NEVER = Number.POSITIVE_INFINITY;
-/** Cheaper than `queueMicrotask`, which creates an async resource. */
+/** Used to schedule microtasks. This is cheaper than `queueMicrotask`, which creates an async resource. */
 const RESOLVED = Promise.resolve();
 
 export class Proposals {
@@ -47,7 +55,10 @@ export class Proposals {
   timeoutCause: () => string | undefined = () => undefined;
   onUse: () => void = () => {};
   readonly #pending = new PendingCalls();
-  /** Calls that wait for capacity, oldest first. An abortable call is its own key, so that an abort finds it. */
+  /**
+   * Calls that wait for space in the lane, oldest first. A call with an abort signal is keyed by its `AbortableCall`,
+   * so that it can be removed when it is aborted.
+   */
   #queue = new Map<object, QueuedCall>();
   #nextDeadline = NEVER;
   #claimed = 0;
@@ -57,7 +68,10 @@ export class Proposals {
   readonly #timeoutMs: number;
   readonly #queueMax: number;
   readonly #refusal: () => SynodError | undefined;
-  /** The worker is woken after the other lanes of this job have published too, so that they share one WAL write. */
+  /**
+   * Makes the commands written so far visible to the worker. The worker is woken one microtask later, after the other
+   * lanes of this thread have done the same, so that all their commands share one WAL write.
+   */
   readonly #flush = (): void => {
     this.#isFlushScheduled = false;
     if (this.#claimed === 0) return;
@@ -128,7 +142,7 @@ export class Proposals {
     this.onUse();
   }
 
-  /** `send` with a promise of a copy of the reply. */
+  /** Like `send`, but returns a promise that resolves with a copy of the reply. */
   propose(bytes: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
     const promise = newPromise<Uint8Array>();
     this.send(bytes, BYTES_RECEIVER, takeResolve<Uint8Array>(), options);
@@ -199,7 +213,10 @@ export class Proposals {
     return deadline;
   }
 
-  /** Reads the clock once for all calls that are published together. It does not wake the worker. */
+  /**
+   * Makes the commands written so far visible to the worker, without waking the worker. The clock is read only once to
+   * set the deadlines of all these calls.
+   */
   #publish(): void {
     assert(this.#claimed > 0, 'there are claims to publish');
     this.#pending.published(this.lane.lastNumber + 1, this.#claimed, this.#deadlineIn(this.#timeoutMs));
@@ -208,7 +225,10 @@ export class Proposals {
     this.lane.publishSilently();
   }
 
-  /** Delivers replies and admits queued calls; returns the work done. An exception ends this session and no other. */
+  /**
+   * Delivers replies and moves queued calls into the lane. Returns the number of calls handled. An exception ends only
+   * this lane's session.
+   */
   poll(): number {
     try {
       return this.#poll();
@@ -255,8 +275,8 @@ export class Proposals {
   }
 
   /**
-   * Moves the commands that no worker has taken back to the head of the queue. They have definitely had no effect, so
-   * they can fail with an error that is safe to retry.
+   * Moves the commands that no worker has read yet from the lane back to the head of the wait queue. They have
+   * definitely had no effect, so they can fail with an error that is safe to retry.
    */
   #withdraw(): boolean {
     if (this.#claimed > 0 || this.keepsNumbers) return false;
@@ -270,7 +290,10 @@ export class Proposals {
     return true;
   }
 
-  /** Fails the calls whose deadline has passed. Receivers run last, because they may make new calls. */
+  /**
+   * Fails the calls whose deadline has passed. Their receivers are notified only after the bookkeeping is done, because
+   * a receiver may make new calls.
+   */
   #expire(): void {
     const now = performance.now();
     if (now < this.#nextDeadline) return;
@@ -296,7 +319,10 @@ export class Proposals {
     this.fail(error, error);
   }
 
-  /** Fails the calls in the lane with `published`, and queued and future calls with `later`. */
+  /**
+   * Fails all calls. Calls already written to the lane get the error `published`; queued and future calls get the error
+   * `later`.
+   */
   fail(published: SynodError, later: SynodError): void {
     this.#failure = later;
     this.#nextDeadline = NEVER;

@@ -1,9 +1,11 @@
 /**
- * Tracks the leader of each group and chooses the local replica that serves its lanes. It reads status blocks only.
+ * Tracks the leader of each group and chooses the local replica that serves the group's lanes (the callers'
+ * shared-memory channels). Each such assignment is a route. The router reads only the status that replicas write to
+ * shared memory.
  *
  *   all members are local   lanes go to the leader's worker, with a new route for each leadership
- *   one node of several     lanes stay with the local replica, which forwards to the leader; each run of its worker
- *                           gets a new route
+ *   one node of several     lanes stay with the local replica, which forwards to the leader; each restart of its
+ *                           worker creates a new route
  */
 import { popcount } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -27,7 +29,10 @@ import type { WorkerSlot } from '../workers/supervisor.ts';
 import { isWhole, type Topology } from '../workers/topology.ts';
 import type { LaneClient } from './lane-client.ts';
 
-/** The router's callbacks. A member is named by its member index, and a replica by its index in this process. */
+/**
+ * The router's callbacks. A `member` argument is an index among the group's members, and a `replica` argument is an
+ * index among the replicas in this process.
+ */
 export interface RouterHost {
   onLeader(group: GroupId, member: MemberIndex): void;
   /** A replica has stopped in this group. `error` names the member and the slot. */
@@ -43,7 +48,10 @@ interface GroupView {
   lanes: LaneClient[];
   /** The member index of the presumed leader, or -1. */
   leader: MemberIndex;
-  /** The replica that the lanes are routed to, or -1. `serial` identifies that route. */
+  /**
+   * The local replica that serves the group's lanes, or -1. `serial` distinguishes successive assignments to the same
+   * replica.
+   */
   server: number;
   serial: number;
   /** A bit mask of the replicas whose error has been reported. */
@@ -57,9 +65,12 @@ interface GroupView {
 }
 
 export interface RouterMemory {
-  /** The status blocks, by replica and group. */
+  /** The shared-memory status of each local replica, indexed by replica and then by group. */
   status: readonly (readonly SharedArrayBuffer[])[];
-  /** Holds a counter of changes in the status blocks. Without it, every poll reads them. */
+  /**
+   * Holds a counter that workers increment when they change `status`. If it is absent, every poll reads all of
+   * `status`.
+   */
   clientDoorbell?: SharedArrayBuffer | undefined;
 }
 
@@ -67,27 +78,30 @@ export interface RouterMemory {
  * Polls to skip while the change counter is unchanged. The next poll checks a batch of groups anyway, so a missed
  * notification only delays a route change.
  */
-const LOOKS_LEFT_OUT = 50;
-/** The number of groups in that batch. Successive batches rotate through all groups. */
-const GROUPS_PER_LOOK = 64;
+const POLLS_SKIPPED = 50;
+/**
+ * The number of groups that are checked in a periodic scan while no change is signaled. Successive scans rotate through
+ * all groups.
+ */
+const GROUPS_PER_SCAN = 64;
 
 export class Router {
   readonly #groups: GroupView[];
   readonly #host: RouterHost;
   readonly #hosted: readonly MemberIndex[];
   readonly #isWhole: boolean;
-  readonly #news: Int32Array | undefined;
+  readonly #changeCounter: Int32Array | undefined;
   readonly #workers: number;
-  /** The change counter at the last check. `#leftOut` counts the polls skipped since. */
+  /** The value of the change counter at the last check. `#skippedPolls` counts the polls skipped since then. */
   #seen = -1;
-  #leftOut = 0;
+  #skippedPolls = 0;
   #roundAt = 0;
-  /** The majority of the local replicas. With fewer running, the group cannot answer. */
+  /** The number of local replicas that form a majority. If fewer are running, the group cannot answer. */
   readonly #quorum: number;
 
   constructor({ status, clientDoorbell }: RouterMemory, host: RouterHost, topology: Topology) {
     this.#host = host;
-    this.#news = clientDoorbell === undefined ? undefined : new Int32Array(clientDoorbell);
+    this.#changeCounter = clientDoorbell === undefined ? undefined : new Int32Array(clientDoorbell);
     this.#workers = topology.workers;
     this.#hosted = topology.hosted;
     this.#isWhole = isWhole(topology);
@@ -127,8 +141,8 @@ export class Router {
   }
 
   /**
-   * Returns the error for lanes of `kind` if the group has failed here. A removed node still serves stale and session
-   * reads.
+   * Returns the error for calls of `kind` (writes, or reads of one consistency) if the group has failed in this process
+   * or the node was removed. A removed node still serves stale and session reads.
    */
   failureOf(group: GroupId, kind = LANE_READS_STALE): SynodError | undefined {
     const { failure, isRemoved } = this.#groups[group];
@@ -163,7 +177,8 @@ export class Router {
   }
 
   /**
-   * Returns an error if the command could add to the state while a local replica is out of memory and would stop at it.
+   * Returns an error if the command could enlarge the state while a local replica is almost out of state memory.
+   * Applying the command could stop that replica.
    */
   growthRefusalOf(group: GroupId, command?: Uint8Array): SynodError | undefined {
     if (!this.#groups[group].isStateFull || (command !== undefined && !mayGrow(command))) return undefined;
@@ -178,35 +193,38 @@ export class Router {
     return this.#groups[group].statuses[replica];
   }
 
-  /** Checks all groups after a change, and otherwise occasionally a batch. Returns the number of changed routes. */
+  /**
+   * Checks all groups for new leaders and errors if a change was signaled; otherwise it occasionally checks some of the
+   * groups. Returns the number of groups whose serving replica changed.
+   */
   check(): number {
     const { length } = this.#groups;
-    if (this.#isNew()) return this.#look(0, length);
-    this.#leftOut += 1;
-    if (this.#leftOut <= LOOKS_LEFT_OUT) return 0;
+    if (this.#isNew()) return this.#scan(0, length);
+    this.#skippedPolls += 1;
+    if (this.#skippedPolls <= POLLS_SKIPPED) return 0;
     const from = this.#roundAt < length ? this.#roundAt : 0;
-    this.#roundAt = Math.min(length, from + GROUPS_PER_LOOK);
-    return this.#look(from, this.#roundAt);
+    this.#roundAt = Math.min(length, from + GROUPS_PER_SCAN);
+    return this.#scan(from, this.#roundAt);
   }
 
-  #look(from: GroupId, end: GroupId): number {
-    this.#leftOut = 0;
+  #scan(from: GroupId, end: GroupId): number {
+    this.#skippedPolls = 0;
     let changed = 0;
     for (let group = from; group < end; group++) {
       const view = this.#groups[group];
       this.#checkErrors(group, view);
       view.isStateFull = isAnyStateFull(view.statuses);
-      changed += this.#isWhole ? this.#followLeader(group, view) : this.#stayHere(group, view);
+      changed += this.#isWhole ? this.#followLeader(group, view) : this.#routeLocally(group, view);
     }
     return changed;
   }
 
   #isNew(): boolean {
-    if (this.#news === undefined) return true;
-    let seen = Atomics.load(this.#news, CLIENT_NEWS_WORD);
+    if (this.#changeCounter === undefined) return true;
+    let seen = Atomics.load(this.#changeCounter, CLIENT_NEWS_WORD);
     for (let replica = 0; replica < this.#hosted.length; replica++) {
       for (let worker = 0; worker < this.#workers; worker++) {
-        // Worker n always hosts group n.
+        // The worker's index can be passed as a group id, because worker n always hosts group n.
         const { isUp, epoch } = this.#host.slot(replica, worker);
         seen += 2 * epoch + (isUp ? 1 : 0);
       }
@@ -234,13 +252,16 @@ export class Router {
     return changed;
   }
 
-  /** Wakes the replicas of a group that lost its leader. They may be quiesced, and no lane is routed to them. */
+  /**
+   * Wakes the replicas of a group that lost its leader, so that they elect a new one. They may be quiesced, and no
+   * command reaches them while there is no leader.
+   */
   #stir(group: GroupId): void {
     for (let replica = 0; replica < this.#hosted.length; replica++)
       this.#host.slot(replica, group).post?.({ kind: 'stir', groupId: group });
   }
 
-  #stayHere(group: GroupId, view: GroupView): number {
+  #routeLocally(group: GroupId, view: GroupView): number {
     const { isUp, epoch } = this.#host.slot(0, group);
     const changed = this.#route(view, isUp ? 0 : -1, isUp ? epoch : 0);
     const { role, leaderHint } = view.statuses[0];
@@ -255,7 +276,10 @@ export class Router {
     return changed;
   }
 
-  /** Returns 1 if the route changed, and otherwise 0. */
+  /**
+   * Assigns the group's lanes to the replica `server`, or to none if it is -1. Returns 1 if the assignment changed, and
+   * otherwise 0.
+   */
   #route(view: GroupView, server: number, serial: number): number {
     if (server === view.server && serial === view.serial) return 0;
     view.server = server;
@@ -302,7 +326,7 @@ function isAnyStateFull(statuses: readonly StatusReader[]): boolean {
   return false;
 }
 
-/** Converts the error in a status block to a `SynodError`. */
+/** Converts the error code in a replica's shared-memory status to a `SynodError`. */
 export function describeError(group: GroupId, replica: MemberIndex, status: StatusReader): SynodError {
   const where = `shard ${group}, replica ${replica}, slot ${status.errorSlot}`;
   switch (status.error) {

@@ -49,7 +49,7 @@ export class Session {
     return this.#proposals.lane.lastApplied;
   }
 
-  /** The request number of the last command that entered the lane. The next command gets the following number. */
+  /** The request number of the last command that this session has sent. The next command gets the following number. */
   get lastNumber(): number {
     return this.#proposals.lastNumber;
   }
@@ -85,7 +85,7 @@ export class Session {
     this.#host.closeSession(this.#proposals, isOver);
   }
 
-  /** Resolves when the log has opened or resumed the session. */
+  /** Resolves when the shard has opened or resumed the session. */
   async opened(timeoutMs: number): Promise<this> {
     const { lane } = this.#proposals;
     const deadline = performance.now() + timeoutMs;

@@ -1,6 +1,7 @@
 /**
- * The handle of another application thread. Its lanes go directly to the workers, which ring its own doorbell. The
- * thread that opened the engine only learns when lanes open and close.
+ * The handle of an application thread other than the one that opened the engine. It exchanges commands and replies
+ * directly with the workers through its own lanes in shared memory. The thread that opened the engine is told only when
+ * a lane opens or closes.
  */
 import { MessagePort } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
@@ -31,16 +32,16 @@ export class ThreadHandle extends Handle {
   readonly #doorbell: SharedArrayBuffer;
   readonly #workers: readonly WorkerView[];
 
-  constructor(port: MessagePort, birth: ThreadInit) {
+  constructor(port: MessagePort, init: ThreadInit) {
     const clientDoorbell = new SharedArrayBuffer(4 * DOORBELL_WORDS);
-    super({ ...birth, config: { ...birth.config, logger: undefined }, clientDoorbell });
-    this.machine = birth.config.machine;
+    super({ ...init, config: { ...init.config, logger: undefined }, clientDoorbell });
+    this.machine = init.config.machine;
     this.#port = port;
-    this.#mayUpgrade = birth.mayUpgrade;
+    this.#mayUpgrade = init.mayUpgrade;
     this.#doorbell = clientDoorbell;
-    const { binding } = loadNative(birth.config.native);
-    this.#workers = birth.blocks.map((block) =>
-      seeWorker(block, binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block)),
+    const { binding } = loadNative(init.config.native);
+    this.#workers = init.blocks.map((block) =>
+      workerView(block, binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block)),
     );
     port.on('message', (message: ToThread) => {
       if (message.kind === 'restart') this.onRestart(message.replica, message.worker);
@@ -87,8 +88,8 @@ export class ThreadHandle extends Handle {
   }
 }
 
-/** Returns a view of a worker that reads its shared block. */
-function seeWorker(block: SharedArrayBuffer, waker: AtomicsWaker | NativeWaker): WorkerView {
+/** Returns a view of a worker whose properties read the worker's shared-memory control block. */
+function workerView(block: SharedArrayBuffer, waker: AtomicsWaker | NativeWaker): WorkerView {
   const words = new Int32Array(block);
   return {
     words,
@@ -118,7 +119,8 @@ export async function openPort<M = unknown>(port: MessagePort): Promise<Opened<T
   used.add(port);
   const handle = await new Promise<ThreadHandle>((resolve, reject) => {
     port.once('close', () => reject(closed()));
-    // The handle is created synchronously, so that its listener receives the next message.
+    // The handle is created synchronously, so that its message listener is installed before the port delivers the next
+    // message.
     port.once('message', (message: ToThread) => {
       if (message.kind !== 'birth') reject(closed());
       else resolve((async () => new ThreadHandle(port, message))());

@@ -17,7 +17,7 @@ import type { HandleParts } from './handle.ts';
 export interface ThreadInit extends Omit<HandleParts, 'config' | 'clientDoorbell' | 'laneCounts'> {
   config: Omit<EngineConfig, 'logger'>;
   laneCounts: SharedArrayBuffer;
-  /** The worker blocks, by replica and worker. */
+  /** The shared-memory control block of each worker, ordered by replica and then by worker. */
   blocks: SharedArrayBuffer[];
   /** True if every member understands the commands of an upgraded kv machine. */
   mayUpgrade: boolean;
@@ -41,7 +41,7 @@ interface ThreadHost {
 /** The lanes of one thread, by id. */
 type ThreadLanes = Map<number, { lanes: readonly LaneData[]; isKept: boolean }>;
 
-const LOOK_MS = 5;
+const POLL_MS = 5;
 
 export class ThreadPorts {
   readonly #host: ThreadHost;
@@ -52,19 +52,25 @@ export class ThreadPorts {
     this.#host = host;
   }
 
-  /** Creates a channel and returns the thread's end. `birth` may wait until the routing of keys is known. */
-  open(birth: Promise<ThreadInit>): MessagePort {
+  /**
+   * Creates a message channel and returns the port for the other thread. `init` is the first message, and may stay
+   * pending until the node knows how keys map to shards.
+   */
+  open(init: Promise<ThreadInit>): MessagePort {
     const { port1, port2 } = new MessageChannel();
     const lanes: ThreadLanes = new Map();
     this.#threads.set(port1, lanes);
     port1.on('message', (message: FromThread) => this.#onMessage(lanes, message));
     port1.on('close', () => this.#onClose(port1, lanes));
     port1.unref();
-    void birth.then((data) => port1.postMessage({ kind: 'birth', ...data } satisfies ToThread));
+    void init.then((data) => port1.postMessage({ kind: 'birth', ...data } satisfies ToThread));
     return port2;
   }
 
-  /** Returns the threads' lanes of a group for the startup data of a worker of `replica`. */
+  /**
+   * Returns the lanes that other threads have open to a group. A starting worker of `replica` receives them in its
+   * startup data.
+   */
   lanesOf(replica: number, group: GroupId): LaneData[] {
     const all = [...this.#threads.values()].flatMap((lanes) => [...lanes.values()].map((each) => each.lanes[replica]));
     return all.filter((lane): lane is LaneData => lane?.groupId === group);
@@ -83,7 +89,7 @@ export class ThreadPorts {
     // Wait at least once, because the announcement of a lane may still be queued. Port messages are delivered after the
     // timers and before `setImmediate`.
     do {
-      await pause(LOOK_MS);
+      await pause(POLL_MS);
       await turn();
     } while ([...this.#threads.values()].some(({ size }) => size > 0) && performance.now() < deadline);
     for (const port of this.#threads.keys()) port.close();

@@ -40,7 +40,7 @@ const CHANNELS = { propose: tracingChannel('synod:propose'), read: tracingChanne
 /** One in this many calls is timed for the monitor. It must be a power of two. */
 const TIMED_EACH = 64;
 const TRACES_PER_SECOND = 10_000;
-/** The unused allowance that is kept for a burst: that of one second. */
+/** The maximum number of unused traces that can be saved up for a burst of calls. It equals one second's allowance. */
 const TRACES_KEPT = TRACES_PER_SECOND;
 const REFILL_MS = 10;
 const BOUNDS_MS = [0.25, 1, 2.5, 10, 25, 100, 250, 1000, 2500, 10_000];
@@ -136,7 +136,8 @@ export class CallTracer {
     options?: ProposeOptions,
   ): void {
     const { start, end, asyncStart, asyncEnd, error: failed } = CHANNELS[operation];
-    // A subscriber may make a call of its own, which would overwrite the store's command buffer.
+    // The command is copied, because a subscriber may make a call of its own, which would overwrite the store's reused
+    // command buffer.
     const isBytes = types.isUint8Array(given) && given.length > 0;
     const bytes = isBytes ? Buffer.from(given) : given;
     const name = (isBytes ? nameOfKvCall(bytes, this.#isKvBeside) : undefined) ?? operation;
@@ -150,7 +151,8 @@ export class CallTracer {
       asyncStart.publish(trace);
       asyncEnd.publish(trace);
     };
-    // The promise puts the final events after `end`, and into the async context of the caller.
+    // The promise ensures that `asyncStart` and `asyncEnd` are published after `end`, and in the async context of the
+    // caller.
     start.runStores(trace, () => {
       const outcome = new Promise<SynodError | undefined>((resolve) => {
         to.send(bytes, observe(receiver, resolve), context, options);

@@ -18,7 +18,10 @@ export function validatePayload(bytes: unknown, bytesMax: number): SynodError | 
   return undefined;
 }
 
-/** Throws if an optional command that does not go through a lane is invalid. */
+/**
+ * Throws if `bytes` is given but is not a valid payload. It checks commands that bypass the normal call path, such as
+ * the last command of a leadership transfer.
+ */
 export function checkBytes(bytes: Uint8Array | undefined, { payloadBytesMax }: { payloadBytesMax: number }): void {
   const refusal = bytes === undefined ? undefined : validatePayload(bytes, payloadBytesMax);
   if (refusal !== undefined) throw refusal;
@@ -60,7 +63,10 @@ function isSignal(signal: AbortSignal | null | undefined): boolean {
   return typeof signal.aborted === 'boolean' && typeof signal.addEventListener === 'function';
 }
 
-/** A view of a transferred buffer has length 0, and copying it throws. */
+/**
+ * Returns true if the buffer of the empty view `bytes` was transferred to another thread. Such a view has length 0, and
+ * copying it throws.
+ */
 function isTransferred(bytes: Uint8Array): boolean {
   try {
     return new Uint8Array(bytes).length > 0;
@@ -81,7 +87,8 @@ const KINDS: ReadonlyMap<string, number> = new Map([
 ]);
 
 /**
- * Returns the kind of lane for a consistency; the default is linearizable. Throws ERR_SYNOD_CONFIG if it is unknown.
+ * Returns the LANE_READS* constant for a read consistency; the default is linearizable. Throws ERR_SYNOD_CONFIG if the
+ * consistency is unknown.
  */
 export function laneKindOf(consistency: string | undefined): number {
   if (consistency === undefined) return LANE_READS;

@@ -7,12 +7,15 @@ import type { LinkStatus, NodeShardStatus } from '../../api/status.ts';
 import { FIRST_START, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 
 const NOTICE_MS = 10_000;
-/** A slow first start is normal, so its warnings mention `synod accept` only from this one on. */
+/**
+ * A slow first start is normal, so during a first start the advice to run `synod accept` appears only after this many
+ * warnings.
+ */
 const FIRST_START_NOTICES = 30;
 
 export interface Noticed {
   readonly links: readonly Pick<LinkStatus, 'node' | 'state' | 'reason'>[];
-  /** Slow if there are thousands of shards. */
+  /** Returns the node's status. The call is slow if there are thousands of shards. */
   status(): { shards: readonly Pick<NodeShardStatus, 'leader' | 'role'>[] };
   warn(text: string): void;
 }
@@ -20,8 +23,8 @@ export interface Noticed {
 type Doubtful = Pick<OpenedNodeDirectory, 'isUnverified' | 'isRolledBack' | 'doubt'>;
 
 /**
- * Starts the warnings and returns a function that stops them. `path` is the data directory, or undefined for volatile
- * logs.
+ * Starts the periodic warnings and returns a function that stops them. `path` is the data directory, or undefined if
+ * the logs are kept in memory.
  */
 export function warnWhileRejoining(
   node: Noticed,
@@ -33,17 +36,19 @@ export function warnWhileRejoining(
   const timer = setInterval(() => {
     notices += 1;
     const isEarly = directory.doubt === FIRST_START && notices < FIRST_START_NOTICES;
-    const text = directory.isUnverified ? noticeOf(node, directory, isEarly ? undefined : path) : lossOf(node);
+    const text = directory.isUnverified
+      ? unverifiedWarning(node, directory, isEarly ? undefined : path)
+      : lostLogWarning(node);
     if (text !== '') node.warn(text);
   }, everyMs);
   timer.unref();
   return () => clearInterval(timer);
 }
 
-function noticeOf(node: Noticed, { doubt, isRolledBack }: Doubtful, path: string | undefined): string {
+function unverifiedWarning(node: Noticed, { doubt, isRolledBack }: Doubtful, path: string | undefined): string {
   const away = node.links.filter(({ state }) => state !== 'up');
-  const standsStill = isRolledBack && node.status().shards.some(({ leader }) => leader === 0);
-  if (away.length === 0 && !standsStill) return '';
+  const isStalled = isRolledBack && node.status().shards.some(({ leader }) => leader === 0);
+  if (away.length === 0 && !isStalled) return '';
   const why = `This node does not vote yet: ${doubt}.`;
   const knowing = away.filter(({ reason }) => reason === 'wrongIncarnation');
   if (knowing.length > 0)
@@ -59,10 +64,10 @@ function noticeOf(node: Noticed, { doubt, isRolledBack }: Doubtful, path: string
 }
 
 /**
- * The warning for a node that lost votes. It needs the promise of every other voter before it votes or truncates its
- * log.
+ * Returns the warning for a node that lost its log, or '' if no warning is due. Such a node needs a promise from every
+ * other voter before it votes or truncates its log.
  */
-function lossOf(node: Noticed): string {
+function lostLogWarning(node: Noticed): string {
   const away = node.links.filter(({ state }) => state !== 'up');
   if (away.length === 0 || node.status().shards.every(({ role }) => role !== 'rejoining')) return '';
   return `This node lost its log and does not vote yet: it waits for ${namesOf(away)}. Start ${namesOf(away)} with the existing directory. If that is gone, use synod member replace, or synod recover if the other voters are not a majority.`;

@@ -1,6 +1,7 @@
 /**
- * Passes generation stamps and exclusions between a node's directory and its transport worker. The node's own stamp is
- * durable before a peer sees it, and a peer's stamp is durable before its link carries frames.
+ * Passes generation stamps and member exclusions between a node's data directory and its transport worker. A generation
+ * stamp changes as a node runs, so peers that remember it can detect a rolled-back disk. The node's own stamp is
+ * durable before a peer sees it, and a peer's stamp is durable before the link to that peer carries frames.
  *
  *   'seen' ─────▶ store ─▶ 'kept': the link proceeds
  *   'wentBack' ─▶ store the rollback ─▶ restart the group workers ─▶ 'stamps': links are allowed again
@@ -32,12 +33,15 @@ export class StampExchange {
   readonly #nodeIds: readonly number[];
   readonly #directory: OpenedNodeDirectory;
   readonly #node: StampedNode;
-  readonly #keeper: StampRenewal;
+  readonly #renewal: StampRenewal;
   readonly #endNotice: () => void;
-  readonly #absentees: ExcludedMembers | undefined;
+  readonly #excludedMembers: ExcludedMembers | undefined;
   #isShutOut = false;
 
-  /** `nodeIds` is indexed by member index. The stamp is renewed while `workers` write. */
+  /**
+   * `nodeIds` is indexed by member index. The node's generation stamp is renewed periodically as long as `workers`
+   * write to their WALs.
+   */
   constructor(
     nodeIds: readonly number[],
     directory: OpenedNodeDirectory,
@@ -48,9 +52,9 @@ export class StampExchange {
     this.#directory = directory;
     this.#node = node;
     const { home, incarnation } = directory;
-    this.#absentees = home === undefined ? undefined : new ExcludedMembers(home, incarnation);
+    this.#excludedMembers = home === undefined ? undefined : new ExcludedMembers(home, incarnation);
     this.#endNotice = warnWhileRejoining(node, directory, home);
-    this.#keeper = new StampRenewal({
+    this.#renewal = new StampRenewal({
       workers,
       renew: async (worked) => {
         if (await directory.renew(worked)) this.tell();
@@ -59,56 +63,60 @@ export class StampExchange {
     });
   }
 
-  /** Renews and announces the stamp a last time, after the workers have stopped. */
+  /** Renews and announces the generation stamp a last time. Call it after the workers have stopped. */
   close(): Promise<void> {
     this.#endNotice();
-    return this.#keeper.close();
+    return this.#renewal.close();
   }
 
-  /** The state that the transport worker uses in handshakes. */
+  /** This node's generation stamps and member exclusions, which the transport worker uses in handshakes. */
   get own(): OwnStamps {
     const { starts, isUnverified, hasLostState } = this.#directory;
-    const givenUp = this.#absentees?.givenUp ?? [];
+    const givenUp = this.#excludedMembers?.givenUp ?? [];
     return {
       starts,
       isSure: !isUnverified && !hasLostState,
       givenUp,
       isShutOut: this.#isShutOut,
-      excluded: this.#absentees?.refused ?? [],
-      isPaused: this.#absentees?.isPending === true,
+      excluded: this.#excludedMembers?.refused ?? [],
+      isPaused: this.#excludedMembers?.isPending === true,
     };
   }
 
-  /** The exclusions that are durable here. */
+  /** The records of excluded members that this node has stored durably. */
   get exclusions(): readonly Exclusion[] {
-    return this.#absentees?.shared ?? [];
+    return this.#excludedMembers?.shared ?? [];
   }
 
   /**
-   * Stores the exclusions that node `id` knows, which are undefined if its version has none. `known` has the newest
-   * members that either node knows, with the incarnations that node `id` has seen.
+   * Stores the member exclusions that node `id` has reported. `told` is undefined if that node's version does not
+   * support exclusions. `known` has the newest member set that either node knows, with the incarnations that node `id`
+   * has seen.
    */
   onExclusions(id: number, told: readonly Exclusion[] | undefined, known?: KnownMembers): void {
     const before = JSON.stringify(this.own);
     this.#keep(`the exclusions of node ${id}`, () => {
-      this.#absentees?.merge(told ?? []);
-      if (known !== undefined) this.#absentees?.review(known);
-      if (known?.voters.includes(id) !== false) this.#absentees?.confirm(id, told);
+      this.#excludedMembers?.merge(told ?? []);
+      if (known !== undefined) this.#excludedMembers?.review(known);
+      if (known?.voters.includes(id) !== false) this.#excludedMembers?.confirm(id, told);
     });
     if (JSON.stringify(this.own) !== before) this.tell();
-    if (this.#absentees?.isExcluded !== true || this.#isShutOut) return;
+    if (this.#excludedMembers?.isExcluded !== true || this.#isShutOut) return;
     this.#node.tellTransport({ kind: 'leave' });
     this.#shutOut(id);
   }
 
-  /** Sends the current state to the transport worker. `isAnew` is true after a rollback. */
+  /**
+   * Sends this node's generation stamps and exclusions to the transport worker. `isAnew` is true after a disk rollback
+   * was detected.
+   */
   tell(isAnew = false): void {
     this.#node.tellTransport({ kind: 'stamps', stamps: this.own, isAnew });
   }
 
   /**
-   * Stores a peer's stamp, so that a later rollback of its disk is detected. If the write fails the link proceeds
-   * anyway: a full disk must not partition the cluster.
+   * Stores a peer's generation stamp, so that a later rollback of the peer's disk is detected. If the write fails, the
+   * link proceeds anyway, because a full disk must not partition the cluster.
    */
   onSeen({ memberIndex, incarnation, bootCounter, mark, beat }: Told<'seen'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
@@ -125,10 +133,11 @@ export class StampExchange {
   /** A handshake with a member has succeeded. */
   onHello({ memberIndex, level, incarnation = 0 }: Told<'told'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
-    const before = this.#absentees?.givenUp;
-    this.#keep(`that node ${id} has connected`, () => this.#absentees?.meet(id, incarnation));
-    if (this.#absentees?.givenUp !== before) this.tell();
-    // The first release answers no probe, and so cannot confirm anything.
+    const before = this.#excludedMembers?.givenUp;
+    this.#keep(`that node ${id} has connected`, () => this.#excludedMembers?.meet(id, incarnation));
+    if (this.#excludedMembers?.givenUp !== before) this.tell();
+    // Protocol level 0 is Synod's first release, which answers no probes. Such a peer can never confirm an exclusion,
+    // so it is recorded as not supporting them.
     if (level === 0) this.onExclusions(id, undefined);
   }
 
@@ -138,14 +147,17 @@ export class StampExchange {
 
   #shutOut(id: number): void {
     this.#isShutOut = true;
-    this.#keep('that this node was excluded', () => this.#absentees?.shutOut(id));
+    this.#keep('that this node was excluded', () => this.#excludedMembers?.shutOut(id));
     this.#node.warn(`This node is excluded from the cluster: ${givenUpText(id)}`);
   }
 
-  /** This node served on its own from an outdated directory. Its log may differ from the cluster's, so it stays apart. */
+  /**
+   * Disconnects this node permanently, after node `by` has shown that it served alone from an outdated directory. Its
+   * log may have diverged from the cluster's.
+   */
   onFork(by: number): void {
     this.#isShutOut = true;
-    this.#keep('that this directory is outdated', () => this.#absentees?.shutOut(by));
+    this.#keep('that this directory is outdated', () => this.#excludedMembers?.shutOut(by));
     this.#node.tellTransport({ kind: 'leave' });
     this.#node.warn(
       `This node has stopped serving: it ran alone from an outdated directory, and node ${by} knows a later state. Writes that it accepted since exist only here. If three or more members vote, start it with an empty directory, the current members and lostReplicas: 'rejoin'. Otherwise choose the data to keep with synod recover.`,

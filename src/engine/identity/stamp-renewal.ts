@@ -1,11 +1,14 @@
-/** Renews the local stamps while the logs grow, so that an older state of a disk can be told from the newest one. */
+/**
+ * Periodically renews the generation stamp in the data directory while the WALs grow, so that a disk that was rolled
+ * back to an older state can be detected.
+ */
 import { STAMP_RENEWAL_MS } from '../../base/limits.ts';
 import { durableWordOf } from '../../platform/memory/layout.ts';
 import type { WorkerMemory } from '../workers/shared-memory.ts';
 
 export interface StampKeeperPorts {
   workers: readonly Pick<WorkerMemory, 'block' | 'logs'>[];
-  /** `worked` is true if a log was written since the last renewal. */
+  /** Renews the generation stamp. `worked` is true if a WAL was written since the last renewal. */
   renew(worked: boolean): Promise<unknown>;
   warn(text: string): void;
 }
@@ -51,8 +54,8 @@ export class StampRenewal {
   }
 
   /**
-   * The sum of the durable submissions of all local logs. It wraps around and resets with a worker, so only a change is
-   * meaningful.
+   * Returns the number of completed writes, summed over all local WALs. The counters wrap around and are reset when a
+   * worker restarts, so only a change of the sum is meaningful.
    */
   #submissions(): number {
     let sum = 0;

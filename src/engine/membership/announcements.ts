@@ -14,37 +14,50 @@ import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts
 import type { AboutCluster } from './description.ts';
 
 const PROBE_MS = 200;
-/** Without a change of members there is nothing to announce, and one probe in this many rounds is enough. */
+/**
+ * If there is no membership change or exclusion to announce, disconnected members are probed only once in this many
+ * timer rounds.
+ */
 const QUIET_ROUNDS = 5;
 /** The timeout of a probe. */
 export const ANSWER_MS = 800;
-/** The rounds for which a new directory with one or two voters waits before it leads. */
+/**
+ * The number of probe rounds that a node with a new directory waits before it may lead, if the cluster has only one or
+ * two voters.
+ */
 const FIRST_START_ROUNDS = 3;
 /**
- * The same for a directory that may be outdated: 4 s. After a power cut, a peer first has to notice that its old link
- * is silent, and then let a probe that is in flight time out, before its next probe can arrive.
+ * The number of probe rounds (4 s) that a restarted node waits before it may lead, if its directory may be outdated.
+ * The wait must allow a peer's probe to arrive: after a power cut, the peer first has to notice that its old link is
+ * silent, and then let a probe in flight time out.
  */
 const RESTART_ROUNDS = Math.ceil((SILENT_MS_MAX + HOUSEKEEPING_MS_MAX + ANSWER_MS) / PROBE_MS) + 3;
 
 export interface AnnouncementPorts {
   id: number;
   directory: Pick<OpenedNodeDirectory, 'clusterId' | 'isUnverified' | 'boots' | 'hasLedUnconfirmed'>;
-  /** Shared with the start data of the workers. */
+  /**
+   * The newest epoch that a peer has announced, and whether this node is barred from leading. The workers' startup data
+   * refers to the same object.
+   */
   standing: Standing;
   set(): MemberSet;
   isUp(place: number): boolean;
-  /** Resolves with the member's description, or with '' if it does not answer. */
+  /** Resolves with the member's JSON description of the cluster, or with '' if the member does not answer. */
   probe(member: MemberEntry, announces: boolean): Promise<string>;
   exclusions(): readonly Exclusion[];
-  /** Node `by` of this cluster has described itself. */
+  /** Called when node `by`, which belongs to this cluster, has sent its view of the cluster. */
   onDescription(by: number, about: AboutCluster): void;
-  /** Node `by` has answered a probe. */
+  /** Called when a probe of node `by` has finished. `text` is '' if the node did not answer. */
   onAnswer(by: number, text: string): void;
-  /** `standing` has changed. */
+  /** Sends `standing` to the workers after it has changed. */
   publish(): void;
 }
 
-/** The standing with which a node starts. */
+/**
+ * Returns a starting node's `Standing`. The node is barred from leading at first if it could form a quorum from an
+ * outdated directory.
+ */
 export function initialStanding(
   set: MemberSet,
   { isUnverified }: Pick<OpenedNodeDirectory, 'isUnverified'>,
@@ -57,7 +70,10 @@ export function initialStanding(
 export class Announcements {
   readonly #ports: AnnouncementPorts;
   readonly #probing = new Set<number>();
-  /** The exclusions that each member reported last; undefined for a version that has none. */
+  /**
+   * A fingerprint of the member exclusions that each peer last reported, by node id. The value is undefined if the
+   * peer's version does not support exclusions.
+   */
   readonly #knownTo = new Map<number, string | undefined>();
   #timer: NodeJS.Timeout | undefined;
   #rounds = 0;
@@ -67,7 +83,7 @@ export class Announcements {
     this.#ports = ports;
   }
 
-  /** Called once the node listens. */
+  /** Starts the periodic probes. Called once the node listens for peers. */
   start(): void {
     this.#timer ??= setInterval(() => this.#round(), PROBE_MS).unref();
   }
@@ -77,14 +93,17 @@ export class Announcements {
     clearInterval(this.#timer);
   }
 
-  /** The node has served from an outdated directory, and must never lead again. */
+  /** Permanently bars this node from leading, because it has served from an outdated directory. */
   holdForever(): void {
     this.#ports.standing.isHeld = true;
     this.#ports.publish();
     this.close();
   }
 
-  /** Returns the description if it is of this cluster and names a later epoch that follows from the known one. */
+  /**
+   * Processes the cluster description that node `by` sent. Returns the description only if it belongs to this cluster
+   * and has a later member set that is a valid successor of the known one.
+   */
   receive(by: number, text: string): AboutCluster | undefined {
     const about = parse(text);
     const known = this.#ports.set();
@@ -107,7 +126,7 @@ export class Announcements {
     const own = fingerprint(this.#ports.exclusions());
     const announces = epoch > 1 || own !== '';
     if (removed.includes(id) || (!announces && this.#rounds % QUIET_ROUNDS !== 0)) return;
-    // A linked member is probed too until it has the same exclusions.
+    // A connected member is probed too, until it reports the same member exclusions as this node.
     const differs = (other: number): boolean =>
       own !== '' && (!this.#knownTo.has(other) || (this.#knownTo.get(other) ?? own) !== own);
     for (const member of members) {
@@ -116,7 +135,10 @@ export class Announcements {
     }
   }
 
-  /** Ends the hold once all members are linked or the wait is over, and records whether a peer has confirmed the node. */
+  /**
+   * Allows this node to lead once all members are connected or the startup wait is over. Also records in the directory
+   * whether the node may have led before its peers confirmed that the directory is current.
+   */
   #review(unlinked: number): void {
     const { directory, standing, set, publish } = this.#ports;
     const isConfirmed = !directory.isUnverified && unlinked === 0;
@@ -126,7 +148,8 @@ export class Announcements {
       if (isConfirmed && set().members.length > 1) directory.hasLedUnconfirmed = false;
       else if (isReleased && !directory.isUnverified) directory.hasLedUnconfirmed = true;
     } catch {
-      // reason: a full disk must not keep the node from serving, and the next write of the file includes the flag.
+      // reason: a full disk must not keep the node from serving, and the next write of the node's metadata file
+      // includes `hasLedUnconfirmed`.
     }
     if (!isReleased) return;
     standing.isHeld = false;

@@ -30,7 +30,7 @@ import { MembershipTracker } from './tracker.ts';
 const ASK_AGAIN_MS = 150;
 /** The longest delay that `setTimeout` supports. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
-/** The hello LEVEL of the first version that supports changes of members. */
+/** The lowest protocol version (LEVEL in the handshake) that supports membership changes. */
 const CHANGES_LEVEL = 2;
 
 /** The target members. Entries of `status().members` are accepted; a standby among them stays a standby. */
@@ -52,7 +52,7 @@ export interface MembersHost {
   postEach(message: (worker: number) => ControlMessage): void;
   transport(message: TransportControl): void;
   isUp(place: MemberIndex): boolean;
-  /** The number of chosen slots known here, summed over all shards. */
+  /** The number of slots that this node knows to be chosen, summed over all shards. */
   slots(): number;
   warn(text: string): void;
 }
@@ -68,10 +68,16 @@ export interface NodeMembersParts {
   memory: Pick<SharedMemory, 'linkTo'>;
   workers: number;
   ask: ReturnType<typeof makeAsk>;
-  /** Shared with the start data of the workers. */
+  /**
+   * The newest epoch that a peer has announced, and whether this node is barred from leading. The workers' startup data
+   * refers to the same object.
+   */
   standing?: Standing;
   exclusions?: Pick<StampExchange, 'exclusions' | 'onExclusions'> | undefined;
-  /** This node has led on its own from a directory that node `by` knows to be outdated. */
+  /**
+   * Called when node `by` reveals that this node's directory is outdated, after this node has already led alone from
+   * that directory.
+   */
   onFork?(by: number): void;
 }
 
@@ -140,7 +146,7 @@ export class MembershipChanges {
       isChanging: () => this.isChanging,
       members: () => this.entries,
       own: () => this.#own,
-      tell: () => this.#tell(),
+      tell: () => this.#publishDescription(),
       ask: async ({ id, host, port }) => {
         const answer = await parts.ask({ nodeId: id, host, port }, ANSWER_MS).catch(() => undefined);
         return answer === undefined || answer.about === ''
@@ -155,7 +161,7 @@ export class MembershipChanges {
     this.#announcements.start();
   }
 
-  /** Node `by` sent its description with a probe, or in the answer to one. */
+  /** Handles the cluster description that node `by` sent with a probe or in response to a probe. */
   onAnnouncement(by: number, text: string): void {
     const about = this.#announcements.receive(by, text);
     if (about === undefined) return;
@@ -177,7 +183,7 @@ export class MembershipChanges {
     return isSoleVoter && !directory.isUnverified && (!this.#standing.isHeld || directory.hasLedUnconfirmed === true);
   }
 
-  /** This node never leads or probes again. */
+  /** Permanently stops this node from leading and from probing its peers. */
   stopLeading(): void {
     this.#announcements.holdForever();
   }
@@ -198,9 +204,12 @@ export class MembershipChanges {
     this.#host.postEach(() => ({ kind: 'standing', standing: this.#standing }));
   }
 
-  /** Updates what probes are told, after a peer's stamp has changed. */
+  /**
+   * Refreshes the cluster description with which this node answers probes. Call it after a peer's generation stamp has
+   * changed.
+   */
   refresh(): void {
-    this.#tell();
+    this.#publishDescription();
   }
 
   get epoch(): number {
@@ -248,8 +257,8 @@ export class MembershipChanges {
     if (!Array.isArray(named) || !named.every(Number.isSafeInteger))
       throw invalidOption('standbys', String(named), 'a list of ids');
     const standbys = [...named, ...list.filter(isStandby).map(({ id }) => id)];
-    const patienceMs = resolveTimeout(timeout ?? this.#parts.timeoutMs);
-    if (patienceMs < 0) throw invalidOption('timeout', timeout, 'a non-negative number of milliseconds');
+    const timeLimitMs = resolveTimeout(timeout ?? this.#parts.timeoutMs);
+    if (timeLimitMs < 0) throw invalidOption('timeout', timeout, 'a non-negative number of milliseconds');
     const stranger = standbys.find((id) => wanted.every((member) => member.id !== id));
     if (stranger !== undefined)
       throw impossible(`Node ${stranger} is listed as a standby but not as a member. Add it to the members.`);
@@ -258,7 +267,7 @@ export class MembershipChanges {
     if (old !== undefined)
       throw impossible(`Node ${old} runs a version that does not support this change. Upgrade every node first.`);
     const looked = await Promise.all(
-      wanted.map((member) => this.#look(member, !standbys.includes(member.id), present)),
+      wanted.map((member) => this.#verifyMember(member, !standbys.includes(member.id), present)),
     );
     // Another change may have completed while the new nodes were probed.
     if (epoch !== undefined && epoch !== this.epoch)
@@ -270,16 +279,16 @@ export class MembershipChanges {
     this.#requireQuorum(looked, present, 'Too few of the new voters are reachable');
     const warning = evenWarning(looked.filter(({ isVoter }) => isVoter).length);
     if (warning !== undefined) this.#host.warn(warning);
-    await this.#wait(looked, patienceMs);
+    await this.#wait(looked, timeLimitMs);
   }
 
-  async #wait(wanted: readonly WantedMember[], patienceMs: number): Promise<void> {
+  async #wait(wanted: readonly WantedMember[], timeLimitMs: number): Promise<void> {
     const late = (): void => {
       const text =
         'The membership change has not finished yet, and continues. Repeat the request, or check status().members. A change needs a majority of the voters; without one, see synod recover.';
       this.#membership.giveUp(new SynodError('ERR_SYNOD_MEMBERS_BUSY', text));
     };
-    const timer = Number.isFinite(patienceMs) ? setTimeout(late, Math.min(patienceMs, TIMER_MS_MAX)) : undefined;
+    const timer = Number.isFinite(timeLimitMs) ? setTimeout(late, Math.min(timeLimitMs, TIMER_MS_MAX)) : undefined;
     try {
       await this.#membership.change(wanted);
     } finally {
@@ -287,8 +296,15 @@ export class MembershipChanges {
     }
   }
 
-  /** A member at its known address needs no check. A new or moved one must answer a probe. */
-  async #look({ id, host, port }: Member, isVoter: boolean, { members, removed }: MemberSet): Promise<WantedMember> {
+  /**
+   * Verifies one requested member and returns its entry for the new member set. A member at its known address needs no
+   * check; a new member, or one with a new address, must answer a probe.
+   */
+  async #verifyMember(
+    { id, host, port }: Member,
+    isVoter: boolean,
+    { members, removed }: MemberSet,
+  ): Promise<WantedMember> {
     const known = members.find((member) => member.id === id);
     const wanted = { id, host, port, isVoter, incarnation: known?.incarnation ?? 0 };
     const isThere = known !== undefined && known.host === host && known.port === port;
@@ -341,10 +357,10 @@ export class MembershipChanges {
     for (const member of come) this.#link(member);
     for (const { place, host, port } of moved)
       this.#host.transport({ kind: 'address', memberIndex: place, host, port });
-    this.#tell();
+    this.#publishDescription();
   }
 
-  #tell(): void {
+  #publishDescription(): void {
     this.#host.transport({ kind: 'about', text: this.#description });
   }
 
@@ -360,7 +376,7 @@ export class MembershipChanges {
       voters: members.filter(({ isVoter }) => isVoter).map(({ id }) => id),
       others: others.map(({ id, incarnation }) => ({ id, incarnation: seen[id]?.incarnation || incarnation })),
     });
-    this.#tell();
+    this.#publishDescription();
   }
 
   #note(set: MemberSet, former: readonly MemberEntry[]): void {
@@ -406,7 +422,10 @@ function withoutStatus(member: unknown): unknown {
   return named;
 }
 
-/** A learner is not a standby: it is meant to vote. */
+/**
+ * Returns true for a permanently non-voting entry of `status().members`. A learner does not count, because it will vote
+ * once it has caught up.
+ */
 function isStandby(member: unknown): member is MemberStatus {
   const { votes, isLearning = false } = member as MemberStatus;
   return votes === false && !isLearning;

@@ -1,4 +1,4 @@
-/** What a node tells about its cluster in a probe, and in the answer to one. It travels as JSON. */
+/** The description of its cluster that a node sends, as JSON, in a probe and in the response to a probe. */
 import type { MemberSet } from '../../paxos/member-set.ts';
 import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
 import type { JoinedCluster, SeenPeer } from '../../storage/datadir/node-metadata.ts';
@@ -6,10 +6,10 @@ import type { Told } from './progress.ts';
 
 export interface AboutCluster extends JoinedCluster {
   set: MemberSet;
-  /** Of the node that says this, while the members change. */
+  /** The sender's progress in catching up during a membership change. */
   progress?: Told;
-  /** The newest stamp that the sender has seen of each member, by id. */
+  /** The newest generation stamp that the sender has seen from each member, by node id. */
   seen?: Readonly<Record<string, SeenPeer>>;
-  /** The exclusions that are durable at the sender. Earlier versions omit the field. */
+  /** The records of excluded members that the sender has stored durably. Earlier versions omit the field. */
   exclusions?: readonly Exclusion[];
 }

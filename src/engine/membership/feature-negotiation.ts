@@ -16,7 +16,7 @@ import { resolveTimeout } from '../calls/validate.ts';
 
 /** The routing rule as stored in the node's directory. */
 export interface AgreedKeys {
-  /** Undefined until a new node has decided. */
+  /** True if a key's hash tag selects its shard. Undefined until a new node has agreed on this with its peers. */
   readonly routesByTag: boolean | undefined;
   decideRouting(byTag: boolean): void;
 }
@@ -76,7 +76,10 @@ export class FeatureNegotiation {
     );
   }
 
-  /** Records a member's hello. Returns the routing rule if this hello decided it. */
+  /**
+   * Records the routing rule and protocol level from a member's handshake. Returns this node's routing rule if this
+   * handshake decided it.
+   */
   heard(nodeId: number, keys: KeyRule, level: number): KeyRule | undefined {
     this.#rules.set(nodeId, keys);
     this.#levels.set(nodeId, level);
@@ -96,10 +99,10 @@ export class FeatureNegotiation {
 
   /** Resolves once the routing rule is decided. Rejects if the call times out or is aborted. */
   async decided({ timeout, signal }: ProposeOptions, timeoutMs: number): Promise<void> {
-    const patienceMs = resolveTimeout(timeout ?? timeoutMs);
+    const timeLimitMs = resolveTimeout(timeout ?? timeoutMs);
     const late = new AbortController();
     // A timer with a longer delay would fire at once.
-    const timer = patienceMs < 2 ** 31 ? setTimeout(() => late.abort(), patienceMs) : undefined;
+    const timer = timeLimitMs < 2 ** 31 ? setTimeout(() => late.abort(), timeLimitMs) : undefined;
     const end = AbortSignal.any(signal == null ? [late.signal] : [late.signal, signal]);
     let leave: () => void = () => {};
     const isOver = new Promise<'over'>((resolve) => {

@@ -25,7 +25,10 @@ import type { AboutCluster } from './description.ts';
 
 const ANSWER_MS = 1000;
 const ASK_AGAIN_MS = 200;
-/** The number of polls spent waiting for all answering members to know the new one. */
+/**
+ * After a joining node has been added, it polls at most this many more times for all responding members to learn of the
+ * addition.
+ */
 const TURNS_MAX = 10;
 /** The identity in the probes of a node that has no directory yet. */
 const NOBODY = { clusterId: 0, incarnation: 0 };
@@ -43,7 +46,7 @@ export async function joinCluster(
 ): Promise<OpenedNodeDirectory> {
   const path = join(config.directory ?? '', 'node.json');
   const stored = config.directory !== undefined && existsSync(path) ? readJson<NodeFile>(path) : undefined;
-  // A waiting node stores no member set until one names it.
+  // A node that is still waiting to be added has no stored member set to bring up to date.
   const news = stored === undefined || directoryState(stored) === 'waiting' ? undefined : stored;
   const found =
     stored === undefined ? await findCluster(config, material) : news && (await findNews(config, material, news));
@@ -61,7 +64,10 @@ export async function joinCluster(
   }
 }
 
-/** Stores the members' exclusions before the first link, which could otherwise be one to an excluded node. */
+/**
+ * Stores the exclusions that the members reported. This must happen before the first link is opened, or this node could
+ * connect to an excluded node.
+ */
 function inheritExclusions({ home, incarnation }: OpenedNodeDirectory, answers: readonly AboutCluster[]): void {
   if (home !== undefined) new ExcludedMembers(home, incarnation).merge(exclusionsIn(answers));
 }
@@ -105,8 +111,8 @@ async function findCluster(
 }
 
 /**
- * Probes the nodes that the settings name and the directory does not know. Returns an answer only if it has a later
- * epoch.
+ * Looks for a membership change that this node missed, by probing the nodes that are in the settings but unknown to the
+ * data directory. Returns a response only if it has a later epoch.
  */
 async function findNews(
   config: NodeConfig,
@@ -114,21 +120,28 @@ async function findNews(
   { clusterId, incarnation, memberIds, members: known }: NodeFile,
 ): Promise<(AboutCluster & JoinedCluster) | undefined> {
   const ids = known === undefined ? memberIds : [...known.members.map(({ id }) => id), ...known.removed];
-  // In the first epoch, settings that omit a founder are valid only if the members have changed.
+  // If the directory is still in the first epoch but the settings omit a founding member, the membership must have
+  // changed. All configured members are then probed.
   const omitsFounder = known === undefined && ids.some((id) => config.members.every((member) => member.id !== id));
   const members = config.members.filter(({ id }) => omitsFounder || !ids.includes(id));
   const [about] = await askMembers({ ...config, members }, material, { clusterId, incarnation });
   return about?.clusterId === clusterId && about.set.epoch > (known?.epoch ?? 1) ? about : undefined;
 }
 
-/** Returns the former members whose indexes are still free. A lagging shard may need them. */
+/**
+ * Returns the former members whose member indexes have not been reused. A shard that lags in an older epoch may still
+ * need those members.
+ */
 function formerOf({ members, memberIds, addresses = {} }: NodeFile, { members: present }: MemberSet): MemberEntry[] {
   const isNoted = memberIds.every((id) => addresses[id] !== undefined);
   const founders = isNoted ? checkMembers(memberIds.map((id) => `${id}@${addresses[id]}`)) : [];
   return (members ?? firstMembers(founders)).members.filter(({ place }) => present.every((one) => one.place !== place));
 }
 
-/** Returns at least one answer. Only a bootstrap may derive the cluster's identity from the settings. */
+/**
+ * Probes the members until at least one responds, and returns the responses. The cluster's identity must come from a
+ * member, because only a bootstrap may derive it from the settings.
+ */
 async function awaitMembers(config: NodeConfig, material: TlsCertificates | undefined): Promise<AboutCluster[]> {
   const deadline = performance.now() + config.startTimeoutMs;
   while (performance.now() < deadline) {
@@ -205,7 +218,8 @@ async function askMembers(
     if (answer.status !== 'fulfilled') return [];
     const { hello, about } = answer.value;
     if (about !== '') return [JSON.parse(about) as AboutCluster];
-    // The first release describes no members, but its hello confirms the cluster id, and its members never change.
+    // A node of Synod's first release sends no cluster description. Its handshake confirms the cluster id, and that
+    // release cannot change members, so the configured members are correct.
     const isFirstRelease = !isJoining && hello.level === 0 && hello.clusterId === clusterIdOf(cluster, memberIds);
     return isFirstRelease
       ? [{ clusterId: hello.clusterId, memberIds, shards: hello.shards, set: firstMembers(members) }]

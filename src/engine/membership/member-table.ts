@@ -15,7 +15,8 @@ export class MemberTable {
   readonly #entries: MemberEntry[] = [];
 
   /**
-   * `place` is this node's index if `set` no longer names it. `former` lists departed members that may still be needed.
+   * `place` is the member index that this node keeps if `set` no longer contains it. `former` lists removed members
+   * that lagging shards may still need.
    */
   constructor(
     set: MemberSet,
@@ -33,7 +34,8 @@ export class MemberTable {
 
   /** Applies a member set. Returns the members that are new at their index, and those whose address changed. */
   adopt(set: Pick<MemberSet, 'members'>): { come: MemberEntry[]; moved: MemberEntry[] } {
-    // The index of a removed node may have been given to another one. This node keeps its own id all the same.
+    // If this node was removed, its member index may have been given to another node. The local table still keeps this
+    // node's id at that index.
     const [self] = this.topology.hosted;
     const members = set.members.filter(({ id, place }) => place !== self || id === this.#nodeIds[self]);
     const come = members.filter(({ id, place }) => this.#nodeIds[place] !== id);
@@ -51,7 +53,7 @@ export class MemberTable {
     return { come, moved };
   }
 
-  /** Returns the entries whose index is unused in the given set. */
+  /** Returns the entries of former members whose member index is not used by the given member set. */
   besides({ members }: MemberSet): MemberEntry[] {
     return this.entries.filter(({ place }) => members.every((member) => member.place !== place));
   }

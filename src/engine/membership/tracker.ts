@@ -15,17 +15,25 @@ import type { GroupId } from '../../base/types.ts';
 import { dueSteps, type MemberEntry, type MemberSet, nextMembers, type WantedMember } from '../../paxos/member-set.ts';
 import type { WorkerMessage } from '../../replica/worker/protocol.ts';
 
-/** The number of groups that change at a time. Requests expire, so they are repeated every `ASK_MS`. */
+/**
+ * The maximum number of groups that are asked to reconfigure at a time. Such requests expire, so they are repeated
+ * every `ASK_MS`.
+ */
 const GROUPS_AT_ONCE = 64;
 const ASK_MS = 100;
-/** A leader drops a request that is not repeated within this time (replica/group/reconfiguration.ts). */
-const WISH_MS = 2000;
+/**
+ * A leader drops a reconfiguration request that is not repeated within this time (replica/group/reconfiguration.ts).
+ */
+const REQUEST_EXPIRY_MS = 2000;
 
 export interface MembershipPorts {
   /** The members that are known at the start. */
   present: MemberSet;
   shards: number;
-  /** Asks a local group to end its epoch. With `isAsking` the request is forwarded to a leader on another node. */
+  /**
+   * Asks a local group to end its epoch and continue with the members `set`. If `isAsking` is true and another node
+   * leads the group, the request is forwarded to that node.
+   */
   want(group: GroupId, set: MemberSet, isAsking: boolean): void;
   /** Called when a newer member set is known. */
   onMembers(set: MemberSet): void;
@@ -45,15 +53,18 @@ export class MembershipTracker {
   readonly #founded: boolean[];
   #newest: MemberSet;
   /**
-   * Counts of the groups that are not in the newest epoch, and of those whose epoch has no chosen slot yet. Counters
-   * avoid a scan per report, since thousands of groups may report in a row.
+   * `#behind` counts the groups that are not in the newest epoch, and `#unfounded` those whose epoch has no chosen slot
+   * yet. Keeping counters avoids a scan of all groups whenever one reports, since thousands may report in a row.
    */
   #behind: number;
   #unfounded: number;
-  /** The number of reports since requests were last sent. */
+  /** The number of epoch reports received from groups since reconfiguration requests were last sent. */
   #reports = 0;
   #request: Request | undefined;
-  /** A request whose caller has stopped waiting, and the time until which a leader may still act on it. */
+  /**
+   * A requested member set whose caller has stopped waiting, and the time until which a leader may still act on that
+   * request.
+   */
   #late: { set: MemberSet; untilMs: number } | undefined;
   #isClosed = false;
   #timer: NodeJS.Timeout | undefined;
@@ -68,7 +79,7 @@ export class MembershipTracker {
     if (ports.present.epoch > 1) this.#watch();
   }
 
-  /** The newest set that is known here. */
+  /** The newest member set that this node knows. */
   get set(): MemberSet {
     return this.#newest;
   }
@@ -91,7 +102,7 @@ export class MembershipTracker {
     return this.#newest.wanted === undefined && this.#behind === 0 && this.#unfounded === 0;
   }
 
-  /** Another node has announced a later member set than any shard here has learned. */
+  /** Adopts a member set that another node has announced, and that is newer than any that a local shard has learned. */
   adopt(set: MemberSet): void {
     this.#newest = set;
     this.#behind = this.#epochs.length;
@@ -101,7 +112,9 @@ export class MembershipTracker {
     this.#watch();
   }
 
-  /** A local group has entered an epoch, or has seen the first slot of its epoch chosen. */
+  /**
+   * Handles a local group's report that it has entered an epoch, or that the first slot of its epoch has been chosen.
+   */
   onGroup({ groupId, set, isFounded }: Extract<WorkerMessage, { kind: 'members' }>): void {
     const { epoch } = this.#newest;
     this.#behind += Number(set.epoch < epoch) - Number(this.#epochs[groupId] < epoch);
@@ -156,12 +169,13 @@ export class MembershipTracker {
   }
 
   /**
-   * Rejects the waiting caller. A change in the log continues, and a request that a leader has received may still
-   * begin.
+   * Rejects the caller that waits for a membership change. This does not cancel the change: if it is in the log it
+   * continues, and if a leader has received the request it may still begin.
    */
   giveUp(error: SynodError): void {
     const set = this.#request?.set;
-    if (set !== undefined && set.epoch > this.#newest.epoch) this.#late = { set, untilMs: performance.now() + WISH_MS };
+    if (set !== undefined && set.epoch > this.#newest.epoch)
+      this.#late = { set, untilMs: performance.now() + REQUEST_EXPIRY_MS };
     this.#request?.reject(error);
     this.#request = undefined;
   }
@@ -172,7 +186,9 @@ export class MembershipTracker {
     this.#isClosed = true;
   }
 
-  /** Repeats the requests for as long as a change is in progress. */
+  /**
+   * Sends the reconfiguration requests that are due, and starts a timer that repeats them until the change is complete.
+   */
   #watch(): void {
     if (this.#isClosed) return;
     this.#timer ??= setInterval(() => this.#turn(), ASK_MS).unref();
@@ -185,16 +201,21 @@ export class MembershipTracker {
     const haveArrived = this.#behind === 0;
     this.#reports = 0;
     const steps = dueSteps(this.#newest, haveArrived ? [] : this.#epochs, MEMBERS_MAX);
-    // Every node forwards a due step to the leader, whose own node may have a stopped shard and never see it as due.
+    // Every node forwards the next reconfiguration step to the group's leader. The leader's own node may never consider
+    // that step due, because one of its shards may have stopped.
     for (const { group, set } of steps.slice(0, GROUPS_AT_ONCE)) this.#ports.want(group, set, true);
-    // Groups enter epochs one at a time, so group 0 waits for the lagging ones.
+    // Group 0 starts each membership change. A group cannot skip an epoch, so the change is requested only after all
+    // groups have reached the current epoch.
     if (request !== undefined && request.set.epoch > epoch && haveArrived) this.#ports.want(0, request.set, true);
     if (request !== undefined || !this.isSettled) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
   }
 
-  /** Settles the waiting request. If another change won, the caller is rejected as soon as one group has learned it. */
+  /**
+   * Resolves the waiting caller if its membership change is complete. If a competing change was chosen instead, the
+   * caller is rejected as soon as one group has learned that change.
+   */
   #answer(): void {
     const request = this.#request;
     // A report about an earlier epoch does not answer the request.

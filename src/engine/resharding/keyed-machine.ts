@@ -1,6 +1,6 @@
 /**
- * Gives resharding one view of a user machine's `exportByKey` and `importByKey`, whether the machine is raw or made by
- * `defineMachine`. The methods run on scratch instances in the calling thread.
+ * Wraps a user machine's `exportByKey` and `importByKey` in one interface for resharding, whether the machine works on
+ * bytes or was made by `defineMachine`. The methods run on temporary instances of the machine in the calling thread.
  */
 import { types } from 'node:util';
 import type { MachineIdentity } from '../../api/machine-identity.ts';
@@ -25,19 +25,24 @@ export interface KeyedMachine {
   create(shard: number): KeyedInstance;
 }
 
-/** What resharding must know about the machine that wrote the images. */
+/** What resharding must know about the state machine that wrote the snapshots. */
 export interface ImageOwner {
-  /** 'store' also stands for an unknown machine, whose images can be moved if they hold nothing but kv keys. */
+  /**
+   * The kind of state machine. 'store' is also used if the machine is unknown; its snapshots can then be resharded only
+   * if they contain nothing but kv keys.
+   */
   kind: 'kv' | 'store' | 'user';
-  /** The user machine whose module was named. */
+  /** The name and version of the user machine, if the caller supplied its module. */
   identity?: MachineIdentity;
-  /** Set for the kind 'user'. */
+  /** Exports and imports the machine's state by key. It is set only if `kind` is 'user'. */
   keyed?: KeyedMachine;
 }
 
 type Definition = MachineDefinition<unknown, unknown, unknown, unknown>;
 const METHODS = ['exportByKey', 'importByKey'] as const;
-/** Shared libraries have no such methods. */
+/**
+ * Matches the path of a machine that is a native shared library. Such a machine has no `exportByKey` and `importByKey`.
+ */
 const LIBRARY = /\.(so|dylib)$/;
 
 /** Loads a machine for resharding. Rejects with ERR_SYNOD_RESHARD if its state cannot be split by key. */
@@ -66,7 +71,10 @@ function checkMethods(path: string, machine: Definition | StateMachine): void {
   if (asynchronous !== undefined) throw cannotReshard(`${asynchronous} of ${path} is async, but must be synchronous.`);
 }
 
-/** `definition` is given for a machine of `defineMachine`, whose entries are values instead of bytes. */
+/**
+ * Wraps a user machine for resharding. `definition` is given if the machine was made by `defineMachine`; its exported
+ * entries are then JavaScript values instead of bytes.
+ */
 export function keyedMachine(
   createMachine: (shard: number) => StateMachine,
   version: number,
@@ -99,7 +107,9 @@ export function keyedMachine(
   return { create };
 }
 
-/** A raw machine may reuse the memory of an entry for the next one. */
+/**
+ * Yields a copy of each exported entry, because a byte-level machine may reuse one entry's buffer for the next entry.
+ */
 function* copied(entries: Iterable<Entry>): Generator<Entry> {
   for (const [key, value] of entries) {
     if (!types.isUint8Array(value)) throw new TypeError(`The entry of ${String(key)} is not a Uint8Array.`);

@@ -1,12 +1,13 @@
 /**
- * Moves the keys of the kv machine from N images to M images. Each old image is read once and kept in memory, and
- * each new one is a merge of the records that belong to it.
+ * Redistributes the keys of the kv machine from N old shards to M new ones. The serialized state (image) of each old
+ * shard is read once and kept in memory. Each new image is a merge of the records that belong to the new shard.
  *
  * - Keys keep their revisions. Every new shard continues above the highest revision of any old one, so fencing tokens
- *   never go back. Its history starts there too, so a watch at an old position is told that its history is gone.
+ *   never decrease. Its change history starts there too, so a watch at an old revision is told that history is gone.
  * - Log time differs between shards. Every new shard starts at the latest one, and stored log times are shifted by the
  *   difference, so a key keeps its remaining time to live.
- * - Idempotency, run and lease records are copied to every shard that may need them (placement.ts).
+ * - Idempotency, run and lease records do not reveal their routing key. These "unrouted" records are copied to every
+ *   shard that may need them (placement.ts).
  */
 import { fromWords, highWord } from '../../base/bits.ts';
 import { MEMORY_PERCENT_MAX } from '../../base/limits.ts';
@@ -35,13 +36,22 @@ import {
 } from './record-merge.ts';
 import { cannotReshard, keyInTwoShards, megabytes } from './refusals.ts';
 
-/** The arena of a kv machine has 2^31 words, and writes are rejected shortly before it is full. */
+/**
+ * The maximum memory of one kv shard. A kv machine's arena has 2^31 words, and writes are rejected shortly before it is
+ * full.
+ */
 export const SHARD_BYTES_MAX = (2 ** 33 * MEMORY_PERCENT_MAX) / 100;
 const CHUNK_WORDS = IMAGE_CHUNK_BYTES / 4;
 const US_PER_MS = 1000;
-/** The first byte of every key of a recipe or of the machine itself. */
+/**
+ * The first byte of every internal key, whether it belongs to a recipe (such as a lock or a rate limiter) or to the kv
+ * machine itself.
+ */
 const RESERVED_FIRST_BYTE = 0xff;
-/** The rate limiter's value is a log time in microseconds, in decimal. */
+/**
+ * The name of the rate limiter recipe. Its stored value is a log time in microseconds, in decimal, and so must be
+ * shifted along with the shard's log time.
+ */
 const RATE_RECIPE = 'rate';
 
 interface KvSource extends KvHead {
@@ -56,10 +66,13 @@ export class KvRepartition {
   readonly #placement: Placement;
   readonly #sources = new Map<number, KvSource>();
   readonly #chunks: Int32Array[] = [];
-  /** The routed records by new shard, and the unrouted ones by class. */
+  /**
+   * `#routed` holds the records whose new shard is known, indexed by that shard. `#unrouted` holds the records whose
+   * routing key is unknown, indexed by old shard modulo `Placement.classes`.
+   */
   readonly #routed: RecordList[];
   readonly #unrouted: RecordList[];
-  /** The number of distinct keys among the unrouted records of each class, once it is known. */
+  /** Caches the number of distinct keys in each list of `#unrouted`, by the index of the list. */
   readonly #distinct = new Map<number, number>();
   #version = 0;
   #revision = 0;
@@ -76,12 +89,14 @@ export class KvRepartition {
     return this.#sources.size > 0;
   }
 
-  /** The size of all new images. */
+  /** The total size of the serialized kv state of all new shards. */
   get imageBytes(): number {
     return this.#routed.reduce((sum, list, shard) => sum + list.imageBytes + this.#unroutedOf(shard).imageBytes, 0);
   }
 
-  /** The memory that the copies of unrouted records add to one replica. */
+  /**
+   * The extra memory that one replica needs because records with an unknown routing key are copied to several shards.
+   */
   get copiedBytes(): number {
     const { plan, classes } = this.#placement;
     return (plan.to / classes - 1) * this.#unrouted.reduce((sum, list) => sum + list.memoryBytes, 0);
@@ -91,7 +106,10 @@ export class KvRepartition {
     return this.#unrouted[shard % this.#unrouted.length];
   }
 
-  /** Reads the kv image of an old shard, one chunk per step. It takes no chunk beyond that image from `rest`. */
+  /**
+   * Reads the serialized kv state of an old shard, yielding after each chunk. `first` is its first chunk and `rest`
+   * supplies the others. Chunks after the end of the kv state are left in `rest`.
+   */
   *read(shard: number, logTimeMs: number, first: Uint8Array, rest: Iterator<Uint8Array>): Generator<void> {
     const { head, chunks } = yield* openKvImage(first, rest);
     const source = { ...head, logTimeMs, expiredLeases: new Set<number>() };
@@ -103,7 +121,7 @@ export class KvRepartition {
     for (let left = head.keys; left > 0; yield) left -= this.#distribute(shard, source, nextChunk(chunks));
   }
 
-  /** Assigns the records of a chunk to their lists, and returns their number. */
+  /** Adds each record of a chunk to the list for its destination, and returns the number of records. */
   #distribute(shard: number, source: KvSource, chunk: Uint8Array): number {
     const words = wordsOf(chunk);
     const index = this.#chunks.push(words) - 1;
@@ -134,7 +152,10 @@ export class KvRepartition {
     }
   }
 
-  /** Yields the kv image of a new shard that starts at `logTimeMs`. A chunk is valid until the next is requested. */
+  /**
+   * Yields the serialized kv state of a new shard whose log time starts at `logTimeMs`. A chunk is valid until the next
+   * is requested.
+   */
   *image(shard: number, logTimeMs: number): Generator<Uint8Array> {
     const revision = this.#revision + 1;
     const offset = this.#version === IMAGE_VERSION_LATEST ? this.#calendarMs - logTimeMs : 0;
@@ -183,13 +204,17 @@ export class KvRepartition {
     }
   }
 
-  /** Chooses between two records with the same key. Only unrouted records may exist in several shards. */
+  /**
+   * Returns true if `one` should replace `other`, which has the same key. Throws unless they are internal records
+   * without a routing key, because only those may exist in several shards.
+   */
   #supersedes(one: SourceRecord, other: SourceRecord): boolean {
     const key = keyOfRecord(one.words, one.at);
     if (this.#placement.ofStoredKey(one.source, key, 0, key.length) !== UNROUTED)
       throw keyInTwoShards(textOfKey(key), [Math.min(one.source, other.source), Math.max(one.source, other.source)]);
     const newer = numberAt(one.words, one.at + RECORD_REVISION) - numberAt(other.words, other.at + RECORD_REVISION);
-    // A lease has one record per shard, and must not end before its holder expects.
+    // The higher revision wins, except for leases. A lease has one record per shard, and the record that expires last
+    // is kept, so that the lease does not end before its holder expects.
     if (newer !== 0 && reservedKind(key) !== RESERVED_LEASE) return newer > 0;
     return this.#remainingMs(one) > this.#remainingMs(other);
   }
@@ -210,7 +235,8 @@ export class KvRepartition {
     const isRecipe = (words[at + RECORD_KEY] & 0xff) === RESERVED_FIRST_BYTE;
     const isRate = isRecipe && shiftMs > 0 && parseRecipeKey(keyOfRecord(words, at))?.recipe === RATE_RECIPE;
     const to = isRate ? chunk.append(shiftRate(words, at, shiftMs), 0) : chunk.append(words, at);
-    // Another shard's record of the same lease must not bring a key back that has expired here.
+    // If the key's lease had expired in the old shard, the key expires at once. Otherwise another shard's record of the
+    // same lease could revive the key.
     const hasExpired = expiry >= -LEASE_ID_MAX && source.expiredLeases.has(-expiry);
     const moved = expiry > 0 ? expiry + shiftMs : hasExpired ? logTimeMs : expiry;
     chunk.words[to + RECORD_EXPIRY] = moved;
@@ -235,7 +261,7 @@ function shiftRate(words: Int32Array, at: number, shiftMs: number): Int32Array {
   return record;
 }
 
-/** Collects whole records. Its buffer is reused for every chunk of an image. */
+/** Collects whole records into one chunk of a new shard's serialized state. The buffer is reused for every chunk. */
 class OutputChunk {
   words = new Int32Array(64);
   size = 0;

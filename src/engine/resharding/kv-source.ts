@@ -1,4 +1,7 @@
-/** Reads the kv part of an old shard's image: its head, and then its keys in chunks (machine/kv/protocol/layout). */
+/**
+ * Reads the kv part of an old shard's snapshot: first its header, and then its keys in chunks
+ * (machine/kv/protocol/layout).
+ */
 import { assert } from '../../base/assert.ts';
 import { fromWords } from '../../base/bits.ts';
 import { emptyCommand, emptyReply } from '../../machine/command-batch.ts';
@@ -10,7 +13,7 @@ import { KV_REPLY_BYTES } from '../../machine/kv/protocol/single-key.ts';
 export interface KvHead {
   version: number;
   revision: number;
-  /** The calendar time minus the log time, in ms. */
+  /** The wall-clock time minus the shard's log time, in milliseconds. */
   calendarOffset: number;
   keys: number;
 }
@@ -25,8 +28,8 @@ export const wordsOf = (chunk: Uint8Array): Int32Array =>
   new Int32Array(chunk.buffer, chunk.byteOffset, chunk.length >> 2);
 
 /**
- * Reads a kv image up to its first key, in steps, and returns the source of the key chunks. `first` is the image's
- * first chunk, which the caller has already taken from `rest`.
+ * Reads a serialized kv state up to its first key, yielding regularly. Returns the header and an iterator over the
+ * chunks of keys. `first` is the state's first chunk, which the caller has already taken from `rest`.
  */
 export function* openKvImage(
   first: Uint8Array,
@@ -39,14 +42,18 @@ export function* openKvImage(
     return yield* openKvImage(nextChunk(upgraded), upgraded);
   }
   assert(version === IMAGE_VERSION || version === IMAGE_VERSION_LATEST, 'a kv image has a known version');
-  // The history is dropped, because the revisions of different shards have no common order.
+  // Skip the change history that watches use. It cannot be merged, because the revisions of different shards have no
+  // common order.
   for (let left = words[6]; left > 0; ) left -= nextChunk(rest).length;
   const revision = fromWords(words[2], words[3]);
   const calendarOffset = fromWords(words[1], words[7]);
   return { head: { version, revision, calendarOffset, keys: fromWords(words[8], words[9]) }, chunks: rest };
 }
 
-/** A machine that was never upgraded dumps its memory. A scratch machine turns the dump into a sorted image. */
+/**
+ * Converts a snapshot in the oldest kv format, a raw memory dump, to the format that is sorted by key. It loads the
+ * dump into a temporary machine, upgrades that machine and serializes it again.
+ */
 function* upgradeDump(first: Uint8Array, rest: Iterator<Uint8Array>): Generator<void, Iterator<Uint8Array>> {
   const machine = new KvMachine();
   function* dump(): Generator<Uint8Array> {
@@ -60,7 +67,10 @@ function* upgradeDump(first: Uint8Array, rest: Iterator<Uint8Array>): Generator<
   return copies(machine.snapshot());
 }
 
-/** The caller keeps the chunks, and the machine allocates twice their size for each. */
+/**
+ * Yields an exact-size copy of each chunk. The caller keeps all chunks in memory, and the machine's own buffers are
+ * twice as large as their contents.
+ */
 function* copies(chunks: Iterable<Uint8Array>): Generator<Uint8Array> {
   for (const chunk of chunks) yield chunk.slice();
 }

@@ -1,5 +1,6 @@
 /**
- * Moves the state of a user machine from N images to M images, through the entries that the machine exports.
+ * Redistributes the state of a user machine from N old shards to M new ones, through the entries that the machine
+ * exports. An image is the serialized state of one shard.
  *
  *   old image ─ restore ─▶ exportByKey ─▶ entries by new shard ─▶ importByKey ─ snapshot ─▶ new image
  */
@@ -26,7 +27,7 @@ export class MachineRepartition {
   #entries = 0;
   /** A shard that has state but exported no entry. */
   #unexported: number | undefined;
-  /** The size of the old images, which estimates that of the new ones. */
+  /** The total size of the old shards' serialized state. It serves as an estimate of the new shards' total size. */
   imageBytes = 0;
 
   constructor(machine: KeyedMachine, placement: Placement) {
@@ -71,7 +72,10 @@ export class MachineRepartition {
     );
   }
 
-  /** Builds the image of a new shard that starts at `logTimeMs`, in steps. It can be called once per shard. */
+  /**
+   * Builds the serialized state of a new shard whose log time starts at `logTimeMs`, yielding regularly. It can be
+   * called only once per shard.
+   */
   *build(shard: number, logTimeMs: number): Generator<void, Uint8Array[]> {
     const sources = new Map<string, number>();
     let method = 'importByKey';
@@ -97,10 +101,13 @@ export class MachineRepartition {
     }
   }
 
-  /** The old data is deleted after the switch, so the new image must load and contain every key. Empties `missing`. */
+  /**
+   * Checks that a new shard's serialized state can be restored and contains every key in `missing`, because the old
+   * data is deleted after resharding. Keys that are found are removed from `missing`.
+   */
   *#verify(shard: number, chunks: readonly Uint8Array[], missing: Map<string, number>): Generator<void> {
     const instance = this.#machine.create(shard);
-    // The machine may keep and change the chunks that it restores.
+    // Pass copies, because the machine may keep and modify the chunks from which it restores.
     yield* instance.restore(chunks.map((chunk) => chunk.slice()));
     for (const [key] of instance.entries()) missing.delete(key);
     const [example] = missing.keys();

@@ -1,6 +1,6 @@
 /**
- * Builds the next generation of a stopped cluster from one snapshot per shard, and switches the directory to it. If
- * the build fails, it is deleted and the old generation stays in use.
+ * Builds the resharded data (the next generation) of a stopped cluster from one snapshot per old shard, and switches
+ * the data directory to it. If the build fails, the partial result is deleted and the old data stays in use.
  */
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
@@ -25,7 +25,10 @@ export interface GenerationChange {
   sources: readonly number[];
   shards: number;
   logs: number;
-  /** Undefined if only the number of logs changes. The images are then copied as they are, whatever their machine. */
+  /**
+   * Describes the state machine that wrote the snapshots. Undefined if only the number of WALs changes, in which case
+   * each shard's state is copied unchanged, whatever its machine.
+   */
   owner: ImageOwner | undefined;
   crc: Crc;
   progress: ReshardProgress;
@@ -66,12 +69,14 @@ function* build(change: GenerationChange, stage: string, clusterId: number): Gen
   }
   repartition?.check({ replicas: old.replicas });
   const imageBytes = repartition?.imageBytes ?? snapshots.reduce((sum, snapshot) => sum + snapshot.bytes, 0);
-  // The switch frees the old logs. Each additional log needs its first segment, or the new generation cannot start.
+  // Switching to the new data frees the space of the old WALs. Each additional WAL needs space for its first segment,
+  // or the resharded cluster cannot start.
   const logBytes = Math.max(0, logs - old.logs) * old.replicas * LOG_SEGMENT_BYTES;
   checkDiskSpace(homeOf(directory, 0), imageBytes + logBytes, shards * old.replicas);
   progress.begin('write');
   makeDirectory(stage);
-  // Slots never go back, because a machine may store them.
+  // Every new shard starts at the highest slot of any old shard. Slot numbers must never decrease, because a state
+  // machine may store them.
   const latest = snapshots.reduce((slot, { watermark }) => Math.max(slot, watermark), 0);
   for (let group = 0; group < shards; group++, progress.done++) {
     const write = (watermark: Slot, chunks: Iterable<Uint8Array>) =>

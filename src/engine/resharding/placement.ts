@@ -1,6 +1,7 @@
 /**
  * Decides which new shard receives a key. A key with hash h is in old shard h mod N and belongs in new shard h mod M.
- * Both are equal to h modulo gcd(N, M), which limits where a record with an unknown route can be needed.
+ * The two shard numbers are congruent modulo gcd(N, M), which limits the new shards that can need a record whose
+ * routing key is unknown.
  */
 import { HASH_RANGE, hashOfAsciiKey, type Routing, shardOf, tagOf } from '../../api/routing.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
@@ -16,7 +17,10 @@ export interface ReshardPlan {
   routesByTag: boolean;
 }
 
-/** The target of an idempotency, run or lease record. Its key is a hash or a random id, so its route is unknown. */
+/**
+ * Stands in for the new shard of an internal idempotency, run or lease record. Such a record is stored under a hash or
+ * a random id, so the routing key that it belongs to is unknown.
+ */
 export const UNROUTED = -1;
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -25,11 +29,17 @@ const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
 
 export class Placement {
   readonly plan: ReshardPlan;
-  /** An unrouted record of old shard i is copied to every new shard that equals i modulo this number. */
+  /**
+   * The greatest common divisor of the two shard counts. A record of old shard i whose routing key is unknown is copied
+   * to every new shard that is congruent to i modulo this number.
+   */
   readonly classes: number;
   readonly strays = new StrayKeys();
   readonly #hashing: Routing;
-  /** If the new count divides the old one, shards are merged whole, which is right for any routing key. */
+  /**
+   * True if the new shard count divides the old one. Each old shard then moves as a whole into one new shard, which is
+   * correct for every routing key.
+   */
   readonly #mergesWhole: boolean;
   readonly #prefixIsRoute: boolean;
 
@@ -38,7 +48,8 @@ export class Placement {
     this.classes = gcd(plan.from, plan.to);
     this.#hashing = { shards: HASH_RANGE, byTag: plan.routesByTag };
     this.#mergesWhole = plan.from % plan.to === 0;
-    // A store-backed machine stores `{routing key}name` even in a cluster that predates hash tags.
+    // A machine that keeps its state in the store prefixes its keys with `{routing key}`, even in a cluster that
+    // predates hash tags.
     this.#prefixIsRoute = isStoreBacked && !plan.routesByTag;
   }
 
@@ -65,7 +76,7 @@ export class Placement {
     return this.ofRoute(source, isMachineKey ? tagOf(route) : route);
   }
 
-  /** Returns -1 for a string that is not a valid key. */
+  /** Returns the hash of a routing key, or -1 if the string is not a valid key. */
   #hash(route: string): number {
     return route === '' || Buffer.byteLength(route) > KEY_BYTES_MAX ? -1 : shardOf(route, this.#hashing);
   }

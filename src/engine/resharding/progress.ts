@@ -49,7 +49,7 @@ export class ReshardProgress {
         `Resharding from ${fields.from} to ${fields.to} shards: ${STEPS[fields.step]}${count}.`,
       );
     } catch {
-      // reason: a logger that throws must not interrupt the switch.
+      // reason: a logger that throws must not interrupt resharding.
     }
   }
 }

@@ -17,12 +17,15 @@ export const recordWords = (words: Int32Array, at: number): number =>
 export const keyOfRecord = (words: Int32Array, at: number): Uint8Array =>
   new Uint8Array(words.buffer, words.byteOffset + 4 * (at + RECORD_KEY), words[at]);
 
-/** References to records. Those of one old shard are adjacent and sorted by key, and are called a run. */
+/**
+ * A list of references to kv records. The references from one old shard are adjacent and sorted by key; such a sorted
+ * stretch is called a run.
+ */
 export class RecordList {
   /** Two numbers per record: the index of its chunk, and its word offset there. */
   references = new Int32Array(8);
   count = 0;
-  /** The size of the records in an image, and in the memory of a machine. */
+  /** The total size of the records when serialized (`imageBytes`) and when loaded into a kv machine (`memoryBytes`). */
   imageBytes = 0;
   memoryBytes = 0;
   readonly runs: { source: number; first: number }[] = [];
@@ -61,7 +64,7 @@ export const compareRecords = (one: SourceRecord, other: SourceRecord): number =
     other.words[other.at],
   );
 
-/** Visits the records of several lists in key order, with a binary heap over their runs. */
+/** Visits the records of several lists in key order, using a binary heap with one cursor per sorted run of records. */
 export class RecordMerge {
   readonly #chunks: readonly Int32Array[];
   readonly #heap: RunCursor[] = [];

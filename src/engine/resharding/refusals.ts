@@ -1,10 +1,16 @@
-/** The errors with which resharding is refused. Each is thrown before the switch, so the old data is still in use. */
+/**
+ * The errors that reject a change of the shard count. Each is thrown before the directory switches to the new shards,
+ * so the old data is still in use.
+ */
 import { SynodError } from '../../base/errors.ts';
 
 const EXAMPLES = 3;
 const EXAMPLE_LENGTH_MAX = 80;
 
-/** With one shard every key is in the shard that it hashes to, so stray keys cannot be detected. */
+/**
+ * The warning after resharding a cluster that had one shard. Every key hashes to that one shard, so keys that were
+ * written under a different routing key cannot be detected.
+ */
 export const SINGLE_SHARD_WARNING =
   'The cluster had one shard, so keys written under another routing key could not be detected. Each key is now in the shard of its own name.';
 
@@ -22,13 +28,19 @@ export class StrayKeys {
   #count = 0;
   readonly #examples: string[] = [];
 
-  /** `key` is called only for the first few. */
+  /**
+   * Counts a key that is stored in the wrong shard. The `key` callback is invoked only for the first few keys, which
+   * become examples in the error message.
+   */
   add(shard: number, key: () => string): void {
     this.#count += 1;
     if (this.#examples.length < EXAMPLES) this.#examples.push(`${showKey(key())} in shard ${shard}`);
   }
 
-  /** Throws ERR_SYNOD_RESHARD if there are any, because their readers would not find them after the move. */
+  /**
+   * Throws ERR_SYNOD_RESHARD if any key is stored in a shard that it does not hash to, because readers would not find
+   * that key after resharding.
+   */
   check(shards: number): void {
     if (this.#count === 0) return;
     const keys = this.#count === 1 ? '1 key was' : `${this.#count} keys were`;

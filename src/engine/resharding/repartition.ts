@@ -1,8 +1,8 @@
 /**
- * Turns the images of N shards into the images of M shards. It is deterministic and does no I/O, and it serves both
- * `openCluster` and `restore`.
+ * Turns the serialized states (images) of N shards into those of M shards. It is deterministic and does no I/O, and
+ * both `openCluster` and `restore` use it.
  *
- *   image   head │ session table │ replies of sessions │ [mark] kv chunks │ the user machine's chunks
+ *   image   head │ session table │ replies of sessions │ [sidecar marker] kv chunks │ the user machine's chunks
  *
  * Sessions are not carried over: a session belongs to a shard, not to a key, so its token is reported as expired.
  */
@@ -32,11 +32,17 @@ export class Repartition {
   readonly #placement: Placement;
   readonly #kv: KvRepartition;
   readonly #own: MachineRepartition | undefined;
-  /** Every new shard continues from the highest of each of these counters. */
+  /**
+   * The highest log time, command count and session serial of any old shard. Every new shard continues from these
+   * values.
+   */
   #logTimeMs = 0;
   #commands = 0;
   #sessionSerial = 0;
-  /** The end of an image's head, which names the machine and its active version. */
+  /**
+   * The last part of the snapshot header, which names the state machine and its active version. It is copied to every
+   * new shard.
+   */
   #identity: Uint8Array = new Uint8Array(0);
   /** The versions of the machine in the old shards, which must all be the same. */
   readonly #states = new Set<string>();
@@ -48,12 +54,15 @@ export class Repartition {
     this.#own = owner.keyed && new MachineRepartition(owner.keyed, this.#placement);
   }
 
-  /** An estimate of the size of all new images. */
+  /** An estimate of the total size of the new shards' serialized state. */
   get imageBytes(): number {
     return this.#kv.imageBytes + (this.#own?.imageBytes ?? 0);
   }
 
-  /** Reads the whole image of an old shard, in steps. The chunks are kept, so the caller must not reuse them. */
+  /**
+   * Reads the whole serialized state of an old shard, yielding regularly. The chunks are kept, so the caller must not
+   * reuse their memory.
+   */
   *read(shard: number, chunks: Iterator<Uint8Array>): Generator<void> {
     const logTimeMs = this.#readHead(nextChunk(chunks));
     const table = new Float64Array(nextChunk(chunks).slice().buffer);
@@ -75,7 +84,7 @@ export class Repartition {
     if (this.#own !== undefined) yield* this.#own.read(shard, logTimeMs, own);
   }
 
-  /** Returns the shard's log time. */
+  /** Reads the header of an old shard's serialized state, and returns the shard's log time. */
   #readHead(head: Uint8Array): number {
     const [logTimeMs, , commands] = new Float64Array(head.slice(0, IMAGE_HEAD_BYTES).buffer);
     this.#logTimeMs = Math.max(this.#logTimeMs, logTimeMs);
@@ -87,11 +96,16 @@ export class Repartition {
     return logTimeMs;
   }
 
-  /** `stored` is undefined for kv, for an image of an earlier release, and before a machine is added to kv data. */
+  /**
+   * Throws unless an old shard's machine matches the loaded code and the other shards. `stored` is the machine named in
+   * the snapshot. It is undefined for the kv machine, for a snapshot of an earlier release, and for kv data to which no
+   * user machine has been added yet.
+   */
   #checkMachine(stored: MachineIdentity | undefined): void {
     const { identity: code, kind } = this.#owner;
     const version = stored?.version ?? 0;
-    // Only `exportByKey` depends on the version. A store-backed machine migrates its keys after the restore.
+    // The versions must match only if the machine's own `exportByKey` is used. A machine that keeps its state in the
+    // store migrates its keys after the restore.
     if (code !== undefined && (!isSameMachine(stored ?? code, code) || (kind === 'user' && code.version !== version))) {
       throw cannotReshard(
         `the data belongs to ${machineLabel(stored ?? { ...code, version })}, but the code is ${machineLabel(code)}. Use the machine that wrote it, at that version.`,
@@ -103,7 +117,10 @@ export class Repartition {
     );
   }
 
-  /** Call it after all old shards are read. Throws ERR_SYNOD_RESHARD if the data cannot be moved. */
+  /**
+   * Throws ERR_SYNOD_RESHARD if the data cannot be moved to the new shards. Call it after all old shards have been
+   * read.
+   */
   check({ replicas, freeBytes = freeMemory(), shardBytes }: MemoryLimits): void {
     const { from, to } = this.#placement.plan;
     this.#placement.strays.check(from);
@@ -116,7 +133,10 @@ export class Repartition {
     );
   }
 
-  /** Builds the image of a new shard in steps, and returns its chunks. Each is valid until the next is requested. */
+  /**
+   * Builds the serialized state of a new shard, yielding regularly, and returns its chunks. Each chunk is valid until
+   * the next is requested.
+   */
   *image(shard: number): Generator<void, Iterable<Uint8Array>> {
     return this.#chunks(shard, this.#own === undefined ? [] : yield* this.#own.build(shard, this.#logTimeMs));
   }
@@ -137,7 +157,10 @@ export class Repartition {
   }
 }
 
-/** Respects the limit of a container. Early releases of Node.js 20 lack `availableMemory`. */
+/**
+ * Returns the free memory in bytes, respecting a container's limit if possible. Early releases of Node.js 20 lack
+ * `availableMemory`.
+ */
 function freeMemory(): number {
   return (process as { availableMemory?(): number }).availableMemory?.() ?? freemem();
 }

@@ -60,7 +60,8 @@ async function reshard(
   progress.begin('recover');
   const logs = readStoredCluster(directory)?.logs ?? 1;
   const workers = Math.min(logs, workersAsked(config));
-  // The user's `canLead` knows only the new shards, and nothing may reach the old ones.
+  // Open the cluster with its old shard count. The user's `canLead` is disabled because it expects the new shard
+  // numbers, and the monitor is off so that no request reaches the old shards.
   const oldConfig: Config = { ...config, shards: from, workers, monitorListen: 'off', canLead: undefined };
   const source = await start(oldConfig, machine, SourceCluster, { ...held, release: () => {} });
   const sources = await source

@@ -1,6 +1,6 @@
 /**
- * The old generation of a cluster, opened only to bring its state into snapshots. It starts like any cluster, so a
- * quorum recovers every acknowledged command whatever state the directory was left in.
+ * A cluster that is opened with its old shard count, only to write its state to snapshots for resharding. It starts
+ * like any cluster, so a quorum recovers every acknowledged command, whatever state the directory was left in.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { keysOfShards, type Routing } from '../../api/routing.ts';
@@ -12,11 +12,14 @@ import { Cluster } from '../cluster.ts';
 
 const SHARDS_AT_ONCE = 16;
 const POLL_MS = 2;
-/** A request is repeated, because a restarted worker has forgotten it. */
+/** A snapshot request is repeated at this interval, because the request is lost if the worker restarts. */
 const REPEAT_MS = 5000;
 
 export class SourceCluster extends Cluster {
-  /** Resolves with a replica per shard whose newest snapshot includes every acknowledged command. */
+  /**
+   * Snapshots every shard. Resolves with, for each shard, the index of a replica whose newest snapshot includes every
+   * acknowledged command.
+   */
   async capture(onProgress: (done: number) => void): Promise<number[]> {
     const keys = keysOfShards(this.routing as Routing);
     const port: BarrierPort = {
@@ -40,7 +43,10 @@ export class SourceCluster extends Cluster {
     return this.topology.hosted.map((_, replica) => this.router.statusOf(shard, replica));
   }
 
-  /** One snapshot is enough, so the other replicas spend neither time nor disk space. */
+  /**
+   * Makes one replica take a snapshot that reaches `slot`, and resolves with that replica's index. The other replicas
+   * are not asked, which saves time and disk space.
+   */
   async #snapshotOne(shard: GroupId, slot: Slot): Promise<number> {
     const statuses = this.#statusesOf(shard);
     const failures = statuses.map((status) => status.snapshot(SNAPSHOT_FAILURES));

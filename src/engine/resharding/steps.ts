@@ -7,7 +7,7 @@ export class StepRunner {
   readonly #onPause: () => void;
   #resumedMs = performance.now();
 
-  /** `onPause` is called whenever the event loop is about to get a turn. */
+  /** `onPause` is called each time the runner is about to yield to the event loop. */
   constructor(onPause: () => void = () => {}) {
     this.#onPause = onPause;
   }

@@ -27,7 +27,10 @@ export class Inspections {
   readonly #pending = new Map<number, Pending>();
   #nextRequest = 1;
 
-  /** `post` sends the query with the request id that it is given. */
+  /**
+   * Registers a query to a worker and resolves with the reply. The `post` callback must send the query with the request
+   * id that it receives.
+   */
   ask(slot: WorkerSlot, post: (requestId: number) => void): Promise<Inspection> {
     if (!slot.isUp) return Promise.reject(workerDown(slot));
     const requestId = this.#nextRequest++;

@@ -17,8 +17,8 @@ import { LeaderGathering } from './leader-gathering.ts';
 import { preferredMember, type Topology } from './topology.ts';
 
 const ASK_MS = 1000;
-/** The load is sampled once in this many turns. */
-const LOOK_EVERY = 10;
+/** Leaders are rebalanced by load once in this many one-second timer ticks. */
+const REBALANCE_EVERY = 10;
 
 /** The leadership settings that a worker receives for a group. */
 export interface Place {
@@ -38,12 +38,12 @@ export class LeaderBalancer {
   readonly #topology: Topology;
   readonly #statuses: readonly StatusReader[][];
   /** The settings last sent to the workers, by replica and then by shard. */
-  readonly #told: Place[][];
+  readonly #sent: Place[][];
   readonly #commands: Float64Array;
   readonly #gathering = new LeaderGathering();
-  /** The member that should lead the gathered shards, or -1. */
+  /** The member that should lead all the busy shards that `LeaderGathering` has selected, or -1 if there is none. */
   #gatherer = -1;
-  /** The counters at the last sample for `#gathering`. */
+  /** The command, WAL byte and fsync counters at the previous load sample. `#gathering` is given the differences. */
   #sampled: { commands: number[]; bytes: number; flushes: number } | undefined;
   #timer: NodeJS.Timeout | undefined;
   #asked = 0;
@@ -61,14 +61,14 @@ export class LeaderBalancer {
     this.#config = config;
     this.#topology = topology;
     this.#statuses = status.map((blocks) => blocks.map((block) => new StatusReader(block)));
-    this.#told = status.map(() => []);
+    this.#sent = status.map(() => []);
     this.#commands = new Float64Array(config.shards);
   }
 
   /** Returns the settings for a worker that is starting. Later changes are sent to it as messages. */
   placeOf(replica: number, shard: GroupId): Place {
-    const place = this.#look(replica, shard);
-    this.#told[replica][shard] = place;
+    const place = this.#currentSettings(replica, shard);
+    this.#sent[replica][shard] = place;
     return place;
   }
 
@@ -82,19 +82,22 @@ export class LeaderBalancer {
     clearInterval(this.#timer);
   }
 
-  /** Runs once a second. */
+  /** Updates the preferred leaders and, if it is due, rebalances leaders by load. The timer calls it once a second. */
   turn(): void {
     const voters = String(this.#topology.voters);
     const hasMoved = this.#gather();
-    if (hasMoved || this.#config.canLead !== undefined || voters !== this.#voters) this.#tellAll();
+    if (hasMoved || this.#config.canLead !== undefined || voters !== this.#voters) this.#sendAll();
     this.#voters = voters;
     // Preferred nodes in the settings take precedence over balancing by load.
-    const isDue = this.#asked % LOOK_EVERY === 0 && this.#topology.preferredNodes === undefined;
-    if (isDue && this.#hasLogGrown()) this.#evenOut(this.#asked > 0 && this.#gatherer < 0);
+    const isDue = this.#asked % REBALANCE_EVERY === 0 && this.#topology.preferredNodes === undefined;
+    if (isDue && this.#hasLogGrown()) this.#rebalance(this.#asked > 0 && this.#gatherer < 0);
     this.#asked += 1;
   }
 
-  /** Samples the load. Returns true if the gathered shards or their leader have changed. */
+  /**
+   * Samples the load. Returns true if the set of shards that should share one leader has changed, or if that leader has
+   * changed.
+   */
   #gather(): boolean {
     const { isNode, preferredNodes, hosted } = this.#topology;
     if (isNode !== true || preferredNodes !== undefined || this.#config.shards === 1) return false;
@@ -129,14 +132,14 @@ export class LeaderBalancer {
     );
   }
 
-  /** Shard 0 keeps its own preferred leader, and the others follow it. */
+  /** True if the shard should be led by the leader of shard 0. Shard 0 itself keeps its usual preferred leader. */
   #isGathered(shard: GroupId): boolean {
     return shard !== 0 && this.#gatherer >= 0 && this.#gathering.shards.has(shard);
   }
 
   /**
-   * If no log has grown, no shard is busy, and checking thousands of them can be skipped. The first group of each log
-   * reports that log's size.
+   * Returns true if a WAL has grown since the last call. If none has, no shard is busy, and the caller can skip
+   * checking thousands of shards. Each WAL's size is stored in the status of its first group.
    */
   #hasLogGrown(): boolean {
     const before = this.#logBytes;
@@ -144,16 +147,16 @@ export class LeaderBalancer {
     return this.#logBytes !== before;
   }
 
-  #tellAll(): void {
-    for (let replica = 0; replica < this.#told.length; replica++)
-      for (let shard = 0; shard < this.#config.shards; shard++) this.#tell(replica, shard);
+  #sendAll(): void {
+    for (let replica = 0; replica < this.#sent.length; replica++)
+      for (let shard = 0; shard < this.#config.shards; shard++) this.#sendIfChanged(replica, shard);
   }
 
-  #tell(replica: number, shard: GroupId): void {
-    const before = this.#told[replica][shard];
-    const place = this.#look(replica, shard);
+  #sendIfChanged(replica: number, shard: GroupId): void {
+    const before = this.#sent[replica][shard];
+    const place = this.#currentSettings(replica, shard);
     if (before?.mayLead === place.mayLead && before.preferredMember === place.preferredMember) return;
-    this.#told[replica][shard] = place;
+    this.#sent[replica][shard] = place;
     this.#ports?.post(replica, shard, {
       kind: 'leading',
       groupId: shard,
@@ -162,14 +165,14 @@ export class LeaderBalancer {
     });
   }
 
-  #look(replica: number, shard: GroupId): Place {
+  #currentSettings(replica: number, shard: GroupId): Place {
     const { nodeIds, hosted } = this.#topology;
     const node = nodeIds[hosted[replica]];
     const member = this.#isGathered(shard) ? this.#gatherer : preferredMember(shard, this.#topology);
     return { preferredMember: member, mayLead: this.#mayLead(shard, node) };
   }
 
-  /** If `canLead` throws, the answer counts as false, so another node leads. */
+  /** Calls the user's `canLead`. An exception counts as false, so that another node leads the shard. */
   #mayLead(shard: GroupId, node: number): boolean {
     const { canLead } = this.#config;
     try {
@@ -182,15 +185,18 @@ export class LeaderBalancer {
     }
   }
 
-  /** Without `mayMove`, it only records the counts from which the next call computes rates. */
-  #evenOut(mayMove: boolean): void {
+  /**
+   * Transfers at most one leadership to balance the load. If `mayMove` is false, it only records the command counts
+   * from which the next call computes rates.
+   */
+  #rebalance(mayMove: boolean): void {
     const { hosted, nodeIds, voters = nodeIds.map((_, member) => member) } = this.#topology;
     const leaders: number[] = [];
     const rates: number[] = [];
     for (const [shard, status] of this.#statuses[0].entries()) {
       const { commands } = status;
       leaders.push(status.role === ROLE_LEADER ? hosted[0] : status.leaderHint);
-      rates.push((commands - this.#commands[shard]) / (LOOK_EVERY * (ASK_MS / 1000)));
+      rates.push((commands - this.#commands[shard]) / (REBALANCE_EVERY * (ASK_MS / 1000)));
       this.#commands[shard] = commands;
     }
     if (!mayMove) return;
@@ -204,11 +210,11 @@ export class LeaderBalancer {
   }
 }
 
-/** A shard with fewer commands per second than this is never moved. */
+/** The leadership of a shard with fewer commands per second than this is never transferred to balance the load. */
 const BUSY = 1000;
 /**
- * After a transfer, the busier of the two members must have less than this fraction of the current load. The margin
- * keeps fluctuating rates from moving leaders.
+ * A leadership is transferred only if, afterwards, both the old and the new leader carry less than this fraction of the
+ * old leader's current load. The margin keeps fluctuating rates from moving leaders.
  */
 const GAIN = 0.8;
 

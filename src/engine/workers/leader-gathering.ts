@@ -13,20 +13,26 @@ import type { GroupId } from '../../base/types.ts';
 /** The load is moderate from this many commands per second, up to this many logged bytes per second. */
 const COMMANDS_MIN = 1000;
 const BYTES_MAX = 16e6;
-/** Both limits are wider by this factor while shards are gathered, so that a load near one of them moves no leaders. */
+/**
+ * While shards share one leader, `COMMANDS_MIN` and `BYTES_MAX` are relaxed by this factor, so that a load near either
+ * limit does not move leaders back and forth.
+ */
 const HYSTERESIS = 2;
-/** A shard with fewer commands per second stays where it is, so that it can quiesce. */
+/** A shard with fewer commands per second than this keeps its current leader, so that it can quiesce. */
 const SHARD_COMMANDS_MIN = 50;
 const ENTER_SAMPLES = 3;
 const LEAVE_SAMPLES = 10;
 
 export class LeaderGathering {
-  /** The shards to lead together. It is empty unless the load is moderate. */
+  /** The shards that one node should lead together. The set is empty unless the load is moderate. */
   readonly shards = new Set<GroupId>();
-  /** The number of consecutive samples that contradict the current state. */
+  /** The number of consecutive load samples that favor switching between one shared leader and spread leaders. */
   #streak = 0;
 
-  /** Takes one second's commands by shard, and the bytes that were logged in it. */
+  /**
+   * Processes one second's load: `rates` is the number of commands per shard, and `bytes` the number of bytes written
+   * to the WALs.
+   */
   sample(rates: readonly number[], bytes: number): void {
     const isGathered = this.shards.size > 0;
     const margin = isGathered ? HYSTERESIS : 1;

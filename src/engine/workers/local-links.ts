@@ -33,7 +33,7 @@ export class LocalLinks {
     setLinkUp(this.#blocks[other], this.#members[one], isUp);
   }
 
-  /** Returns the replicas to which this one's link is cut. */
+  /** Returns the replicas whose link to `replica` is cut. */
   cutFrom(replica: number): number[] {
     const block = this.#blocks[replica];
     return this.#members.flatMap((member, other) => (other === replica || isLinkUp(block, member) ? [] : [other]));

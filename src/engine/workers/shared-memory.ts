@@ -38,11 +38,11 @@ export interface LogMemory {
   logNumber: number;
   chunks: SharedArrayBuffer[];
   volatileControl: SharedArrayBuffer;
-  /** The snapshot images of a volatile log, by group. */
+  /** The memory for each group's snapshots, by group. It is empty unless the log is kept in memory. */
   images: ReadonlyMap<number, ImageMemory>;
 }
 
-/** The two rings of one direction between two workers. */
+/** The bulk and control ring buffers that carry messages from one worker to another. */
 interface PairRings {
   bulk: SharedArrayBuffer;
   control: SharedArrayBuffer;
@@ -70,7 +70,7 @@ export class SharedMemory {
     this.status = topology.hosted.map(() => Array.from({ length: config.shards }, () => createStatusBlock()));
   }
 
-  /** Returns the memory in which a volatile log keeps the snapshot images of one of its groups. */
+  /** Returns the shared memory that holds a group's snapshots if durability is 'memory'. */
   imagesOf(replica: number, group: number): ImageMemory {
     const logs = this.workers[replica].flatMap((worker) => worker.logs);
     const images = logs.map((log) => log.images.get(group)).find((found) => found !== undefined);
@@ -94,8 +94,8 @@ export class SharedMemory {
   }
 
   /**
-   * Returns a worker's links to the other members. Their rings end at the same worker of a local replica, or at the
-   * transport worker.
+   * Returns a worker's links to the other members. A link to a local replica leads to that replica's worker with the
+   * same index, and a link to a remote member leads to the transport worker.
    */
   peersOf(replica: number, worker: number): PeerLinkData[] {
     return this.#linksOf(replica, worker).map((link) => this.#peer(replica, worker, link));

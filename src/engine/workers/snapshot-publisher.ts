@@ -38,7 +38,10 @@ export class SnapshotPublisher {
     }
   }
 
-  /** Waits for pending work. If a busy machine makes that time out, the thread is terminated. */
+  /**
+   * Waits for pending snapshot files and stops the thread. If the wait times out on an overloaded host, the thread is
+   * terminated.
+   */
   async close(): Promise<void> {
     try {
       await this.#pool.close();

@@ -25,7 +25,7 @@ import { makeThreadPool, type ThreadPool } from '../../platform/thread-pool.ts';
 const BACKOFF_MS_MIN = 100;
 const BACKOFF_MS_MAX = 5000;
 /** A task that was up for this long is restarted without delay. */
-const SOUND_MS = 60_000;
+const HEALTHY_MS = 60_000;
 /** The longest wait for the task to stop at close. After that its thread is terminated. */
 const CLOSE_MS_MAX = 5000;
 /**
@@ -33,7 +33,7 @@ const CLOSE_MS_MAX = 5000;
  * the process.
  */
 const LOADING_MS_MAX = 60_000;
-const LOADING_LOOK_MS = 20;
+const LOADING_POLL_MS = 20;
 const WATCH_MS = 1000;
 const SILENT_BEATS_WARN = 5;
 const HEAP_MB = 4096;
@@ -48,10 +48,10 @@ type ErrorMessage = { kind: 'error'; code: string; message: string };
 type ReadyOf<Message> = Extract<Message, { kind: 'ready' }>;
 
 export interface TaskOptions<Data extends Birth, Message extends { kind: string }> {
-  /** Starts a sentence in messages, such as `Worker 0 of replica 1`. */
+  /** The task's name as it appears at the start of error messages and warnings, such as `Worker 0 of replica 1`. */
   name: string;
   entry: URL;
-  /** The worker block, laid out by the WORKER_* constants. */
+  /** The worker's shared-memory control block, whose layout the WORKER_* constants define. */
   block: SharedArrayBuffer;
   waker: Waker;
   startTimeoutMs: number;
@@ -62,7 +62,10 @@ export interface TaskOptions<Data extends Birth, Message extends { kind: string 
   watchMs?: number | undefined;
   /** Returns the startup data without the epoch and the port. Called for every start. */
   birthData(): Omit<Data, keyof Birth>;
-  /** Called after the thread has exited. Nothing that the thread started may be in flight when this returns (S22). */
+  /**
+   * Called after the thread has exited. When it returns, no I/O that the thread started may still be in flight (rule
+   * S22).
+   */
   cleanUp(): void;
   onMessage(message: Message): void;
   onUp(): void;
@@ -73,11 +76,11 @@ export interface TaskOptions<Data extends Birth, Message extends { kind: string 
 export class SupervisedTask<Data extends Birth, Message extends { kind: string }> {
   readonly words: Int32Array;
   readonly doorbell: Doorbell;
-  /** The number of the current run. */
+  /** Counts the launches of the task, and so identifies the current one. It is unrelated to membership epochs. */
   epoch = 0;
   restarts = 0;
   isUp = false;
-  /** The 'ready' message of the current run. */
+  /** The 'ready' message that the task sent after its latest launch. */
   ready: ReadyOf<Message> | undefined;
   /** The number of consecutive crashes, which determines the back-off. */
   deaths = 0;
@@ -88,9 +91,9 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
   readonly #threads = new Map<number, Worker>();
   #port: MessagePort | undefined;
   #run: Promise<void> | undefined;
-  /** The latest restart. It is pending from the crash until the next run is ready. */
-  #revival: Promise<void> | undefined;
-  /** Set while a start is waiting for its handshake. */
+  /** The promise of the latest restart. It is pending from the crash until the relaunched task is ready. */
+  #restarting: Promise<void> | undefined;
+  /** Fails the launch in progress. It is set only while a launch waits for the task's 'ready' message. */
   #failStart: ((error: unknown) => void) | undefined;
   #upSince = Number.NEGATIVE_INFINITY;
   #beat = 0;
@@ -125,7 +128,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     this.doorbell.ring();
   }
 
-  /** Starts a run and waits for its handshake. */
+  /** Launches the task on its thread, and resolves when the task has sent its 'ready' message. */
   launch(): Promise<void> {
     const { port1, port2 } = new MessageChannel();
     this.epoch += 1;
@@ -152,8 +155,8 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
       port1.unref();
       this.#run = this.#pool.run(data, { name: 'run', transferList: [port2] });
       const onEnd = (error: unknown): void => {
-        // Messages that the task sent before it ended may still be queued: 'ready', or its error with the code that a
-        // rejection loses between threads.
+        // Messages that the task sent before it ended may still be queued, so process them first. One may be 'ready',
+        // or the task's error with its code, which a promise rejection loses when it crosses threads.
         for (let next = receiveMessageOnPort(port1); next !== undefined; next = receiveMessageOnPort(port1)) {
           this.#onMessage(next.message as Message, settle);
         }
@@ -166,14 +169,15 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
   /** From now on, restarts the task if it ends without being told to. */
   supervise(): void {
     const ended = (error: unknown): void => {
-      if (!this.#isClosing) this.#revival = this.#revive(error);
+      if (!this.#isClosing) this.#restarting = this.#restart(error);
     };
     this.#run?.then(() => ended(undefined), ended);
   }
 
   /**
-   * Revokes the current run's epoch, and resolves once its thread can safely be terminated. A thread that is still
-   * loading then ends its task by itself.
+   * Clears the owner word in shared memory, which tells the running task to stop, and resolves once its thread can
+   * safely be terminated. A thread that is still loading modules sees the cleared word afterwards and ends its task by
+   * itself.
    */
   async #giveUp(): Promise<void> {
     Atomics.store(this.words, WORKER_OWNER_WORD, 0);
@@ -185,7 +189,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     this.#run?.then(over, over);
     const end = performance.now() + LOADING_MS_MAX;
     while (!isOver && Atomics.load(this.words, WORKER_LOADED_WORD) === 0 && performance.now() < end)
-      await delay(LOADING_LOOK_MS);
+      await delay(LOADING_POLL_MS);
   }
 
   /** Terminates the thread, if one is running, as a crash would, and waits for it to exit. */
@@ -194,20 +198,23 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     this.#noteThreads();
     const id = Atomics.load(this.words, WORKER_THREAD_ID_WORD);
     const end = this.#threads.get(id)?.terminate();
-    // Only the doorbell interrupts a native park.
+    // `terminate()` does not interrupt a thread that sleeps inside the native addon, so wake the thread as well.
     this.doorbell.ring();
     await end;
   }
 
-  /** Sets STOP, waits a bounded time for the task to end, and leaves no thread behind. */
+  /**
+   * Asks the task to stop and waits a bounded time for it to end. The thread is terminated if it has not ended by then.
+   */
   async close(): Promise<void> {
     this.#isClosing = true;
     clearInterval(this.#watch);
     Atomics.store(this.words, WORKER_STOP_WORD, 1);
     this.doorbell.ring();
     const mayEnd = this.#giveUp();
-    // A crashed run may have writes in flight until its restart has cleaned up, so wait for that too.
-    const ends = Promise.allSettled([this.#run, this.#revival]);
+    // A crashed task may have writes in flight until the restart procedure has cleaned up, so wait for a pending
+    // restart too.
+    const ends = Promise.allSettled([this.#run, this.#restarting]);
     const isOrderly = await within(CLOSE_MS_MAX, ends);
     this.#port?.close();
     if (isOrderly) {
@@ -255,7 +262,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     this.#options.onMessage(message);
   }
 
-  async #revive(cause: unknown): Promise<void> {
+  async #restart(cause: unknown): Promise<void> {
     let error = cause;
     while (!this.#isClosing) {
       this.isUp = false;
@@ -278,7 +285,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
 
   /** Returns the milliseconds until the next start: 0 after a long healthy run, then doubling with each crash. */
   #backOff(): number {
-    if (performance.now() - this.#upSince > SOUND_MS && this.#upSince > 0) this.deaths = 0;
+    if (performance.now() - this.#upSince > HEALTHY_MS && this.#upSince > 0) this.deaths = 0;
     this.deaths += 1;
     return this.deaths === 1 ? 0 : Math.min(BACKOFF_MS_MIN * 2 ** (this.deaths - 2), BACKOFF_MS_MAX);
   }

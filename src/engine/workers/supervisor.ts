@@ -23,7 +23,7 @@ export class WorkerSlot extends SupervisedTask<WorkerData, WorkerMessage> {
   readonly replica: number;
   readonly worker: number;
   readonly stages: StageTimes;
-  /** The epoch of the last run that read a rolled-back disk. */
+  /** The launch number (`epoch`) of the last launch of this worker that read its state from a rolled-back disk. */
   #outdated = 0;
 
   constructor(replica: number, worker: number, options: TaskOptions<WorkerData, WorkerMessage>) {
@@ -33,12 +33,12 @@ export class WorkerSlot extends SupervisedTask<WorkerData, WorkerMessage> {
     this.stages = new StageTimes(options.block);
   }
 
-  /** True if what the current run read from the directory is no longer valid. */
+  /** True if the state that the running worker read from the data directory is no longer valid. */
   get isOutdated(): boolean {
     return this.#outdated === this.epoch;
   }
 
-  /** Terminates the thread, so that the next run reads the directory again. */
+  /** Terminates the worker's thread, so that the restarted worker reads the data directory again. */
   beginAnew(): Promise<void> {
     this.#outdated = this.epoch;
     return this.terminate();
@@ -51,7 +51,7 @@ export interface SupervisorOptions {
   birthData(replica: number, worker: number): Omit<WorkerData, 'ownerEpoch' | 'control'>;
   wakerOf(block: SharedArrayBuffer): Waker;
   startTimeoutMs: number;
-  /** Closes a dead worker's log. None of its writes may be in flight when this returns (S22). */
+  /** Closes a dead worker's WALs. None of the worker's writes may still be in flight when this returns (rule S22). */
   closeLog(replica: number, worker: number): void;
   onMessage(slot: WorkerSlot, message: WorkerMessage): void;
   onDown(slot: WorkerSlot, error: unknown): void;

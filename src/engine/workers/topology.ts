@@ -15,8 +15,8 @@ export function routingOf({ shards, machine }: Pick<CommonConfig, 'shards' | 'ma
 }
 
 /**
- * The number of logs in a replica's directory, which only resharding changes, and the number of workers that host them
- * in this run.
+ * The number of WALs in a replica's directory, which only resharding changes, and the number of worker threads that
+ * currently host those WALs.
  */
 export interface Hosting {
   logs: number;
@@ -40,22 +40,22 @@ export interface Topology extends Hosting {
 }
 
 /**
- * True if all members are in this process, in which case lanes follow the leader. Otherwise lanes stay with the local
- * replica, which forwards to the leader.
+ * True if all members run in this process, in which case calls go directly to the leader's worker. Otherwise calls go
+ * to the local replica, which forwards them to the leader.
  */
 export function isWhole({ nodeIds, hosted, isNode }: Topology): boolean {
   return isNode !== true && hosted.length === nodeIds.length;
 }
 
 /**
- * Returns the log that holds a group. It never changes, because the number of logs is fixed when the directory is
- * created (S15).
+ * Returns the number of the WAL that stores a group's records. It never changes, because the number of WALs is fixed
+ * when the directory is created (rule S15).
  */
 export function logOfGroup(groupId: GroupId, logs: number): number {
   return groupId % logs;
 }
 
-/** Returns the worker that hosts a log in this run. */
+/** Returns the index of the worker that hosts a WAL. It can differ after a restart with another number of workers. */
 export function workerOfLog(log: number, workers: number): number {
   return log % workers;
 }
@@ -97,8 +97,9 @@ export function workersAsked({ workers, shards }: CommonConfig): number {
 }
 
 /**
- * `logs` is the directory's number of logs, or 0 if there is no directory yet, in which case each worker gets one log.
- * There are never more workers than logs, because the others would have nothing to do.
+ * Returns the numbers of WALs and workers to use. `logs` is the directory's number of WALs, or 0 if there is no
+ * directory yet, in which case each worker gets one WAL. There are never more workers than WALs, because the extra
+ * workers would have nothing to do.
  */
 export function hostingOf(config: CommonConfig, logs: number): Hosting {
   const asked = workersAsked(config);

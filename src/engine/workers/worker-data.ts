@@ -10,7 +10,10 @@ import { type LogMemory, SharedMemory, type WorkerMemory } from './shared-memory
 import type { Supervisor } from './supervisor.ts';
 import { groupsOfLog, isWhole, type Topology, workerOfGroup } from './topology.ts';
 
-/** The directories of the local replicas, and what a node knows about its members in addition. */
+/**
+ * The data directories of the local replicas. A node also supplies the membership information that its workers need at
+ * startup.
+ */
 export interface WorkerDirectories extends ReplicaDirectories {
   /** The node ids of the first epoch's members, if membership has changed since. Empty if the replica joined later. */
   firstMembers?: readonly number[];
