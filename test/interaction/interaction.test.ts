@@ -24,7 +24,7 @@ for (const name of readdirSync(SCRIPTS).sort()) {
   });
 }
 
-test('a script without a group is told so', () => {
+test('a script without a group gets an error', () => {
   assert.is(runScript('> tick 0'), '> tick 0\n! a script begins with `members N`');
 });
 

@@ -5,7 +5,7 @@ import { CoverageMeter, mergeCoverage, percentOf } from './coverage.ts';
 
 const test = suite('sim coverage');
 
-test('what never ran is missed, what ran is not', () => {
+test('only lines that never ran are reported as missed', () => {
   const meter = new CoverageMeter();
   meter.start();
   percentOf([]);

@@ -30,7 +30,7 @@ function degrees(links: readonly string[]): number[] {
 
 const test = suite('sim fault links');
 
-test('meshes are stars, chains, two halves with a bridge, or drawn', () => {
+test('meshes are stars, chains, two halves with a bridge, or random', () => {
   const shapes = new Set<string>();
   const prng = new Prng(7);
   for (let n = 0; n < 100; n++) {
@@ -102,7 +102,7 @@ test('a clogged link holds its frames and lets them all through in order', () =>
   }
 });
 
-test('a crashed member loses what a clog holds for it', () => {
+test('a crashed member loses the frames that a clogged link holds for it', () => {
   const network = new SimNetwork(
     2,
     new Prng(5),
@@ -120,7 +120,7 @@ test('a crashed member loses what a clog holds for it', () => {
   assert.is(network.waiting(0) + network.waiting(1), 0);
 });
 
-test('a frame of long ago arrives again as it was, also after its receiver began another life', () => {
+test('an old frame is replayed unchanged, even after its receiver has restarted', () => {
   const counts = new FaultCounts();
   const network = new SimNetwork(
     2,

@@ -95,7 +95,7 @@ test('a misdirected write lands once, on a durable block', () => {
   assert.ok(damage.isPending);
 });
 
-test('the power goes at the drawn pass of the drawn persist point, once', () => {
+test('power is cut once, at the randomly chosen pass of the chosen persist point', () => {
   const points: PersistPoint[] = ['crashBeforeSubmit', 'crashAfterSubmit', 'crashBeforeDurable', 'crashAfterDurable'];
   const counts = new FaultCounts();
   for (let seed = 0; seed < 40; seed++) {

@@ -18,23 +18,26 @@ import type { SimNetwork } from './sim-network.ts';
 
 const RESTORE_ROT_CHANCE = 0.3;
 
-/** Share of the crashes at persist points that is at a step of a snapshot. */
+/** The fraction of crashes at persist points that hit a step of a snapshot. */
 const SNAPSHOT_POINT_CHANCE = 0.3;
-/** Chance per tick of a member that puts an image in place: few ticks, few members. */
+/**
+ * Chance per tick of arming a crash in a member that is restoring a snapshot. It is high because restores are short and
+ * rare.
+ */
 const RESTORING_CHANCE = 0.3;
 const LOOP_CRASHES_MIN = 3;
 const LOOP_CRASHES_MAX = 7;
-/** A crash of a loop comes at most so long after a start. */
+/** In a crash loop, the next crash comes at most this many ticks after a start. */
 const LOOP_TICKS_MAX = 8;
 
-/** What the strikes need of the simulator. */
+/** The part of the simulator that fault injection needs. */
 export interface Struck {
   readonly members: readonly SimMember[];
   readonly clients: readonly SimClient[];
   readonly network: SimNetwork;
   readonly counts: FaultCounts;
   now(): number;
-  /** Enough others vote to give back what one forgot. */
+  /** True if there are enough other voters for one member to recover lost state from them. */
   mayForget(): boolean;
   crash(member: MemberIndex, why: string): void;
   restartClient(client: SimClient): void;
@@ -48,7 +51,7 @@ interface Loop {
   lives: number;
 }
 
-/** Something that it was to keep is lost, and not made up for yet. */
+/** True if the member has lost votes or a snapshot, and has not recovered them yet. */
 export function isUnsound({ isForgetful, snapshots, life }: SimMember): boolean {
   return isForgetful || snapshots.isDoubtful(life?.groups);
 }
@@ -94,7 +97,7 @@ export class FaultStrikes {
     this.#farewellPrng = prng.fork('farewells');
   }
 
-  /** The faults of one tick. */
+  /** Injects the faults of one tick. */
   strike(): void {
     this.#strikeNetwork();
     if (this.#prng.chance(this.#faults.powerCut)) {
@@ -146,7 +149,10 @@ export class FaultStrikes {
     }
   }
 
-  /** The others are told that a member is gone, with chance `chance`; each takes it as it may. */
+  /**
+   * With probability `chance`, reports `gone` as dead. Each other running member receives the report with probability
+   * 0.8.
+   */
   suspect(gone: SimMember, chance: number): void {
     const prng = this.#suspicionPrng;
     if (!prng.chance(chance)) return;
@@ -156,7 +162,7 @@ export class FaultStrikes {
       if (member !== gone && member.isRunning && prng.chance(0.8)) member.suspect(gone);
   }
 
-  /** Clocks run fast or slow, jump ahead, or stand still and go on from there. */
+  /** Makes a member's clock run fast or slow, jump ahead, or pause for a while. */
   #strikeClock(member: SimMember): void {
     const { counts } = this.#struck;
     const { drift, clockJump, clockJumpTicks } = this.#faults;
@@ -191,7 +197,10 @@ export class FaultStrikes {
     if (loop !== undefined) this.#goRound(member, loop);
   }
 
-  /** One look at a crash loop: a crash in the coming recovery is armed while down, one soon after a start falls due. */
+  /**
+   * Advances a crash loop by one tick. While the member is down, it may arm a crash for the next recovery. After a
+   * start, it crashes the member at the scheduled tick.
+   */
   #goRound(member: SimMember, loop: Loop): void {
     const prng = this.#pointPrng;
     const now = this.#struck.now();
@@ -225,7 +234,10 @@ export class FaultStrikes {
     if (this.#snapshotPrng.chance(this.#faults.snapshotRot)) this.#rotSnapshot(this.#snapshotPrng);
   }
 
-  /** Between two turns. A peer's snapshot is read one turn after it was verified: rot between ticks hardly ever meets that moment. */
+  /**
+   * May corrupt a snapshot that is being restored, between two event loop iterations. A peer's snapshot is read one
+   * iteration after it was verified, and corruption injected between ticks would almost never hit that window.
+   */
   strikeRestore(): void {
     if (this.#faults.snapshotRot === 0) return;
     const { members, now } = this.#struck;
@@ -235,7 +247,10 @@ export class FaultStrikes {
     if (prng.chance(RESTORE_ROT_CHANCE)) this.#rotSnapshot(prng, member);
   }
 
-  /** One medium at a time is unsound: what two have lost may be lost for good. */
+  /**
+   * Corrupts a member's newest snapshot. Only one disk is damaged at a time, because data lost on two may be
+   * unrecoverable.
+   */
   #rotSnapshot(prng: Prng, aim?: SimMember): void {
     const { members, counts, mayForget, say } = this.#struck;
     if (!mayForget() || members.some(isUnsound)) return;
@@ -245,7 +260,7 @@ export class FaultStrikes {
     say(`the newest snapshot of member ${member.index} rots`);
   }
 
-  /** The medium of one member damages something, or loses everything. */
+  /** May corrupt data, misdirect a write or wipe the disk of one member. */
   #strikeMedium(): void {
     const { members, crash, mayForget } = this.#struck;
     const prng = this.#mediumPrng;
@@ -274,7 +289,7 @@ export class FaultStrikes {
     say(`member ${member.index} lost its directory and ${mayRejoin ? 'may rejoin' : 'stays out'}`);
   }
 
-  /** Clients believe in somebody else, send again what is unanswered, or their requests stay on the way. */
+  /** Injects client faults, such as a wrong route, resent requests and delayed requests. */
   #strikeClients(): void {
     const { members, clients, counts, now, restartClient } = this.#struck;
     const { misroute, transfer, resend, hold, holdTicks } = this.#faults;
@@ -294,7 +309,10 @@ export class FaultStrikes {
     if (this.#prng.chance(transfer)) this.#transfer();
   }
 
-  /** One of several groups stops for good: the others must not notice. */
+  /**
+   * Stops one of several groups permanently with a command that its machine cannot apply. The other groups must be
+   * unaffected.
+   */
   #poison(): void {
     const { clients, say } = this.#struck;
     if (!this.#poisonPrng.chance(this.#faults.poison) || this.#hasPoisoned) return;

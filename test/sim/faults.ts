@@ -1,6 +1,7 @@
 /**
- * Which faults a run has, and how hard: drawn from the seed (swarm) or all at a moderate rate. Rates are per virtual tick unless said
- * otherwise; 0 turns a class off, which is also how shrinking works.
+ * The faults of a run and their intensity: either drawn from the seed (swarm testing) or all at a moderate rate. Rates
+ * are per virtual tick unless stated otherwise. A value of 0 turns a fault class off, which is how a failing run is
+ * shrunk.
  */
 import type { Prng } from '../../src/base/prng.ts';
 
@@ -9,12 +10,18 @@ export interface FaultMix {
   loss: number;
   duplicate: number;
   delayTicksMax: number;
-  /** Each direction of a link takes up to so many ticks, always, and so many bytes per tick; 0 = as many as there are. */
+  /**
+   * Each direction of a link has a fixed latency of up to `distanceTicks`, and carries `linkBytesPerTick` bytes per
+   * tick (0 = unlimited).
+   */
   distanceTicks: number;
   linkBytesPerTick: number;
-  /** Time-outs and window of a real engine, where it is not 0; shorter and smaller ones otherwise. */
+  /**
+   * If nonzero, the run uses the timeouts and window of a real engine. Otherwise it uses shorter timeouts and a smaller
+   * window.
+   */
   realTiming: number;
-  /** Chance per frame that it is kept, and per tick that one of those kept arrives again. */
+  /** Chance per frame that it is recorded, and chance per tick that a recorded frame is delivered again. */
   replay: number;
   /** Chance per tick that a partition begins (kind drawn), and its mean length. */
   partition: number;
@@ -34,41 +41,48 @@ export interface FaultMix {
   sluggishTicks: number;
   /** Chance per submission that the device fails and latches. */
   diskError: number;
-  /** Member clocks run at 1 ± drift; leases are made for it, and are so long. */
+  /** Member clocks run at a rate of 1 ± `drift`. Leases allow for that drift, and last `leaseTicks`. */
   drift: number;
   leaseTicks: number;
   /** Chance per tick that all members lose power at once. */
   powerCut: number;
   /** Chance per tick that a client forgets its route and is sent to a random replica. */
   misroute: number;
-  /** Chance per tick that leadership is handed over. */
+  /** Chance per tick of a leadership transfer. */
   transfer: number;
-  /** Chance per crash that the others are told, and per tick that they are told of one that lives. */
+  /**
+   * Chance per crash that the other members are notified, and chance per tick that a random member is reported dead.
+   */
   suspicion: number;
   falseSuspicion: number;
-  /** Chance per tick that a client dies and begins anew, with another session. */
+  /** Chance per tick that a client dies and restarts with another session. */
   clientDeath: number;
   /** Chance per tick that one direction of a link holds everything back, then lets it all through at once. */
   clog: number;
   clogTicks: number;
-  /** Chance per tick that only part of the links stand (a star, a chain, a bridge, a drawn graph); lasts like a partition. */
+  /**
+   * Chance per tick that only some links stay up (a star, a chain, a bridge or a random graph), for as long as a
+   * partition lasts.
+   */
   mesh: number;
   /** Chance per tick that a link begins to go up and down, and how long it stays in one state at most. */
   flap: number;
   flapTicks: number;
-  /** Chance per tick that the medium damages something durable; at most one member at a time forgets (S12). */
+  /** Chance per tick that a disk corrupts durable data. At most one member at a time loses state (rule S12). */
   bitRot: number;
-  /** Chance per rot that it may strike the newest record of a log that was idle for a while (S11). */
+  /** Chance per corruption that it may hit the newest record of a log that has been idle for a while (rule S11). */
   idleRot: number;
   misdirect: number;
   wipe: number;
-  /** Chance per tick that an old copy of a disk is put back, and that a whole cluster moves to copies of its disks. */
+  /**
+   * Chance per tick that a disk is rolled back to an old copy, and that the whole cluster moves to copies of its disks.
+   */
   oldCopy: number;
   move: number;
   /** Chance per tick and member that its disk is full, and for how long. */
   diskFull: number;
   diskFullTicks: number;
-  /** Chance per tick and member that it will crash at a drawn one of its next persist points. */
+  /** Chance per tick and member of a crash at a randomly chosen upcoming persist point. */
   crashPoint: number;
   /** Chance per tick and member that it crashes three to six times in a row, in recovery or soon after. */
   crashLoop: number;
@@ -77,19 +91,22 @@ export interface FaultMix {
   clockJumpTicks: number;
   /** Chance per tick that a client sends everything unanswered again. */
   resend: number;
-  /** Chance per tick that what a client asks stays on its way for up to `holdTicks`. */
+  /** Chance per tick that a client's requests are delayed for up to `holdTicks`. */
   hold: number;
   holdTicks: number;
-  /** Chance per snapshot that it cannot be published; chance per tick that the newest one of a member rots. */
+  /** Chance per snapshot that publishing it fails, and chance per tick that a member's newest snapshot is corrupted. */
   snapshotFailure: number;
   snapshotRot: number;
-  /** Chance per snapshot opened that there is no descriptor for it. */
+  /** Chance that opening a snapshot fails for lack of file descriptors. */
   noDescriptor: number;
-  /** Chance per command that it is larger than a batch, and its reply than most. */
+  /** Chance per command that it is larger than a batch and has an unusually large reply. */
   largeCommand: number;
-  /** Chance per tick that a client of one of several groups sends what no machine can apply; one group of a run at most. */
+  /**
+   * Chance per tick that a client sends a command that no machine can apply. It affects at most one group, in runs with
+   * several groups.
+   */
   poison: number;
-  /** Chance per tick that a client takes back what no worker has passed on. */
+  /** Chance per tick that a client withdraws the commands that no worker has passed on yet. */
   withdrawal: number;
 }
 
@@ -207,7 +224,10 @@ export const MODERATE_FAULTS: FaultMix = {
 
 export const SOUND_MEDIA = { bitRot: 0, misdirect: 0, wipe: 0, oldCopy: 0, snapshotRot: 0 };
 
-/** Some classes off, some moderate, some extreme; each by a draw of its own, so that a new class leaves the others of a seed as they were. */
+/**
+ * Makes each fault class off, moderate or extreme. Each class has its own random stream, so adding a class does not
+ * change the others for a given seed.
+ */
 export function drawFaults(prng: Prng): FaultMix {
   const mix: FaultMix = { ...MODERATE_FAULTS };
   for (const name of Object.keys(mix) as (keyof FaultMix)[]) {
@@ -215,7 +235,8 @@ export function drawFaults(prng: Prng): FaultMix {
     if (roll < 0.3 && name !== 'restartTicks') mix[name] = 0;
     else if (roll > 0.8) mix[name] = extreme(name, mix[name]);
   }
-  // Who forgot needs everybody: only where all media are sound may a minority be left out in the end.
+  // A member that lost its state needs all others to rejoin, so only runs without disk damage can end with a minority
+  // left down.
   if (prng.fork('sound media').chance(0.4)) Object.assign(mix, SOUND_MEDIA);
   return mix;
 }

@@ -21,7 +21,7 @@ import { AgreementChecker, LeadershipChecker, PersistenceChecker } from './check
 import { History } from './history.ts';
 import { VoteBook } from './vote-book.ts';
 
-/** Says in words what is wrong; empty while nothing is. */
+/** A checker. `violation` describes the problem that it found, and is empty if there is none. */
 export interface Judge {
   readonly violation: string;
 }
@@ -54,23 +54,23 @@ export class Judges {
     return this.groups[group] as GroupJudges;
   }
 
-  /** The first thing that is wrong; empty while nothing is. */
+  /** The first violation of any checker, or an empty string. */
   get violation(): string {
     for (const judge of this.#all) if (judge.violation !== '') return judge.violation;
     return '';
   }
 
-  /** A life of a member begins. */
+  /** Called when a member starts or restarts. */
   onStart(member: MemberIndex): void {
     for (const { votes } of this.groups) votes.onStart(member);
   }
 
-  /** A record is durable on a member's medium. */
+  /** Called when a record is durable on a member's disk. */
   onRecord(member: MemberIndex, record: RecoveredRecord): void {
     this.of(record.group).votes.onRecord(member, record);
   }
 
-  /** A member hands a frame to the network: what it says about itself it must know for ever. */
+  /** Called when a member sends a frame. The member must never forget a promise or vote that the frame reports. */
   onFrame(member: MemberIndex, words: Int32Array, start: number): void {
     const { persistence, votes } = this.of(words[start + FRAME_GROUP_WORD]);
     const kind = (words[start + FRAME_TYPE_WORD] >>> 8) & 0xff;
@@ -81,7 +81,7 @@ export class Judges {
     votes.onFrame(member, kind, ballot, slot, aux);
   }
 
-  /** A member knows who its peers are in an epoch that begins at `first`. */
+  /** Called when a member learns the member set of an epoch that begins at slot `first`. */
   onEpoch(member: MemberIndex, group: GroupId, { epoch, members }: MemberSet, first: Slot): void {
     const voters = members.reduce((mask, { id, isVoter }) => (isVoter ? mask | (1 << (id - 1)) : mask), 0);
     const { persistence, votes } = this.of(group);

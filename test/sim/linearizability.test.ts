@@ -43,7 +43,7 @@ test('known histories', () => {
   }
 });
 
-test('a search that is too long is given up, not judged', () => {
+test('a search that takes too long is abandoned without a verdict', () => {
   const operations = Array.from({ length: 12 }, (_, i) => write(i + 1, 0, 100));
   assert.is(judgeRegister([...operations, read(99, 101, 102)], 50), 'unknown');
 });

@@ -92,7 +92,7 @@ test('a cut between two followers', () => {
   );
 });
 
-test('quorum loss: all reach only one that does not lead (scenario 24)', () => {
+test('quorum loss: every member reaches only one follower (scenario 24)', () => {
   requireProgress(
     5,
     bothWays([
@@ -130,19 +130,19 @@ test('two halves that share one member', () => {
   );
 });
 
-test('a leader that is heard but hears nobody (scenario 21)', () => {
+test('a leader that can send but not receive (scenario 21)', () => {
   requireProgress(3, [...bothWays([[1, 2]]), [0, 1], [0, 2]]);
 });
 
-test('a leader that hears all but is not heard (scenario 21)', () => {
+test('a leader that can receive but not send (scenario 21)', () => {
   requireProgress(3, [...bothWays([[1, 2]]), [1, 0], [2, 0]]);
 });
 
-test('a follower that hears the leader but is not heard disturbs nobody (scenario 22)', () => {
+test('a follower that can receive but not send does not disrupt the others (scenario 22)', () => {
   requireProgress(3, [...bothWays([[0, 1]]), [0, 2], [1, 2]]);
 });
 
-test('a follower that is heard but hears nobody (scenario 22)', () => {
+test('a follower that can send but not receive (scenario 22)', () => {
   requireProgress(3, [...bothWays([[0, 1]]), [2, 0], [2, 1]]);
 });
 

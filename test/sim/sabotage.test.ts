@@ -38,7 +38,7 @@ function expectFound(faults: Partial<FaultMix>, pattern: RegExp): void {
   assert.unreachable(`not found: ${[...new Set(found)].join(' | ')}`);
 }
 
-test('exactly once: a session table that takes every command for a fresh one', () => {
+test('exactly once: a session table that treats every command as new is detected', () => {
   withMistake(SessionTable.prototype, 'judge', { value: () => FRESH }, () =>
     expectFound({ ...MODERATE_FAULTS, resend: 0.05 }, /number \d+ applied, \d+ was next|place/),
   );
@@ -62,7 +62,7 @@ more('linearizability: a leader that confirms its own reads', () => {
   );
 });
 
-test('durability: a ledger that takes what was appended for durable', () => {
+test('durability: a persist tracker that treats appended records as durable is detected', () => {
   withMistake(
     PersistTracker.prototype,
     'advance',

@@ -15,7 +15,7 @@ function buggy({ faults, ticks }: SimOptions): { violation: string } {
 
 const test = suite('sim shrink');
 
-test('only what the failure needs is left', () => {
+test('shrinking keeps only what is needed to reproduce the failure', () => {
   const least = shrink(OPTIONS, { violation: 'tick 4000: member 1 lost slot 12', ticks: 4000 }, buggy);
   assert.equal(Object.keys(least.faults).sort(), ['crash', 'loss']);
   const { ticks, replicas, clients, groups } = least.options;
@@ -31,7 +31,7 @@ test('a run that fails in another way does not count', () => {
   assert.is(kindOf('tick 4: member 1 lost slot 12\n at x'), kindOf('tick 99: member 2 lost slot 7'));
 });
 
-test('the replay line says everything that the run depends on', () => {
+test('the replay command includes every option that the run depends on', () => {
   const line = replayLine({ options: OPTIONS, faults: { loss: 0.5 } }, 'abc');
   assert.is(
     line,

@@ -1,6 +1,7 @@
 /**
- * One simulated replica: the production log writer, recovery, drivers, hosts and sessions over a simulated disk and network. Its
- * disk outlives its crashes; everything else is made anew at each start. All its groups share one log, as those of a worker do.
+ * One simulated replica: the production log writer, recovery, drivers, group runners and sessions over a simulated disk
+ * and network. The disk survives crashes, and everything else is recreated at each start. A "life" is the time from one
+ * start to the next crash. All groups of the replica share one log, as in a worker.
  */
 
 import { softwareChecksum } from '../../src/base/crc32c.ts';
@@ -35,35 +36,42 @@ import { LARGE_BYTES, SimMachine } from './sim-machine.ts';
 import { type SimNetwork, SimTransport } from './sim-network.ts';
 import { NoDescriptor } from './sim-snapshots.ts';
 
-/** An idle log has covered its last records by then (S11). */
+/** After this many idle ticks, a log has written a durable floor that covers its last records (rule S11). */
 const IDLE_TICKS = 4;
 
-/** Four runs. A queue of the real size costs more to allocate than a start. */
+/**
+ * Space for four forwarded runs of commands. Allocating a full-size queue would take longer than the rest of a start.
+ */
 const QUEUE_BYTES = 4 * FORWARD_RUN_BYTES;
 
 export type { Life, LifeGroup, MemberEvents } from './member-events.ts';
 
 export class SimMember {
-  /** Of the node, which is one higher than this for ever. */
+  /** The member's node id minus one. It never changes. */
   readonly index: MemberIndex;
   readonly seat: Seat;
   readonly disk: SimDisk;
   readonly points: CrashPoints;
   readonly snapshots: MemberSnapshots;
-  /** Its directory was lost, and the operator said that it may come back. */
+  /** True if the member's directory was lost and the operator allows it to rejoin. */
   isWiped = false;
-  /** Its directory was lost, and it may not. */
+  /** True if the member's directory was lost and it may not rejoin. */
   isOut = false;
-  /** Machines of later lives can apply what made others throw. */
+  /** True if state machines created at later starts can apply the command that made earlier ones throw. */
   isMended = false;
-  /** Its directory is a copy (I24), or others told it that it lacks something. */
+  /**
+   * Why the directory is unverified: it is a copy (rule I24), or peers reported that it was rolled back ('refuted').
+   */
   #doubt: 'copy' | 'refuted' | undefined;
-  /** It may have forgotten votes, and is not through its way back. */
+  /** True if the member may have lost votes and has not finished rejoining. */
   isForgetful = false;
   #announcedEpoch = 0;
-  /** Position that must be durable before it is through. */
+  /** The log position that must be durable before rejoining is complete. */
   #rejoinedAt = -1;
-  /** Groups that ended their last life on their way back: nothing can have ended it since. */
+  /**
+   * For each group, true if it was still rejoining at the last crash. It must then still be rejoining after the
+   * restart.
+   */
   readonly #onWayBack: boolean[];
   life: Life | undefined;
   restartTick = 0;
@@ -79,7 +87,7 @@ export class SimMember {
   readonly #events: MemberEvents;
   readonly #chunks: SharedArrayBuffer[];
   readonly #transport: SimTransport;
-  /** Ticks of this life in which its log had nothing to write. */
+  /** The number of consecutive ticks in which the log had nothing to write. */
   #idleTicks = 0;
   #submissions = 0;
   readonly #groups: GroupData[];
@@ -122,7 +130,7 @@ export class SimMember {
     return this.life !== undefined && this.pausedUntil <= this.#now();
   }
 
-  /** Recovers and begins a life; a full disk or a crash in recovery leaves the member down. */
+  /** Recovers from the disk and starts the member. A full disk or a crash during recovery leaves the member down. */
   start(clients: readonly SimClient[]): void {
     this.lives += 1;
     const device = new SimDevice(
@@ -200,7 +208,7 @@ export class SimMember {
     this.#events.onRecovered(this.index, this.life);
   }
 
-  /** Who had forgotten when it went down has not remembered in between (S12). */
+  /** Checks that every group that was rejoining at the last crash is still rejoining after recovery (rule S12). */
   #requireWayBack(groups: readonly LifeGroup[]): void {
     for (const { driver } of groups)
       if (this.#onWayBack[driver.groupId] === true && !driver.replica.state.isRejoining)
@@ -253,7 +261,10 @@ export class SimMember {
     };
   }
 
-  /** A failed or damaged log ends the life, as a supervisor would; anything else that stops a group is a violation. */
+  /**
+   * Handles a stopped group. A failed or damaged log marks the member for a restart, as a supervisor would. Any other
+   * cause, except an injected poison command, is a violation.
+   */
   #onStopped(group: GroupId, error: unknown): void {
     if (this.life?.groups[group]?.machine.isPoisoned === true) {
       this.#events.onPoisoned(group);
@@ -265,7 +276,7 @@ export class SimMember {
     this.#events.onViolation(`member ${this.index} stopped: ${error instanceof Error ? error.stack : String(error)}`);
   }
 
-  /** What may end a life from within; anything else is a violation, and ends the run. */
+  /** Takes the member down if `error` comes from an injected fault. Any other error is rethrown, and ends the run. */
   #goDown(error: unknown): void {
     const isLog = error instanceof SynodError && ['ERR_SYNOD_DISK_FULL', 'ERR_SYNOD_LOG_FAILED'].includes(error.code);
     if (!isLog && !(error instanceof PowerLoss) && !(error instanceof NoDescriptor)) throw error;
@@ -285,22 +296,28 @@ export class SimMember {
     this.#network.drop(this.index);
   }
 
-  /** Something durable rots, of an idle log perhaps the newest; false where nothing is yet that recovery could miss. */
+  /**
+   * Corrupts durable data, which in an idle log may be the newest record. Returns false if there is nothing to corrupt
+   * yet.
+   */
   rot(prng: Prng, mayStrikeIdle: boolean): boolean {
-    // A clock that stands still brings no floor: what was written since the last tick is not covered.
+    // A stopped clock writes no durable floor, so records written since the last tick are not covered by one.
     const isStill = this.life?.host.log.submissions === this.#submissions;
     const isIdle = isStill && this.#idleTicks >= IDLE_TICKS;
     this.isForgetful = this.disk.rot(prng, mayStrikeIdle && isIdle);
     return this.isForgetful;
   }
 
-  /** One of the next writes lands at the place of an older one. */
+  /** Makes one of the next writes land at the position of an older write. */
   misdirect(): void {
     this.disk.damage.isMisdirecting = true;
     this.isForgetful = true;
   }
 
-  /** The directory is lost while the member is down; without the operator's leave it stays out (S13). */
+  /**
+   * Deletes the directory while the member is down. Without the operator's permission, the member cannot rejoin (rule
+   * S13).
+   */
   wipe(mayRejoin: boolean): void {
     this.disk.wipe();
     this.snapshots.wipe();
@@ -309,7 +326,7 @@ export class SimMember {
     this.isOut = !mayRejoin;
   }
 
-  /** An old copy of the directory is put in its place while the member is down. */
+  /** Replaces the directory with an old copy while the member is down. */
   putBack(copy: DiskCopy, isRolledBack: boolean): void {
     this.disk.putBack(copy.segments);
     this.snapshots.putBack(copy.shelves);
@@ -318,19 +335,19 @@ export class SimMember {
     this.#announcedEpoch = this.seat.epoch;
   }
 
-  /** The directory is a copy: nobody knows yet of what age. */
+  /** Marks the directory as an unverified copy of unknown age. */
   doubt(isRolledBack = false): void {
     this.#doubt = isRolledBack ? 'refuted' : 'copy';
     this.isForgetful = true;
   }
 
-  /** Its link to another one is lost. */
+  /** Notifies this member that its link to `other` is lost. */
   suspect(other: SimMember): void {
     const place = this.seat.placeOf(other.index);
     if (this.isRunning && place >= 0) this.life?.host.suspect(place);
   }
 
-  /** One turn of the duty cycle; returns the work done. */
+  /** Runs one iteration of the event loop, and returns the amount of work done. */
   turn(): number {
     const life = this.life as Life;
     this.clock.beginTurn();
@@ -348,7 +365,7 @@ export class SimMember {
     return work;
   }
 
-  /** A part of the life, which may end in it. */
+  /** Runs `part`, and takes the member down if an injected fault interrupts it. */
   #live(part: () => number): number {
     try {
       return part();
@@ -358,7 +375,7 @@ export class SimMember {
     }
   }
 
-  /** It is through once the promises that ended its way back are durable in every group. */
+  /** Marks rejoining as complete once the promises that ended it are durable in every group. */
   #seeRejoined({ host, groups }: Life): void {
     if (groups.some(({ driver }) => isOnWayBack(driver))) return;
     if (this.#rejoinedAt < 0) this.#rejoinedAt = host.log.appendedPosition;
@@ -367,7 +384,7 @@ export class SimMember {
     this.#doubt = undefined;
   }
 
-  /** Virtual time passes at the member's own rate. */
+  /** Advances virtual time by one tick, scaled by the rate of the member's clock. */
   passTick(): void {
     this.clock.debt += this.clock.rate;
     const { device, host } = this.life as Life;

@@ -28,7 +28,7 @@ function interrupted() {
 
 const test = suite('sim session');
 
-test('a life goes on with what the log knows, and with nothing else', () => {
+test('a resumed session must continue from the state in the log', () => {
   const session = new SimSession(NAME, new History());
   session.end(lane(false), []);
   assert.not(session.canResume);
@@ -36,7 +36,7 @@ test('a life goes on with what the log knows, and with nothing else', () => {
   assert.ok(session.canResume);
 });
 
-test('what was applied took effect by now, and what was not never will', () => {
+test('on resume, applied commands have taken effect and the others never will', () => {
   const { history, session } = interrupted();
   assert.is(session.look(lane(false), 8), '');
   assert.is(history.pending.length, 2);
@@ -48,12 +48,12 @@ test('what was applied took effect by now, and what was not never will', () => {
   assert.is(session.acknowledged, 3);
 });
 
-test('what was acknowledged is not forgotten, and what was never sent is not applied', () => {
+test('acknowledged commands must not be forgotten, and unsent ones must not be applied', () => {
   assert.match(interrupted().session.look(lane(true, 1), 9), /after 2 was acknowledged/);
   assert.match(interrupted().session.look(lane(true, 5), 9), /4 was the last one sent/);
 });
 
-test('it may be lost to a rival, and to nothing else', () => {
+test('a session may be lost only to a rival client', () => {
   const { session } = interrupted();
   assert.not(session.mayBeLost(REPLY_SESSION_EXPIRED));
   session.end(lane(false), []);

@@ -32,7 +32,7 @@ test('the same seed gives the same run', () => {
   assert.is(run(), run());
 });
 
-test('the full trace of a seed is the same to the byte, nodes or not', () => {
+test('the full trace of a seed is byte-identical across runs, with or without nodes', () => {
   const trace = (nodes: boolean): string => {
     const lines: string[] = [];
     const options = { seed: 78, ticks: 1000, replicas: 3, clients: 3, groups: 2, nodes, swarm: true };

@@ -17,7 +17,7 @@ function run(change: Partial<JobReport> = {}, missing = ''): JobReport {
 
 const test = suite('sim swarm sum');
 
-test('a sound swarm passes and says what it did', () => {
+test('a swarm without violations passes and prints a summary', () => {
   const sum = new SwarmSum();
   sum.add(run());
   sum.add(run());
@@ -30,7 +30,7 @@ test('a sound swarm passes and says what it did', () => {
   assert.is(snapshots, 4);
 });
 
-test('a violation, an empty run, a class that never struck and no run at all fail', () => {
+test('a swarm fails on a violation, an empty run, a fault class that never occurred, or no runs', () => {
   const cases: [JobReport[], RegExp][] = [
     [[run({ violation: 'tick 3: lost' })], /seed 1: tick 3: lost/],
     [[run(), run({ chosen: 0 })], /1 runs chose nothing/],

@@ -66,7 +66,7 @@ function run(seed: number, faults: FaultMix): Application {
 
 const test = suite('sim vetoes');
 
-test('without faults every veto moves the leader, and the next one hears every payload', () => {
+test('without faults, every veto moves the leadership, and the next leader receives every vote payload', () => {
   const { moved, heard } = run(1, NO_FAULTS);
   assert.equal([moved, heard], [TERMS - 1, TERMS - 1]);
 });

@@ -18,7 +18,7 @@ const record = (kind: number, ballot: number, slot = 0, valueCrc = 1): Recovered
 
 const test = suite('sim vote book');
 
-test('a vote is answered for only once it is durable, in its own ballot', () => {
+test('a vote may be acknowledged only once it is durable, and only in its own ballot', () => {
   const book = new VoteBook(3);
   book.onRecord(1, record(KIND_VOTE, 7, 4));
   book.onFrame(1, ACCEPTED, 7, 4, 5);
@@ -27,7 +27,7 @@ test('a vote is answered for only once it is durable, in its own ballot', () => 
   assert.match(book.violation, /member 1 answered for a vote in slot 5 at 7 that is not durable/);
 });
 
-test('neither a promise nor a candidacy leaves before its promise is durable', () => {
+test('neither a promise nor a PREPARE may be sent before the promise is durable', () => {
   for (const kind of [PROMISE, PREPARE]) {
     const book = new VoteBook(3);
     book.onRecord(2, record(KIND_PROMISE, 7));
@@ -38,7 +38,7 @@ test('neither a promise nor a candidacy leaves before its promise is durable', (
   }
 });
 
-test('a life knows what its recovery shows, and no more', () => {
+test('a restarted member is credited only with the state that it recovered', () => {
   const book = new VoteBook(3);
   book.onRecord(0, record(KIND_VOTE, 7, 4));
   book.onStart(0);
@@ -46,14 +46,14 @@ test('a life knows what its recovery shows, and no more', () => {
   assert.match(book.violation, /not durable/);
 });
 
-test('two values in one ballot and slot', () => {
+test('two values in one ballot and slot are a violation', () => {
   const book = new VoteBook(3);
   book.onRecord(0, record(KIND_VOTE, 7, 4, 11));
   book.onRecord(1, record(KIND_VOTE, 7, 4, 12));
   assert.match(book.violation, /two values were voted for in slot 4 at ballot 7/);
 });
 
-test('two values chosen in one slot, also by votes that never stood at the same time', () => {
+test('two values chosen in one slot are a violation, even if their votes never coexisted', () => {
   const book = new VoteBook(3);
   book.onRecord(0, record(KIND_VOTE, 7, 4, 11));
   book.onRecord(0, record(KIND_VOTE, 8, 4, 12));
@@ -63,7 +63,7 @@ test('two values chosen in one slot, also by votes that never stood at the same 
   assert.match(book.violation, /slot 4 was chosen at ballot 7 and with another value at 8/);
 });
 
-test('a watermark over what no quorum voted for in one ballot', () => {
+test('a watermark past a slot without a quorum of votes in one ballot is a violation', () => {
   const book = new VoteBook(3);
   for (const member of [0, 1]) book.onRecord(member, record(KIND_VOTE, 7, 0));
   book.onCommit(0, 1);

@@ -18,27 +18,27 @@ import type { RecoveredRecord } from '../../src/storage/wal/wal.ts';
 /** The votes of one slot in one ballot. */
 interface Candidate {
   ballot: Ballot;
-  /** Members that voted. */
+  /** Bit mask of the members that voted. */
   voters: number;
   valueLength: number;
   valueCrc: number;
 }
 
-/** From its first slot on these members decide, until the next one begins. */
+/** The voters that decide every slot from `first` until the next epoch begins. */
 interface Epoch {
   first: Slot;
   voters: number;
 }
 
-/** Slots of an epoch are named by their number and this times the epoch. */
+/** The map key of a slot is `epoch * EPOCH_FACTOR + slot`. */
 const EPOCH_FACTOR = 2 ** 32;
 
 export class VoteBook {
   readonly #epochs: Epoch[];
-  /** By member, of its present life. */
+  /** Each member's highest durable promise, as recovered or written since its last start. */
   readonly #promised: Ballot[];
   readonly #votes: Map<Slot, Ballot>[];
-  /** Of all lives. */
+  /** Every durable vote by slot key, kept across restarts. */
   readonly #candidates = new Map<number, Candidate[]>();
   readonly #chosen = new Map<number, Candidate>();
   #committed: Slot = 0;
@@ -50,7 +50,11 @@ export class VoteBook {
     this.#votes = Array.from({ length: MEMBERS_MAX }, () => new Map<Slot, Ballot>());
   }
 
-  /** A member knows who votes in an epoch. `first`: where that begins, or later where a snapshot led there; whoever enters first walked there. */
+  /**
+   * Records that a member has learned the voters of an epoch. `first` is the epoch's first slot, or a later slot if the
+   * member entered through a snapshot. The first member to enter always does so through the log, so its `first` is
+   * exact.
+   */
   onEpoch(member: MemberIndex, epoch: number, first: Slot, voters: number): void {
     const known = this.#epochs[epoch - 1];
     if (known === undefined && epoch === this.#epochs.length + 1) this.#epochs.push({ first, voters });
@@ -60,13 +64,13 @@ export class VoteBook {
       this.violation ||= `epoch ${epoch} has two configurations, one of them at member ${member}`;
   }
 
-  /** A life begins: it holds what its recovery shows, and no more. */
+  /** Clears a starting member's promise and votes, so that it is credited only with the records that it recovers. */
   onStart(member: MemberIndex): void {
     this.#promised[member] = 0;
     (this.#votes[member] as Map<Slot, Ballot>).clear();
   }
 
-  /** A record is durable, and everything before it in its log, or recovery found it. */
+  /** Notes a record that recovery found, or that has become durable along with all earlier records of its log. */
   onRecord(member: MemberIndex, record: RecoveredRecord): void {
     const { kind, ballot, slot } = record;
     const isVote = kind === KIND_VOTE || kind === KIND_VOTE_AGAIN;
@@ -105,7 +109,9 @@ export class VoteBook {
       this.violation ||= `slot ${name % EPOCH_FACTOR} was chosen at ballot ${known.ballot} and with another value at ${candidate.ballot}`;
   }
 
-  /** A frame leaves: what it says must be durable. ACCEPTED speaks of slots [first, end). */
+  /**
+   * Checks that the promise or votes that an outgoing frame reports are durable. An ACCEPTED covers slots [first, end).
+   */
   onFrame(member: MemberIndex, kind: number, ballot: Ballot, first: Slot, end: Slot): void {
     if (kind === PROMISE || kind === PREPARE) this.#checkPromise(member, kind, ballot);
     if (kind !== ACCEPTED) return;
@@ -121,14 +127,14 @@ export class VoteBook {
     this.violation ||= `member ${member} ${what} ballot ${ballot}, and its own promise is not durable`;
   }
 
-  /** A member takes all slots below for chosen. */
+  /** Checks that a quorum voted for every slot below a member's commit watermark. */
   onCommit(member: MemberIndex, watermark: Slot): void {
     for (; this.#committed < watermark; this.#committed++)
       if (!this.#chosen.has(this.#nameOf(this.#committed)))
         this.violation ||= `member ${member} takes slot ${this.#committed} for chosen, and no quorum voted for it`;
   }
 
-  /** In the epoch that decides on the slot. */
+  /** Returns the map key of a slot in the epoch that decides that slot. */
   #nameOf(slot: Slot): number {
     return (this.#epochs.findLastIndex(({ first }) => first <= slot) + 1) * EPOCH_FACTOR + slot;
   }

@@ -234,7 +234,7 @@ function testSegments(test: DeviceTest): void {
     assert.is(Buffer.compare(file.subarray(LOG_BLOCK_BYTES), Buffer.alloc(LOG_SEGMENT_BYTES - LOG_BLOCK_BYTES)), 0);
   });
 
-  test('goes on in the next segment while the last one is in flight', ({ bench }) => {
+  test('continues in the next segment while the previous one is in flight', ({ bench }) => {
     bench.open(0);
     for (let n = 1; n <= 8; n++) bench.submit(0, n);
     bench.open(1);
@@ -288,7 +288,7 @@ function testRecycling(test: DeviceTest): void {
     bench.reads(segment, 2);
   });
 
-  test('keeps few retired segments, and gives back the room of the others', ({ bench }) => {
+  test('keeps a few retired segments, and frees the space of the others', ({ bench }) => {
     for (let segment = 0; segment < MANY_SEGMENTS; segment++) bench.open(segment);
     for (let segment = 0; segment < MANY_SEGMENTS - 1; segment++)
       bench.device.retireSegment(segment * LOG_SEGMENT_BYTES);
@@ -298,7 +298,7 @@ function testRecycling(test: DeviceTest): void {
     assert.is(readdirSync(bench.directory).length - files.length, 1, 'the last segment stays');
   });
 
-  test('what one opening left for use, the next one uses', ({ bench }) => {
+  test('segments that were kept for reuse are used after reopening', ({ bench }) => {
     bench.open(0);
     bench.open(1);
     bench.device.retireSegment(0);

@@ -192,7 +192,7 @@ export function testLinks(kind: LinksKind): void {
 
 function testExchange(test: LinksTest, kind: LinksKind): void {
   const frames = kind.frames ?? FRAMES;
-  test('status names what carries the frames', async ({ cluster }) => {
+  test('the status names the transport that carries the frames', async ({ cluster }) => {
     const { providers, warnings } = await cluster.node(0).status();
     assert.equal(providers.slice(1), Array(2).fill(kind.transport === 'rdma' ? kind.provider : ''));
     assert.equal(warnings, []);
@@ -211,9 +211,7 @@ function testExchange(test: LinksTest, kind: LinksKind): void {
     }
   });
 
-  test('garbage in the mailboxes harms nobody: the sockets take over, and the links meet again', async ({
-    cluster,
-  }) => {
+  test('after garbage in the mailboxes, the sockets take over and the links reconnect', async ({ cluster }) => {
     const before = (await cluster.node(1).status()).received[2]?.count as number;
     const writes = await cluster.node(2).ask<number>({ kind: 'scribble' });
     if (kind.transport === 'tcp') return;
@@ -250,7 +248,7 @@ function testLosses(test: LinksTest, kind: LinksKind): void {
     for (const to of [1, 2]) assert.is((await cluster.deliver(0, to, 100)).isInOrder, true);
   });
 
-  test('what a deposed leader writes when it wakes up reaches nobody', async ({ cluster }) => {
+  test('writes of a deposed leader that wakes up reach no other node', async ({ cluster }) => {
     const old = cluster.node(0);
     const linkNumber = (await cluster.node(1).status()).linkNumbers[0];
     old.signal('SIGSTOP');

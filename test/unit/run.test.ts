@@ -54,7 +54,7 @@ test('a process that does not exit after its last result is ended and named', ({
   assert.is(last, '1 passed, 0 failed');
 });
 
-test('succeeds only where something passed and nothing failed', ({ root }) => {
+test('succeeds only if something passed and nothing failed', ({ root }) => {
   const result = run(root, { 'a.test.js': PASSING });
   assert.is(result.last, '1 passed, 0 failed');
   assert.is(result.status, 0);

@@ -18,7 +18,7 @@ for (const title of Object.keys(SCENES)) {
 }
 
 for (const rule of Object.keys(RULES)) {
-  test(`without ${rule} something goes wrong`, () => {
+  test(`removing ${rule} causes a violation`, () => {
     const found = search(HOMES[rule], rule, 40 * STATES);
     assert.is.not(found.violation, '');
     assert.ok(found.trace.length > 0 && found.trace.every((line) => line !== ''), 'the way to it can be told');

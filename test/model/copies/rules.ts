@@ -1,9 +1,9 @@
 /**
- * The rules for members whose directory may not be theirs any more, and the small worlds in which they are searched for mistakes. `search.ts` finds the
- * shortest way to a violation where one of them is left out.
+ * The rules for members whose data directory may be a stale copy, and the small scenarios in which the rules are
+ * model-checked. `search.ts` finds the shortest path to a violation if one rule is omitted.
  */
 
-/** Rules that can be left out, each with what it says. */
+/** The rules that a search can omit, with their descriptions. */
 export const RULES: Readonly<Record<string, string>> = {
   T1: 'a directory that was copied by files knows it, by the identity of its stamp file',
   T2: 'a stamp is durable at its owner before anybody else sees it',
@@ -21,22 +21,22 @@ export const RULES: Readonly<Record<string, string>> = {
 
 export interface Scene {
   about: string;
-  /** Members whose disks may go back; the others are alike. */
+  /** The number of "watched" members, whose disks may be rolled back. The other members are interchangeable. */
   watched: number;
   slots: number;
   ballots: number;
-  /** Starts that a watched member can have. */
+  /** The maximum number of generation stamps, and so of starts, of a watched member. */
   stamps: number;
   crashes: number;
-  /** Disks copied, and disks put back or lost. */
+  /** `copies` limits how often a disk is copied, and `back` how often one is rolled back or lost. */
   copies: number;
   back: number;
   how: 'files' | 'volume' | 'wipe';
-  /** Members have new stamps while they work. */
+  /** True if members renew their generation stamps while they run. */
   renews?: boolean;
   /** The cluster begins with empty directories. */
   isNew?: boolean;
-  /** All are put back at once. */
+  /** True if all disks are rolled back at once. */
   together?: boolean;
 }
 
@@ -86,7 +86,7 @@ export const SCENES: Readonly<Record<string, Scene>> = {
   },
 };
 
-/** Where the lack of a rule shows first. */
+/** For each rule, the scenario in which omitting it causes a violation soonest. */
 export const HOMES: Readonly<Record<string, string>> = {
   T1: 'files',
   T2: 'crashes',

@@ -1,12 +1,17 @@
 /**
- * A world of three members in a few words: per member its disk, a copy of it, and what ends with its process; then what leaders proposed and heard.
+ * The state of a three-member model, packed into a few 32-bit words. Each member has a word for its disk, one for a
+ * copy of the disk, and one for its volatile state. The remaining words hold the leaders, their proposals and the votes
+ * that they received.
  *
- * What is abstracted: a vote and its answer are one step, phase 1 is one step, whoever is up can be reached, and a leader that crashed takes no more steps.
+ * The model is simplified: a vote and its response are one step, phase 1 is one step, every running member is
+ * reachable, and a crashed leader takes no more steps.
  */
 import type { Scene } from './rules.ts';
 
 export type State = Int32Array;
-/** Takes a state that a step leads to, what happened, and what was lost by it. */
+/**
+ * Receives the state that a step leads to, a function that describes the step, and any data loss that the step caused.
+ */
 export type Emit = (next: State, tell: () => string, loss?: string) => void;
 
 export const [DISK, COPY, LIFE, PROPOSED, HEARD, LEADERS, BOOK] = [0, 3, 6, 9, 10, 11, 12];
@@ -16,10 +21,12 @@ export const WORDS = 13;
 export const [PROMISE, STAMPS, KNOWN, STATE, AGE] = [6, 8, 12, 18, 20];
 export const [SOUND, DOUBT, FORGOT] = [0, 1, 2];
 export const HAS_COPY = 1 << 30;
-// Life: up; has asked; whom it asked on its way back (3 bits), their highest promise (2); its directory is a copy; its stamp is not written yet.
+// The LIFE word holds volatile state: the member is up; it has queried its peers; the peers that it queried while
+// rejoining (3 bits); their highest promise (2 bits); its directory is a copy; its stamp is not written yet.
 export const [UP, READY, IS_COPY, UNWRITTEN] = [1, 2, 1 << 7, 1 << 8];
 export const [ASKED, FLOOR] = [2, 5];
-// For the checks: the disk went back; who had counted later answers; stamps under which it counted answers; last stamp.
+// Fields for the checks: the disk was rolled back; the peers that had counted later responses of this member; the
+// stamps under which this member counted responses; its last stamp.
 export const [ROLLED, WITNESSES, COUNTED, LAST] = [9, 10, 13, 19];
 
 export let scene: Scene;
@@ -43,7 +50,7 @@ export const popcount = (mask: number) => {
 export const members = [0, 1, 2];
 export const ALL = 7;
 
-/** Members whose disks go back: only their stamps are followed, since all members are alike. */
+/** True if the disk of member `n` may be rolled back. By symmetry, only the stamps of these members need tracking. */
 export const isWatched = (n: number) => n < scene.watched;
 export const isUp = (s: State, n: number) => (s[LIFE + n] & UP) !== 0;
 export const isReady = (s: State, n: number) => (s[LIFE + n] & READY) !== 0;
@@ -53,7 +60,7 @@ export const stateOf = (s: State, n: number) => get(s, DISK + n, STATE, 2);
 export const ageOf = (s: State, n: number) => get(s, DISK + n, AGE, 2);
 export const remembers = (s: State, n: number, stamp: number) =>
   stamp === 0 || (get(s, DISK + n, STAMPS, 4) >> stamp) & 1;
-/** The stamp that others are shown: the newest. */
+/** Returns the newest stamp of member `n`, which is the one that it presents to its peers. */
 export const shownOf = (s: State, n: number) => 31 - Math.clz32(get(s, DISK + n, STAMPS, 4));
 export const knownOf = (s: State, n: number, other: number) => get(s, DISK + n, KNOWN + other * 2, 2);
 export const wentBack = (s: State, n: number) => get(s, LIFE + n, ROLLED, 1) === 1;
@@ -61,12 +68,14 @@ export const wentBack = (s: State, n: number) => get(s, LIFE + n, ROLLED, 1) ===
 export const cellOf = (ballot: number, slot: number) => (ballot - 1) * scene.slots + slot;
 export const proposalOf = (s: State, ballot: number, slot: number) => get(s, PROPOSED, cellOf(ballot, slot) * 2, 2);
 export const heardOf = (s: State, ballot: number, slot: number) => get(s, HEARD, cellOf(ballot, slot) * 3, 3);
-// Leaders: per ballot owner + 1 (2 bits), alive, elected by all, end of what phase 1 found (2 bits).
+// The LEADERS word has 6 bits per ballot: its owner + 1 (2 bits), whether the leader is alive, whether all members
+// elected it, and the end of the slots that phase 1 found (2 bits).
 export const leaderOf = (s: State, ballot: number) => get(s, LEADERS, (ballot - 1) * 6, 2) - 1;
 export const isAlive = (s: State, ballot: number) => get(s, LEADERS, (ballot - 1) * 6 + 2, 1) === 1;
 export const byAll = (s: State, ballot: number) => get(s, LEADERS, (ballot - 1) * 6 + 3, 1) === 1;
 export const endOf = (s: State, ballot: number) => get(s, LEADERS, (ballot - 1) * 6 + 4, 2);
-// Book: acknowledged value per slot (2 bits), then what is left of the scene's troubles.
+// The BOOK word holds the acknowledged value of each slot (2 bits), then the remaining crashes, copies and rollbacks of
+// the scenario.
 export const ackedOf = (s: State, slot: number) => get(s, BOOK, slot * 2, 2);
 export const HEALED = 1 << 15;
 export const [CRASHES, COPIES, BACKS] = [8, 11, 13];

@@ -34,7 +34,7 @@ more('members change behind a stop-sign, and every slot keeps one value: the fir
 for (const name of ['two-changes', 'change-crash'])
   more(`${name}: the first states, breadth first`, () => holds(explore(scopeOf(name), 20_000)));
 
-test('quorums that do not meet are found out, with the steps that lead there', () => {
+test('non-intersecting quorums are detected, with a trace of the steps', () => {
   class Loose extends Quorums {
     override isPrepareQuorum(members: number): boolean {
       return popcount(members) >= 1;
@@ -45,7 +45,7 @@ test('quorums that do not meet are found out, with the steps that lead there', (
   assert.ok(report.trace.includes('0 campaigns') && report.trace.includes('1 proposes'));
 });
 
-test('the oracle names each way to disagree', () => {
+test('the oracle identifies each kind of disagreement', () => {
   const quorums = new Quorums(3);
   const votes = (...list: [number, number, number][]) => ({ votes: list, applied: [] });
   const none = votes();

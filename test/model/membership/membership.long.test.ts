@@ -21,14 +21,14 @@ for (const title of LARGE) {
 
 // M2 saves work only; the lack of M5 shows after three million states.
 for (const rule of Object.keys(RULES).filter((each) => each !== 'M2' && each !== 'M5')) {
-  test(`without ${rule} something goes wrong`, () => {
+  test(`removing ${rule} causes a violation`, () => {
     const found = search(HOMES[rule] ?? 'rivals', rule);
     assert.is.not(found.violation, '');
     assert.ok(found.trace.length > 0 && found.trace.every((line) => line !== ''), 'the way to it can be told');
   });
 }
 
-test('one rule of before is not enough: who voted for a stop-sign grants no lease and confirms no read', () => {
+test('this rule alone is not enough: a member that voted for a stop-sign grants no lease and confirms no read', () => {
   assert.match(search('reads', 'S10').violation, 'acknowledged');
 });
 

@@ -1,9 +1,9 @@
 /**
- * The rules for changing members, M1 to M16 of PROTOCOL.md, and the small worlds in which they are searched for mistakes. `search.ts`
- * finds the shortest way to a violation where one of them is left out.
+ * The reconfiguration rules, M1 to M16 of PROTOCOL.md, and the small scenarios in which they are model-checked.
+ * `search.ts` finds the shortest path to a violation if one rule is omitted.
  */
 
-/** Rules that can be left out, each with what it says. */
+/** The rules that a search can omit, with their descriptions. */
 export const RULES: Readonly<Record<string, string>> = {
   M1: 'what stands above a chosen stop-sign in its epoch is void, even if it is chosen',
   M2: 'a leader proposes nothing above a stop-sign',
@@ -23,33 +23,36 @@ export const RULES: Readonly<Record<string, string>> = {
   M16: 'that holds in later epochs too: entering one is no clean slate',
 };
 
-/** Another rule in the place of two of these. */
+/** An alternative rule that a search can use instead of M11 and M12. */
 export const S10 =
   'S10 as it was first written, in the place of M11 and M12: who voted for a stop-sign grants no lease and confirms no read';
 
-/** Nodes, a bit each; they count from 1. */
+/** Returns the bit mask of the given nodes, which are numbered from 1. */
 const set = (...nodes: number[]) => nodes.reduce((mask, node) => mask | (1 << (node - 1)), 0);
 
 export interface Scene {
   about: string;
   nodes: number;
   slots: number;
-  /** Ballots of each epoch. */
+  /** The number of ballots in each epoch. */
   ballots: readonly number[];
-  /** By epoch the member sets that its leaders choose from: an odd ballot asks for the first, an even one for the second. */
+  /**
+   * For each epoch, its possible member sets. A leader with an odd ballot proposes the first, and one with an even
+   * ballot the second.
+   */
   members: readonly (readonly number[])[];
-  /** Quorums by epoch, where they are no majorities. */
+  /** The quorum sizes of each epoch, if they are not majorities. */
   accept?: readonly number[];
   prepare?: readonly number[];
-  /** Old members delete what they have. */
+  /** True if former members delete their data. */
   forgets?: boolean;
-  /** Leases and read rounds. */
+  /** True if leases and read rounds are modeled. */
   reads?: boolean;
   /** One disk is lost. */
   wipes?: boolean;
 }
 
-/** Where the lack of a rule shows first. */
+/** For each rule, the scenario in which omitting it causes a violation soonest. */
 export const HOMES: Readonly<Record<string, string>> = {
   M1: 'pair',
   M2: 'strangers',

@@ -16,7 +16,7 @@ export const PROMISE_SHIFT = 16;
 export const [HOLDS, FORGOT, GRANTS, DEAD] = [1 << 22, 1 << 23, 1 << 24, 1 << 25];
 export const STOP = 8; // a value is its first proposer, + STOP where it is a stop-sign
 
-/** A vote's place: what was voted for at a ballot in a slot of an epoch. */
+/** Identifies one proposal, and the votes for it, by epoch, ballot and slot. */
 export interface Cell {
   epoch: number;
   ballot: number;
@@ -26,24 +26,27 @@ export interface Cell {
 export interface Leader {
   epoch: number;
   ballot: number;
-  /** Its cells by slot. */
+  /** The index in `cells` of this leader's proposal for each slot. */
   cellOf: number[];
   id: number;
 }
 
-/** The world that is searched; one at a time. */
+/** The scenario being searched. Only one search runs at a time. */
 export let scene: Scene;
 export let without = '';
 export let cells: Cell[] = [];
 export let leaders: Leader[] = [];
-/** Words of a state that are used. */
+/** The number of words of a state that the scenario uses. */
 export let words = 0;
-/** Places in a state of nodes that may change places. */
+/** Groups of interchangeable nodes, given as word indexes in a state. */
 export let classes: number[][] = [];
 /** Cells by epoch and slot. */
 export let cellsAt: number[][][] = [];
 
-/** Numbers cells and leaders, and finds nodes that may change places: members of the same sets. */
+/**
+ * Prepares a search: numbers the cells and leaders, and finds the nodes that are interchangeable because they belong to
+ * the same member sets.
+ */
 export function enter(chosenScene: Scene, rule: string): void {
   scene = chosenScene;
   without = rule;
@@ -106,7 +109,7 @@ export const promise = (s: State, node: number, epoch: number, ballot: number): 
 export const flag = (s: State, node: number, bit: number): boolean => (s[NODES + node] & bit) !== 0;
 export const leaseOf = (s: State): number => (s[LEADERS] >>> LEASE_SHIFT) & 3;
 
-/** Whose votes count in an epoch; without M6 also those of members that were removed. */
+/** Returns the mask of the nodes whose votes count in an epoch. If rule M6 is omitted, it includes removed members. */
 export function votersOf(s: State, epoch: number): number {
   const members = membersOf(s, epoch);
   return has('M6') || epoch === 0 ? members : members | votersOf(s, epoch - 1);
@@ -134,7 +137,10 @@ export function chosenAt(s: State, epoch: number, slot: number): number {
   return chosen;
 }
 
-/** Calls visit(slot, value) for what members of an epoch apply, in order; returns what visit returns where that is not undefined. */
+/**
+ * Calls `visit` in order for each value that the members of an epoch apply. Stops at the first result that is not
+ * undefined, and returns it.
+ */
 export function eachApplied<T>(
   s: State,
   epoch: number,

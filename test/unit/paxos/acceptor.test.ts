@@ -87,7 +87,7 @@ test('a value known to be chosen is reported above every ballot', () => {
   assert.is(drain(state.outbox).find(({ kind }) => kind === 'PROMISE_VOTE')?.aux, BALLOT_CHOSEN);
 });
 
-test('A7, I4: every answer of phase 1 waits for all that was persisted', () => {
+test('A7, I4: every phase 1 response waits until all earlier records are durable', () => {
   const { state, acceptor } = make();
   acceptor.onAccept(accept(LOW, 0));
   drain(state.outbox);

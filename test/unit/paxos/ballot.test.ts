@@ -6,7 +6,7 @@ import { BALLOT_CHOSEN, ballotNode, ballotRound, makeBallot, nextBallot } from '
 
 const test = suite('paxos/ballot');
 
-test('round and node come back, at the bounds too', () => {
+test('round and node round-trip, including at the bounds', () => {
   for (const [round, node] of [
     [1, 1],
     [BALLOT_ROUND_MAX, NODE_ID_MAX],

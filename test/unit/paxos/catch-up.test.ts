@@ -68,7 +68,7 @@ test('K7: if the newest snapshot is damaged an older one is offered, and the tru
   assert.is(state.outbox.count, 0);
 });
 
-test('K5, K6: a snapshot brings the replica further, and leaves promise and later votes alone', () => {
+test('K5, K6: a snapshot advances the replica, and keeps the promise and later votes', () => {
   const { state, catchUp } = make();
   state.promisedBallot = 7;
   state.window.occupy(30);
@@ -80,7 +80,7 @@ test('K5, K6: a snapshot brings the replica further, and leaves promise and late
   assert.throws(() => catchUp.install(20, 99), /K5/);
 });
 
-test('a mark carries the hard state under a sequence of its own', () => {
+test('a marker carries the hard state under its own sequence', () => {
   const { state, catchUp } = make();
   state.promisedBallot = 7;
   state.window.advance(100);
@@ -150,7 +150,7 @@ test('a distant member is asked for more at once, so that few round trips are ne
   assert.ok(values < 20_100, `${values} values for 20,000 slots`);
 });
 
-test('K8: where much is settled at once several questions follow, none of them for more than is served at once', () => {
+test('K8: a large gap is fetched with several requests, each within the limit of one response', () => {
   const { state, catchUp } = make();
   const learner = new Learner(state);
   catchUp.note(1, 500);

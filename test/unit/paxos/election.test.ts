@@ -44,16 +44,16 @@ test('a member with an unhealthy log waits one election timeout longer than the 
   assert.ok(wait() >= 80);
 });
 
-test('C4: silence leads to a status round, not to a campaign', () => {
+test('C4: a timeout starts a pre-vote, not a campaign', () => {
   const { state, wait } = make();
   assert.ok(wait() >= 40);
   assert.equal(sent(drain(state.outbox)), ['STATUS_QUERY']);
   assert.is(state.role, FOLLOWER);
 });
 
-test('priority: the preferred member asks at once', () => assert.is(make(true).wait(), 1));
+test('the preferred member starts a pre-vote at once', () => assert.is(make(true).wait(), 1));
 
-test('a member that the application wants not to lead asks, but neither campaigns nor takes over', () => {
+test('a member that the application made ineligible polls, but neither campaigns nor takes over', () => {
   const { state, election, wait } = make();
   state.mayLead = false;
   wait();
@@ -162,7 +162,7 @@ test('suspecting a member other than the leader changes nothing', () => {
   assert.ok(election.hearsLeader());
 });
 
-test('C3: answers whether it hears a leader, with its watermark, and promises nothing', () => {
+test('C3: a pre-vote response reports any live leader and the watermark, and promises nothing', () => {
   const { state, election } = make();
   election.hear(2);
   election.onStatusQuery(message(STATUS_QUERY, { from: 1, ballot: 99, aux2: 1 }));
@@ -171,7 +171,7 @@ test('C3: answers whether it hears a leader, with its watermark, and promises no
   assert.equal([answer?.kind, answer?.to, answer?.aux], ['STATUS_REPLY', 0b010, 1]);
 });
 
-test('a member that granted a lease campaigns when that is over, not before (S21)', () => {
+test('a member that granted a lease campaigns only after it expires (S21)', () => {
   const { state, promise, election, wait } = make();
   state.promisedBallot = 7;
   promise.grant(1, 7, LEASE.leaseMs);
@@ -206,7 +206,7 @@ test('a deferred campaign is canceled by a leader, and starts early after a tran
   assert.is(state.releasedBallot, 7);
 });
 
-test('a candidacy that had to catch up first does not wait for a lease that was given up for it', () => {
+test('a candidate that had to catch up first does not wait for a lease that was released for it', () => {
   const { state, promise, election } = make();
   state.promisedBallot = 7;
   promise.grant(1, 7, LEASE.leaseMs);
@@ -301,7 +301,7 @@ test('hearing a leader, or a promptly answered round, resets the backoff', () =>
   assert.is(state.timeoutFactor, 1);
 });
 
-test('a leadership that an operator asked for is known as such, until the next campaign', () => {
+test('a leadership that an operator requested stays marked as such until the next campaign', () => {
   const { state, election } = make();
   election.onTransfer(message(TRANSFER, { from: 1, aux: 1 }));
   assert.ok(state.isAppointed && state.role === CANDIDATE);

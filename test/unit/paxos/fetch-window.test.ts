@@ -29,7 +29,7 @@ test('after a loss the window restarts, and grows slowly from half of its previo
   assert.is(pace.window, 512 + 64);
 });
 
-test('large values are asked for one by one, and no more of them than half a ring holds', () => {
+test('large values are requested one at a time, up to half the capacity of a ring', () => {
   const pace = new FetchWindow();
   for (let n = 0; n < 20; n++) pace.progress(pace.window);
   pace.measure(1 << 20);

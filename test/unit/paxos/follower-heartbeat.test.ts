@@ -32,7 +32,7 @@ function make() {
 
 const test = suite('paxos/follower-heartbeat');
 
-test('H2: an answer waits for the promise of its ballot and names the round', () => {
+test('H2: a reply waits for the promise of its ballot and names the round', () => {
   const { state, contact } = make();
   contact.answer(message(HEARTBEAT, { from: 1, ballot: 8, aux: 5 }));
   const [promised, reply] = drain(state.outbox);
@@ -41,7 +41,7 @@ test('H2: an answer waits for the promise of its ballot and names the round', ()
   assert.is(reply?.sequence, promised?.sequence);
 });
 
-test('an answer counts what its heartbeat says to be chosen', () => {
+test('a reply includes the slots that its heartbeat reported as chosen', () => {
   const { state, contact } = make();
   new Acceptor(state).onAccept(message(ACCEPT, { ballot: 8, slot: 0, length: 8 }));
   drain(state.outbox);
@@ -50,7 +50,7 @@ test('an answer counts what its heartbeat says to be chosen', () => {
   assert.equal([reply?.kind, reply?.commit], ['HEARTBEAT_REPLY', 1]);
 });
 
-test('it says whether the lease is granted, by the clock', () => {
+test('a reply reports whether the lease is granted, with the clock reading', () => {
   const { state, promise, contact } = make();
   state.clock[0] = 41.9;
   contact.answer(message(HEARTBEAT, { from: 1, ballot: 8, aux: 5, aux2: LEASE.leaseMs }));
@@ -65,7 +65,7 @@ test('it says whether the lease is granted, by the clock', () => {
   assert.is(state.outbox.words[M_AUX2], REPLY_BURDENED);
 });
 
-test('a member without its state says that others should lead', () => {
+test('a member that lost its state reports that others should lead', () => {
   const { state, contact } = make();
   state.isRestoring = true;
   contact.answer(message(HEARTBEAT, { from: 1, ballot: 8, aux: 7 }));
@@ -79,12 +79,12 @@ test('the reply reports quiescence and ineligibility to lead', () => {
   assert.is(drain(state.outbox).at(-1)?.aux2, REPLY_BURDENED + REPLY_QUIESCED);
 });
 
-test('H1: nothing but a heartbeat is answered like one', () => {
+test('H1: only heartbeats get a heartbeat reply', () => {
   const { contact } = make();
   assert.throws(() => contact.answer(message(ACCEPT, { from: 1, ballot: 8 })), /H1/);
 });
 
-test('a leader of an earlier ballot is told of the promise', () => {
+test('a leader with a lower ballot is informed of the promise', () => {
   const { state, contact } = make();
   state.promisedBallot = 9;
   contact.reject(1, 8);

@@ -41,7 +41,7 @@ test('rounds of an earlier leadership confirm nothing', () => {
   assert.is(contact.confirmedRound, confirmed);
 });
 
-test('five members: two answers and the leader', () => {
+test('with five members, two replies and the leader confirm a round', () => {
   const { contact } = make(5);
   const round = contact.beginRound(5);
   contact.onReply(1, round, false);
@@ -125,7 +125,7 @@ test('before leadership is handed over the lease is given up (S21)', () => {
   assert.not(contact.lease.holds(), 'nor does a later round bring it back');
 });
 
-test('an answer says in one number whether others should lead, and the clock of who grants the lease', () => {
+test('one field of a reply encodes whether others should lead, and the clock of the lease grantor', () => {
   const { state, contact } = make();
   const round = contact.beginRound(5);
   const stamp = 2 ** 40;
@@ -163,7 +163,7 @@ test('Q4, M11, M12: after a stop-sign there is no lease, and no round begun from
   assert.equal([contact.lease.holds(), contact.lease.askedMs], [false, 0]);
 });
 
-test('a member that does not vote is no successor', () => {
+test('a non-voting member cannot be the successor', () => {
   const state = makeState(0, 3);
   state.promisedBallot = 5;
   state.role = LEADER;

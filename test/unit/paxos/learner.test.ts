@@ -22,7 +22,7 @@ const learned = (slot: number, length = 8, crc = 1) => message(LEARNED, { slot, 
 
 const test = suite('paxos/learner');
 
-test('I11: a watermark learns only where the vote is of the same ballot (S5)', () => {
+test('I11: a watermark marks a slot as learned only if the vote has the same ballot (S5)', () => {
   const { state, vote, learner } = make();
   vote(LOW, 0);
   vote(HIGH, 1);
@@ -32,7 +32,7 @@ test('I11: a watermark learns only where the vote is of the same ballot (S5)', (
   assert.is(state.commitWatermark, 2);
 });
 
-test('L2, I13: the watermark passes learned slots without a gap, and says so once', () => {
+test('L2, I13: the watermark advances over contiguous learned slots, and is reported once', () => {
   const { state, vote, learner } = make();
   for (const slot of [0, 1, 3]) vote(LOW, slot);
   drain(state.outbox);
@@ -44,7 +44,7 @@ test('L2, I13: the watermark passes learned slots without a gap, and says so onc
   );
 });
 
-test('L1: an older ballot is not heard again, and a watermark of one ballot only grows', () => {
+test('L1: an older ballot is ignored, and the watermark of one ballot only grows', () => {
   const { state, learner } = make();
   learner.hear(HIGH, 7);
   learner.hear(HIGH, 5);
@@ -53,7 +53,7 @@ test('L1: an older ballot is not heard again, and a watermark of one ballot only
   assert.is(state.heardCommit, 3);
 });
 
-test('L3: a leader chooses only what it holds', () => {
+test('L3: a leader chooses only values that it holds', () => {
   const { learner } = make();
   assert.throws(() => learner.choose(0), /L3/);
 });
@@ -69,7 +69,7 @@ test('L5: a served value is recorded as learned, not as a vote', () => {
   assert.is(state.window.learned[1], 1);
 });
 
-test('L5: a value that is here already is not recorded twice', () => {
+test('L5: a value that is already stored is not recorded twice', () => {
   const { state, vote, learner } = make();
   vote(LOW, 0);
   drain(state.outbox);
@@ -92,12 +92,12 @@ test('L6, I12: a chosen slot served with another value throws', () => {
   assert.throws(() => learner.onLearned(learned(1, 9, 2)), /L6/);
 });
 
-test('L4: only a LEARNED teaches a chosen value', () => {
+test('L4: only a LEARNED message delivers a chosen value', () => {
   const { learner } = make();
   assert.throws(() => learner.onLearned(message(ACCEPT, { slot: 0, length: 8, crc: 1 })), /L4/);
 });
 
-test('L7, M1, M4: the watermark stops behind the first stop-sign, and only when everything below it is learned', () => {
+test('L7, M1, M4: the watermark stops after the first stop-sign, once every earlier slot is learned', () => {
   const { state, learner } = make();
   learner.onLearned(learned(1, STOP_SIGN + 8));
   learner.onLearned(learned(2));

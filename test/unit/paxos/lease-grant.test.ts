@@ -98,7 +98,7 @@ test('an acceptor that never promised anything need not wait after a restart', (
   assert.ok(alone.promise.allowsCampaign(0));
 });
 
-test('a candidate waits a little longer than its own promise, unless the leader made way', () => {
+test('a candidate waits slightly longer than its own grant, unless the leader released the lease', () => {
   const { promise, at } = make();
   promise.grant(1, 7, 100);
   assert.not(promise.allowsCampaign(0));

@@ -48,7 +48,7 @@ test('a later round prolongs it, a late answer to an earlier one does not shorte
   assert.not(lease.holds());
 });
 
-test('I22, B3: grants must meet every prepare quorum: of five members two besides the leader', () => {
+test('I22, B3: grants must intersect every prepare quorum, so five members need two besides the leader', () => {
   const { lease, grant } = make(5);
   grant(1, 1, 1000);
   assert.not(lease.holds());
@@ -56,7 +56,7 @@ test('I22, B3: grants must meet every prepare quorum: of five members two beside
   assert.ok(lease.holds());
 });
 
-test('grants that do not last at the same time do not add up', () => {
+test('grants that do not overlap in time do not add up', () => {
   const { lease, grant } = make(5);
   grant(1, 1, 1000);
   grant(2, 2, 1100);
@@ -84,7 +84,7 @@ test('B1: a grant to a member that does not lead violates the contract', () => {
   assert.throws(() => lease.onGrant(1, 1, 1), /B1/);
 });
 
-test('an answer that grants nothing, or to a round that is forgotten, gives no lease', () => {
+test('a reply without a grant, or to a forgotten round, gives no lease', () => {
   const { lease, at, grant } = make();
   at(1000);
   lease.onRound(1);
@@ -99,7 +99,7 @@ test('an answer that grants nothing, or to a round that is forgotten, gives no l
   assert.not(lease.holds(), 'a round whose time was overwritten');
 });
 
-test('without leases, or with a clock that stands still in suspend, nothing is asked for', () => {
+test('no lease is requested if leases are off or the clock stops during suspend', () => {
   for (const terms of [
     { ...LEASE, leaseMs: 0 },
     { ...LEASE, countsSuspend: false },
@@ -111,7 +111,7 @@ test('without leases, or with a clock that stands still in suspend, nothing is a
   }
 });
 
-test('a lease that was given up is over for the whole leadership', () => {
+test('a released lease is not regained during the same leadership', () => {
   const { lease, grant } = make();
   grant(1, 1, 1000);
   lease.revoke();
@@ -154,7 +154,7 @@ test('a clock within the drift bound is trusted, at any offset and latency', () 
   assert.ok(lease.holds());
 });
 
-test('an answer to an old round that comes late says nothing against a clock', () => {
+test('a late reply to an old round does not make a clock untrusted', () => {
   const { lease, grant } = make();
   grant(1, 2, 1500, 1500, 1e6 + 5);
   grant(1, 1, 1000, 1500, 1e6 - 500);

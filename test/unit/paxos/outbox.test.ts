@@ -8,7 +8,7 @@ import { A_OP, Outbox, SEND } from '../../../src/paxos/outbox.ts';
 
 const test = suite('paxos/outbox');
 
-test('actions come out in order, with no field of an earlier life', () => {
+test('actions are returned in order, without stale fields from earlier use', () => {
   const outbox = new Outbox();
   outbox.words[outbox.begin(SEND, 3, 1) + M_AUX] = 7;
   outbox.clear();
@@ -19,7 +19,7 @@ test('actions come out in order, with no field of an earlier life', () => {
   assert.equal([outbox.words[outbox.at(1) + A_OP], outbox.words[outbox.at(1) + M_TO]], [SEND, 6]);
 });
 
-test('one action more than fits throws', () => {
+test('exceeding the capacity throws', () => {
   const outbox = new Outbox();
   for (let n = 0; n < OUTBOX_ACTIONS_MAX; n++) outbox.begin(SEND, 1, 1);
   assert.not(outbox.hasRoom(1));

@@ -35,14 +35,14 @@ function make(preferred = 2) {
 
 const test = suite('paxos/preferred-leader');
 
-test('a leader hands back to the preferred member once that was fit for a while', () => {
+test('leadership returns to the preferred member once that has been healthy for a while', () => {
   const { wait } = make();
   const first = wait();
   assert.ok(first > LONGEST / 2 && first <= LONGEST + 1);
   assert.is(wait(), 2 * (first - 1), 'a TRANSFER that was lost is repeated');
 });
 
-test('a member that could not lead is asked ever more rarely; where it led for long, it is asked as soon as at first', () => {
+test('transfers to a member that failed to lead back off, and a long leadership resets the backoff', () => {
   const { state, wait } = make();
   const first = wait();
   state.leadershipSerial = 2;
@@ -60,7 +60,7 @@ test('a leader stays if it is preferred, if no member is, or if an operator chos
   assert.is(wait(), -1);
 });
 
-test('a member that carries a burden, or lags by more than a window, gets nothing back', () => {
+test('leadership does not return to a member that is unfit or lags by more than a window', () => {
   assert.is(make().wait(true), -1);
   const { state, wait } = make();
   state.window.advance(TIMING.windowSlotsMax + 1);

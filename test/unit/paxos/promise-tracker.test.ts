@@ -30,7 +30,7 @@ test('I7: keeps the report of the highest ballot, whatever the order', () => {
   }
 });
 
-test('knows everybody who holds the highest value', () => {
+test('tracks every member that holds the highest-ballot value', () => {
   const { state, vote } = make();
   vote(1, 0, 7, 1);
   vote(2, 0, 7, 1);
@@ -44,7 +44,7 @@ test('a duplicate report counts once', () => {
   assert.is(ledger.reportsOf(1), 1);
 });
 
-test('I9: a new attempt starts the count anew, an older one is not counted', () => {
+test('I9: a new attempt restarts the count, and an older one is not counted', () => {
   const { ledger, vote } = make();
   vote(1, 0, 7, 1);
   vote(1, 1, 7, 1);
@@ -54,7 +54,7 @@ test('I9: a new attempt starts the count anew, an older one is not counted', () 
   assert.is(ledger.reportsOf(1), 1);
 });
 
-test('the end lies behind the highest reported slot', () => {
+test('the end is just after the highest reported slot', () => {
   const { ledger, vote } = make();
   vote(1, 4, 7, 1);
   vote(1, 2, 7, 1);

@@ -7,7 +7,7 @@ import { drain, makeState } from '../../support/core.ts';
 const BALLOT = 7;
 const test = suite('paxos/proposer-messages');
 
-test('I5: PREPARE waits for the own promise, and names attempt, watermark and the ballot that let it campaign', () => {
+test('I5: PREPARE waits for the local promise, and carries the attempt, the watermark and the authorizing ballot', () => {
   const state = makeState();
   state.promiseSequence = 3;
   state.lastSequence = 4;
@@ -22,7 +22,7 @@ test('I5: PREPARE waits for the own promise, and names attempt, watermark and th
   assert.is(prepare?.sequence, 3);
 });
 
-test('the value of a vote is asked from those who hold it, this member not among them', () => {
+test('the value of a vote is requested from the other members that hold it', () => {
   const state = makeState();
   const { window } = state;
   state.tick = 12;
@@ -35,7 +35,7 @@ test('the value of a vote is asked from those who hold it, this member not among
   assert.is(window.sentTick[window.index(4)], 12);
 });
 
-test('ACCEPT waits for nothing (S1); where nobody is left to ask only the time is noted', () => {
+test('ACCEPT is sent without waiting (S1), and with no recipient left only the time is recorded', () => {
   const state = makeState();
   const { window } = state;
   const i = window.index(2);

@@ -80,7 +80,7 @@ test('P18, I24: a promise that may lack votes counts only if all members promise
   assert.is(state.role, LEADER);
 });
 
-test('P2, I5: PREPARE waits for the own promise', () => {
+test("P2, I5: PREPARE waits for the candidate's own promise", () => {
   const { state, proposer } = make();
   proposer.campaign();
   const prepare = drain(state.outbox).find(({ kind }) => kind === 'PREPARE');
@@ -88,7 +88,7 @@ test('P2, I5: PREPARE waits for the own promise', () => {
   assert.ok(state.promiseSequence > 0);
 });
 
-test('P13: the own promise counts only once it is durable', () => {
+test("P13: the candidate's own promise counts only once it is durable", () => {
   const { state, proposer, persist, promise } = make();
   proposer.campaign();
   promise();
@@ -105,7 +105,7 @@ test('P4, I9: a member counts only when all reports of one answer arrived', () =
   assert.is(state.role, CANDIDATE);
 });
 
-test('P5, I8: a member that is further puts the candidate off until it has caught up', () => {
+test('P5, I8: if a member is ahead, the candidate waits until it has caught up', () => {
   const { state, proposer, persist, promise } = make();
   proposer.campaign();
   persist();
@@ -121,7 +121,7 @@ test('P6, I7: gaps get no-ops, reported values are fetched before they are propo
   assert.not(proposer.canPropose);
 });
 
-test('P6: a value of the highest reported ballot that is held here is proposed at once', () => {
+test('P6: a locally held value of the highest reported ballot is proposed at once', () => {
   const { state, acceptor, proposer, persist, promise } = make();
   acceptor.onAccept(message(ACCEPT, { ballot: makeBallot(1, 2), slot: 0, length: 8, crc: 8 }));
   proposer.campaign();
@@ -139,7 +139,7 @@ test('P3: two values reported at one ballot throw', () => {
   assert.throws(() => promise([[0, makeBallot(1, 2), 9]]), /P3/);
 });
 
-test('P7: an arriving value is proposed only if it is the demanded one', () => {
+test('P7: an arriving value is proposed only if it is the requested one', () => {
   const { state, proposer } = lead([[0, BALLOT_CHOSEN, 8]]);
   drain(state.outbox);
   proposer.onVoteValue(message(VOTE_VALUE, { ballot: proposer.ballot, slot: 0, length: 9, crc: 9 }));
@@ -149,7 +149,7 @@ test('P7: an arriving value is proposed only if it is the demanded one', () => {
   assert.equal(sent(drain(state.outbox)), ['ACCEPT']);
 });
 
-test('a leader waits for values as patiently as it was elected, and as long as they come', () => {
+test('a leader waits for values with the timeout of its election, extended while values arrive', () => {
   const { state, proposer } = lead([
     [0, BALLOT_CHOSEN, 8],
     [1, BALLOT_CHOSEN, 8],
@@ -190,14 +190,14 @@ test('I16: the window bounds what is in flight', () => {
   assert.not(proposer.canPropose);
 });
 
-test('ACCEPT leaves at once, in parallel with the own write (S1)', () => {
+test("ACCEPT is sent at once, in parallel with the leader's own write (S1)", () => {
   const { state, proposer } = lead();
   drain(state.outbox);
   proposer.propose(8, 1);
   assert.is(drain(state.outbox).find(({ kind }) => kind === 'ACCEPT')?.sequence, 0);
 });
 
-test('P11, I10: chosen exactly with an accept quorum of durable votes', () => {
+test('P11, I10: a value is chosen exactly when an accept quorum has durable votes', () => {
   const { state, proposer, persist } = lead();
   proposer.propose(8, 1);
   const accepted = message(ACCEPTED, { ballot: proposer.ballot, slot: 0, aux: 1 });
@@ -230,14 +230,14 @@ test('P17: a report that comes twice does not complete an answer (I9)', () => {
   assert.is(state.role, CANDIDATE);
 });
 
-test('one member that answers twice is one member', () => {
+test('a member that answers twice is counted once', () => {
   const { state, proposer } = lead();
   proposer.propose(8, 1);
   for (let n = 0; n < 2; n++) proposer.onAccepted(message(ACCEPTED, { ballot: proposer.ballot, slot: 0, aux: 1 }));
   assert.is(state.commitWatermark, 0);
 });
 
-test('P14: a higher promise elsewhere ends the leadership, a refusal of another ballot nothing', () => {
+test('P14: a higher promise elsewhere ends the leadership, but a rejection of another ballot does not', () => {
   const { state, proposer } = lead();
   proposer.onReject(message(REJECT, { ballot: proposer.ballot - 1, aux: proposer.ballot + 2 ** 20 }));
   assert.is(state.role, LEADER);
@@ -245,7 +245,7 @@ test('P14: a higher promise elsewhere ends the leadership, a refusal of another 
   assert.is(state.role, FOLLOWER);
 });
 
-test('I10: the own vote counts once its own record is durable, not that of the one before', () => {
+test("I10: the leader's vote counts once its own record is durable, not the previous record", () => {
   const { state, proposer, persist } = lead();
   persist();
   proposer.propose(8, 1);
@@ -310,7 +310,7 @@ test('P19, M2: a stop-sign that phase 1 finds ends the suffix, and nothing follo
   assert.not(proposer.hasProposedStop, 'the next phase 1 finds out for itself');
 });
 
-test('P20: a stop-sign is proposed where a value might be, and is the last one', () => {
+test('P20: a stop-sign is proposed like a value, and is the last proposal', () => {
   const { state, proposer } = lead();
   drain(state.outbox);
   assert.is(proposer.proposeStop(8, 3), 0);

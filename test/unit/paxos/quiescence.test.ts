@@ -56,7 +56,7 @@ test('Z3: only a leader handles replies that report quiescence', () => {
   assert.throws(() => answer(1), /Z3/);
 });
 
-test('a leader asks for nothing while something is open, awaited or about to move', () => {
+test('a leader does not request quiescence while work or a transfer is pending', () => {
   const busy: ((made: ReturnType<typeof make>) => void)[] = [
     ({ state }) => void (state.tick -= 1),
     ({ state }) => void state.nextSequence(),

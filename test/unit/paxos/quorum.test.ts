@@ -6,11 +6,11 @@ import { majority, Quorums } from '../../../src/paxos/quorum.ts';
 
 const test = suite('paxos/quorum');
 
-test('two majorities always meet', () => {
+test('two majorities always intersect', () => {
   for (let members = 1; members <= MEMBERS_MAX; members++) assert.ok(2 * majority(members) > members);
 });
 
-test('a set is a quorum by the number of its members', () => {
+test('whether a set is a quorum depends on its size', () => {
   const quorums = new Quorums(3);
   assert.not(quorums.isAcceptQuorum(0b001));
   assert.ok(quorums.isAcceptQuorum(0b101));
@@ -24,9 +24,10 @@ test('flexible quorums: a small accept quorum needs a large prepare quorum', () 
   assert.not(quorums.isLeaderQuorum(0b00111));
 });
 
-test('quorums that would not meet are refused', () => assert.throws(() => new Quorums(5, 2, 3), /must intersect/));
+test('quorums that would not intersect are rejected', () =>
+  assert.throws(() => new Quorums(5, 2, 3), /must intersect/));
 
-test('M6: answers of members that do not vote count for nothing', () => {
+test('M6: responses of non-voting members do not count', () => {
   const quorums = new Quorums(5, undefined, undefined, 0b10011);
   assert.is(quorums.acceptQuorum, 2);
   assert.not(quorums.isAcceptQuorum(0b01101), 'one voter and two that follow');

@@ -50,7 +50,7 @@ test('a request is answered with its read index', () => {
   assert.is(reads.indexOf(READ_BY_ROUND), 40);
 });
 
-test('reads that come while a question is open share the next one (S20)', () => {
+test('reads that arrive while a request is pending share the next one (S20)', () => {
   const { reads, asked, reply } = make();
   const first = reads.ask(READ_BY_ROUND);
   const second = reads.ask(READ_BY_ROUND);
@@ -85,7 +85,7 @@ test('R2: each request of this run is answered once, for the reads that were wai
   assert.throws(() => reply(second + 1, 12), /R1/);
 });
 
-test('however far the leader is, reads are answered after the way there and back, and later ones ask once', () => {
+test('at any distance from the leader, reads take one round trip, and later reads send one request', () => {
   const { state, reads, asked, reply } = make();
   const way = 5 * state.timing.retryTicks + 3;
   const under: { serial: number; due: number }[] = [];
@@ -105,7 +105,7 @@ test('however far the leader is, reads are answered after the way there and back
   assert.equal(questions, [6, 1]);
 });
 
-test('a lost question is asked again as a new one, also when another leads', () => {
+test('a lost request is retried as a new one, also after a leader change', () => {
   const { state, reads, asked } = make();
   const first = reads.ask(READ_BY_ROUND);
   asked();
@@ -122,7 +122,7 @@ test('a lost question is asked again as a new one, also when another leads', () 
   assert.ok(asked()[0] > second);
 });
 
-test('without a leader nothing is sent before there is one', () => {
+test('no request is sent until a leader is known', () => {
   const { state, reads, asked } = make();
   state.leaderHint = -1;
   const serial = reads.ask(READ_BY_ROUND);
@@ -133,7 +133,7 @@ test('without a leader nothing is sent before there is one', () => {
   assert.ok(asked()[0] > serial);
 });
 
-test('questions by lease and by round do not wait for each other', () => {
+test('lease requests and round requests do not wait for each other', () => {
   const { reads, asked, reply } = make();
   const round = reads.ask(READ_BY_ROUND);
   const lease = reads.ask(READ_BY_LEASE);
@@ -143,7 +143,7 @@ test('questions by lease and by round do not wait for each other', () => {
   assert.ok(reads.answered(READ_BY_ROUND) < round);
 });
 
-test('serials of a later life lie above those of an earlier one', () => {
+test('serials after a restart are higher than those before it', () => {
   const { state, reads } = make();
   state.clock[0] = 1000;
   const last = reads.ask(READ_BY_ROUND);
@@ -152,7 +152,7 @@ test('serials of a later life lie above those of an earlier one', () => {
   assert.ok(next.ask(READ_BY_ROUND) > last);
 });
 
-test('I23, R4, R5: a leader answers when the round that began after the question is confirmed, with the index of then', () => {
+test('I23, R4, R5: a leader responds with the index of a round that began after the request, once it is confirmed', () => {
   const { reads, ask, answers } = leader();
   ask(1, 5, 30, 8);
   ask(2, 6, 31, 9, READ_BY_LEASE);
@@ -166,13 +166,13 @@ test('I23, R4, R5: a leader answers when the round that began after the question
   assert.equal(answers(), [], 'once');
 });
 
-test('under a lease it answers at once', () => {
+test('a leader with a lease responds at once', () => {
   const { ask, answers } = leader();
   ask(1, 5, 30, 0, READ_BY_LEASE);
   assert.equal(answers(), [[0b010, 5, 30, READ_BY_LEASE]]);
 });
 
-test('a question that is asked again does not keep the first from being answered', () => {
+test('a retried request does not prevent the response to the first', () => {
   const { reads, ask, answers } = leader();
   ask(1, 5, 30, 8);
   ask(1, 6, 33, 9);
@@ -203,7 +203,7 @@ test('R6: a relaying member requests an index for both, and passes on the respon
   assert.throws(() => reads.passOn(message(READ_INDEX, { from: 2 })), /answers itself/);
 });
 
-test('a new leadership answers nothing that an earlier one was asked', () => {
+test('a new leadership does not answer requests made to an earlier one', () => {
   const { reads, ask, answers } = leader();
   ask(1, 5, 30, 8);
   reads.clear();
@@ -211,7 +211,7 @@ test('a new leadership answers nothing that an earlier one was asked', () => {
   assert.equal(answers(), []);
 });
 
-test('S20: an answer of an earlier leader that comes late answers nothing that was asked here since', () => {
+test('S20: a late response from an earlier leader does not answer newer requests', () => {
   const { state, reads, reply } = make();
   state.clock[0] = 1000;
   const own = reads.ask(READ_BY_ROUND);
@@ -227,7 +227,7 @@ test('S20: an answer of an earlier leader that comes late answers nothing that w
   assert.equal(answers(), [[0b100, 5, 60]]);
 });
 
-test('what a leadership was asked keeps no place once another leads', () => {
+test('pending requests of a leadership are freed once another member leads', () => {
   const { state, reads, reply } = make();
   state.clock[0] = 1000;
   state.role = LEADER;

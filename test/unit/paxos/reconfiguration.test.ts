@@ -94,7 +94,7 @@ test('M11, M12: lease and reads are given up before the stop-sign is proposed', 
   assert.ok(replica.confirmedRound < round);
 });
 
-test('M21: the leader tells at once that the stop-sign is chosen, and leads no more when it enters the next epoch', () => {
+test('M21: the leader announces a chosen stop-sign at once, and steps down on entering the next epoch', () => {
   const replica = lead();
   replica.epochs.proposeStop(8, 1);
   drain(replica.outbox);
@@ -105,7 +105,7 @@ test('M21: the leader tells at once that the stop-sign is chosen, and leads no m
   assert.is(replica.state.role, FOLLOWER);
 });
 
-test('M4, M5, M7, M14, M17: an epoch begins with nothing but its mark and the promise of before', () => {
+test('M4, M5, M7, M14, M17: an epoch begins with only its marker and the previous promise', () => {
   const replica = arrive();
   const { state } = replica;
   const sequence = replica.epochs.enter(NEXT);
@@ -156,7 +156,7 @@ test('M19: a lagging member takes chosen values from a later epoch in order, but
   assert.is(replica.commitWatermark, 1);
 });
 
-test('M20: a standby that hears nobody asks, and never campaigns', () => {
+test('M20: a standby without a leader polls the others, and never campaigns', () => {
   const replica = arrive();
   replica.epochs.enter(new Configuration(2, [1, 2, 3], 0, new Quorums(3, undefined, undefined, 0b110)));
   persist(replica);

@@ -17,7 +17,7 @@ import { makeState } from '../../support/core.ts';
 
 const test = suite('paxos/recovery');
 
-test('I20: promise, votes, watermark and sequences are what the records say', () => {
+test('I20: the promise, votes, watermark and sequences are recovered from the records', () => {
   const state = makeState();
   recoverPromise(state, 7, 1);
   recoverValue(state, 0, 7, 2, 8, 1);
@@ -37,14 +37,14 @@ test('W3: a vote implies the promise of its ballot', () => {
   assert.is(state.promisedBallot, 9);
 });
 
-test('W1: a lower promise behind a higher one changes nothing', () => {
+test('W1: a lower promise after a higher one changes nothing', () => {
   const state = makeState();
   recoverPromise(state, 9, 1);
   recoverPromise(state, 7, 2);
   assert.equal([state.promisedBallot, state.promiseSequence, state.lastSequence], [9, 1, 2]);
 });
 
-test('the last record of a slot wins; a learned value is no vote', () => {
+test('the last record of a slot wins, and a learned value is not a vote', () => {
   const state = makeState();
   recoverValue(state, 0, 7, 1, 8, 1);
   recoverValue(state, 0, 0, 2, 9, 2);
@@ -77,7 +77,7 @@ test('values below the watermark are not held in the window', () => {
   assert.is(state.window.recorded[3], 0);
 });
 
-test('I6: everything recovered has been seen, so the next ballot lies above it', () => {
+test('I6: the next ballot is higher than every recovered ballot', () => {
   const state = makeState();
   recoverPromise(state, 2 ** 30, 1);
   assert.is(state.seenBallot, 2 ** 30);
@@ -85,7 +85,7 @@ test('I6: everything recovered has been seen, so the next ballot lies above it',
   assert.is(state.persistedSequence, 12);
 });
 
-test('W4, M4: a watermark behind a stop-sign says that the epoch is over', () => {
+test('W4, M4: a watermark past a stop-sign means that the epoch has ended', () => {
   const state = makeState();
   recoverValue(state, 0, 7, 1, 8, 1);
   recoverValue(state, 1, 7, 2, STOP_SIGN + 8, 2);

@@ -124,7 +124,7 @@ test('J3: rejoining does not end at a ballot that was promised before the loss',
   assert.ok(replica.state.isRejoining);
 });
 
-test('a leader that is asked takes a fresh ballot, once', () => {
+test('a leader takes a new ballot once when a rejoining member requests it', () => {
   const replica = make();
   replica.state.isRejoining = false;
   replica.tick();
@@ -194,7 +194,7 @@ test('J4: an unverified member then takes part only above every ballot that it m
   assert.equal(kindsAfter(replica, message(ACCEPT, { ballot: NEW, length: 8, crc: 1 })), ['ACCEPTED']);
 });
 
-test('I24: its promise says that it may lack votes, to candidates that know what this means', () => {
+test('I24: an unverified member flags its promise as incomplete, for candidates that support the flag', () => {
   const { replica } = doubtful(OLD);
   assert.equal(kindsAfter(replica, message(PREPARE, { ballot: NEW, aux2: 1 })), []);
   replica.step(message(PREPARE, { ballot: NEW, aux2: 1, length: DOUBT }));

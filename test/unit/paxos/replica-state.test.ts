@@ -11,7 +11,7 @@ test('persist sequences count up', () => {
   assert.equal([state.nextSequence(), state.nextSequence(), state.lastSequence], [1, 2, 2]);
 });
 
-test('I4: a send cannot depend on what was never persisted, nor go to itself', () => {
+test('I4: a send cannot depend on an unissued persist sequence, or be addressed to its sender', () => {
   const state = makeState();
   assert.throws(() => state.send(HEARTBEAT, 0b010, 1), /never persisted/);
   assert.throws(() => state.send(HEARTBEAT, 0b001, 0), /itself/);

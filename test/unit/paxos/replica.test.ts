@@ -43,7 +43,7 @@ function lead(replica: Replica): number {
 
 const test = suite('paxos/replica');
 
-test('a message of another epoch, of itself or of nobody is ignored', () => {
+test('a message from another epoch, from the replica itself or from a non-member is ignored', () => {
   const replica = make();
   for (const [field, value] of [
     [M_EPOCH, 2],
@@ -66,7 +66,7 @@ test('a leadership announces itself with a heartbeat', () => {
   assert.equal(sent(drain(replica.outbox)), ['HEARTBEAT']);
 });
 
-test('P12, I11: a leader that learns another value than its own, or one that it never proposed, leads no longer', () => {
+test('P12, I11: a leader steps down if it learns a value that it did not propose', () => {
   const cases = [
     { slot: 0, crc: 2, leads: false },
     { slot: 0, crc: 1, leads: true },
@@ -170,7 +170,7 @@ test('the outbox must be drained between inputs', () => {
   assert.throws(() => replica.tick(), /drained/);
 });
 
-test('a transfer asks the target, and only a leader can', () => {
+test('only a leader can start a transfer, which sends a request to the target', () => {
   const replica = make();
   replica.transfer(1);
   assert.is(replica.outbox.count, 0);

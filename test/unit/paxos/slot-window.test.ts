@@ -16,7 +16,7 @@ test('slots outside the window have no index', () => {
   assert.ok(window.contains(10 + ACCEPTOR_WINDOW_SLOTS - 1));
 });
 
-test('a slot that comes back to the same place has forgotten the one before', () => {
+test('a slot that reuses an index has no state from the previous slot', () => {
   const window = new SlotWindow();
   window.recorded[3] = 1;
   window.learned[3] = 1;
@@ -26,7 +26,7 @@ test('a slot that comes back to the same place has forgotten the one before', ()
   assert.equal([i, window.recorded[i], window.learned[i], window.voteBallot[i]], [3, 0, 0, 0]);
 });
 
-test('slots beyond 2^31 and 2^32 have their places', () => {
+test('slots beyond 2^31 and 2^32 get valid indexes', () => {
   const window = new SlotWindow();
   for (const base of [2 ** 31 - 2, 2 ** 32 - 2, 2 ** 40]) {
     window.advance(base);
@@ -49,7 +49,7 @@ test('the window never moves back', () => {
   assert.throws(() => window.advance(4), /never moves back/);
 });
 
-test('a window that is cleared holds nothing, and goes on from where it began', () => {
+test('a cleared window is empty, and continues from its base', () => {
   const window = new SlotWindow();
   window.advance(10);
   window.recorded[window.index(12)] = 1;

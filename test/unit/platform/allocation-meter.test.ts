@@ -27,7 +27,7 @@ const test = suite('src/platform/allocation-meter');
 
 test.before(() => allocate(3000));
 
-test('counts what was allocated and is still there, and what collections freed since', () => {
+test('counts both live allocations and those that garbage collection has freed', () => {
   const wanted = 4000 * ARRAY_BYTES;
   const bytes = measure(() => {
     allocate(2000);
@@ -54,7 +54,7 @@ test('commands are those since the start', () => {
   assert.is(meter.stop(175).commands, 75);
 });
 
-test('each measurement begins anew', () => {
+test('each measurement starts from zero', () => {
   const meter = new AllocationMeter();
   meter.start(0);
   allocate(2000);

@@ -89,7 +89,7 @@ test('ballots, slots and watermarks are numbers below 2^53', () => {
   }
 });
 
-test('the fields that may say "none" say it as -1 and in no other negative way', () => {
+test('optional fields encode "none" as -1, and other negative values are invalid', () => {
   assert.ok(
     judge((words) => {
       words[FRAME_AUX_WORD] = -1;
@@ -100,7 +100,7 @@ test('the fields that may say "none" say it as -1 and in no other negative way',
   assert.not.ok(judge((words) => (words[FRAME_AUX_WORD + 1] = -2)));
 });
 
-test('a stop-sign is taken where the value of a slot is told, and nowhere else', () => {
+test('a stop-sign is valid only in messages that describe the value of a slot', () => {
   const stopIn = (kind: number): boolean =>
     judge((words) => {
       words[FRAME_TYPE_WORD] = (words[FRAME_TYPE_WORD] & ~0xff00) | (kind << 8);

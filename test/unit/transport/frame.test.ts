@@ -26,7 +26,7 @@ const any = fc.record({
 
 const test = suite('transport/frame');
 
-test('every message comes back as it was, numbers of 53 bits too', () => {
+test('every message round-trips, including 53-bit numbers', () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: MESSAGE_KINDS - 1 }), any, fc.nat(4095), (kind, fields, group) => {
       const words = new Int32Array(40);
@@ -41,7 +41,7 @@ test('every message comes back as it was, numbers of 53 bits too', () => {
   );
 });
 
-test('the size and type words in front are the ring’s: size is left alone', () => {
+test('the leading size and type words belong to the ring, and the size is not overwritten', () => {
   const words = new Int32Array(16);
   words[0] = 1234;
   encodeFrame(words, 0, 0, message(HEARTBEAT, {}));
@@ -56,13 +56,13 @@ test('a frame whose value does not fill it exactly is refused', () => {
   assert.not(isFrame(words, 0, FRAME_HEADER_BYTES + 101));
 });
 
-test('a kind without bytes may speak of a length', () => {
+test('a kind without a payload may still carry a length', () => {
   const words = new Int32Array(16);
   encodeFrame(words, 0, 0, message(PROMISE_VOTE, { length: 100_000 }));
   assert.ok(isFrame(words, 0, FRAME_HEADER_BYTES));
 });
 
-test('something shorter than a header, or of another type, is no frame', () => {
+test('a record that is shorter than a header, or of another type, is not a frame', () => {
   const words = new Int32Array(16);
   encodeFrame(words, 0, 0, message(HEARTBEAT, {}));
   assert.not(isFrame(words, 0, FRAME_HEADER_BYTES - 4));

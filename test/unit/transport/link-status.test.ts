@@ -23,7 +23,7 @@ test('a link that came up shows its kind, number and that it connected once', ()
   );
 });
 
-test('lines do not touch each other, the one of strangers included', () => {
+test('status rows do not overlap, including the row for unidentified clients', () => {
   const block = createLinkStatus();
   const before = readLinkStatus(block, 1);
   new LinkStatusWriter(block, 0).addOut(3, 192);
@@ -33,7 +33,7 @@ test('lines do not touch each other, the one of strangers included', () => {
   assert.is(readLinkStatus(block, STRANGERS_LINE).refusals, 1);
 });
 
-test('a replacement worker goes on counting and begins with the link down', () => {
+test('a replacement worker keeps the counters and starts with the link down', () => {
   const block = createLinkStatus();
   const first = new LinkStatusWriter(block, 0);
   first.setUp('tcp', 1);
@@ -51,7 +51,7 @@ test('a replacement worker goes on counting and begins with the link down', () =
   );
 });
 
-test('round trips of the two lanes stand apart', () => {
+test('the round-trip times of the two streams are stored separately', () => {
   const block = createLinkStatus();
   const writer = new LinkStatusWriter(block, 0);
   writer.setRoundTrip(true, 120.4);

@@ -77,7 +77,7 @@ function receive(transport: RingTransport, limit = 100): number[] {
   return marks;
 }
 
-test('a frame reaches the member it was claimed for, and nobody else', () => {
+test('a frame reaches only the member that it was claimed for', () => {
   const [a, b, c] = makeNodes(3) as [Node, Node, Node];
   assert.ok(send(a.transport, 1, 11, true, 300));
   assert.ok(send(a.transport, 2, 12, false));
@@ -91,7 +91,7 @@ test('a frame reaches the member it was claimed for, and nobody else', () => {
   assert.not.ok(a.transport.hasInbound());
 });
 
-test('control frames of all links overtake bulk frames, order within a lane holds', () => {
+test('control frames of all links overtake bulk frames, and each stream stays in order', () => {
   const [a, b, c] = makeNodes(3) as [Node, Node, Node];
   send(a.transport, 2, 1, true);
   send(a.transport, 2, 2, true);
@@ -101,7 +101,7 @@ test('control frames of all links overtake bulk frames, order within a lane hold
   assert.equal(receive(c.transport), [3, 5, 1, 2, 4]);
 });
 
-test('poll takes at most its limit from each link, both lanes together', () => {
+test('poll takes at most its limit from each link, across both streams', () => {
   const [a, b, c] = makeNodes(3) as [Node, Node, Node];
   for (let n = 1; n <= 3; n += 1) {
     send(a.transport, 2, n, n === 1);
@@ -112,7 +112,7 @@ test('poll takes at most its limit from each link, both lanes together', () => {
   assert.equal(receive(c.transport, 2), []);
 });
 
-test('a full ring refuses and is counted per member; the other lane and the other member go on', () => {
+test('a full ring rejects frames, counted per member, without affecting other streams or members', () => {
   const [a, b] = makeNodes(3) as [Node, Node];
   while (a.transport.hasRoom(1, 256)) assert.ok(send(a.transport, 1, 7, true, 256));
   assert.not.ok(send(a.transport, 1, 7, true, 256));
@@ -125,7 +125,7 @@ test('a full ring refuses and is counted per member; the other lane and the othe
   assert.ok(a.transport.hasRoom(1, 256));
 });
 
-test('a member without a link is a link that is down', () => {
+test('a member without a link is treated as down', () => {
   const [a] = makeNodes(2) as [Node];
   assert.is(a.transport.claim(0, 64, true), -1);
   assert.is(a.transport.claim(5, 64, false), -1);
@@ -134,7 +134,7 @@ test('a member without a link is a link that is down', () => {
   assert.throws(() => a.transport.claim(15, 64, true), /no such member/);
 });
 
-test('flush wakes a sleeping peer once for all its frames, and only those that got some', () => {
+test('flush wakes each sleeping peer once, and only if it has new frames', () => {
   const [a, b, c] = makeNodes(3) as [Node, Node, Node];
   b.sleeper.prepare();
   c.sleeper.prepare();
@@ -148,7 +148,7 @@ test('flush wakes a sleeping peer once for all its frames, and only those that g
   assert.is(b.waker.wakes, 1);
 });
 
-test('abandoned frames are never seen and ring nobody', () => {
+test('abandoned frames are never delivered and wake no thread', () => {
   const [a, b] = makeNodes(2) as [Node, Node];
   b.sleeper.prepare();
   assert.ok(a.transport.claim(1, 128, true) > 0);
@@ -163,7 +163,7 @@ test('abandoned frames are never seen and ring nobody', () => {
   assert.equal(receive(b.transport), [5]);
 });
 
-test('several frames of one lane may be published together, frames of two lanes may not', () => {
+test('frames can be published together only within one stream', () => {
   const [a, b] = makeNodes(2) as [Node, Node];
   for (const mark of [1, 2]) {
     const offset = a.transport.claim(1, 64, true);
@@ -177,7 +177,7 @@ test('several frames of one lane may be published together, frames of two lanes 
   assert.throws(() => a.transport.publish(), /nothing was claimed/);
 });
 
-test('a replacement worker goes on with the frames that were not handed over', () => {
+test('a replacement worker continues with the undelivered frames', () => {
   const [a, b] = makeNodes(2) as [Node, Node];
   for (let n = 1; n <= 3; n += 1) send(a.transport, 1, n, true);
   assert.equal(receive(b.transport, 1), [1]);
@@ -202,7 +202,7 @@ test('frames to a node whose link is down are refused and counted, and flow when
   assert.equal(receive(b.transport), [3]);
 });
 
-test('the kind of waker is chosen by who sits at the other end', () => {
+test('the kind of waker depends on the receiving thread', () => {
   const [a] = makeNodes(2) as [Node];
   const kinds: string[] = [];
   const note = (_block: SharedArrayBuffer, kind: string): Waker => {
@@ -219,7 +219,7 @@ test('two links to one member are refused', () => {
   assert.throws(() => new RingTransport([...a.links, ...a.links], () => a.waker), /one link per member/);
 });
 
-test('a frame that may wait is there at once, and wakes the transport worker but no replica', () => {
+test('a non-urgent frame is visible at once, and wakes the transport worker but no replica', () => {
   for (const [wakeKind, wakes] of [
     ['thread', 0],
     ['eventLoop', 1],

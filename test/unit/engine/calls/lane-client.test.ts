@@ -205,7 +205,7 @@ test('a small lane loses and repeats nothing over many rounds with changing lead
   assert.ok(appliedOnce(group, sent));
 });
 
-test('a callback that throws loses its own reply only', () => {
+test('a callback that throws loses only its own reply', () => {
   const group = new FakeGroup();
   const lane = openLane(group);
   publish(lane, 0, 5);

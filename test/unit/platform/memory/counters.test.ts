@@ -63,7 +63,7 @@ test('a reader that is overtaken by a whole carry looks again', () => {
   assert.is(loads, 6);
 });
 
-test('refuses what is no growing number of 53 bits', () => {
+test('rejects values that decrease or are not 53-bit numbers', () => {
   const words = new Int32Array(new SharedArrayBuffer(8));
   for (const value of [-1, 2 ** 53]) assert.throws(() => storeNumber(words, 0, value), /53 bits/);
 });

@@ -20,7 +20,7 @@ test('shared buffers that come and go do not add up', () => {
   assert.ok(process.memoryUsage().arrayBuffers - before < (BUFFERS / 2) * BYTES);
 });
 
-test('what lived for a while is found too', async () => {
+test('objects that survived for a while are found too', async () => {
   const before = process.memoryUsage().arrayBuffers;
   let held = Array.from({ length: BUFFERS }, () => new SharedArrayBuffer(BYTES));
   // Several small collections go by.

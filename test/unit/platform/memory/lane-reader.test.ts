@@ -30,7 +30,7 @@ function takeAll(reader: LaneReader): number[] {
 
 const test = suite('platform/memory/lane-reader');
 
-test('what was taken and not settled is outstanding, and comes again after a rewind', () => {
+test('commands that were taken but not settled are outstanding, and are read again after a rewind', () => {
   const { writer, reader } = make();
   for (let n = 1; n <= 3; n++) put(writer, n);
   assert.equal(takeAll(reader), [1, 2, 3]);
@@ -56,7 +56,7 @@ test('it asks when something is published, and hears of it as soon as that was t
   assert.is(reader.takeStamp(), UNKNOWN_MS);
 });
 
-test('settling goes no further than what was taken', () => {
+test('settling never passes the commands that were taken', () => {
   const { writer, reader } = make();
   put(writer, 1);
   put(writer, 2);

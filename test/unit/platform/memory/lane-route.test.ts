@@ -150,7 +150,7 @@ test('nonsense on a standing route is damage, on a changed one only stale', () =
   }
 });
 
-test('a size below the header of a command is nonsense even where the next words look like a record', () => {
+test('a size smaller than a command header is invalid, even if the next words look like a record', () => {
   const { words, writer, reader } = make(128, 0, 8);
   send(writer, 0, 0);
   words[LANE_DATA_BYTES >> 2] = 8;
@@ -165,7 +165,7 @@ test('padding that does not end the ring is nonsense', () => {
   assert.throws(() => reader.take(ALL), /cannot be/);
 });
 
-test('skipBelow moves over what an earlier leader took, padding and open records included', () => {
+test('skipBelow skips the records that an earlier leader took, including padding and open records', () => {
   const { writer, reader } = make(256, 144);
   writer.claimOpen();
   send(writer, 8, 8, 40, 8);

@@ -36,7 +36,7 @@ test('records carry size, type, number in claim order and session', () => {
   ]);
 });
 
-test('abandoned claims use up neither numbers nor room', () => {
+test('abandoned claims use up neither numbers nor space', () => {
   const { writer, reader } = make(128);
   send(writer, 8);
   assert.ok(writer.claim(48, TYPE_COMMAND) > 0);
@@ -191,7 +191,7 @@ test('numbers cross 2^32 in records, in the route and in the counts', () => {
   assert.equal(takeNumbers(reader), [2 ** 32 + 1]);
 });
 
-test('refuses what a client must not do', () => {
+test('rejects misuse by the client', () => {
   const { writer } = make(128);
   assert.throws(() => writer.claim(49, TYPE_COMMAND), /half its lane/);
   assert.throws(() => writer.claim(-1, TYPE_COMMAND), /negative size/);

@@ -19,7 +19,7 @@ test('the first log has the line that a worker of one log always had', () => {
   assert.is(logErrorWordOf(0), WORKER_LOG_ERROR_WORD);
 });
 
-test('every further log has a line of its own, behind all others and within the block', () => {
+test('each additional log has its own cache line, after all other fields and within the block', () => {
   for (const logs of [2, 3, 64]) {
     const words = Array.from({ length: logs }, (_, index) => [durableWordOf(index), logErrorWordOf(index)]).flat();
     assert.is(new Set(words).size, 2 * logs);

@@ -52,7 +52,7 @@ test('ranges in flight are released in order, in parts too', () => {
   assert.is(range.inFlight(), 64);
 });
 
-test('a range never wraps, and padding is released with what stands before it', () => {
+test('a range never wraps, and padding is released with the preceding record', () => {
   const { words, put, range } = make(1024, 0x7fff_ff00);
   // 256 bytes to the end of the ring: 192 for a record, 64 padding before the next.
   assert.ok(put(192) && put(128));
@@ -64,7 +64,7 @@ test('a range never wraps, and padding is released with what stands before it', 
   assert.is(range.inFlight(), 0);
 });
 
-test('a new reader begins with what an earlier one had in flight', () => {
+test('a new reader starts with the records that an earlier one had in flight', () => {
   const ring = createRing(1024);
   const producer = new RingProducer(ring, 64);
   for (let i = 0; i < 3; i++) producer.claim(64, TYPE_FRAME);

@@ -78,7 +78,7 @@ test('abandon drops every unpublished claim and its padding, and nothing else', 
   assert.equal(receive(consumer), ['16:0', '8:-']);
 });
 
-test('a full ring refuses, and goes on once the consumer released', () => {
+test('a full ring rejects claims until the consumer releases space', () => {
   const { producer, consumer } = ends(128);
   for (let n = 0; n < 4; n += 1) assert.ok(send(producer, 32, n));
   assert.is(producer.claim(8, TYPE_COMMAND), -1);
@@ -172,7 +172,7 @@ test('poll stops at its limit and publishes the head once', () => {
   );
 });
 
-test('new ends on a used ring go on where the old ones published', () => {
+test('a new producer and consumer on a used ring continue from the published positions', () => {
   const { ring, producer, consumer } = ends(128);
   send(producer, 24, 1);
   send(producer, 24, 2);
@@ -253,7 +253,7 @@ test('refuses memory that is no ring', () => {
   assert.throws(() => new RingConsumer(ring, 64), /another alignment/);
 });
 
-test('the last claim may give back what it does not need', () => {
+test('the last claim can shrink to release unused space', () => {
   const ring = createRing(1024);
   const producer = new RingProducer(ring);
   const first = producer.claim(200, TYPE_FRAME);

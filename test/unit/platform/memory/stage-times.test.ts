@@ -8,7 +8,7 @@ const test = suite('platform/memory/stage-times');
 
 const rowOf = (ms: number): Float64Array => Float64Array.from([99, ...Array<number>(STAGES).fill(ms)]);
 
-test('what is written is read through the same block, sorted', () => {
+test('written samples are read back sorted through the same block', () => {
   const block = new SharedArrayBuffer(WORKER_WORDS * 4);
   const [writer, reader] = [new StageTimes(block), new StageTimes(block)];
   assert.equal([reader.count, reader.sorted(0).length], [0, 0]);
@@ -17,7 +17,7 @@ test('what is written is read through the same block, sorted', () => {
   for (let stage = 0; stage < STAGES; stage++) assert.equal([...reader.sorted(stage)], [4, 30, 200]);
 });
 
-test('the oldest make room, and nothing beside the rows is touched', () => {
+test('the oldest samples are overwritten, and memory outside the rows is untouched', () => {
   const block = new SharedArrayBuffer(WORKER_WORDS * 4 + 4);
   const times = new StageTimes(block);
   for (let ms = 0; ms < STAGE_ROWS + 5; ms++) times.add(rowOf(ms), 1);

@@ -23,7 +23,7 @@ function make() {
   };
 }
 
-test('every field is read as it was written, beyond 2^32 where it counts', () => {
+test('every field round-trips, and wide fields hold values beyond 2^32', () => {
   const { writer, reader } = make();
   assert.is(reader.leaderHint, -1);
   writer.setRole(ROLE_LEADER);
@@ -50,7 +50,7 @@ test('every field is read as it was written, beyond 2^32 where it counts', () =>
   assert.is(reader.error, 0);
 });
 
-test('an error says where and who, and stops the role; a replacement worker clears it', () => {
+test('an error records its location and member, and stops the role; a replacement worker clears it', () => {
   const { block, writer, reader } = make();
   writer.setLeadership(3);
   writer.setLeaderHint(0);

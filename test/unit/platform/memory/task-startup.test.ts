@@ -21,7 +21,7 @@ test('its owner begins, and may be ended once it has loaded everything', () => {
   assert.is(words[WORKER_LOADED_WORD], 1);
 });
 
-test('S22: one that was replaced or given up, before or while it loads, goes no further', () => {
+test('S22: a task that is replaced or abandoned before or while it loads does not start', () => {
   const words = new Int32Array(WORKER_WORDS);
   words[WORKER_OWNER_WORD] = 4;
   assert.throws(() => beginTask(words, 3), /does not own/);

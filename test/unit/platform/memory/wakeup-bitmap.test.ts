@@ -22,7 +22,7 @@ function make() {
 
 const test = suite('platform/memory/wakeup-bitmap');
 
-test('a bell tells which groups are wanted again, each once, and always wakes the worker', () => {
+test('the bitmap reports each requested group once, and always wakes the worker', () => {
   const { block, words, bell, poll, rings } = make();
   const quiet = new WakeupBitmap(block);
   const groups = [0, 31, 32, 4095];

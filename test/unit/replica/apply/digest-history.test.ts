@@ -18,7 +18,7 @@ test('the last 4,096 digests are known, wherever the watermarks begin', () => {
   }
 });
 
-test('a cleared book knows only what is noted afterwards', () => {
+test('a cleared history has only the digests recorded afterwards', () => {
   const book = new DigestHistory();
   book.note(1, 7);
   book.clear();

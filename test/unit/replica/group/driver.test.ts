@@ -78,7 +78,7 @@ test('a lease is checked against a fresh clock reading (S21)', () => {
   assert.not(driver.checkLease());
 });
 
-test('a heartbeat grants the lease from when it came, however long the process had been stopped before (S21)', () => {
+test('a heartbeat grants the lease from its arrival, however long the process was paused before (S21)', () => {
   const kit = follower();
   kit.driver.onTick();
   kit.nowMs += 5000;
@@ -98,7 +98,7 @@ test('a heartbeat grants the lease from when it came, however long the process h
   assert.ok(kinds(kit.transport.take()).includes('PROMISE'));
 });
 
-test('a restarted member that had promised something passes no candidate for one whole lease', () => {
+test('a restarted member with an earlier promise supports no candidate for one lease period', () => {
   const kit = new DriverKit(0, 3);
   recoverPromise(kit.driver.replica.state, BALLOT, 1);
   kit.driver.finishRecovery(0);
@@ -112,7 +112,7 @@ test('a restarted member that had promised something passes no candidate for one
   assert.ok(kinds(kit.transport.take()).includes('PROMISE'));
 });
 
-test('a follower asks for a read index, and hears of it', () => {
+test('a follower requests a read index and receives it', () => {
   const kit = follower();
   kit.receive(HEARTBEAT, { from: 1, ballot: BALLOT, aux: 1 });
   kit.flush();
@@ -122,7 +122,7 @@ test('a follower asks for a read index, and hears of it', () => {
   assert.equal([question?.kind, question?.to, question?.aux], ['READ_INDEX', 1, serial]);
 });
 
-test('a leader answers one under its lease at once, by a clock read after it came, else after a round', () => {
+test('a leader with a lease, by a fresh clock reading, returns a read index at once, and otherwise after a round', () => {
   const { driver, kit } = leased();
   const ask = (serial: number): string[] => {
     kit.receive(READ_INDEX, { from: 2, slot: READ_BY_LEASE, aux: serial, aux2: 9 });
@@ -174,7 +174,7 @@ test('the same value again at a higher ballot is voted for without its bytes', (
   assert.is(kit.transport.take().at(-1)?.ballot, makeBallot(2, 2));
 });
 
-test('another value at the same ballot and slot is an error, also behind an equal checksum', () => {
+test('another value at the same ballot and slot is an error, even with an equal checksum', () => {
   const kit = follower();
   const value = batchOf('a');
   const other = value.slice();
@@ -195,7 +195,7 @@ test('chosen slots are applied in order, a bounded number at a time', () => {
   assert.equal([kit.driver.appliedWatermark, kit.observer.applied], [5, [3, 5]]);
 });
 
-test('a learned value is recorded and applied, and gives no vote away', () => {
+test('a learned value is recorded and applied, but is not a vote', () => {
   const kit = follower();
   kit.receive(HEARTBEAT, { from: 1, ballot: BALLOT, commit: 1 });
   kit.receive(LEARNED, { from: 2, slot: 0, commit: 1 }, batchOf('learned'));
@@ -219,7 +219,7 @@ test('a full tail drops the frame whole, and the sender tries again', () => {
   assert.equal(kinds(kit.transport.take()), ['ACCEPTED']);
 });
 
-test('records that are not durable are bounded: then frames are dropped, until some are', () => {
+test('frames are dropped while too many records are not yet durable', () => {
   const kit = follower();
   const prepare = (round: number): void => kit.receive(PREPARE, { from: 1, ballot: makeBallot(round, 2) });
   let round = 1;
@@ -253,7 +253,7 @@ test('a leader counts its own vote once its own log is durable', () => {
   assert.is(kit.observer.commits.at(-1), slot + 1);
 });
 
-test('alone in its group a replica leads and chooses by itself', () => {
+test('the only replica of a group leads and chooses by itself', () => {
   const kit = leader(1);
   assert.is(kit.observer.roles.at(-1), LEADER);
   const slot = kit.propose(batchOf('a'));
@@ -262,7 +262,7 @@ test('alone in its group a replica leads and chooses by itself', () => {
   assert.is(kit.driver.appliedWatermark, slot + 1);
 });
 
-test('it proposes only while a quorum of rings has room', () => {
+test('a leader proposes only while a quorum of rings has space', () => {
   const kit = leader();
   assert.ok(kit.driver.canPropose(1000));
   kit.transport.full.add(1);
@@ -271,7 +271,7 @@ test('it proposes only while a quorum of rings has room', () => {
   assert.not(kit.driver.canPropose(1000));
 });
 
-test('a frame without room is counted and left to the protocol', () => {
+test('a frame that does not fit is counted as dropped, and left to the protocol to resend', () => {
   const kit = leader();
   kit.transport.full.add(1);
   kit.propose(batchOf('a'));
@@ -320,7 +320,7 @@ test('the votes of a member with another digest do not count until its digest is
   assert.ok(isChosenWith(1));
 });
 
-test('heartbeats tell how far their sender applied, and its digest', () => {
+test('heartbeats carry the applied watermark and digest of their sender', () => {
   const kit = follower();
   accept(kit, 0, 'a');
   kit.flush();

@@ -47,7 +47,7 @@ test('the next epoch begins after a learned stop-sign, with its own kind of reco
   assert.ok(open(fixture.medium).records.some(({ kind, epoch }) => kind === KIND_EPOCH_MARK && epoch === 2));
 });
 
-test('M14: a start knows its epoch by the records, and its members by the stop-sign', () => {
+test('M14: a start recovers its epoch from the records, and its members from the stop-sign', () => {
   const { driver } = restart(changed());
   const { configuration, firstSlot } = driver.replica.state;
   assert.equal([configuration.epoch, configuration.isVoter, configuration.peers, firstSlot], [2, true, 0b10, 2]);
@@ -71,7 +71,7 @@ test('M13: if the log does not name the members, the replica does not vote until
   assert.equal([configuration.isVoter, firstSlot, driver.border.applied], [true, 2, SECOND]);
 });
 
-test('M13: a snapshot of a later epoch ends the present one, and what was voted for above it', () => {
+test('M13: a snapshot of a later epoch ends the current epoch, and voids the votes above it', () => {
   const kit = new DriverKit(0, 3);
   kit.driver.finishRecovery(0);
   const set: MemberSet = { ...SECOND, epoch: 4, since: 30 };
@@ -82,7 +82,7 @@ test('M13: a snapshot of a later epoch ends the present one, and what was voted 
   assert.equal(kit.driver.border.members, set);
 });
 
-test('M13: what waits for the disk when a snapshot leads into a later epoch is lost on its way', () => {
+test('M13: sends that wait for the disk are dropped when a snapshot starts a later epoch', () => {
   const kit = new DriverKit(0, 3);
   kit.driver.finishRecovery(0);
   const vote = { from: 1, ballot: 700, slot: 45 };

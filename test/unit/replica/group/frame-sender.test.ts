@@ -61,7 +61,7 @@ test('a message goes to each of its members', () => {
   );
 });
 
-test('what waits for a sequence that is not durable is refused (D1)', () => {
+test('a send that depends on a non-durable sequence is rejected (D1)', () => {
   const { transport, send } = make();
   send(PREPARE, { [M_SEQUENCE]: DURABLE });
   assert.is(transport.take().length, 2);
@@ -69,13 +69,13 @@ test('what waits for a sequence that is not durable is refused (D1)', () => {
   assert.equal(transport.take(), []);
 });
 
-test('a value is read from the record of its slot, and travels in bulk', () => {
+test('a value is read from the record of its slot, and sent on the bulk stream', () => {
   const { transport, send } = make();
   send(ACCEPT, { [M_VALUE_LENGTH]: VALUE.length, [M_VALUE_CRC]: CRC });
   for (const { value, bulk } of transport.take()) assert.equal([value, bulk], ['the value', true]);
 });
 
-test('a value that gave way to another one is not sent', () => {
+test('a value that was replaced by another is not sent', () => {
   const { transport, send } = make();
   send(VOTE_VALUE, { [M_VALUE_LENGTH]: VALUE.length, [M_VALUE_CRC]: CRC ^ 1 });
   send(VOTE_VALUE, { [M_VALUE_LENGTH]: VALUE.length - 1, [M_VALUE_CRC]: CRC });
@@ -104,7 +104,7 @@ test('a no-op has no record and no bytes; a value without record is an error', (
   assert.throws(() => send(ACCEPT, { [M_SLOT]: 5, [M_VALUE_LENGTH]: 8 }), /recorded/);
 });
 
-test('heartbeats carry how far this replica applied', () => {
+test('heartbeats carry the applied watermark of this replica', () => {
   const { transport, send } = make();
   send(HEARTBEAT);
   assert.equal(
@@ -113,7 +113,7 @@ test('heartbeats carry how far this replica applied', () => {
   );
 });
 
-test('members without room are passed over and counted', () => {
+test('members with a full ring are skipped and counted', () => {
   const { transport, sender, send } = make();
   transport.full.add(0);
   send(PREPARE);

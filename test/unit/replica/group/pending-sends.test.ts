@@ -46,7 +46,7 @@ test('a full queue drops the newest and counts it', () => {
   assert.is(held.dropped, 1);
 });
 
-test('goes round: many more sends than places', () => {
+test('the queue wraps around over many more sends than its capacity', () => {
   const held = new PendingSends(3);
   for (let n = 1; n < 20; n++) {
     held.push(send(n), 0);
@@ -55,7 +55,7 @@ test('goes round: many more sends than places', () => {
   }
 });
 
-test('grows up to its limit and keeps the order, also where it goes round', () => {
+test('the queue grows up to its limit and keeps its order, even when wrapped', () => {
   for (let passed = 0; passed < 9; passed++) {
     const held = new PendingSends(200);
     for (let n = 0; n < passed; n++) {
@@ -72,7 +72,7 @@ test('grows up to its limit and keeps the order, also where it goes round', () =
   }
 });
 
-test('only an ACCEPTED of the same ballot and member that begins where the range ends prolongs it', () => {
+test('only an adjacent ACCEPTED with the same ballot and member extends a range', () => {
   const held = new PendingSends(8);
   held.push(send(1, 4), 0);
   const first = held.ready(1);

@@ -5,7 +5,7 @@ import { PersistTracker } from '../../../../src/replica/group/persist-tracker.ts
 
 const test = suite('replica/group/persist-tracker');
 
-test('a sequence is durable when the log is durable behind its record, not before', () => {
+test('a sequence is durable only once the log is durable past its record', () => {
   const ledger = new PersistTracker(8, 10);
   ledger.record(11, 100);
   ledger.record(12, 164);
@@ -17,7 +17,7 @@ test('a sequence is durable when the log is durable behind its record, not befor
   assert.is(ledger.durable, 12);
 });
 
-test('sequences come one by one, and only as many as fit', () => {
+test('sequences must be consecutive and within the capacity', () => {
   const ledger = new PersistTracker(2, 0);
   assert.throws(() => ledger.record(2, 64), /in order/);
   ledger.record(1, 64);

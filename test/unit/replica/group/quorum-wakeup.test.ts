@@ -37,7 +37,7 @@ test('the slowest member is not woken, until it is the one that responds in time
   assert.is(send(), 0, 'what is sent again wakes all');
 });
 
-test('all are woken for a long value, behind an open slot, and in a new tick', () => {
+test('all members are woken for a large value, after an open slot, and in a new tick', () => {
   const { state, send, choose } = leaderOf();
   choose(1);
   assert.is(send(1, SPARED_BYTES_MAX + 1), 0);
@@ -66,7 +66,7 @@ test('the woken members form a quorum, and none sleeps through more than a few s
   fc.assert(holds);
 });
 
-test('a driver sends to all, and tells its transport who may wait', () => {
+test('a driver sends to all members, and tells its transport which need no wake-up', () => {
   const kit = new DriverKit(0, 3);
   kit.lead();
   const waits: unknown[] = [];

@@ -45,7 +45,7 @@ const applied = (cluster: InThreadCluster): number[] => cluster.members.map(({ d
 
 const test = suite('replica/group/reconfiguration');
 
-test('a new node follows, then votes, and the one that it replaces may go', () => {
+test('a new node learns, then votes, and the node that it replaces can leave', () => {
   const cluster = make();
   const client = new NodeClient(cluster, 0, 7);
   for (let left = 20; left > 0 && !client.poll(); left--) cluster.ticks(10);
@@ -98,7 +98,7 @@ test('M23: a request that is not repeated expires before the group quiesces', ()
   }
 });
 
-test('M18: no set begins whose quorum is not alive', () => {
+test('M18: a member set does not take effect unless a quorum of it is alive', () => {
   const cluster = make();
   const away = (cluster.leader() + 1) % 3;
   const down = new Set([away]);

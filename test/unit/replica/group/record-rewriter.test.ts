@@ -101,7 +101,7 @@ test('any prefix of the rewritten records after the old ones recovers the same s
     assert.equal(meaning(records.slice(0, count)), expected, `${count - old.length} new records`);
 });
 
-test('what was moved is moved again from where it stands now', () => {
+test('a moved record is moved again from its new position', () => {
   const kit = make();
   const before = meaning(recover(kit.fixture.medium).records);
   const first = moveAll(kit);
@@ -130,7 +130,7 @@ test('rewriting waits for space, and then resumes', () => {
   assert.equal(meaning(behind(kit.fixture.medium, begin)), before);
 });
 
-test('a record that is not what the group remembers is refused', () => {
+test('a record that does not match the state of the group is rejected', () => {
   const kit = make();
   kit.driver.index.set(9, kit.driver.index.get(8));
   assert.throws(() => moveAll(kit), /the record is of the slot/);

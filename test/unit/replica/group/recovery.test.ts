@@ -52,7 +52,7 @@ test('a promise is kept, with the watermark that it was written under', () => {
   assert.equal(index, []);
 });
 
-test('a vote is a promise too, and its value stands at its record', () => {
+test('a vote implies a promise, and its value is located at its record', () => {
   const { state, index, recover } = make();
   recover(record(KIND_VOTE, { slot: 2, sequence: 6 }));
   const i = state.window.index(2);
@@ -70,7 +70,7 @@ test('a vote for a recorded value leaves the value where it is', () => {
   assert.equal(index, [[2, 4160]]);
 });
 
-test('a learned value is chosen, and no vote (S5)', () => {
+test('a learned value is chosen, and is not a vote (S5)', () => {
   const { state, index, recover } = make();
   recover(record(KIND_LEARNED, { slot: 1, sequence: 3 }));
   const i = state.window.index(1);
@@ -87,7 +87,7 @@ test('values below the watermark are found again, although the window is past th
   assert.equal(index.at(-1), [0, 4416]);
 });
 
-test('a record without meaning for a group only counts', () => {
+test('a record that does not affect a group is only counted', () => {
   const { state, index, recover } = make();
   recover(record(KIND_FLOOR, { sequence: 8 }));
   assert.equal([state.lastSequence, state.promisedBallot, index.length], [8, 0, 0]);
@@ -99,7 +99,7 @@ test('unknown kinds, and the records of other groups, stop the recovery', () => 
   assert.throws(() => recover(record(KIND_VOTE, { group: 5 })), /its own group/);
 });
 
-test('S12: the mark of a group that lost its state repeats the loss, until a promise follows', () => {
+test('S12: the marker of a group that lost its state repeats the loss until a promise follows', () => {
   const lost = make();
   recoverLoss({ replica: lost } as unknown as GroupDriver);
   const { state, recover } = make();

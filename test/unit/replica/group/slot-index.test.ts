@@ -6,7 +6,7 @@ import { SlotIndex } from '../../../../src/replica/group/slot-index.ts';
 
 const test = suite('replica/group/slot-index');
 
-test('remembers the last position of a slot, far apart ones too', () => {
+test('remembers the last position of each slot, even for slots far apart', () => {
   const index = new SlotIndex();
   index.set(0, 64);
   index.set(1_000_000, 2 ** 40);
@@ -14,7 +14,7 @@ test('remembers the last position of a slot, far apart ones too', () => {
   assert.equal([index.get(0), index.get(1), index.get(1_000_000), index.get(5_000_000)], [128, 0, 2 ** 40, 0]);
 });
 
-test('a slot of a year later costs no more than the first one, and what is forgotten is gone', () => {
+test('a very high slot costs no more than the first one, and forgotten slots are removed', () => {
   const index = new SlotIndex();
   const late = 3e11;
   const started = process.memoryUsage().arrayBuffers;
@@ -41,7 +41,7 @@ test('a slot of a year later costs no more than the first one, and what is forgo
   assert.equal([index.get(late + 2 ** 21), index.oldest(late, late + 9000)], [9, Number.POSITIVE_INFINITY]);
 });
 
-test('any slots, set and forgotten, stand where a plain map has them', () => {
+test('any sequence of sets and removals matches a plain map', () => {
   const step = fc.tuple(
     fc.constantFrom('set', 'set', 'set', 'forget'),
     fc.nat(60_000),
@@ -69,6 +69,6 @@ test('any slots, set and forgotten, stand where a plain map has them', () => {
   );
 });
 
-test('a record never stands at position 0', () => assert.throws(() => new SlotIndex().set(3, 0), /position 0/));
+test('position 0 is never a valid record position', () => assert.throws(() => new SlotIndex().set(3, 0), /position 0/));
 
 test.run();

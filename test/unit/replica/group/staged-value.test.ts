@@ -37,13 +37,13 @@ test('a value that does not match its checksum is not staged (S24)', () => {
   assert.not(staged.has(64));
 });
 
-test('a no-op needs no place', () => {
+test('a no-op needs no space', () => {
   const { staged } = make();
   assert.ok(staged.copyIn(bytes, 0, message(ACCEPT, { length: 0 })));
   assert.not(staged.has(0));
 });
 
-test('what a batch has written there gets its checksum', () => {
+test('a batch that is written in place gets its checksum', () => {
   const { log, staged } = make();
   const at = log.stage(64);
   log.stagedBytes.set(bytes, at);
@@ -51,7 +51,7 @@ test('what a batch has written there gets its checksum', () => {
   assert.ok(staged.has(64));
 });
 
-test('no record equals what is not there', () => {
+test('a missing record never equals the staged value', () => {
   const { staged } = make();
   assert.not(staged.equalsRecord(0));
   assert.not(staged.equalsRecord(4096), 'nothing is staged');

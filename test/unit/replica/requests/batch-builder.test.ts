@@ -93,13 +93,13 @@ const numbers = (from: number, count: number): number[] => Array.from({ length: 
 
 const test = suite('replica/requests/batch-builder');
 
-test('where nothing waits there is no batch', () => {
+test('no batch is built if no command is waiting', () => {
   const { builder, readers } = make(2);
   assert.is(builder.build(readers, NOW), 0);
   assert.is(builder.build([], NOW), 0);
 });
 
-test('a batch says what it is, and its log time beyond 2^32', () => {
+test('a batch header has its type and a log time beyond 2^32', () => {
   const { log, lanes, builder, readers } = make(1);
   put(lanes[0].writer, 42);
   const length = builder.build(readers, NOW);
@@ -110,7 +110,7 @@ test('a batch says what it is, and its log time beyond 2^32', () => {
   assert.equal(commands(log, builder, length), [42]);
 });
 
-test('a batch without commands tells the time alone, and waits for room like any other', () => {
+test('a batch without commands carries only the time, and waits for space like any other', () => {
   const { log, builder } = make(0);
   const length = builder.buildEmpty(NOW);
   assert.is(length, BATCH_HEADER_BYTES);
@@ -120,7 +120,7 @@ test('a batch without commands tells the time alone, and waits for room like any
   assert.is(full.buildEmpty(NOW), 0);
 });
 
-test('runs of all lanes are in it, each in the order of its lane', () => {
+test('a batch includes runs of all lanes, each in the order of its lane', () => {
   const { lanes, build } = make(3);
   for (let n = 0; n < 5; n++) for (let l = 0; l < 3; l++) put(lanes[l].writer, 100 * l + n);
   assert.equal(build(), [...numbers(0, 5), ...numbers(100, 5), ...numbers(200, 5)]);
@@ -145,7 +145,7 @@ test('source and destination of every copy agree modulo 64', () => {
   assert.equal(new Set(offsets), new Set([0]));
 });
 
-test('it closes at its target, and the next one goes on where it ended', () => {
+test('a batch closes at its target size, and the next one continues from there', () => {
   const { log, lanes, builder, readers } = make(1);
   for (let n = 0; n < 200; n++) put(lanes[0].writer, n);
   const found: number[] = [];
@@ -170,7 +170,7 @@ test('a command larger than the target has a batch of its own', () => {
   assert.equal(build().at(-1), 3);
 });
 
-test('the next batch is as large as it says before', () => {
+test('the next batch has the size that was predicted', () => {
   const { lanes, builder, readers } = make(2);
   assert.is(builder.next(readers), 0);
   put(lanes[1].writer, 1);
@@ -199,7 +199,7 @@ test('while the tail of the log is full the commands stay in their lane', () => 
   assert.equal(commands(log as unknown as Wal, builder, length), [7]);
 });
 
-test('a copy during which the route went elsewhere is dropped', () => {
+test('a copy is dropped if the route changed during it', () => {
   let onCopy = (): void => {};
   const rerouting: BulkCopy = {
     ...portableBulk,
@@ -231,7 +231,7 @@ test('a batch takes its commands with their whole headers', () => {
   assert.ok(Buffer.from(record).includes(Buffer.from(source)));
 });
 
-test('the same commands are the same value, whatever stood in the memory before', () => {
+test('the same commands give the same value, regardless of earlier memory contents', () => {
   const values = [0, 0x5a].map((stale) => {
     const { log, lanes, builder, readers } = make(3);
     log.stagedBytes.fill(stale);

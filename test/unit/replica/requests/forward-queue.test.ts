@@ -67,7 +67,7 @@ test('a run that no batch took yet is found again', () => {
   assert.is(runs.runSize, 24);
 });
 
-test('what is not what was sent is refused', () => {
+test('a run that was corrupted in transit is rejected', () => {
   const runs = new ForwardQueue(portableBulk);
   const good = run([24]);
   assert.not(push(runs, good, 1));
@@ -102,7 +102,7 @@ test('a run is no longer than the largest command, and the queue is bounded', ()
   assert.ok(push(runs, run([24])), 'what was taken makes room');
 });
 
-test('a queue has no more memory than twice what waited at once, and keeps all of it while it grows', () => {
+test('a queue uses at most twice its peak content in memory, and keeps its content while it grows', () => {
   const runs = new ForwardQueue(portableBulk);
   const small = run([24, 40]);
   for (let n = 0; n < 10_000; n++) {
@@ -122,7 +122,7 @@ test('a queue has no more memory than twice what waited at once, and keeps all o
   assert.ok(runs.bytes.length <= 2 ** 18, `${runs.bytes.length} bytes`);
 });
 
-test('a cleared queue is empty and goes on', () => {
+test('a cleared queue is empty and stays usable', () => {
   const runs = new ForwardQueue(portableBulk);
   runs.clear();
   push(runs, run([24]));

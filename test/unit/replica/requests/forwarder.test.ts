@@ -39,7 +39,7 @@ test('a follower passes commands on, and answers them itself when it applies the
   );
 });
 
-test('an answer waits for no heartbeat of the clock: without a tick the follower learns that it is chosen', () => {
+test('a follower learns that its command is chosen without waiting for a tick', () => {
   const cluster = nodes();
   const client = opened(cluster, 2);
   client.put(9);
@@ -95,7 +95,7 @@ test('a node that begins to lead proposes what its own clients had forwarded', (
   assert.is(client.replies.length, 1);
 });
 
-test('a node whose client waits looks at the group, however many frames get lost', () => {
+test('a node with a waiting client keeps polling the group, however many frames are lost', () => {
   const cluster = nodes();
   const client = opened(cluster, 1);
   const { host } = cluster.members[1];
@@ -117,7 +117,7 @@ test('a node whose client waits looks at the group, however many frames get lost
   assert.ok(group.isQuiet(true));
 });
 
-test('a frame that gets lost costs a while, not the command', () => {
+test('a lost frame delays the command but does not lose it', () => {
   const cluster = nodes();
   const client = opened(cluster, 1);
   const lost = cluster.members[0].driver.onForward;
@@ -135,7 +135,7 @@ test('a frame that gets lost costs a while, not the command', () => {
   assert.is(client.replies.length, 2);
 });
 
-test('what arrives twice is applied once', () => {
+test('a command that arrives twice is applied once', () => {
   const cluster = nodes();
   const client = opened(cluster, 1);
   const { driver } = cluster.members[0];

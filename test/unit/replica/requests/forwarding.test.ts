@@ -34,13 +34,13 @@ const fromMember = (member: number): Float64Array => {
 
 const test = suite('replica/requests/forwarding');
 
-test('who does not lead takes nothing, and counts it', () => {
+test('a non-leader drops forwarded commands, and counts them', () => {
   const { desk, forward } = make();
   forward(fromMember(1), new Uint8Array(8), 0);
   assert.is(desk.refused, 1);
 });
 
-test('nor does a leader take what is no run, or comes from nobody', () => {
+test('a leader drops an invalid run, or one from an unknown sender', () => {
   const { desk, replica, forward } = make();
   replica.isLeader = true;
   desk.attend([]);
@@ -49,7 +49,7 @@ test('nor does a leader take what is no run, or comes from nobody', () => {
   assert.is(desk.refused, 2);
 });
 
-test('a run of a member that does not hear the leader goes on to it, once', () => {
+test('a run from a member that cannot reach the leader is relayed once', () => {
   const { desk, state, forward } = make();
   const passed: number[] = [];
   desk.forwarder.passOn = (_run, _bytes, _start, leader) => passed.push(leader) > 0;
@@ -71,7 +71,7 @@ test('without a leader nothing is forwarded', () => {
   assert.is(desk.follow([]), 0);
 });
 
-test('followers are told of a watermark once, and only where a client of theirs may wait', () => {
+test('followers are notified of a watermark once, and only if their clients may be waiting', () => {
   const { desk, driver, replica, state } = make();
   replica.isLeader = true;
   desk.attend([]);

@@ -63,7 +63,7 @@ const range = (from: number, count: number): number[] => Array.from({ length: co
 
 const test = suite('replica/requests/lane-server');
 
-test('a route to this leadership is adopted with one mark, which names it', () => {
+test('a route to this leadership is adopted with one marker that names the route', () => {
   const { lane, tap, writer, ring, refresh } = make();
   assert.not(refresh());
   writer.route(SELF, SERIAL);
@@ -75,7 +75,7 @@ test('a route to this leadership is adopted with one mark, which names it', () =
   assert.equal(takeCompletions(ring).marks, [new Int32Array(lane)[LANE_ROUTE_CHANGE_WORD]]);
 });
 
-test('a route to another replica, or to another leadership, is not', () => {
+test('a route to another replica or another leadership is not adopted', () => {
   const { tap, writer, ring, refresh } = make();
   writer.route(SELF + 1, SERIAL);
   assert.not(refresh());
@@ -87,7 +87,7 @@ test('a route to another replica, or to another leadership, is not', () => {
   assert.equal(takeCompletions(ring).marks, []);
 });
 
-test('as long as the mark finds no room the lane is not read', () => {
+test('the lane is not read until the marker fits in the ring', () => {
   const { tap, writer, ring, refresh } = make(128);
   assert.ok(tap.completions.claim(64, TYPE_REPLIES) >= 0 && tap.completions.claim(64, TYPE_REPLIES) >= 0);
   tap.completions.publish();
@@ -116,7 +116,7 @@ test('the client is told its session once the log has opened it, once per route'
   assert.equal(takeCompletions(ring).replies, [expected]);
 });
 
-test('a session that the table refused is told too', () => {
+test('the client is also notified if the table rejected its session', () => {
   const { tap, writer, ring, refresh } = make();
   writer.route(SELF, SERIAL);
   refresh();
@@ -140,7 +140,7 @@ test('every applied command is completed once, in order, in runs', () => {
   assert.is(runs, 2);
 });
 
-test('what finds no room in the ring waits there for the client', () => {
+test('completions that do not fit in the ring wait until the client frees space', () => {
   const { tap, writer, ring, refresh, sessions } = opened(512);
   for (let n = 1; n <= 40; n++) put(writer, n);
   writer.route(SELF, SERIAL);
@@ -196,7 +196,7 @@ test('a session that is gone ends the lane with one reply', () => {
   assert.equal(takeCompletions(ring).replies.at(-1), { number: 3, status: REPLY_SESSION_EXPIRED, word: undefined });
 });
 
-test('replies to whoever goes on with the session are none for whom it was taken from', () => {
+test('replies for a resumed session are not delivered to its previous owner', () => {
   const { tap, writer, ring, refresh, sessions } = opened(1 << 18);
   for (let n = 1; n <= 5; n++) put(writer, n);
   apply(sessions, 2);
@@ -251,7 +251,7 @@ test('a lane of reads has no replies of its own', () => {
 });
 
 for (const isForwarded of [false, true])
-  test(`the end of a session is not passed over with the commands before it, ${isForwarded ? 'forwarded' : 'led'}`, () => {
+  test(`the end of a session is not skipped with the commands before it, ${isForwarded ? 'forwarded' : 'led'}`, () => {
     const lane = createLane(1 << 14, LANE_WRITES, 77);
     const tap = new LaneServer(3, lane, createRing(4096), isForwarded);
     const writer = new LaneWriter(lane, 1);
@@ -279,7 +279,7 @@ for (const isForwarded of [false, true])
     );
   });
 
-test('what another node was sent is awaited, what a queue of queries took is not', () => {
+test('forwarded commands count as awaited, but queries taken by a read queue do not', () => {
   for (const kind of [LANE_WRITES, LANE_READS]) {
     const { tap, writer, refresh } = make(4096, 1, kind, true);
     writer.route(SELF, SERIAL);

@@ -179,7 +179,7 @@ test('a lane that is routed elsewhere is neither read nor answered', () => {
   assert.equal(words(consumer), []);
 });
 
-test('nor is one of a leadership that is over, although its route still stands', () => {
+test('a lane of an ended leadership is neither read nor answered, even if its route is unchanged', () => {
   const { tap, driver, queue, consumer, ask } = make();
   ask(1);
   queue.work();
@@ -210,7 +210,7 @@ test('a follower asks the leader for the index, and waits until all below it is 
   assert.equal(driver.questions, [2, 0], 'what came later is asked for anew');
 });
 
-test('a batch begins anew when its replica gets to lead, or leads no more, or leads again', () => {
+test('a batch restarts when its replica gains, loses or regains leadership', () => {
   const { driver, queue, consumer, ask } = make();
   driver.replica.isLeader = false;
   ask(1);
@@ -232,7 +232,7 @@ test('a batch begins anew when its replica gets to lead, or leads no more, or le
   assert.equal(words(consumer), [1]);
 });
 
-test('under a lease nobody is asked, and the lease is looked at again after the queries (S21)', () => {
+test('with a lease no round is needed, and the lease is checked again after the queries (S21)', () => {
   const { driver, queue, consumer, ask } = makeKind(LANE_READS_LEASE);
   driver.replica.holdsLease = true;
   ask(1, 2);
@@ -248,7 +248,7 @@ test('under a lease nobody is asked, and the lease is looked at again after the 
   assert.equal(words(consumer), [3]);
 });
 
-test('on a full disk, what can be answered is, and what would need room is refused instead of waited for', () => {
+test('on a full disk, queries are answered if possible, and rejected if they would wait for space', () => {
   const { driver, queue, log, consumer, ask } = make();
   const answers = (): number[][] => takeCompletions(consumer).replies.map(({ number, status }) => [number, status]);
   Object.assign(driver.replica.state, { window: { nextSlot: 12 } });
@@ -324,7 +324,7 @@ test('a stale read is answered at once, but not by a replica that has no state y
   assert.equal([driver.rounds, driver.questions, words(consumer)], [0, [0, 0], [1]]);
 });
 
-test('answers say at which watermark they were read', () => {
+test('answers include the watermark at which they were read', () => {
   const { driver, queue, consumer, ask } = makeKind(LANE_READS_STALE);
   driver.appliedWatermark = 2 ** 33 + 5;
   ask(1);
@@ -338,14 +338,14 @@ test('answers say at which watermark they were read', () => {
   );
 });
 
-test('answers stand in few runs', () => {
+test('answers are packed into few runs', () => {
   const { queue, consumer, ask } = makeKind(LANE_READS_STALE);
   ask(...Array.from({ length: 50 }, (_, n) => n));
   queue.work();
   assert.is(takeCompletions(consumer).runs, 1);
 });
 
-test('what finds no room in the ring is answered later, once', () => {
+test('an answer that does not fit in the ring is sent later, once', () => {
   const { driver, queue, consumer, ask } = make(1024);
   const asked = Array.from({ length: 150 }, (_, n) => n);
   ask(...asked);
@@ -361,7 +361,7 @@ test('what finds no room in the ring is answered later, once', () => {
   assert.ok(turns > 2, 'the ring was full');
 });
 
-test('an answer too large for the ring is told, not written', () => {
+test('an answer too large for the ring is reported as an error, not written', () => {
   const { driver, queue, consumer, ask } = make(1024);
   driver.machine.replyBytes = 300;
   ask(1);
@@ -371,7 +371,7 @@ test('an answer too large for the ring is told, not written', () => {
   assert.equal(takeCompletions(consumer).replies, [{ number: 1, status: REPLY_TOO_LARGE, word: undefined }]);
 });
 
-test('queries over the end of the lane are answered too', () => {
+test('queries that wrap around the end of the lane are answered too', () => {
   const { driver, queue, writer, consumer, ask } = make(1 << 14, 256);
   for (let n = 0; n < 100; n++) {
     ask(n, n + 1000);
@@ -385,7 +385,7 @@ test('queries over the end of the lane are answered too', () => {
   }
 });
 
-test('serves a lane of reads only', () => {
+test('a read queue serves only read lanes', () => {
   const { driver } = make();
   const writes = new LaneServer(1, createLane(1 << 12, LANE_WRITES, 1), createRing(1024));
   const open = () => new ReadQueue(writes, driver as unknown as GroupDriver, portableBulk, 1024, { isFull: false });

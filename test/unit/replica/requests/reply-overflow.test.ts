@@ -40,7 +40,7 @@ test('runs are held in order until the client has them, and read from any number
   assert.is(held.end, 0);
 });
 
-test('a lane that is closed is held by nobody, though its session lives on', () => {
+test('no replies are held for a closed lane, even if its session continues', () => {
   const group = new FakeGroup();
   group.elect(0);
   const lane = group.lane();
@@ -55,7 +55,7 @@ test('a lane that is closed is held by nobody, though its session lives on', () 
   assert.is(replies.keeper, undefined);
 });
 
-test('what is held is bounded, and room comes back', () => {
+test('held replies are bounded, and their space is reclaimed', () => {
   const store = storeOf(0);
   const held = new ReplyOverflow();
   const reply = new Int32Array(LENGTH / 4);
@@ -68,7 +68,7 @@ test('what is held is bounded, and room comes back', () => {
   assert.is(held.end, store.oldestNumber + 1);
 });
 
-test('many long replies of one value all arrive, and commands go on behind them', () =>
+test('many long replies of one value all arrive, and later commands continue', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     for (const { machine } of groups[0].replicas) {
       const apply = machine.apply.bind(machine);
@@ -87,7 +87,7 @@ test('many long replies of one value all arrive, and commands go on behind them'
     }
   }));
 
-test('no reply is lost where leadership passes while more are open than a session remembers', () =>
+test('no reply is lost if the leader changes while more are pending than a session stores', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     const group = groups[0];
     for (const { machine } of group.replicas) {

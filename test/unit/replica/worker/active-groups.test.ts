@@ -33,7 +33,7 @@ function make() {
 
 const test = suite('replica/worker/active-groups');
 
-test('who is quiet is left alone until it is attended, stirs, or a client writes', () => {
+test('a quiesced group is skipped until it is activated, records activity, or a client writes', () => {
   const { block, groups, attention, attended, release } = make();
   for (const group of groups) group.quiet = [true];
   release();
@@ -46,7 +46,7 @@ test('who is quiet is left alone until it is attended, stirs, or a client writes
   assert.equal(attended(), [0, 1, 2]);
 });
 
-test('what came for a group that rests at once is in its status before it is left alone', () => {
+test('a group that quiesces at once updates its status before it is deactivated', () => {
   const { groups, attention, attended, release } = make();
   for (const group of groups) group.quiet = [true];
   release();
@@ -58,14 +58,14 @@ test('what came for a group that rests at once is in its status before it is lef
   assert.equal(attended(), []);
 });
 
-test('a lane that is written into at the last moment is not missed', () => {
+test('a write to a lane just before deactivation is not missed', () => {
   const { groups, attended, release } = make();
   (groups[1] as (typeof groups)[0]).quiet = [true, true, false];
   release();
   assert.equal(attended(), [0, 1, 2]);
 });
 
-test('a group that stopped is attended no more', () => {
+test('a stopped group is no longer active', () => {
   const { groups, attention, attended } = make();
   (groups[1] as (typeof groups)[0]).isRunning = false;
   attention.release();
@@ -73,7 +73,7 @@ test('a group that stopped is attended no more', () => {
   assert.equal(attended(), [0, 2]);
 });
 
-test('groups begin at rest, and wake a few at a time; then those that have lost their leader', () => {
+test('groups start quiesced and wake a few at a time, as do those that lose their leader', () => {
   const woken: number[] = [];
   const groups = Array.from({ length: 2 * AWAKE_AT_START }, (_, groupId) => {
     const replica = { rest: { onUnquiesced: () => {}, wake: () => {} }, state: { isQuiesced: false, leaderHint: -1 } };
@@ -114,7 +114,7 @@ test('groups begin at rest, and wake a few at a time; then those that have lost 
   assert.is(woken.at(-1), 7);
 });
 
-test('every group that rests has its turn once in REST_FACTOR ticks', () => {
+test('every quiesced group is visited once in REST_FACTOR ticks', () => {
   const { attention } = make();
   const counts = Array.from({ length: QUIESCE_FACTOR }, () => attention.countPhases());
   const due = counts.reduce((sum, count) => sum + count, 0);
@@ -123,7 +123,7 @@ test('every group that rests has its turn once in REST_FACTOR ticks', () => {
   assert.ok(counts.filter((count) => count > 0).length <= QUIESCE_FACTOR / 100, 'many at a time');
 });
 
-test('a group at rest whose records are in the way is attended when the log has grown, or is full', () => {
+test('a quiesced group that blocks truncation is activated when the log has grown or is full', () => {
   const { groups, attention, attended, release } = make();
   for (const group of groups) group.quiet = [true];
   Object.assign(groups[1], { snapshots: { isInTheWay: () => true } });

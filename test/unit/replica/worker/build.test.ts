@@ -32,7 +32,7 @@ function add(parts: Awaited<ReturnType<typeof built>>, terms: readonly number[])
 const test = suite('replica/worker/build');
 
 for (const native of NATIVE_MODES) {
-  test(`native ${native}: says what it is, follows, then leads and applies`, async () => {
+  test(`native ${native}: the worker describes itself, follows, then leads and applies`, async () => {
     const parts = await built(native);
     const { worker, status } = parts;
     const { kind, device, durable, ...rest } = worker.ready as Extract<WorkerMessage, { kind: 'ready' }>;
@@ -52,7 +52,7 @@ for (const native of NATIVE_MODES) {
     worker.close();
   });
 
-  test(`native ${native}: its clock goes on and stands in the worker block`, async () => {
+  test(`native ${native}: the clock advances and is stored in the worker block`, async () => {
     const { worker } = await built(native);
     const { ports } = worker;
     ports.readClock();

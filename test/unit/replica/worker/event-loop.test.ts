@@ -93,14 +93,14 @@ const count = (calls: string[], name: string): number => calls.filter((call) => 
 
 const test = suite('replica/worker/event-loop');
 
-test('STOP ends the cycle before another turn', () => {
+test('STOP ends the loop before the next iteration', () => {
   const { agent, calls, stop } = make();
   stop();
   agent.run();
   assert.equal(calls, []);
 });
 
-test('each turn beats', () => {
+test('each iteration updates the heartbeat', () => {
   const { words, turnAt } = started();
   const before = words[WORKER_BEAT_WORD];
   turnAt(0);
@@ -108,7 +108,7 @@ test('each turn beats', () => {
   assert.is(words[WORKER_BEAT_WORD], before + 2);
 });
 
-test('control messages are looked at in the first turn, then once per announcement', () => {
+test('control messages are checked in the first iteration, then once per notification', () => {
   const { words, turnAt } = make();
   assert.is(count(turnAt(0), 'control'), 1, 'what was posted before the start');
   assert.is(count(turnAt(0), 'control'), 0);
@@ -126,14 +126,14 @@ test('a tick per 10 ms of the clock, with one report', () => {
   assert.equal(ticks, [0, 1, 0, 0, 1, 1]);
 });
 
-test('a thread that stood still makes up for two ticks, not for all', () => {
+test('a stalled thread catches up on at most two ticks', () => {
   const { turnAt } = started();
   const stalled = turnAt(5000);
   assert.equal([count(stalled, 'paused'), count(stalled, 'tick'), count(stalled, 'report')], [1, 2, 1]);
   assert.equal([count(turnAt(5009), 'tick'), count(turnAt(5010), 'tick')], [0, 1]);
 });
 
-test('the client is rung once when any group completed something', () => {
+test('the client is woken once when any group has completed something', () => {
   const { world, turnAt } = started();
   assert.is(count(turnAt(0), 'ring'), 0);
   world.completed = 3;
@@ -141,7 +141,7 @@ test('the client is rung once when any group completed something', () => {
   assert.is(count(turnAt(0), 'ring'), 0);
 });
 
-test('the order of a turn: clock, control, work, ticks, ring', () => {
+test('an iteration runs in this order: clock, control, work, ticks, doorbell', () => {
   const { words, world, turnAt, calls } = started();
   world.onClock = () => calls.push('clock');
   Atomics.add(words, WORKER_CONTROL_WORD, 1);
@@ -149,7 +149,7 @@ test('the order of a turn: clock, control, work, ticks, ring', () => {
   assert.equal(turnAt(10), ['clock', 'control', 'work', 'report', 'tick', 'ring']);
 });
 
-test('an idle thread looks at its sources again before it parks, until the next tick is due', () => {
+test('an idle thread polls its sources again before it parks until the next tick', () => {
   const { agent, calls, parks, world, clockMs, stop } = make();
   let reads = 0;
   world.onClock = () => {
@@ -162,7 +162,7 @@ test('an idle thread looks at its sources again before it parks, until the next 
   assert.equal(parks, [6000]);
 });
 
-test('a park is never longer than a thread may be held up, nor empty', () => {
+test('a park is never empty, and never longer than the stall limit', () => {
   const { agent, parks, world, clockMs, stop } = make();
   let turn = 0;
   world.onClock = () => {
@@ -177,7 +177,7 @@ test('a park is never longer than a thread may be held up, nor empty', () => {
   assert.equal(parks, [PARK_US_MAX, 100]);
 });
 
-test('a thread whose groups all rest sleeps over many ticks, and passes them together until one of them wakes', () => {
+test('a thread with only quiesced groups sleeps through many ticks, and delivers them together until one wakes', () => {
   for (const wakesAt of [0, 3]) {
     const { agent, host, calls, parks, world, clockMs, stop } = make();
     host.isQuiet = true;
@@ -210,7 +210,7 @@ test('a group that wakes while the thread goes to sleep, and waits for its leade
   assert.equal(parks, [TICK_MS * 1000]);
 });
 
-test('work that comes while it goes to sleep keeps it awake', () => {
+test('work that arrives while the thread goes to sleep keeps it awake', () => {
   const { agent, calls, world, stop } = make();
   world.onPrepare = () => {
     world.work = [1];
@@ -220,7 +220,7 @@ test('work that comes while it goes to sleep keeps it awake', () => {
   assert.equal(calls.slice(-3), ['prepare', 'work', 'cancel']);
 });
 
-test('so do a control message and STOP', () => {
+test('a control message or STOP keeps the thread awake', () => {
   for (const word of [WORKER_CONTROL_WORD, WORKER_STOP_WORD]) {
     const { agent, words, calls, world, stop } = make();
     world.onPrepare = () => {
@@ -244,7 +244,7 @@ test('a thread with work does not park', () => {
   assert.is(count(calls, 'prepare'), 0);
 });
 
-test('the clock stands where the worker block has it', () => {
+test('the clock reading is stored in the worker block', () => {
   assert.is(CLOCK_INDEX * 8, WORKER_CLOCK_WORD * 4);
 });
 

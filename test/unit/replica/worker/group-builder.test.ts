@@ -19,7 +19,7 @@ import { birth, built, GROUP, lead, settle } from '../../../support/built-worker
 
 const test = suite('replica/worker/group-builder');
 
-test('the client is rung when the role changes', async () => {
+test('the client is woken when the role changes', async () => {
   const { worker, status, data } = await built('off');
   const doorbell = new Int32Array(data.clientDoorbell);
   doorbell[0] = DOORBELL_ASLEEP;
@@ -27,7 +27,7 @@ test('the client is rung when the role changes', async () => {
   assert.is(doorbell[0], DOORBELL_AWAKE);
 });
 
-test('log figures are shown when it reports', async () => {
+test('log statistics are published when the group reports', async () => {
   const parts = await built('off');
   lead(parts.worker, parts.status);
   const before = parts.status.logBytes;
@@ -42,7 +42,7 @@ const failures: [string, number, unknown][] = [
   ['anything else', GROUP_ERROR_INVARIANT, new Error('division by zero')],
 ];
 for (const [name, code, error] of failures) {
-  test(`${name} stops the group, which the status and a warning say`, async () => {
+  test(`${name} stops the group, as the status and a warning report`, async () => {
     const { worker, status, posted, data } = await built('off');
     lead(worker, status);
     const doorbell = new Int32Array(data.clientDoorbell);

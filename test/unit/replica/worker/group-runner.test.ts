@@ -79,7 +79,7 @@ test('what was completed is counted for the doorbell of the client', () => {
   assert.is(groupOf(cluster, 1).completed, 0);
 });
 
-test('a removed lane is not read any more; the others are', () => {
+test('a removed lane is no longer read, but the others are', () => {
   const cluster = led();
   const gone = openLane(cluster, 7);
   const kept = openLane(cluster, 8);
@@ -91,7 +91,7 @@ test('a removed lane is not read any more; the others are', () => {
   assert.equal(machineOf(cluster, 0).list, [2]);
 });
 
-test('so is a removed lane of reads', () => {
+test('a removed read lane is no longer read', () => {
   const cluster = led();
   const reads = cluster.lane('reads', 9);
   route(cluster, reads, 0);
@@ -104,7 +104,7 @@ test('so is a removed lane of reads', () => {
   assert.is(takeCompletions(reads.rings[0]).replies.length, 0);
 });
 
-test('a command larger than a batch waits for room for itself', () => {
+test('a command larger than a batch waits until there is space for it', () => {
   const cluster = led();
   const { driver, sessions, host } = cluster.members[0];
   const group = new GroupRunner({
@@ -132,7 +132,7 @@ test('a command larger than a batch waits for room for itself', () => {
   assert.ok(window.nextSlot > before);
 });
 
-test('every replica keeps what a client lacks: any of them may answer next', () => {
+test('every replica keeps the replies that a client lacks, because any of them may answer next', () => {
   const cluster = led();
   const lane = openLane(cluster);
   put(lane.writer, 1);
@@ -183,7 +183,7 @@ test('log time goes on from the last batch when another replica leads, whatever 
   assert.is(fourth - third, 70);
 });
 
-test('what a machine waits for happens though nobody writes, by one batch at a time, on every replica', () => {
+test("a machine's deadline fires without writes, one batch at a time, on every replica", () => {
   const cluster = led();
   const told: number[][] = [[], [], []];
   let due = 500;
@@ -203,7 +203,7 @@ test('what a machine waits for happens though nobody writes, by one batch at a t
   assert.equal(told[2], told[0]);
 });
 
-test('a machine that goes on waiting for a moment in the past is told the time once a second', () => {
+test('a machine whose deadline stays in the past gets the time once per second', () => {
   const cluster = led();
   const told: number[] = [];
   cluster.members.forEach((_, member) => {
@@ -248,7 +248,7 @@ test('log time is recorded every second while something is due later, and never 
     assert.ok(time - recorded[i] >= 1000 && time - recorded[i] < 1100, `${recorded}`);
 });
 
-test('log time goes ahead at once where a test says so, and only where the replica leads', () => {
+test('a test can advance log time at once, but only on the leader', () => {
   const cluster = led();
   const lane = openLane(cluster);
   put(lane.writer, 1);
@@ -294,7 +294,7 @@ function recovering() {
   return { driver, sessions, host, writer, ring: new RingConsumer(ring) };
 }
 
-test('no session is called expired before all that was ever acknowledged is applied here', () => {
+test('no session is reported as expired until every acknowledged command is applied locally', () => {
   const { driver, sessions, host, writer, ring } = recovering();
   const id = sessions.open(1, 0, 0);
   sessions.close(id);
@@ -328,7 +328,7 @@ test('commands that an earlier leader took are completed by the next one', () =>
   assert.is(host.completed, 1);
 });
 
-test('one that leads no longer completes nothing', () => {
+test('a former leader completes no commands', () => {
   const { driver, host, writer, ring } = recovering();
   writer.setSession(4096);
   put(writer, 1);

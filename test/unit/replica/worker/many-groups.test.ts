@@ -18,7 +18,7 @@ const TICKS_PER_TURN = 2;
 
 const test = suite('runtime, many groups');
 
-test('each group elects a leader once, and then rests', async () => {
+test('each group elects a leader once, and then quiesces', async () => {
   const memory = { durability: 'memory', memoryLogBytes: 1 << 25, native: 'off' } as const;
   const config = validateOptions({ replicas: 3, shards: SHARDS, workers: 1, machine: 'counter', ...memory, ...TIMING });
   const topology = { logs: 1, workers: 1, nodeIds: MEMBERS.map((member) => member + 1), hosted: MEMBERS };

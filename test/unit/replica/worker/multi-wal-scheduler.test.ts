@@ -47,7 +47,7 @@ function frame(group: number): Uint8Array {
   return bytes;
 }
 
-test('frames are taken once, between the beginning and the end of every log', () => {
+test('frames are polled once, between the begin and end steps of every log', () => {
   const told: string[] = [];
   const logs = [fakeLog('a', [0, 2], told), fakeLog('b', [1, 3], told)];
   const host = new MultiWalScheduler(fakeTransport([frame(3), frame(0)]), logs);
@@ -55,7 +55,7 @@ test('frames are taken once, between the beginning and the end of every log', ()
   assert.equal(told, ['begin a', 'begin b', 'frame b 3', 'frame a 0', 'finish a', 'finish b']);
 });
 
-test('what names no group here, or is no frame, is refused and counted', () => {
+test('invalid frames and frames for groups not hosted here are rejected and counted', () => {
   const told: string[] = [];
   const host = new MultiWalScheduler(fakeTransport([frame(7), new Uint8Array(8)]), [fakeLog('a', [0], told)]);
   host.doWork();

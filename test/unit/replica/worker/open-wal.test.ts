@@ -63,7 +63,7 @@ function birth() {
   return { data: makeWorkerData(port1, { logs, block }), groups };
 }
 
-test('each group leads and answers on its own log, and comes back from it', async () => {
+test('each group leads and answers on its own log, and recovers from it', async () => {
   const { data, groups } = birth();
   for (const life of [1, 2]) {
     const worker = await buildWorker({ ...data, ownerEpoch: life }, () => {});
@@ -98,7 +98,7 @@ test('each group leads and answers on its own log, and comes back from it', asyn
   }
 });
 
-test('a log that fails takes its own groups along, and no others', async () => {
+test('a failed log stops only its own groups', async () => {
   const { data, groups } = birth();
   const posted: WorkerMessage[] = [];
   const worker = await buildWorker(data, (message) => posted.push(message));
@@ -158,7 +158,9 @@ const devices: Record<string, (place: Place) => WalDevice> = {
 };
 
 for (const [name, make] of Object.entries(devices)) {
-  test(`${name}: the first life finds nothing, the second what the first one appended, in order`, ({ place }) => {
+  test(`${name}: the first run recovers nothing, and the second recovers the records of the first in order`, ({
+    place,
+  }) => {
     const first = open(place, make(place));
     assert.equal([first.recoveredRecords, first.records], [0, []]);
     append(first);
@@ -173,7 +175,7 @@ for (const [name, make] of Object.entries(devices)) {
     second.log.device.close();
   });
 
-  test(`${name}: what a successor appends stands behind what it found`, ({ place }) => {
+  test(`${name}: a successor appends after the records that it recovered`, ({ place }) => {
     const first = open(place, make(place));
     append(first);
     first.log.device.close();

@@ -129,7 +129,7 @@ test('all disks full: a leader that dies is replaced', () => {
   assert.ok(cluster.leader(down) > 0, 'hard state finds room');
 });
 
-test('EIO: the worker ends, to begin again from the medium, and another member leads within an election timeout', () => {
+test('EIO: the worker exits to recover from the disk, and another member leads within an election timeout', () => {
   const { cluster, devices, lane } = make();
   for (let n = 0; n < 20; n++) put(lane, n);
   cluster.ticks(2);
@@ -150,7 +150,7 @@ test('EIO: the worker ends, to begin again from the medium, and another member l
   );
 });
 
-test('no space for a write past the cache: the worker ends, to recover from the medium', () => {
+test('no space for a direct write: the worker exits to recover from the disk', () => {
   const { cluster, devices } = make();
   devices[1].errno = 28;
   assert.throws(

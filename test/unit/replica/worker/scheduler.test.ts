@@ -69,7 +69,7 @@ test('a linearizable read sees everything acknowledged before it', () => {
   assert.equal(completions(reads, 0), [{ first: 1, count: 1, status: 0, word: 7 }]);
 });
 
-test('a group that nobody uses rests: nothing is sent for it, and its next command is as fast as ever', () => {
+test('an idle group quiesces and sends nothing, and its next command is not delayed', () => {
   const cluster = new InThreadCluster(3, () => new ListMachine());
   cluster.ticks(20);
   const isAwake = ({ driver, host }: (typeof cluster.members)[0]): boolean =>
@@ -92,7 +92,7 @@ test('a group that nobody uses rests: nothing is sent for it, and its next comma
   assert.equal(lists(cluster), [[1], [1], [1]]);
 });
 
-test('P21: a leader that leaves adds a last command behind everything of its time, and proposes nothing after it', () => {
+test('P21: a departing leader proposes a last command after all its others, and nothing after that', () => {
   const cluster = new InThreadCluster(3, () => new ListMachine());
   cluster.ticks(20);
   const lane = cluster.lane('writes');
@@ -122,7 +122,7 @@ test('P21: a leader that leaves adds a last command behind everything of its tim
   for (const list of lists(cluster)) assert.equal(list, applied);
 });
 
-test('a leader that closes lets all of its time be chosen first, so that its successor leads after one candidacy', () => {
+test('a closing leader waits until its proposals are chosen, so that its successor needs only one campaign', () => {
   const cluster = new InThreadCluster(3, () => new ListMachine());
   cluster.ticks(20);
   const lane = cluster.lane('writes');
@@ -146,7 +146,7 @@ test('a leader that closes lets all of its time be chosen first, so that its suc
     );
 });
 
-test('members that rest hear of a lost link, and elect another leader', () => {
+test('quiesced members are notified of a lost link, and elect another leader', () => {
   const cluster = new InThreadCluster(3, () => new ListMachine());
   cluster.ticks(300);
   const down = new Set([0]);
@@ -155,7 +155,7 @@ test('members that rest hear of a lost link, and elect another leader', () => {
   assert.ok(cluster.leader(down) > 0);
 });
 
-test('a group that stops tells its snapshots, whose turn others wait for', () => {
+test('a stopping group notifies its snapshot manager, whose permit other groups wait for', () => {
   const cluster = new InThreadCluster(1, () => new ListMachine());
   const { host } = cluster.members[0];
   const [group] = host.groups as [GroupRunner];
@@ -166,7 +166,7 @@ test('a group that stops tells its snapshots, whose turn others wait for', () =>
   assert.is(stops, 1);
 });
 
-test('a batch is with the device before earlier ones are applied; a lone command is written behind them', () => {
+test('a batch is submitted to the device before earlier ones are applied, and a single command after them', () => {
   for (const [commands, appliedAtSubmit] of [
     [1000, 0],
     [1, 1],

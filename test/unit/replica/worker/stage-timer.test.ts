@@ -44,7 +44,7 @@ test('each stage ends with what the next one waits for', () => {
   assert.equal([times.count, ...figures()], [1, 4, 2, 3, 1]);
 });
 
-test('where a majority is faster than the log here, nobody waits for the log', () => {
+test('if a majority is faster than the local log, no wait for the log is counted', () => {
   const { ms, watch, group, driver, look, figures } = make();
   watch.proposed(driver, []);
   ms[0] += 5;
@@ -54,7 +54,7 @@ test('where a majority is faster than the log here, nobody waits for the log', (
   assert.equal(figures(), [5, 0, 0, 0]);
 });
 
-test('a lane that said when it published is waited for, though not for long', () => {
+test('the lane wait is measured if the lane reported a recent publish time', () => {
   const { ms, times, watch, group, driver, look } = make();
   const stamps = [processMs() - 5];
   const lanes = [{ reader: { askStamp: () => {}, takeStamp: () => stamps.shift() ?? -1 } }];
@@ -74,7 +74,7 @@ test('a lane that said when it published is waited for, though not for long', ()
   assert.is(others.length, 0);
 });
 
-test('one at a time, and not at once again; other groups and a lost leadership count for nothing', () => {
+test('samples are taken one at a time with a pause, and ignore other groups and a lost leadership', () => {
   const { ms, times, watch, group, driver, look } = make();
   watch.proposed(driver, []);
   watch.look({} as GroupDriver, true);
@@ -93,7 +93,7 @@ test('one at a time, and not at once again; other groups and a lost leadership c
   assert.is(times.count, 1);
 });
 
-test('a group that stopped under way keeps the watch for some seconds only', () => {
+test('a group that stops during a sample holds the timer for only a few seconds', () => {
   const { ms, times, watch, driver } = make();
   watch.proposed({ replica: { state: { window: { nextSlot: 1 }, lastSequence: 1 } } } as GroupDriver, []);
   ms[0] += 9999;

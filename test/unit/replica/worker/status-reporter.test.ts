@@ -25,7 +25,7 @@ function make(members = 3) {
 
 const test = suite('replica/worker/status-reporter');
 
-test('a role is shown with its leadership serial, and the client is rung', () => {
+test('a role is published with its leadership serial, and the client is woken', () => {
   const { observer, reader, rung } = make();
   observer.onRole(CANDIDATE, 0, -1);
   observer.onRole(LEADER, 1, 0);
@@ -46,7 +46,7 @@ test('a mismatch that no third member settles is reported once, without blaming 
   assert.equal(blamed, [[-1, 10]]);
 });
 
-test('one deviating member of three is blamed once another agrees behind that slot', () => {
+test('one diverging member of three is blamed once another agrees past that slot', () => {
   const { observer, blamed } = make();
   observer.onDigest(2, 10, false);
   observer.onDigest(1, 9, true);
@@ -56,14 +56,14 @@ test('one deviating member of three is blamed once another agrees behind that sl
   assert.equal(blamed, [[2, 10]]);
 });
 
-test('when most others deviate it is this replica that does', () => {
+test('if most other members differ, this replica is the one that diverged', () => {
   const { observer, blamed } = make();
   observer.onDigest(1, 10, false);
   observer.onDigest(2, 11, false);
   assert.equal(blamed, [[0, 11]]);
 });
 
-test('a standby never outvotes those that vote, and is blamed by them', () => {
+test('a standby never outvotes the voters, and is blamed if it differs from them', () => {
   const { observer, blamed } = make(1);
   const { members } = firstMembers([1, 2].map((id) => ({ id, host: 'h', port: id })));
   observer.onMembers({ epoch: 2, removed: [], members: members.map((one) => ({ ...one, isVoter: one.id === 1 })) });
@@ -71,7 +71,7 @@ test('a standby never outvotes those that vote, and is blamed by them', () => {
   assert.equal(blamed, [[1, 10]]);
 });
 
-test('agreement blames nobody', () => {
+test('no member is blamed if all agree', () => {
   const { observer, blamed } = make(5);
   for (let m = 1; m < 5; m++) observer.onDigest(m, 10, true);
   assert.equal(blamed, []);
@@ -79,7 +79,7 @@ test('agreement blames nobody', () => {
 
 // What status and operator hear of a log.
 
-test('every state stands in the status of each group, and is told once, with the log it is about', () => {
+test('every log state appears in the status of each group, and is reported once with its log', () => {
   const blocks = [createStatusBlock(), createStatusBlock()];
   const said: string[] = [];
   const times = [100, 100.59];
@@ -107,7 +107,7 @@ test('every state stands in the status of each group, and is told once, with the
 
 // Signs of life of a starting worker: regular, not many.
 
-test('the first figure is told at once, the next ones a while apart', () => {
+test('the first progress figure is reported at once, and later ones at intervals', () => {
   let now = 1000;
   const told: unknown[] = [];
   const progress = new StartProgress(
@@ -123,7 +123,7 @@ test('the first figure is told at once, the next ones a while apart', () => {
   assert.equal(told[1], { kind: 'progress', what: 'log', bytes: 20, total: 100 });
 });
 
-test('a start that reads nothing and takes long says that it goes on', () => {
+test('a slow start that reads nothing still reports progress', () => {
   let now = 1000;
   const told: unknown[] = [];
   const progress = new StartProgress(
@@ -137,12 +137,12 @@ test('a start that reads nothing and takes long says that it goes on', () => {
   assert.equal(told, [{ kind: 'starting' }, { kind: 'starting' }]);
 });
 
-test('more than there is cannot be read', () => {
+test('reported progress never exceeds the total', () => {
   const progress = new StartProgress(() => {});
   assert.throws(() => progress.tell('snapshot', 2, 1), /twice/);
 });
 
-test('of a log that failed it says who must act', () => {
+test('the report of a failed log says who must act', () => {
   const said: string[] = [];
   const reporter = new LogReporter([], 'replica 1', { ms: new Float64Array(1), read: () => {} }, (text) =>
     said.push(text),

@@ -50,14 +50,14 @@ test('S14: the old records are kept until the new ones are durable', () => {
   assert.equal([stopped.keptFrom, stopped.isMoving], [begin, false]);
 });
 
-test('less than a segment is not worth it', () => {
+test('records are not rewritten to free less than a segment', () => {
   const { kit, log, stopped } = make();
   stopped.add(kit.driver, true);
   stopped.moveBehind(log.firstPosition + LOG_SEGMENT_BYTES - 1, []);
   assert.not(stopped.isMoving);
 });
 
-test('a group that cannot decide has its votes written anew, and whatever stopped with it', () => {
+test('the votes of a group that cannot decide are rewritten, along with those of stopped groups', () => {
   const { kit, log, stopped } = make();
   const { driver } = kit;
   assert.not(isUndecided(driver), 'four slots are chosen, and in no snapshot');
@@ -78,7 +78,7 @@ test('a group that cannot decide has its votes written anew, and whatever stoppe
   assert.ok(stopped.keptFrom > begin);
 });
 
-test('one more that stops needs what stands anywhere, and all are moved anew', () => {
+test('when another group stops, the whole log is kept until all stopped groups are rewritten again', () => {
   const { kit, log, stopped } = make();
   stopped.add(kit.driver, true);
   stopped.moveBehind(FAR, []);
@@ -92,7 +92,7 @@ test('one more that stops needs what stands anywhere, and all are moved anew', (
   assert.ok(stopped.isMoving);
 });
 
-test('where it is not known what a group needs, or it cannot be read, everything stays', () => {
+test('the whole log is kept if the records that a group needs are unknown or unreadable', () => {
   for (const isWhole of [false, true]) {
     const { kit, log, stopped } = make();
     stopped.add(kit.driver, isWhole);

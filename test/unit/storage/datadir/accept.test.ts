@@ -21,7 +21,7 @@ test.after.each(() => {
 
 const NODE = { cluster: 'c', id: 1, memberIds: [1, 2, 3], shards: 1, workers: 1, bootstrap: true };
 
-test('a node of a first start votes without the member that never came, and this is on record', () => {
+test('after a first start, an accepted node votes without the absent member, and the action is recorded', () => {
   const open = () => openNodeDirectory({ ...NODE, directory: root, lostReplicas: 'refuse' });
   const first = open();
   assert.ok(first.isUnverified);

@@ -22,7 +22,7 @@ test.after.each(() => {
 const path = () => join(root, 'own.json');
 const read = () => JSON.parse(readFileSync(path(), 'utf8')).n;
 
-test('what is written behind is told once it stands there, and names its own file', async () => {
+test('a background write is reported once it is stored, and names its own file', async () => {
   const file = new AtomicJsonFile<{ n: number }>(path());
   file.write({ n: 1 });
   const named: number[] = [];
@@ -36,7 +36,7 @@ test('what is written behind is told once it stands there, and names its own fil
   assert.equal([named, read()], [[statSync(path()).ino], named[0]]);
 });
 
-test('something newer, another owner, or a failure leaves the file as it is, and nothing beside it', async () => {
+test('a newer write, another owner or a failure leaves the file unchanged, and no temporary file', async () => {
   const file = new AtomicJsonFile<{ n: number }>(path());
   const overtaken = file.writeBehind(() => ({ n: 1 }), ours, unexpected);
   file.write({ n: 2 });

@@ -91,7 +91,7 @@ test('a folder of the first release needs its cluster.json, or must first be ope
   opened.release();
 });
 
-test('only the name of a moved cluster stands for an id', () => {
+test('only the name of a converted cluster encodes an id', () => {
   assert.is(clusterIdOf('moved-4711', [1, 2, 3]), 4711);
   assert.equal(movedCluster('moved-4711-whole'), { clusterId: 4711, routesByTag: false });
   for (const name of ['synod', 'moved-', 'moved-0', 'moved-1x', 'Moved-1']) assert.is(movedCluster(name), undefined);

@@ -33,7 +33,7 @@ function failure(call: () => unknown): SynodError {
   throw new Error('it did not throw');
 }
 
-test('what was written is read, and nothing is left beside it', () => {
+test('a written file is read back, and no temporary file remains', () => {
   const path = join(root, 'a.json');
   writeDurably(root, path, { one: 1 });
   writeDurably(root, path, { one: 2 });
@@ -42,7 +42,7 @@ test('what was written is read, and nothing is left beside it', () => {
   assert.is(readFileSync(path, 'utf8'), '{"one":2}\n');
 });
 
-test('what cannot be read or written is an error with its path', () => {
+test('a read or write failure is an error that names the path', () => {
   const path = join(root, 'a.json');
   writeFileSync(path, '{ half');
   assert.is(failure(() => readJson(path)).code, 'ERR_SYNOD_DIRECTORY');
@@ -52,7 +52,7 @@ test('what cannot be read or written is an error with its path', () => {
   assert.is(failure(() => prepareDirectory(beneath)).code, 'ERR_SYNOD_DIRECTORY');
 });
 
-test('where there is no space the old file stays, and trying again later may succeed', () => {
+test('on a full disk the old file is kept, and a later retry may succeed', () => {
   if (!existsSync('/dev/full')) return;
   const path = join(root, 'a.json');
   writeDurably(root, path, { one: 1 });
@@ -62,7 +62,7 @@ test('where there is no space the old file stays, and trying again later may suc
   assert.equal(readJson(path), { one: 1 });
 });
 
-test('every directory that got a new name in it is flushed, and no other', () => {
+test('exactly the directories that gained an entry are fsynced', () => {
   const synced: string[] = [];
   const sync = (path: string): void => void synced.push(path);
   makeDirectory(join(root, 'a', 'b', 'c'), sync);
@@ -73,7 +73,7 @@ test('every directory that got a new name in it is flushed, and no other', () =>
   assert.equal(synced.slice(3), [join(root, 'a', 'b')]);
 });
 
-test('ids are positive, below 2^53, and not given twice', () => {
+test('ids are positive, below 2^53, and unique', () => {
   const ids = Array.from({ length: 1000 }, mintId);
   assert.ok(ids.every((id) => Number.isSafeInteger(id) && id > 0));
   assert.is(new Set(ids).size, ids.length);

@@ -21,7 +21,7 @@ test.after.each(() => {
   rmSync(root, { recursive: true, force: true });
 });
 
-test('a held directory is refused with its holder, and free again afterwards', () => {
+test('a locked directory is rejected with the name of its holder, and is free after release', () => {
   const { release } = lockDirectory(root);
   assert.throws(() => lockDirectory(root), new RegExp(`held by process ${process.pid}`));
   release();
@@ -62,7 +62,7 @@ if (existsSync('/proc/self/stat')) {
     assert.match(namespace ?? '', /^pid:\[\d+\]$/);
   });
 
-  test('a process that got the number of a dead holder is not taken for it: later, after a reboot, in another container', () => {
+  test("a process that reuses a dead holder's pid is not mistaken for it: later, after a reboot, or in another container", () => {
     for (const content of [
       `${pid} 1 ${boot} ${namespace}`,
       `${pid} ${started} 00000000-0000-0000-0000-000000000000 ${namespace}`,
@@ -95,7 +95,7 @@ test('a holder in another pid namespace is detected by its heartbeat, and keeps 
   }
 });
 
-test('where the system holds files, the lock is free when its handle is closed, whatever `lock` says', () => {
+test('with OS file locking, the lock is free once its handle is closed, whatever the lock file contains', () => {
   writeFileSync(path(), String(process.pid));
   const held = lockDirectory(root, undefined, 0);
   assert.is(held.name, undefined);

@@ -54,7 +54,7 @@ function bootstrap(): void {
   directory.release();
 }
 
-test('only a bootstrap makes a member with votes out of an empty directory', () => {
+test('only a bootstrap turns an empty directory into a voting member', () => {
   assert.is(refusal().code, 'ERR_SYNOD_DIRECTORY_MISMATCH');
   assert.match(refusal().message, /bootstrap: true/);
   const directory = open({ bootstrap: true });
@@ -64,7 +64,7 @@ test('only a bootstrap makes a member with votes out of an empty directory', () 
   directory.release();
 });
 
-test('what decides on the shard of a key is agreed upon by the members, and kept', () => {
+test('the key routing rule is agreed by the members and stored', () => {
   const first = open({ bootstrap: true });
   assert.equal([first.routesByTag, first.keys], [undefined, 'open']);
   first.release();
@@ -101,7 +101,7 @@ test('a directory that may have been lost rejoins without votes if it has peers'
   assert.is(refusal({ lostReplicas: 'rejoin', memberIds: [1, 2] }).code, 'ERR_SYNOD_DIRECTORY_MISMATCH');
 });
 
-test('a directory made later has the higher incarnation, and says that it replaces another', () => {
+test('a later directory has a higher incarnation, and is marked as a replacement', () => {
   const first = open({ bootstrap: true });
   first.release();
   assert.not(first.isReplacement);
@@ -128,7 +128,7 @@ test('a loss of state stays recorded until the logs have recorded it', () => {
   later.release();
 });
 
-test('starts are counted, also where bootstrap is still said; identity and incarnation stay', () => {
+test('starts are counted even if bootstrap is still set, and identity and incarnation are kept', () => {
   bootstrap();
   const second = open({ bootstrap: true });
   const { incarnation, clusterId } = second;
@@ -140,7 +140,7 @@ test('starts are counted, also where bootstrap is still said; identity and incar
   third.release();
 });
 
-test('another node, name, member set or shard count is refused, and the message says what stands there', () => {
+test('another node, name, member set or shard count is rejected, and the error gives the stored value', () => {
   bootstrap();
   const cases: [Partial<NodeIdentity>, RegExp][] = [
     [{ id: 3 }, /node 2, not 3/],
@@ -154,7 +154,7 @@ test('another node, name, member set or shard count is refused, and the message 
   }
 });
 
-test('a new node joins a cluster by its name, also where the id does not follow from that: it was restored', () => {
+test('a new node joins a restored cluster by name, although the id is not derived from the name', () => {
   const joined = { clusterId: 77, memberIds: [1, 3], shards: 4, routesByTag: true };
   assert.match(refusal({ joined }).message, /is not named/);
   assert.match(refusal({ joined: { ...joined, givenName: 'd' } }).message, /is not named/);
@@ -176,7 +176,7 @@ test('a member that lost everything finds its cluster again, without votes', () 
   }
 });
 
-test('a member that lost everything and is stopped at once knows its place among the others when it starts again', () => {
+test('a member that lost everything and is stopped at once still knows its member index after a restart', () => {
   const member = { host: 'h', port: 1, isVoter: true, incarnation: 5 };
   const members = [3, 4, 2].map((id, place) => ({ ...member, id, place }));
   const set = { epoch: 3, members, removed: [1] };
@@ -217,7 +217,7 @@ test('a format of another version is refused', () => {
   assert.match(refusal().message, /format 99/);
 });
 
-test('what others left beside the logs hides no loss: a new volume brings lost+found, the Finder .DS_Store', () => {
+test('foreign files such as lost+found and .DS_Store do not hide the loss of the logs', () => {
   bootstrap();
   for (const log of ['log-0', 'log-1']) {
     rmSync(join(root, 'data', log, '0.seg'));
@@ -227,7 +227,7 @@ test('what others left beside the logs hides no loss: a new volume brings lost+f
   assert.match(refusal().message, /log-0 was in use but is now empty/);
 });
 
-test('a replacement that no peer has taken yet gets a later incarnation at each start: its clock may have been behind', () => {
+test('a replacement that no peer has accepted gets a later incarnation at each start, in case its clock was behind', () => {
   const first = open({ lostReplicas: 'rejoin' });
   first.release();
   const made = Date.now();
@@ -241,7 +241,7 @@ test('a replacement that no peer has taken yet gets a later incarnation at each 
   assert.is(third.incarnation, second.incarnation, 'peers know it by now');
 });
 
-test('the path is taken once: a process that goes elsewhere finds its logs', () => {
+test('the path is resolved once, so the logs are found after the working directory changes', () => {
   const before = process.cwd();
   process.chdir(root);
   try {
@@ -256,7 +256,7 @@ test('the path is taken once: a process that goes elsewhere finds its logs', () 
   }
 });
 
-test('what peers showed is kept over starts', () => {
+test('the stamps of peers are kept across restarts', () => {
   bootstrap();
   const first = open();
   assert.equal(first.peer(3), { incarnation: 0, boots: 0 });
@@ -267,7 +267,7 @@ test('what peers showed is kept over starts', () => {
   second.release();
 });
 
-test('one process at a time', () => {
+test('only one process can open the directory at a time', () => {
   const held = open({ bootstrap: true });
   assert.is(refusal().code, 'ERR_SYNOD_DIRECTORY_LOCKED');
   held.release();
@@ -289,7 +289,7 @@ test('a process that was suspended during a takeover writes nothing', () => {
   assert.equal(stored(), before);
 });
 
-test('without a directory only a bootstrap begins with votes (S4)', () => {
+test('without a directory, only a bootstrap starts with votes (S4)', () => {
   assert.not(volatileNodeDirectory({ ...BASE, bootstrap: true }).hasLostState);
   assert.ok(volatileNodeDirectory({ ...BASE, lostReplicas: 'rejoin' }).hasLostState);
   assert.throws(() => volatileNodeDirectory(BASE), /bootstrap: true/);
@@ -305,7 +305,7 @@ test('once every log has recorded the loss, none is told to record it again', ()
   directory.release();
 });
 
-test('what an earlier cluster of this name left is not taken for its own: neither logs nor snapshots', () => {
+test('logs and snapshots of an earlier cluster with the same name are not adopted', () => {
   const directory = open({ bootstrap: true });
   directory.release();
   rmSync(join(root, 'data', 'node.json'));

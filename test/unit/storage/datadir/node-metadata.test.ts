@@ -37,7 +37,7 @@ test.after.each(() => {
   rmSync(root, { recursive: true, force: true });
 });
 
-test('a renewed stamp is durable when that is told; an idle node writes none, but what peers showed', async () => {
+test('a renewed stamp is durable once reported, and an idle node writes only the stamps of its peers', async () => {
   const directory = open();
   directory.notePeer(3, { incarnation: 77, boots: 4, mark: 5, beat: 0 });
   directory.hearBeat(3, 2);
@@ -52,7 +52,7 @@ test('a renewed stamp is durable when that is told; an idle node writes none, bu
   again.release();
 });
 
-test('a renewal that something newer overtakes changes nothing', async () => {
+test('a renewal that a newer write overtakes changes nothing', async () => {
   const directory = open();
   const renewal = directory.renew(true);
   directory.release();

@@ -87,12 +87,12 @@ test('an unreadable stamp makes the directory unverified, without needing an ope
   assert.is(timeOf({ madeMs: 0 }), 'unknown age');
 });
 
-test('a stamp of a later start than the identity beside it: one of the two is a copy', () => {
+test('a stamp from a later start than the identity file means that one of the two is a copy', () => {
   new StampStore(home, 5, 'new');
   assert.ok(new StampStore(home, 3, 'known').isUnverified);
 });
 
-test('the end of a process is written once', () => {
+test('the shutdown of a process is recorded once', () => {
   const stamp = new StampStore(home, 1, 'new');
   stamp.close();
   const text = readFileSync(join(home, 'stamp.json'), 'utf8');

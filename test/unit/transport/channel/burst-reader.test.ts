@@ -48,7 +48,7 @@ test('every chunk size gives the same bursts', () => {
   for (let size = 1; size < bytes.length; size++) assert.equal(read(bytes, size), whole);
 });
 
-test('a flipped bit in a body is found, and nothing behind it is believed', () => {
+test('a flipped bit in a body is detected, and no later data is accepted', () => {
   const bytes = stream();
   bytes[BURST_HEADER_BYTES + 10] ^= 4;
   assert.equal(read(bytes, 50), { found: [], violation: 'checksum' });

@@ -40,7 +40,7 @@ function rewrite(offset: number, value: number): (view: DataView) => void {
   };
 }
 
-test('a header is read as it was written', () => {
+test('a header round-trips', () => {
   const headers = new BurstHeaders(4, LINK, STREAM_BULK);
   const judge = new BurstValidator(LINK, STREAM_BULK);
   assert.is(judged(judge, headers, headers.write(BURST_DATA, 640, 123, 0)), undefined);
@@ -60,7 +60,7 @@ test('any flipped bit is found', () => {
   }
 });
 
-test('lengths stay within the limit of their kind and lane', () => {
+test('lengths stay within the limit of their kind and stream', () => {
   const wide = BURST_BYTES_MAX - (BURST_BYTES_MAX % 64);
   assert.is(verdict(BURST_DATA, wide, STREAM_BULK), undefined);
   assert.is(verdict(BURST_DATA, wide + 64, STREAM_BULK), 'tooLong');
@@ -70,7 +70,7 @@ test('lengths stay within the limit of their kind and lane', () => {
   assert.is(verdict(BURST_DATA, 64, STREAM_BULK, rewrite(8, -64)), 'tooLong', 'no length is small by being negative');
 });
 
-test('data consists of whole frames, a note comes on the control lane, a ping has no body', () => {
+test('data consists of whole frames, a note uses the control stream, and a ping has no body', () => {
   for (const length of [0, 1, 63, 65, 100]) assert.is(verdict(BURST_DATA, length, STREAM_BULK), 'malformed');
   assert.is(verdict(BURST_NOTE, 10, STREAM_BULK), 'malformed');
   assert.is(verdict(BURST_NOTE, 0, STREAM_CONTROL), 'malformed');
@@ -78,7 +78,7 @@ test('data consists of whole frames, a note comes on the control lane, a ping ha
   assert.is(verdict(BURST_GOODBYE + 1, 0, STREAM_CONTROL), 'malformed');
 });
 
-test('a burst of another link, lane or version is refused', () => {
+test('a burst of another link, stream or version is rejected', () => {
   assert.is(verdict(BURST_DATA, 64, STREAM_BULK, rewrite(12, 1)), 'wrongLink');
   assert.is(verdict(BURST_DATA, 64, STREAM_BULK, rewrite(4, (1 << 24) | (BURST_DATA << 16) | (1 << 8))), 'malformed');
   assert.is(verdict(BURST_DATA, 64, STREAM_BULK, rewrite(4, (9 << 24) | (BURST_DATA << 16))), 'wireVersion');
@@ -95,7 +95,7 @@ test('a burst that comes twice, or is missing, is refused', () => {
   assert.is(judged(judge, headers, headers.write(BURST_PING, 0, 0, 0)), 'wrongSequence');
 });
 
-test('headers are overwritten only when as many others were written', () => {
+test('a header buffer is reused only after all the others were used', () => {
   const headers = new BurstHeaders(2, LINK, STREAM_BULK);
   const places = [0, 1, 2].map(() => headers.write(BURST_PING, 0, 0, 0));
   assert.equal(places, [0, BURST_HEADER_BYTES, 0]);

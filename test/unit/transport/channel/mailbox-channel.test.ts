@@ -107,14 +107,14 @@ function frames(...marks: number[]): Uint8Array {
 
 const test = suite('transport/channel/mailbox-channel');
 
-test('a channel has room for a largest burst or for none', () => {
+test('a channel reports capacity only if a maximum-size burst fits', () => {
   const { channel, link } = new Bench();
   assert.is(channel.room(), CONTROL_BURST_BYTES_MAX);
   link.room = 0;
   assert.is(channel.room(), 0);
 });
 
-test('bytes sent from shared memory of this host are free when the turn is flushed, others when the card says so', () => {
+test('bytes sent through shared memory are released at the flush, and others when the NIC reports completion', () => {
   const shm = new Bench('shm');
   shm.channel.send(shm.ring, 256, 128);
   shm.link.released = 1;
@@ -132,7 +132,7 @@ test('bytes sent from shared memory of this host are free when the turn is flush
   assert.is(rdma.released, 192);
 });
 
-test('a burst that the provider does not take at once waits alone, and goes first', () => {
+test('a burst that the provider defers blocks later ones, and is sent first', () => {
   const { channel, link, ring } = new Bench();
   link.sendResult = 0;
   channel.send(ring, 256, 64);
@@ -157,7 +157,7 @@ test('bursts in flight are bounded', () => {
   assert.is(channel.room(), CONTROL_BURST_BYTES_MAX);
 });
 
-test('what arrives is handed over in order, burst by burst', () => {
+test('received bursts are delivered in order, one at a time', () => {
   const { channel, link, received } = new Bench();
   link.arriving = [frames(1, 2), frames(3)];
   assert.ok(channel.poll() > 0);
@@ -165,7 +165,7 @@ test('what arrives is handed over in order, burst by burst', () => {
   assert.is(channel.poll(), 0);
 });
 
-test('a receiver without room is offered the rest again, and nothing new before', () => {
+test('a full receiver is offered the remainder again before any new burst', () => {
   const bench = new Bench();
   const { channel, link, received } = bench;
   bench.takes = 64;
@@ -183,7 +183,7 @@ test('a receiver without room is offered the rest again, and nothing new before'
   assert.equal(received, [1, 2, 3, 4, 5]);
 });
 
-test('a turn that finds nothing arms the link, and counts as work where something came meanwhile', () => {
+test('an idle iteration arms the link, and counts as work if data arrived meanwhile', () => {
   const { channel, link } = new Bench();
   assert.is(channel.poll(), 0);
   link.isQuiet = false;
@@ -206,7 +206,7 @@ test('a link that fails closes the channel once, with the reason', () => {
   }
 });
 
-test('a send that fails is told with the next turn, not from within', () => {
+test('a failed send is reported in the next iteration, not synchronously', () => {
   const { channel, link, ring, closed } = new Bench();
   link.sendResult = -ECONNRESET;
   channel.send(ring, 256, 64);
@@ -216,7 +216,7 @@ test('a send that fails is told with the next turn, not from within', () => {
   assert.equal(closed, ['closed']);
 });
 
-test('a burst that is no multiple of frames is not handed over', () => {
+test('a burst that does not consist of whole frames is not delivered', () => {
   const { channel, link, received, closed } = new Bench();
   link.arriving = [new Uint8Array(65)];
   channel.poll();
@@ -224,7 +224,7 @@ test('a burst that is no multiple of frames is not handed over', () => {
   assert.equal(closed, ['malformed']);
 });
 
-test('a channel on which nothing arrives any more ends itself; one that has nothing to send does not', () => {
+test('a channel closes if deliveries stop, but not if it is merely idle', () => {
   const bench = new Bench();
   const { channel, link, ring, closed } = bench;
   bench.now = 10 * FABRIC_SILENT_MS_MAX;
@@ -243,7 +243,7 @@ test('a channel on which nothing arrives any more ends itself; one that has noth
   assert.equal(closed, ['silent']);
 });
 
-test('a ring is attached once, whoever sends from it', () => {
+test('a ring is attached once, regardless of how many senders use it', () => {
   const { channel, link, ring } = new Bench();
   const before = link.regions.length;
   channel.send(ring, 256, 64);

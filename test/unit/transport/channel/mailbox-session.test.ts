@@ -146,7 +146,7 @@ function start(change: (world: World) => void = () => {}): World {
 
 const test = suite('transport/channel/mailbox-session');
 
-test('both ends adopt a pair whose lanes have met each other, under the same link numbers', () => {
+test('both ends adopt a connected pair of channels under the same link numbers', () => {
   const world = start();
   world.run();
   assert.is(world.dialer.adopted.length, 1);
@@ -166,7 +166,7 @@ test('both ends adopt a pair whose lanes have met each other, under the same lin
   ]);
 });
 
-test('an acceptor sends nothing on the pair before the dialler says that both ends are up', () => {
+test('the accepting end sends nothing on the pair until the dialer confirms that both ends are up', () => {
   const world = start();
   for (const note of world.dialer.notes.splice(0)) world.acceptor.session.onNote(note);
   world.acceptor.session.poll();
@@ -184,7 +184,7 @@ test('another host, or another provider, is refused, and no link is left behind'
   assert.is(world.openLinks(), 0);
 });
 
-test('links that cannot meet are given up at either end', () => {
+test('links that cannot connect are abandoned at both ends', () => {
   for (const side of ['dialer', 'acceptor'] as const) {
     const world = start((fresh) => {
       fresh[side].canMeet = false;
@@ -227,7 +227,7 @@ test('each failure doubles the time until the next offer', () => {
   assert.is(offersWithin(UPGRADE_RETRY_MS_MIN), 1);
 });
 
-test('when the pair fails both ends close it, and meet again on fresh links', () => {
+test('when the pair fails, both ends close it and reconnect on new links', () => {
   const world = start();
   world.run();
   world.failures.set(1, -104);
@@ -253,7 +253,7 @@ test('a mechanism that is not ready is asked again later', () => {
   assert.is(world.dialer.adopted.length, 1);
 });
 
-test('notes that make no sense are passed over', () => {
+test('invalid notes are ignored', () => {
   const world = start();
   for (const size of [0, 1, 15, 16, 17, 100]) {
     world.acceptor.session.onNote(new Uint8Array(size).fill(1));
@@ -263,7 +263,7 @@ test('notes that make no sense are passed over', () => {
   assert.is(world.dialer.adopted.length, 1);
 });
 
-test('the end of the sockets ends the pair', () => {
+test('closing the sockets closes the pair', () => {
   const world = start();
   world.run();
   world.dialer.session.close();

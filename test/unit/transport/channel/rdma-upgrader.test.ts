@@ -75,7 +75,7 @@ class Bench {
 
 const test = suite('transport/channel/rdma-upgrader');
 
-test('a peer that did not prove who it is stays with the sockets, unless the user says that the network is safe', () => {
+test('an unauthenticated peer keeps using sockets, unless the network is configured as trusted', () => {
   const bench = new Bench();
   const plain = bench.link({ isAuthenticated: false });
   assert.is(bench.upgrader().begin(plain), undefined);
@@ -91,7 +91,7 @@ test('peers of this host are left to shared memory, unless RDMA is asked for', (
   assert.ok(bench.upgrader({ isForSameHost: true }).begin(bench.link({ remoteAddress: '127.0.0.1' })) !== undefined);
 });
 
-test('without the addon, or when told so, nothing is opened', () => {
+test('nothing is opened without the addon, or if RDMA is disabled', () => {
   const bench = new Bench();
   assert.is(bench.upgrader({ binding: undefined }).begin(bench.link()), undefined);
   assert.is(bench.upgrader({ isEnabled: false }).begin(bench.link()), undefined);
@@ -122,7 +122,7 @@ test('the offer waits until the provider is ready', () => {
   assert.is(bench.links, 2);
 });
 
-test('a provider that failed is opened anew, not too often', () => {
+test('a failed provider is reopened at a limited rate', () => {
   const bench = new Bench();
   const session = bench.upgrader().begin(bench.link());
   bench.become('failed');
@@ -135,7 +135,7 @@ test('a provider that failed is opened anew, not too often', () => {
   assert.equal(bench.closed, [1]);
 });
 
-test('attempts that fail again and again open the provider anew, but not under a link that is up', () => {
+test('repeated failures reopen the provider, but not while a link is up', () => {
   for (const isUp of [false, true]) {
     const bench = new Bench();
     if (isUp) Object.assign(bench.binding, { linkState: () => NATIVE_LINK_UP });

@@ -38,12 +38,12 @@ test('a peer at an address of this host is offered shared memory, any other is n
   }
 });
 
-test('without the addon, or when told so, links stay with the sockets', () => {
+test('links keep using sockets without the addon, or if configured to', () => {
   assert.is(new ShmUpgrader({ ...options, binding: undefined }).begin(linkTo('127.0.0.1')), undefined);
   assert.is(new ShmUpgrader({ ...options, binding, isEnabled: false }).begin(linkTo('127.0.0.1')), undefined);
 });
 
-test('an offer reads as it was written', () => {
+test('an offer round-trips', () => {
   const offer = { pid: 4711, fd: 23, capacity: 1 << 22, nonce: Uint8Array.from({ length: 16 }, (_, index) => index) };
   const { nonce, ...rest } = decodeOffer(encodeOffer(offer));
   assert.equal({ ...rest, nonce: [...nonce] }, { ...offer, nonce: [...offer.nonce] });

@@ -97,7 +97,7 @@ test('bytes are not released while the network takes nothing', async () => {
   assert.equal(b.received, [7]);
 });
 
-test('there is no room beyond what may be in flight, and word when there is again', async () => {
+test('the channel is full at its in-flight limit, and notifies when it has capacity again', async () => {
   const [a] = pair(0);
   a.stream.isHeld = true;
   const bytes = new Uint8Array(new SharedArrayBuffer(SEND_BYTES_MAX / 4));
@@ -112,7 +112,7 @@ test('there is no room beyond what may be in flight, and word when there is agai
   assert.ok(a.channel.room() > 0);
 });
 
-test('a receiver without room stops the stream and loses nothing', async () => {
+test('a full receiver pauses the stream and loses nothing', async () => {
   const [a, b] = pair();
   b.appetite = 64;
   const bytes = marks([1, 2, 3]);
@@ -141,7 +141,7 @@ test('a ping is answered and measured', async () => {
   assert.is(b.trips.length, 0);
 });
 
-test('silence is counted from what was heard last', async () => {
+test('the idle timeout counts from the last data received', async () => {
   const [a, b] = pair();
   clock.ms += 500;
   assert.is(b.channel.silentMs(clock.ms), 500);
@@ -157,7 +157,7 @@ test('notes arrive as they were sent', async () => {
   assert.equal(b.notes, ['an offer']);
 });
 
-test('a closing end says why, and the other closes for that reason', async () => {
+test('a closing end sends its reason, and the peer closes with that reason', async () => {
   const [a, b] = pair();
   a.channel.close('stopping', 'test');
   assert.equal(a.closed, { reason: 'stopping', detail: 'test' });
@@ -166,7 +166,7 @@ test('a closing end says why, and the other closes for that reason', async () =>
   await until(() => a.stream.destroyed && b.stream.destroyed);
 });
 
-test('nothing of the ring is sent after it was released by a close', async () => {
+test('ring bytes released by a close are never sent', async () => {
   const [a, b] = pair();
   a.stream.isHeld = true;
   const bytes = marks([9]);
@@ -210,7 +210,7 @@ test('pings to a peer that reads nothing do not pile up', () => {
   assert.ok(a.stream.writableLength <= 128 * 32);
 });
 
-test('an end that is pinged spares most of its own pings, and none once the other is silent', async () => {
+test('an end that receives pings skips most of its own, until the peer goes silent', async () => {
   const [a, b] = pair();
   const beat = async ({ channel }: End): Promise<void> => {
     channel.ping();

@@ -32,7 +32,7 @@ test('waits grow and stay below their bound', () => {
   assert.ok(waits[11] >= RECONNECT_MS_MAX / 2);
 });
 
-test('two nodes do not come back in lockstep', () => {
+test('two nodes do not retry in lockstep', () => {
   const [one, other] = [new Backoff(new Prng(1)), new Backoff(new Prng(2))];
   for (let i = 0; i < 8; i++) {
     one.failed(0);

@@ -47,7 +47,7 @@ function answer(events: DialEvents, nodeId = 2): { near: PairEnd; far: PairEnd }
   return { near, far };
 }
 
-test('two lanes make a connection, in order of their lanes', async () => {
+test('two sockets form a connection, ordered by stream', async () => {
   const { dials, result } = attempt();
   assert.is(dials.length, 2);
   const control = answer(dials[1]).near;
@@ -57,7 +57,7 @@ test('two lanes make a connection, in order of their lanes', async () => {
   assert.is(result.connected![1].stream, control);
 });
 
-test('one lane that fails ends the other, and is reported once', async () => {
+test('a failing socket closes the other, and is reported once', async () => {
   const { dials, givenUp, result } = attempt();
   const { near } = answer(dials[0]);
   dials[1].onFailed('unreachable', '');
@@ -68,14 +68,14 @@ test('one lane that fails ends the other, and is reported once', async () => {
   assert.is(result.failures, 1);
 });
 
-test('somebody else at the address is refused', async () => {
+test('a different node at the address is rejected', async () => {
   const { dials, result } = attempt();
   answer(dials[0], 3);
   await until(() => result.failed !== undefined);
   assert.is(result.failed, 'wrongReceiver');
 });
 
-test('a line that comes after the end is closed', () => {
+test('a socket that connects after the attempt has ended is closed', () => {
   const { it, dials, result } = attempt();
   it.fail('slow', '');
   const [near] = duplexPair();

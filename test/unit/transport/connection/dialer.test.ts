@@ -46,7 +46,7 @@ test('a closed port and an unknown host are both unreachable', async () => {
   assert.is(unknown.reason, 'unreachable');
 });
 
-test('a dial that was given up reports nothing', async () => {
+test('a canceled dial reports nothing', async () => {
   const dial = makeDial(undefined, false);
   const giveUp = dial(
     { nodeId: 2, host: '127.0.0.1', port },
@@ -57,7 +57,7 @@ test('a dial that was given up reports nothing', async () => {
   line?.stream.destroy();
 });
 
-test('giving up leaves a line alone that was handed over: its last words may be on their way', async () => {
+test('canceling does not close a socket that was handed over, because it may still be sending', async () => {
   const dial = makeDial(undefined, false);
   let giveUp = (): void => {};
   const { line } = await outcome((events) => {

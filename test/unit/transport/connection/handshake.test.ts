@@ -66,7 +66,7 @@ async function settled({ dialling, accepting }: ReturnType<typeof shake>): Promi
   await until(() => isOver(dialling) && isOver(accepting));
 }
 
-test('two members agree on a lane of a link', async () => {
+test('two members agree on a stream of a link', async () => {
   const both = shake();
   await settled(both);
   assert.is(both.dialling.done, 'node 2 lane 1 link 77');
@@ -154,19 +154,19 @@ test('a hello with a wrong checksum is refused', async () => {
   assert.is((await greet(bytes)).at.failure?.reason, 'checksum');
 });
 
-test('the third hello must be of the first one’s link', async () => {
+test('the third hello must name the same link as the first', async () => {
   const hello = { ...identity(1), lane: 0, linkNumber: 1, receiverId: 2, refusal: undefined };
   const first = encodeHello({ ...hello, step: 1 });
   const third = encodeHello({ ...hello, step: 3, linkNumber: 2 });
   assert.is((await greet(Buffer.concat([first, third]))).at.failure?.reason, 'malformed');
 });
 
-test('a hello out of turn is refused', async () => {
+test('a hello out of sequence is rejected', async () => {
   const hello = { ...identity(1), lane: 0, linkNumber: 1, receiverId: 2, refusal: undefined };
   assert.is((await greet(encodeHello({ ...hello, step: 3 }))).at.failure?.reason, 'malformed');
 });
 
-test('a peer that leaves half-way is a closed connection', async () => {
+test('a peer that disconnects mid-handshake is reported as a closed connection', async () => {
   const both = shake({ expect: known });
   both.near.destroy();
   await until(() => both.accepting.failure !== undefined);

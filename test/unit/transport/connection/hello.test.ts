@@ -41,7 +41,7 @@ function altered(word: number, value: number): Uint8Array {
   return bytes;
 }
 
-test('a hello is read as it was written, numbers beyond 2^32 and refusals included', () => {
+test('a hello round-trips, including numbers beyond 2^32 and rejections', () => {
   const hello = { ...HELLO, refusal: 'oldBoot' as const };
   assert.equal(decodeHello(encodeHello(hello)), { ...hello, wireVersion: 1, level: LEVEL });
   assert.equal(decodeHello(encodeHello(HELLO)), { ...HELLO, wireVersion: 1, level: LEVEL });
@@ -69,11 +69,11 @@ test('any flipped bit is found', () => {
   }
 });
 
-test('another version is told as such: nothing else of it is understood', () => {
+test('a hello of another version is reported as such, and not parsed further', () => {
   assert.is(decodeHello(altered(1, (9 << 16) | 0x101)), 'wireVersion');
 });
 
-test('fields out of their range make no hello', () => {
+test('a hello with a field out of range is invalid', () => {
   assert.is(decodeHello(altered(1, (1 << 16) | (2 << 8) | 1)), 'malformed', 'lane');
   assert.is(decodeHello(altered(1, (1 << 16) | 4)), 'malformed', 'step');
   assert.is(decodeHello(altered(5, 2 ** 21)), 'malformed', 'cluster id');
@@ -82,7 +82,7 @@ test('fields out of their range make no hello', () => {
   assert.is(decodeHello(altered(12, -1)), 'malformed', 'shards');
 });
 
-test('HTTP, TLS and noise are told from a hello by their first bytes', () => {
+test('HTTP, TLS and noise are distinguished from a hello by their first bytes', () => {
   assert.ok(canBeHello(encodeHello(HELLO), 1));
   assert.ok(canBeHello(encodeHello(HELLO), HELLO_BYTES));
   assert.not.ok(canBeHello(Buffer.from('GET '), 4));
@@ -116,7 +116,7 @@ test('every disagreement has its own reason', () => {
   );
 });
 
-test('a directory made later to replace a lost one is believed; the lost one, found again, is not', () => {
+test('a replacement directory is accepted, and the lost one is rejected if it reappears', () => {
   const hello = decodeHello(encodeHello({ ...HELLO, isReplacement: true })) as Hello;
   const known = { ...EXPECTED, incarnation: HELLO.incarnation - 1, bootCounter: 99 };
   assert.is(helloViolation(SELF, hello, known), undefined);
@@ -134,7 +134,7 @@ const SHOWN = { ...HELLO, stamp: { mark: 7, beat: 2, isSure: true } };
 const told = (start: number, mark: number, beat: number, of = SELF.incarnation) =>
   toldStamp({ nodeId: 2, incarnation: of, bootCounter: start, mark, beat });
 
-test('stamps travel where the first release sends zeros, and are read as they were written', () => {
+test('stamps round-trip in the bytes that the first release fills with zeros', () => {
   const hello = { ...SHOWN, stamp: { ...SHOWN.stamp, isSure: false }, ...told(9, 90, 4) };
   assert.equal(decodeHello(encodeHello(hello)), { ...hello, wireVersion: 1, level: LEVEL });
   const old = encodeHello({ ...HELLO, ...told(9, 90, 4) });

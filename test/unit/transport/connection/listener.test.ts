@@ -35,7 +35,7 @@ async function open() {
   return { listener, port, releases, refused, dial, close };
 }
 
-test('more unfinished handshakes than allowed from one address are turned away, until others are over', async () => {
+test('pending handshakes from one address are limited until others finish', async () => {
   const { releases, refused, dial, close } = await open();
   for (let i = 0; i < PENDING_PER_ADDRESS_MAX; i++) dial();
   await until(() => releases.length === PENDING_PER_ADDRESS_MAX);

@@ -7,7 +7,7 @@ const test = suite('transport/connection/peer-socket');
 
 const error = (code: string): Error => Object.assign(new Error('what happened'), { code });
 
-test('loopback is what does not leave the machine', () => {
+test('loopback addresses are recognized', () => {
   for (const host of ['127.0.0.1', '127.8.9.1', '::1', 'localhost', '::ffff:127.0.0.1'])
     assert.ok(isLoopback(host), host);
   for (const host of ['0.0.0.0', '::', '10.0.0.1', 'node-1', '', '128.0.0.1', '1127.0.0.1', 'localhost.example.org']) {
@@ -15,7 +15,7 @@ test('loopback is what does not leave the machine', () => {
   }
 });
 
-test('errors of certificates are told from those of the network', () => {
+test('certificate errors are distinguished from network errors', () => {
   for (const code of [
     'DEPTH_ZERO_SELF_SIGNED_CERT',
     'CERT_HAS_EXPIRED',
@@ -35,7 +35,7 @@ test('errors of certificates are told from those of the network', () => {
   assert.is(reasonOfError('text'), 'closed');
 });
 
-test('a description has code and words', () => {
+test('an error description includes the code and the message', () => {
   assert.is(describeError(error('EPIPE')), 'EPIPE: what happened');
   assert.is(describeError(new Error('plain')), 'plain');
   assert.is(

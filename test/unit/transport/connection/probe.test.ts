@@ -11,7 +11,7 @@ const ask = makeAsk(undefined, false, ASKER);
 
 const test = suite('transport/connection/probe');
 
-test('a node that waits says who it is, also to members of another cluster', async () => {
+test('a waiting node reports its identity, even to members of another cluster', async () => {
   const waiting = await serveProbes(undefined, false, SELF, HERE);
   const { hello, about } = await ask({ nodeId: 4, host: HERE.host, port: waiting.port });
   waiting.close();

@@ -51,7 +51,7 @@ test('a different reason, address or side is logged at once, and the same one ag
   assert.is(messages.length, 5);
 });
 
-test('a flood from ever new addresses ends in one place, and memory stays bounded', () => {
+test('a flood from many addresses shares one entry, so memory stays bounded', () => {
   const { block, messages, add, clock } = make();
   for (let i = 0; i < 10_000; i++) add({ address: `10.1.${i >> 8}.${i & 255}` });
   assert.is(readLinkStatus(block, STRANGERS_LINE).refusals, 10_000);

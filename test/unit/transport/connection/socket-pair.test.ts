@@ -7,7 +7,7 @@ import { duplexPair, lineOver } from '../../../support/duplex-pair.ts';
 const test = suite('transport/connection/socket-pair');
 const line = () => lineOver(duplexPair()[0]);
 
-test('both lanes of a link make it whole, in either order', () => {
+test('the two sockets of a link complete a pair, in either order', () => {
   const pair = new SocketPair();
   const [bulk, control] = [line(), line()];
   assert.is(pair.add(control, 1, 7, 0), undefined);
@@ -15,7 +15,7 @@ test('both lanes of a link make it whole, in either order', () => {
   assert.is(pair.add(line(), 0, 7, 0), undefined, 'used up');
 });
 
-test('a lane of a newer link replaces the half that waits', () => {
+test('a socket of a newer link replaces the waiting socket', () => {
   const pair = new SocketPair();
   const old = line();
   pair.add(old, 0, 7, 0);
@@ -25,7 +25,7 @@ test('a lane of a newer link replaces the half that waits', () => {
   assert.equal(pair.add(bulk, 0, 8, 0), [bulk, control]);
 });
 
-test('the same lane twice starts over', () => {
+test('a second socket for the same stream restarts the pairing', () => {
   const pair = new SocketPair();
   const first = line();
   pair.add(first, 0, 7, 0);
@@ -33,7 +33,7 @@ test('the same lane twice starts over', () => {
   assert.ok(first.stream.destroyed);
 });
 
-test('a half whose other half does not come expires', () => {
+test('a socket expires if its partner does not arrive', () => {
   const pair = new SocketPair();
   const half = line();
   pair.add(half, 1, 7, 1000);
@@ -43,7 +43,7 @@ test('a half whose other half does not come expires', () => {
   assert.not.ok(pair.expire(9999));
 });
 
-test('a half that was closed meanwhile makes nothing whole', () => {
+test('a socket that was closed meanwhile does not complete a pair', () => {
   const pair = new SocketPair();
   const half = line();
   pair.add(half, 0, 7, 0);

@@ -39,7 +39,7 @@ test('a member that does not answer in time is not waited for', () => {
   assert.equal(established, [1]);
 });
 
-test('a link waits until the start that its peer showed is durable here; the mark of another start does not do', () => {
+test("a link waits until the peer's start stamp is durable locally, and another start's nonce does not count", () => {
   const { admission, established } = setUp([]);
   admission.heard(1, 77);
   admission.heard(1, undefined);

@@ -102,7 +102,7 @@ test('a frame of a group that is not hosted here is dropped and counted', () => 
   assert.is(counts.drops, 1);
 });
 
-test('a frame of somebody else, or of no group at all, condemns the burst', () => {
+test('a frame with the wrong sender or an invalid group invalidates the burst', () => {
   const { router, take } = make([[0]]);
   assert.is(
     route(router, STREAM_CONTROL, [
@@ -115,7 +115,7 @@ test('a frame of somebody else, or of no group at all, condemns the burst', () =
   assert.is(route(router, STREAM_CONTROL, [{ group: 8, mark: 1 }]), UNSOUND);
 });
 
-test('a frame that reaches beyond its burst condemns it', () => {
+test('a frame that extends beyond its burst invalidates the burst', () => {
   const { router } = make([[0]]);
   const { words, bytes, size } = burst([{ group: 0, mark: 1, size: 200 }]);
   assert.is(router.route(STREAM_BULK, words, bytes, 0, size - 64), UNSOUND);
@@ -161,7 +161,7 @@ test('control frames wait less than values', () => {
   assert.is(counts.drops, 1);
 });
 
-test('one lane being full says nothing about the other', () => {
+test('a full stream does not block the other', () => {
   const { router, take } = make([[0]], 256);
   route(
     router,

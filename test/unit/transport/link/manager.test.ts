@@ -121,7 +121,7 @@ async function linked(): Promise<Net> {
   return net;
 }
 
-test('the node with the lower id dials both lanes once, and both ends see each other', async () => {
+test('the node with the lower id dials both streams once, and both ends see each other', async () => {
   const net = await linked();
   assert.is(net.dials, 2);
   net.pass(1000);
@@ -142,7 +142,7 @@ test('a lost connection is re-established under a new number', async () => {
   assert.is(net.link(1, 0).connects, 2);
 });
 
-test('a peer that is not there is dialled again and again, ever less often', async () => {
+test('an absent peer is redialed with backoff', async () => {
   const net = new Net();
   net.mode = 'refuse';
   net.add();
@@ -161,7 +161,7 @@ test('a peer that is not there is dialled again and again, ever less often', asy
   assert.is(net.log[0]?.length, 0, 'an absent peer is no refusal');
 });
 
-test('an attempt that nobody answers ends with its time', async () => {
+test('an unanswered dial attempt times out', async () => {
   const net = new Net();
   net.mode = 'hang';
   net.add();
@@ -175,7 +175,7 @@ test('an attempt that nobody answers ends with its time', async () => {
   await until(() => net.isUp());
 });
 
-test('a connection that says nothing is ended with its time', async () => {
+test('a silent connection times out', async () => {
   const net = new Net();
   net.add();
   net.add();
@@ -192,7 +192,7 @@ test('a connection that says nothing is ended with its time', async () => {
   near.destroy();
 });
 
-test('half of a connection is ended with its time', async () => {
+test('a connection with only one of its two sockets times out', async () => {
   const net = new Net();
   net.add();
   const manager = net.add();
@@ -225,7 +225,7 @@ test('a node that was stalled itself restarts its idle timeouts', async () => {
   assert.ok(net.isUp());
 });
 
-test('link numbers of another start, or another life of the worker, are others', async () => {
+test('link numbers differ across node restarts and worker restarts', async () => {
   const numbers = new Set<number>();
   for (const [bootCounter, life] of [
     [1, 1],
@@ -268,7 +268,7 @@ test('an old copy of a directory is refused once its newer boot counter was seen
   assert.ok(net.log[1].includes('refused 0 by us oldBoot'));
 });
 
-test('the first incarnation that is seen is the one', async () => {
+test('the first incarnation seen of a peer is the accepted one', async () => {
   const net = await linked();
   net.managers[0].close();
   const again = new Net();
@@ -296,7 +296,7 @@ const stamped = (mark: number, beat = 0, isSure = true): Partial<Self> => ({
   starts: [{ start: 3, mark, beat }],
 });
 
-test('a link waits until the start that the peer showed is kept', async () => {
+test("a link waits until the peer's start stamp is stored", async () => {
   const net = new Net();
   net.add(stamped(10));
   net.add(stamped(11, 4));
@@ -333,7 +333,7 @@ test('a node that learns of its own rollback stays disconnected until it restart
   await until(() => net.log[1].includes('seen 0 50 4 13 0'));
 });
 
-test('after a renewal every connection is made anew at once', async () => {
+test('every connection is re-established at once after a renewal', async () => {
   const net = await linked();
   net.managers[1].renew();
   await until(() => net.link(0, 1).state === 'down');
@@ -342,7 +342,7 @@ test('after a renewal every connection is made anew at once', async () => {
   await until(() => net.isUp());
 });
 
-test('a member is dialled where it is found now', async () => {
+test('a member is dialed at its current address', async () => {
   const net = new Net();
   net.add({}, 3);
   net.add({}, 3);
@@ -353,7 +353,7 @@ test('a member is dialled where it is found now', async () => {
   assert.is(net.link(0, 1).state, 'connecting');
 });
 
-test('a member that is not where it was is looked for where the settings say, and back', async () => {
+test('dialing an unreachable member alternates between its last address and the configured one', async () => {
   const net = new Net();
   net.add();
   net.add();
@@ -371,7 +371,7 @@ test('a member that is not where it was is looked for where the settings say, an
   await until(() => net.isUp());
 });
 
-test('a closed manager lets nobody in and tells its peers', async () => {
+test('a closed manager accepts no connections and notifies its peers', async () => {
   const net = await linked();
   net.managers[1].close();
   await until(() => net.link(0, 1).state === 'down');
@@ -382,7 +382,7 @@ test('a closed manager lets nobody in and tells its peers', async () => {
   near.destroy();
 });
 
-test('a dial that fails leaves the connection up which the member has made meanwhile', async () => {
+test('a failed dial does not close a connection that the member has made meanwhile', async () => {
   const net = new Net();
   net.mode = 'hang';
   const manager = net.add();

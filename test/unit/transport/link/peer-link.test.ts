@@ -98,7 +98,7 @@ test('application threads exchange messages while the link is up', async () => {
   assert.equal(b.log, ['up tcp', 'news 2 3']);
 });
 
-test('frames of both lanes arrive on their lanes', async () => {
+test('frames of both streams arrive on their own stream', async () => {
   const [a, b] = [makeEnd(0), makeEnd(1)];
   connect(a, b);
   a.send(0, 1);
@@ -120,7 +120,7 @@ test('frames of both lanes arrive on their lanes', async () => {
   assert.is(b.status().framesIn, 2);
 });
 
-test('one lane that ends takes the other with it, on both sides', async () => {
+test('when one stream ends, the other closes too, on both sides', async () => {
   const [a, b] = [makeEnd(0), makeEnd(1)];
   const { streams } = connect(a, b);
   streams[0].destroy();
@@ -130,7 +130,7 @@ test('one lane that ends takes the other with it, on both sides', async () => {
   await until(() => streams[1].destroyed);
 });
 
-test('frames of the time before a connection are dropped and counted, never carried over', async () => {
+test('frames queued before a connection are dropped and counted, never carried over', async () => {
   const [a, b] = [makeEnd(0), makeEnd(1)];
   a.send(0, 1);
   a.send(1, 2);
@@ -152,7 +152,7 @@ test('a link that is down drops what is sent to it', () => {
   assert.is(a.status().dropsOut, 1);
 });
 
-test('a new connection replaces the one that stands', async () => {
+test('a new connection replaces the existing one', async () => {
   const [a, b] = [makeEnd(0), makeEnd(1)];
   const first = connect(a, b, 5);
   connect(a, b, 6);
@@ -188,7 +188,7 @@ test('silence ends the link', async () => {
   assert.is(b.status().reason, 'silent');
 });
 
-test('pings measure both lanes', async () => {
+test('pings measure both streams', async () => {
   const [a, b] = [makeEnd(0), makeEnd(1)];
   connect(a, b);
   a.link.ping();
@@ -284,7 +284,7 @@ test('adopted channels carry the frames, and the status names them', () => {
   assert.is(a.status().transport, 'shm');
 });
 
-test('when they fail the sockets carry the frames again, and the link stays up', async () => {
+test('when adopted channels fail, the sockets carry the frames again and the link stays up', async () => {
   const { a, b, channels, upgraders } = upgraded();
   a.send(0, 1);
   a.link.turn();
@@ -301,7 +301,7 @@ test('when they fail the sockets carry the frames again, and the link stays up',
   assert.equal(found, [2]);
 });
 
-test('when the link goes, its upgrade goes', async () => {
+test('closing the link ends its upgrade', async () => {
   const { a, b, channels, upgraders } = upgraded();
   a.link.disconnect('stopping', '');
   assert.ok(upgraders[0].isClosed);

@@ -57,7 +57,7 @@ function make(workers = 2, ringBytes = 1 << 12) {
   return { pump: new StreamSender(rings, meter), put, meter, channel: new FakeChannel() };
 }
 
-test('what waits in a ring leaves as one burst', () => {
+test('the frames queued in a ring are sent as one burst', () => {
   const { pump, put, channel, meter } = make();
   for (let mark = 1; mark <= 5; mark++) put(0, mark);
   assert.is(pump.pump(channel), 1);
@@ -74,7 +74,7 @@ test('a busy ring does not keep the others waiting', () => {
   assert.equal(channel.sent, [1, 2, 1, 1]);
 });
 
-test('a channel without room is not given more, and nothing is lost', () => {
+test('a full channel is given no more data, and nothing is lost', () => {
   const { pump, put, channel } = make();
   channel.bursts = 1;
   put(0, 1);
@@ -87,7 +87,7 @@ test('a channel without room is not given more, and nothing is lost', () => {
   assert.equal(channel.sent, [1, 2]);
 });
 
-test('a ring gets its bytes back in the order in which they were sent, in parts too', () => {
+test('ring bytes are released in the order in which they were sent, also in parts', () => {
   const { pump, put, channel } = make(1, 256);
   assert.ok(put(0, 1, 128) && put(0, 2, 128));
   pump.pump(channel);
@@ -98,7 +98,7 @@ test('a ring gets its bytes back in the order in which they were sent, in parts 
   assert.throws(() => pump.release(channel, 64), /only bytes that were sent/);
 });
 
-test('a lane changes its channel only when the old one has nothing in flight', () => {
+test('a stream switches channels only when the old one has nothing in flight', () => {
   const { pump, put, channel } = make(1);
   const faster = new FakeChannel();
   put(0, 1);
@@ -113,7 +113,7 @@ test('a lane changes its channel only when the old one has nothing in flight', (
   pump.release(faster, 64);
 });
 
-test('what a lost channel had in flight is free, and what waits is dropped and counted', () => {
+test('losing a channel releases its in-flight bytes, and queued frames are dropped and counted', () => {
   const { pump, put, channel } = make(1, 256);
   put(0, 1, 128);
   pump.pump(channel);

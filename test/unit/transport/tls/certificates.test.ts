@@ -23,7 +23,7 @@ async function failure(promise: Promise<unknown>): Promise<SynodError> {
   return assert.unreachable('it was to fail') as never;
 }
 
-test('nothing below TLS 1.3 is spoken', async () => {
+test('the minimum version is TLS 1.3', async () => {
   const { options } = await TlsCertificates.load(await certificates.node(1));
   assert.is(options.minVersion, 'TLSv1.3');
   assert.ok(options.ca !== undefined && options.cert !== undefined && options.key !== undefined);
@@ -41,7 +41,7 @@ test('a key of another certificate is refused', async () => {
   assert.match(error.message, /do not match/);
 });
 
-test('a replaced file is noticed, and unusable files leave what there was', async () => {
+test('a replaced file is noticed, and unusable files leave the previous certificates in use', async () => {
   const [files, other] = [await certificates.node(1), await certificates.node(1)];
   const material = await TlsCertificates.load(files);
   const before = material.options;

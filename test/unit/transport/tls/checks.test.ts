@@ -49,7 +49,7 @@ const der = (pem: string): Buffer => new X509Certificate(pem).raw;
 const utf16 = (pem: string): Buffer => Buffer.from(`\ufeff${pem}`, 'utf16le');
 const windows = (pem: string): Buffer => Buffer.from(`\ufeffa note\r\n${pem.replaceAll('\n', '\r\n')}`);
 
-test('what works is taken: line ends of Windows, a mark, text before it, several authorities', async () => {
+test('CRLF line endings, a byte order mark, leading text and several authorities are accepted', async () => {
   check(await certificates.node(1));
   for (const file of ['ca', 'certificate', 'key'] as const) check(await changed(file, windows));
   const other = await makeAuthority('another');

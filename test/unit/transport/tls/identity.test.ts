@@ -14,18 +14,18 @@ const certificate = (subjectaltname: string) => ({
   valid_to: 'Jul  1 00:00:00 2026 GMT',
 });
 
-test('the name holds the node id, and the cluster where it has a name', () => {
+test('the name contains the node id, and the cluster name if there is one', () => {
   assert.is(nodeName(3, ''), 'synod-node-3');
   assert.is(nodeName(3, 'prod'), 'synod-node-3.prod');
 });
 
-test('a certificate names the node that it names', () => {
+test('a certificate matches the node that it names', () => {
   assert.ok(namesNode(certificate('DNS:synod-node-3'), 3, '', NOW));
   assert.ok(namesNode(certificate('IP Address:10.0.0.1, DNS:synod-node-3, DNS:other'), 3, '', NOW));
   assert.ok(namesNode(certificate('DNS:synod-node-3.prod'), 3, 'prod', NOW));
 });
 
-test('a DNS name ignores capitals', () => {
+test('DNS names are case-insensitive', () => {
   assert.ok(namesNode(certificate('DNS:Synod-Node-3.PROD'), 3, 'prod', NOW));
   assert.ok(namesNode(certificate('DNS:synod-node-3.prod'), 3, 'Prod', NOW));
 });
@@ -53,7 +53,7 @@ test('a certificate matches only while it is valid', () => {
   assert.not.ok(namesNode({ ...certificate('DNS:synod-node-3'), valid_to: 'never' }, 3, '', NOW));
 });
 
-test('what our own certificates say is what is looked for', async () => {
+test('generated certificates contain the names that verification expects', async () => {
   const signed = await signNode(await makeAuthority('test'), [nodeName(5, 'c')], validFor(1));
   const { subjectAltName, validFrom, validTo } = new X509Certificate(signed.certificate);
   const found = { subjectaltname: subjectAltName as string, valid_from: validFrom, valid_to: validTo };

@@ -21,7 +21,7 @@ async function failure(overrides: Partial<TransportData>): Promise<SynodError> {
   return assert.unreachable('it was to be refused') as never;
 }
 
-test('plain text to another machine is refused with what to do', async () => {
+test('plaintext to another machine is rejected with a remedy', async () => {
   const { members } = makeTransportData({ memberIndex: 0, memberCount: 2 });
   const outside = members.map((member) => (member.memberIndex === 1 ? { ...member, host: 'node-2.example' } : member));
   const error = await failure({ members: outside });
@@ -30,7 +30,7 @@ test('plain text to another machine is refused with what to do', async () => {
   assert.is((await failure({ listen: { host: '0.0.0.0', port: 0 } })).code, 'ERR_SYNOD_CONFIG');
 });
 
-test('plain text to another machine goes when it was asked for by name', async () => {
+test('plaintext to another machine is allowed if explicitly configured', async () => {
   const data = makeTransportData({
     memberIndex: 0,
     memberCount: 2,
@@ -50,7 +50,7 @@ test('the ready message names the port that the system chose', async () => {
   data.control.close();
 });
 
-test('a node tells the others by which rule it finds a key', async () => {
+test('a node announces its key routing rule to the others', async () => {
   const [one, two] = [0, 1].map((memberIndex) =>
     makeTransportData({ memberIndex, memberCount: 2, overrides: { keys: 'tag' } }),
   ) as [TransportData, TransportData];

@@ -64,7 +64,7 @@ function start() {
   return { words, links, agent, doorbell, stop };
 }
 
-test('a rung doorbell brings a turn, and turns go on while there is work', async () => {
+test('the doorbell starts an iteration, and iterations continue while there is work', async () => {
   const { words, links, doorbell, stop } = start();
   await until(() => Atomics.load(words, WORKER_DOORBELL_WORD) === 1);
   links.waiting = 5;
@@ -74,7 +74,7 @@ test('a rung doorbell brings a turn, and turns go on while there is work', async
   await stop();
 });
 
-test('it sleeps when there is nothing to do', async () => {
+test('the loop sleeps when there is nothing to do', async () => {
   const { words, links, stop } = start();
   await until(() => Atomics.load(words, WORKER_DOORBELL_WORD) === 1);
   const { turns } = links;
@@ -84,7 +84,7 @@ test('it sleeps when there is nothing to do', async () => {
   await stop();
 });
 
-test('work that came between the last turn and the announcement of sleep is not slept over', async () => {
+test('work that arrives just before the loop announces sleep is not missed', async () => {
   const { links, doorbell, stop } = start();
   let round = 0;
   const turn = links.turn.bind(links);
@@ -101,7 +101,7 @@ test('work that came between the last turn and the announcement of sleep is not 
   await stop();
 });
 
-test('a stalled link is tried again soon without anybody ringing', async () => {
+test('a stalled link is retried soon without the doorbell', async () => {
   const { links, agent, stop } = start();
   links.isStalled = true;
   agent.wake();
@@ -120,7 +120,7 @@ test('housekeeping continues while handshakes come and go faster than its slow p
   await stop();
 });
 
-test('STOP ends it', async () => {
+test('STOP ends the loop', async () => {
   const { links, stop, agent } = start();
   await stop();
   const { turns } = links;
