@@ -1,6 +1,6 @@
 /**
- * The calls that applications write, with the kv history switched on. Each case opens new clusters, and alternates with
- * its floors, with other engines and, given `--base`, with an earlier build.
+ * Benchmarks the calls that applications typically make, with the kv history switched on. Each case opens new clusters
+ * and alternates with minimal baselines (floors), with other engines and, given `--base`, with an earlier build.
  */
 import { closing } from './calls/setup.ts';
 import { CALLERS, type CallsCase, get, increment, latency, put, putMany, singlePut } from './calls/store-cases.ts';

@@ -8,7 +8,10 @@ import type { Figures } from './row.ts';
 /** Runs for about `ms`, and returns a rate or a time. */
 export type Measure = (ms: number) => Promise<number>;
 
-/** By the prefix of their figures. A string is the reason why the peer cannot run here. */
+/**
+ * The measurements to compare with, keyed by the prefix of their result fields. A string value is the reason why that
+ * measurement cannot run on this machine.
+ */
 export type Others = Readonly<Record<string, Measure | string | undefined>>;
 
 export interface Rounds {

@@ -30,7 +30,7 @@ const WINDOW_MS = 50;
 const LONE_PER_WINDOW = 16;
 /** The median of this many first commands is reported separately, because V8 has not compiled the engine yet. */
 const LONE_FIRST = 1000;
-/** The longest wait for V8 to compile it. */
+/** The longest time to wait for V8 to compile the engine's code. */
 const LONE_WARM_MS_MAX = 10_000;
 const READS_IN_FLIGHT = 1000;
 const PROMISES_IN_FLIGHT = 10_000;

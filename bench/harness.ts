@@ -30,7 +30,7 @@ export interface BenchCase {
 
 /** The workload of a windowed case. */
 export interface Subject {
-  /** The name of its operation, in the plural. */
+  /** The name of the measured operation, in the plural. */
   operation: string;
   /** Runs one window, and returns its number of operations. */
   window(): number | Promise<number>;
@@ -39,7 +39,7 @@ export interface Subject {
   prepare?(): void | Promise<void>;
   /** Called before the allocation pass, in which latencies need not be recorded. */
   beginAllocation?(): void | Promise<void>;
-  /** Returns the bytes per operation that other threads allocated during that pass. */
+  /** Returns the bytes per operation that other threads allocated during the allocation pass. */
   endAllocation?(): number | null | Promise<number | null>;
   /** `window` records each operation's microseconds here. */
   latency?: Histogram;

@@ -16,7 +16,7 @@ export interface LogTarget {
   log: Wal;
   /** Explains why this device was selected. */
   reason: string;
-  /** The device wakes it when a write completes. */
+  /** The caller sleeps on this object, and the log device wakes it when a write completes. */
   sleeper: Sleeper;
   close(): void;
 }

@@ -82,7 +82,10 @@ export function parseChildSeconds(text: string): number {
   return (Number(statField(text, 16)) + Number(statField(text, 17))) / TICKS_PER_SECOND || 0;
 }
 
-/** Includes the nodes and peers that a case starts. They have exited by the time it returns. */
+/**
+ * Returns the CPU seconds of this process and its exited children, which include the nodes and other engines that a
+ * case started.
+ */
 function ownSeconds(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6 + parseChildSeconds(readProc('/proc/self/stat'));

@@ -178,7 +178,8 @@ async function snapshotWaits(name: 'largePlain' | 'largeStore', entry: string, c
     cluster.snapshot(0);
     let block = 0;
     while (load.error === undefined && replicas().some(({ snapshot }) => snapshot.watermark < slot)) {
-      // A worker answers between two iterations of its event loop.
+      // Time a query to estimate how long the workers are blocked, because a worker answers only between iterations of
+      // its event loop.
       const start = performance.now();
       await Promise.allSettled(replicas().map((_, replica) => cluster.inspect(0, replica, new Uint8Array(0))));
       block = Math.max(block, performance.now() - start);

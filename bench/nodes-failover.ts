@@ -93,7 +93,8 @@ class Load {
     const silenceMs = this.#silenceMs;
     this.#isWriting = false;
     await Promise.all(writers);
-    // Otherwise the next round would leave a single node, and would measure the restart of the other.
+    // Wait until the stopped node is back. Otherwise the next round would leave only one node running, and would
+    // measure a restart instead of a failover.
     await (await this.#cluster.start(leader)).ready();
     await this.#verify(this.#cluster.node(others[0]));
     return failoverMs ?? silenceMs;
@@ -106,7 +107,10 @@ class Load {
     return this.#lastAckMs - killedMs;
   }
 
-  /** The longest gap is known only after the other nodes have continued for a while. */
+  /**
+   * Closes the leader gracefully. The caller reads the longest gap between acknowledgements later, once the other nodes
+   * have served writes for a while.
+   */
   async #close(leader: number): Promise<void> {
     this.#silenceMs = 0;
     await this.#cluster.node(leader).close();

@@ -1,7 +1,10 @@
 /** Loads that use promises: a fixed number of calls in flight, or one call at a time. */
 import type { Histogram } from '../src/base/histogram.ts';
 
-/** Only one slot in this many is timed, because reading the clock would add a tenth to each call. */
+/**
+ * Only one in this many concurrent callers is timed, because reading the clock would add a tenth to the cost of each
+ * call.
+ */
 const TIMED_EACH = 8;
 
 export type Call = (slot: number) => Promise<unknown>;

@@ -128,12 +128,12 @@ async function watchDelay({ writes: count }: Scale, { scratch }: Context): Promi
   const changes = watch[Symbol.asyncIterator]();
   const [writes, delays]: number[][] = [[], []];
   for (let i = 0; i < count; i++) {
-    const heard = changes.next().then(() => performance.now());
+    const notifiedAt = changes.next().then(() => performance.now());
     const sent = performance.now();
     await store.put('flag', `${i}`);
     const acknowledged = performance.now();
     writes.push(acknowledged - sent);
-    delays.push((await heard) - acknowledged);
+    delays.push((await notifiedAt) - acknowledged);
   }
   return { writeMs: median(writes), delayMs: median(delays), ratio: round(median(delays) / median(writes)) };
 }

@@ -97,10 +97,10 @@ export function toJson(row: Row): string {
 }
 
 /** The shared keys that the text format shows. */
-const TOLD = ['device', 'diskBytesPerCommand', 'inFlight'];
+const SHOWN = ['device', 'diskBytesPerCommand', 'inFlight'];
 /** These keys have their own column in the text format, or are the same in every line. */
-const TOLD_ELSEWHERE = new Set([
-  ...SHARED_KEYS.filter((key) => !TOLD.includes(key)),
+const SHOWN_ELSEWHERE = new Set([
+  ...SHARED_KEYS.filter((key) => !SHOWN.includes(key)),
   ...[
     'name',
     'ok',
@@ -136,7 +136,7 @@ export function toText(row: Row): string {
       `B/op ${bytesText(bytes.coordinator)}${bytes.worker === null ? '' : ` worker ${bytesText(bytes.worker)}`}`,
     );
   for (const [key, value] of Object.entries(row)) {
-    if (!TOLD_ELSEWHERE.has(key) && value !== null)
+    if (!SHOWN_ELSEWHERE.has(key) && value !== null)
       parts.push(`${key} ${typeof value === 'number' ? grouped(value) : String(value)}`);
   }
   if (row['disturbed'] === true)

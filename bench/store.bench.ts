@@ -91,7 +91,9 @@ async function fill(cluster: Cluster, keys: readonly string[]): Promise<void> {
     await Promise.all(Array.from({ length: IN_FLIGHT }, (_, slot) => typed(slot)));
 }
 
-/** The typed handle is measured; raw promises run before each of its windows. */
+/**
+ * Measures the typed store handle. For comparison, the same calls run through raw promises before each timed window.
+ */
 async function besideRaw(
   settings: Settings,
   callsOf: (cluster: Cluster, keys: readonly string[]) => Calls,
@@ -154,10 +156,10 @@ async function watches(settings: Settings): Promise<Subject> {
   const cluster = await open(settings);
   const store = kv(cluster);
   const latency = new Histogram();
-  let heard = 0;
+  let notifiedCount = 0;
   let onAll = (): void => {};
   const nextOfAll = (): Promise<void> => {
-    heard = 0;
+    notifiedCount = 0;
     return new Promise((resolve) => {
       onAll = resolve;
     });
@@ -168,8 +170,8 @@ async function watches(settings: Settings): Promise<Subject> {
   const watches = Array.from({ length: WATCHERS }, () => store.watch('watched', { initial: true }));
   const loops = watches.map(async (watch) => {
     for await (const { type } of watch) {
-      if (type === 'put') heard += 1;
-      if (heard === WATCHERS) onAll();
+      if (type === 'put') notifiedCount += 1;
+      if (notifiedCount === WATCHERS) onAll();
     }
   });
   await begun;

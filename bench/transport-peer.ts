@@ -5,7 +5,10 @@
 import { createServer, type Socket } from 'node:net';
 import { BenchNode, type Carrier, HOST, markOf, nextTurn } from './transport-node.ts';
 
-/** A frame whose mark has this bit gets an answer. The rest of the mark is the answer's size in units of 64 bytes. */
+/**
+ * If a frame's `mark` field has this bit set, the peer responds. The other bits give the response size in units of 64
+ * bytes.
+ */
 export const ANSWER_BIT = 1 << 30;
 
 export type PeerCommand = { kind: 'node'; carrier: Carrier; port: number } | { kind: 'echo' };

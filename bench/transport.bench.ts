@@ -92,7 +92,7 @@ function rawRing(binding: NativeBinding | undefined, size: number): BenchCase {
     async run({ settings }): Promise<Figures> {
       if (binding === undefined) return { skipped: 'no addon is loaded' };
       const rounds = settings.seconds < 1 ? 200 : RAW_ROUNDS;
-      // The best of three counts, because a pinned thread may share its core with other programs.
+      // Take the best of three measurements, because a pinned thread may share its core with other programs.
       const best = (measure: () => number): number => Math.min(measure(), measure(), measure());
       const roundTripUs = best(() => binding.mailboxRoundTrip(size, rounds)) / 1e3;
       const nsPerBurst = best(() => binding.mailboxStream(size, rounds));

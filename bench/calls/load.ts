@@ -63,7 +63,10 @@ export async function fixedRate(call: Call, perSecond: number, ms: number): Prom
   return { perSecond: achieved, p50Us: latency.quantile(0.5), p99Us: latency.quantile(0.99) };
 }
 
-/** Floor P: writes the key and value to shared memory and awaits a promise that the next turn resolves. */
+/**
+ * A baseline (floor P) for the minimum cost of a promise-based call: it writes the key and value to shared memory and
+ * awaits a promise that the next event loop iteration resolves.
+ */
 export function promiseFloor(keyAt: (n: number) => string, value: string): Call {
   const memory = Buffer.from(new SharedArrayBuffer(1 << 20));
   let waiting: ((n: number) => void)[] = [];

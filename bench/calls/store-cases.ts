@@ -1,4 +1,4 @@
-/** The store's calls on a cluster in one process, beside their floors and peers. */
+/** Benchmarks store calls on an in-process cluster against minimal baselines and other engines. */
 import { writeFileSync } from 'node:fs';
 import { Histogram } from '../../src/base/histogram.ts';
 import { LOG_BLOCK_BYTES, SUBMISSION_BYTES_MAX } from '../../src/base/limits.ts';

@@ -88,7 +88,7 @@ export const threeNodes: CallsCase = async ({ settings, scratch }, stack) => {
   };
   const own = await open(settings.shards);
   const oneShard = settings.smoke ? undefined : await open(1);
-  // The second warm-up of `own`, in `inRounds`, runs after its leaders have gathered.
+  // `inRounds` warms `own` up a second time, after its leaders have moved to the calling node.
   if (oneShard !== undefined) await warmUp(settings, [oneShard, oneShard, own]);
   return {
     shards: settings.shards,

@@ -129,7 +129,7 @@ static void *run(void *argument) {
   check(raft_bootstrap(&own->raft, &members), "bootstrap");
   raft_configuration_close(&members);
   raft_set_snapshot_threshold(&own->raft, 1u << 30);
-  // The first one leads.
+  // Replica 1 has the shortest election timeout, so that it becomes the leader.
   raft_set_election_timeout(&own->raft, own->id == 1 ? 1000 : 6000);
   raft_set_heartbeat_timeout(&own->raft, 100);
   check(raft_start(&own->raft), "start");

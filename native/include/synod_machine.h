@@ -80,7 +80,10 @@ typedef struct synod_machine {
   int64_t (*read)(void *machine, uint8_t *chunk);
   /* Releases the snapshot, which has been read or abandoned. */
   void (*thaw)(void *machine);
-  /* Returns the bytes saved for the snapshot in progress, which is read faster as they grow. May be null. */
+  /*
+   * Returns how many bytes of old state the machine has copied for the snapshot in progress. The engine reads the
+   * snapshot faster as this number grows. May be null.
+   */
   int64_t (*kept)(void *machine);
   /*
    * Replaces the state with a snapshot. It is called with a null chunk, then with each chunk that `read` produced, and

@@ -71,15 +71,16 @@ Machine& machineAt(const Napi::CallbackInfo& info) {
   return *static_cast<Machine*>(machine);
 }
 
-// For a call that changes the state: readers stay out until the next machinePublish.
+// Returns the machine for a call that changes its state. Application threads cannot read it until the next
+// machinePublish.
 Machine& hiddenMachineAt(const Napi::CallbackInfo& info) {
   Machine& machine = machineAt(info);
   machine.window.hide();
   return machine;
 }
 
-// Finds or creates the window whose id is stored at `id`, in a status block. Ids are random, so that a second copy of the
-// addon in this process cannot mistake one for its own.
+// Finds or creates the ReadWindow whose id is stored in shared memory at `id`. Ids are random, so that a second copy of
+// the addon in this process cannot mistake one for its own.
 std::shared_ptr<ReadWindow> windowOf(void* id) {
   // Never freed: worker threads may outlive static destructors.
   static auto* mutex = new std::mutex;

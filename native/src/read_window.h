@@ -62,10 +62,11 @@ class alignas(64) ReadWindow {
     while (readers_.load() != kClosed) std::this_thread::yield();
   }
 
-  // The number of readers inside, and kClosed.
+  // The number of active readers, plus the flag kClosed while no new reader may enter.
   std::atomic<int32_t> readers_{kClosed};
   std::atomic<int64_t> highest_{0};
-  // A terminated worker may still be freeing its machine while its replacement runs.
+  // Serializes `open` and `close`, because a terminated worker may still be freeing its machine while its replacement
+  // runs.
   std::mutex workers_;
   void* state_ = nullptr;
   int64_t position_ = 0;
@@ -80,7 +81,7 @@ class WindowOwner {
     state_ = state;
   }
 
-  // The machine has applied `position` slots.
+  // Lets readers query the machine, which has applied `position` log slots.
   void publish(int64_t position, double logTimeMs) {
     if (!window_) return;
     position_ = position;

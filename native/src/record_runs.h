@@ -13,7 +13,8 @@ namespace synod {
 
 class RecordRuns {
  public:
-  // The words of a run are its session's index, its number of commands and the size of their replies in words.
+  // A run is a sequence of commands from one session. Three words describe it: the session's index, the number of
+  // commands and the size of their replies in words.
   static constexpr int32_t kRunWords = 3;
 
   // Binds the session table's ids and last applied numbers, and the buffer for runs.

@@ -57,8 +57,9 @@ export class GatheredCommands implements CommandBatch {
   }
 
   /**
-   * Adds consecutive commands of one session, starting with the record at `from`, whose request number is `number`.
-   * Returns the offset of the first record that does not continue the run or does not fit.
+   * Adds consecutive commands of one session to the batch, starting with the record at offset `from`, whose request
+   * number is `number`. Returns the offset of the first record that is not the session's next command or does not fit
+   * in the batch.
    */
   gather(from: number, end: number, place: number, number: number): number {
     const { words, offsets, lengths, sessions, numbers, places } = this;
@@ -70,7 +71,7 @@ export class GatheredCommands implements CommandBatch {
       const word = at >> 2;
       const size = words[word];
       const type = words[word + RECORD_TYPE_WORD];
-      // A malformed record ends the run, and the applier reports it.
+      // Stop at a malformed record. The applier, which calls this method, reports the error.
       if (type >>> RECORD_TYPE_SHIFT !== TYPE_COMMAND || size < COMMAND_HEADER_BYTES || size > end - at) break;
       if (words[word + COMMAND_SESSION_WORD] !== session) break;
       if (fromWords(words[word + COMMAND_NUMBER_LOW_WORD], type & COMMAND_NUMBER_HIGH_MASK) !== next) break;
@@ -130,7 +131,7 @@ export class ReplyRun implements Replies {
 export interface ReplyMemory {
   reply: Uint8Array;
   answer: Uint8Array;
-  /** Created when the first machine that takes batches needs it. */
+  /** The buffer for the replies to a batch. It is created when a machine with `applyBatch` first needs it. */
   run?: ReplyRun;
 }
 
@@ -146,7 +147,10 @@ export function isLength(length: number, capacity: number): boolean {
   return length >= 0 && length <= capacity && Number.isInteger(length);
 }
 
-/** Extends `digest` with one reply of `length` bytes at `word`. `seed` carries the reply's other attributes. */
+/**
+ * Mixes one reply into `digest` and returns the new digest. The reply has `length` bytes and starts at `words[word]`.
+ * `seed` holds any other attributes of the reply that the digest must cover.
+ */
 export function mixReply(digest: number, words: Int32Array, word: number, length: number, seed: number): number {
   let hash = Math.imul(digest ^ seed, 0x9e3779b1);
   const whole = length >> 2;

@@ -1,6 +1,7 @@
 /**
- * Checks the bytes that remote callers send to a `defineMachine` machine, before they reach the log. It does for them
- * what a typed handle does for its caller: it applies the command schema and adds a store-backed machine's routing key.
+ * Checks the payloads that remote callers send to a `defineMachine` machine, before they reach the log. Remote payloads
+ * get the same treatment as calls through a typed handle: commands are validated against the schema, and the routing
+ * key is added if the machine is store-backed.
  */
 import { readUtf8 } from '../api/calls.ts';
 import { type Codec, json } from '../api/codecs.ts';
@@ -64,14 +65,14 @@ export class CommandGate {
     return new Uint8Array(encode(key ?? tagOf(destination.key ?? ''), decoded.value));
   }
 
-  /** Returns the version that a command needs, or 0 if the machine does not say. */
+  /** Returns the machine version that a command needs, or 0 if the definition does not report one. */
   requiredVersion(payload: Uint8Array): number {
     if (this.#definition.requiredVersion === undefined) return 0;
     const decoded = this.#decode(payload, this.#split(payload).from);
     try {
       return (decoded && this.#definition.requiredVersion(decoded.value)) ?? 0;
     } catch {
-      // The command is malformed, which is for `apply` to deal with.
+      // The command is malformed. Let it through, so that the machine's `apply` handles it.
       return 0;
     }
   }

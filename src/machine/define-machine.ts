@@ -31,9 +31,15 @@ import { type StoreState, StoreTransaction, type StoreView } from './store-trans
 
 /** `Input` is the type that callers pass. It differs from `Command` if the schema has defaults or transforms. */
 interface CommonDefinition<Command, Input> {
-  /** Up to 64 characters. Directories, snapshots, backups and peers refuse a machine with another name. */
+  /**
+   * The machine's name, up to 64 characters. Data directories, snapshots, backups and peers reject a machine whose name
+   * differs from the one they recorded.
+   */
   name?: string;
-  /** A whole number, 0 by default. Each shard switches to it at one log position, once every member runs it. */
+  /**
+   * The machine's version: a whole number, 0 by default. Once every member runs this version, each shard switches to it
+   * at one position in its log.
+   */
   version?: number;
   /** Encodes commands, queries, replies and stored values. The default is `json`. */
   // biome-ignore lint/suspicious/noExplicitAny: reason: one codec for values of several types
@@ -58,9 +64,15 @@ export interface MachineDefinition<Command, Query, Reply, State, Input = unknown
   apply(state: State, command: Command, context: ApplyContext): Reply;
   /** Must not change the state. A throw fails this query alone. */
   query(state: State, query: Query, context: QueryContext): Reply;
-  /** For changing the shard count: yields the whole state as values, each with the routing key of its commands. */
+  /**
+   * Used when the number of shards changes. Yields the whole state as separate values, each paired with the routing key
+   * of the commands that use that value.
+   */
   exportByKey?(state: State, context: MachineContext): Iterable<readonly [key: string, value: unknown]>;
-  /** Adds a value of `exportByKey` to the state of a new shard. Add `context.shiftMs` to every log time in it. */
+  /**
+   * Adds a value that `exportByKey` yielded to the state of a new shard. Add `context.shiftMs` to every log time that
+   * the value contains.
+   */
   // biome-ignore lint/suspicious/noExplicitAny: reason: the value has the type that exportByKey gave it
   importByKey?(state: State, key: string, value: any, context: MachineContext & { shiftMs: number }): void;
 }
@@ -79,14 +91,14 @@ export interface StoreMachineDefinition<Command, Query, Reply, Input = unknown>
 export interface MachineContext {
   /** The shard's active version. It is lower than the machine's `version` until every member runs the new code. */
   readonly version: number;
-  /** The setting `machineOptions`. */
+  /** The value of the `machineOptions` setting. */
   // biome-ignore lint/suspicious/noExplicitAny: reason: its type is the user's
   readonly options: any;
 }
 
 export type QueryContext = MachineContext & Pick<ApplyContext, 'logTimeMs'>;
 
-/** Equal on every replica. */
+/** The context that `apply` receives. Its values are the same on every replica. */
 export interface ApplyContext extends MachineContext {
   /** Milliseconds of log time, which never goes backwards and is not calendar time. */
   readonly logTimeMs: number;
@@ -98,12 +110,15 @@ export interface Machine<Command, Query, Reply, State = unknown> extends Machine
   readonly definition: MachineDefinition<Command, Query, Reply, State>;
 }
 
-/** A schema that accepts anything says nothing about what callers should pass. */
+/** The command type that callers pass: the schema's input type, or `Command` if the schema accepts any input. */
 type CallerCommand<Command, Input> = unknown extends Input ? Command : Input;
 
 type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown> & { state?: unknown };
 
-/** The codec's own message differs between Node.js versions. This text is digested, so it must never change. */
+/**
+ * The reply to a command that cannot be decoded. The codec's own message is not used, because it differs between
+ * Node.js versions. Replicas compare digests of their replies, so this text must never change.
+ */
 const UNREADABLE = encodeUtf8('The codec of the machine cannot read this command: write it with the same one.');
 const NOTHING = new Uint8Array(0);
 const OPTIONS =
@@ -138,7 +153,8 @@ export function defineMachine(
   const { codec = json } = definition;
   return {
     definition,
-    // The engine may be another copy of this package, in which the codecs are other objects.
+    // The codec is reported by name, because the engine may come from another copy of this package, whose codec objects
+    // would not be identical to ours.
     codecName: isJsonCodec(codec) ? 'json' : codec === structured ? 'structured' : null,
     createMachine: (options) =>
       isStore ? new StoreMachine(definition, options) : new TypedMachine(definition, options),
@@ -163,7 +179,8 @@ function checkDefinition(definition: AnyDefinition): void {
     fail(`name must be a string of 1 to ${MACHINE_NAME_LENGTH_MAX} characters, not ${inspect(name)}`);
   if (!Number.isSafeInteger(version) || version < 0) fail(`version must be a whole number, not ${inspect(version)}`);
   if (command !== undefined && command?.['~standard'] === undefined) fail('command must be a Standard Schema');
-  // A definition for an earlier release has none of these three, and may keep helpers in other properties.
+  // A definition written for an earlier release has no name, version or state, and may keep helpers in extra
+  // properties, so it is not checked for misspelled options.
   if (name === undefined && version === 0 && state === undefined) return;
   for (const [option, value] of Object.entries(definition)) {
     if (OPTIONS.includes(option)) continue;
@@ -179,7 +196,10 @@ function deepFreeze(value: unknown): unknown {
   return value;
 }
 
-/** What both kinds of machine share: decoding, the deterministic context and the encoding of replies. */
+/**
+ * The base of TypedMachine and StoreMachine. It decodes commands, provides the deterministic context and encodes
+ * replies.
+ */
 abstract class ValueMachine {
   protected readonly definition: AnyDefinition;
   protected readonly codec: Codec<unknown>;
@@ -190,7 +210,7 @@ abstract class ValueMachine {
   readonly #groupId: number;
   /** Asks the leader to log its calendar time with each batch. */
   readonly usesCalendar = true;
-  /** No command of this machine begins with a kv opcode. */
+  /** True if no command of this machine can begin with a kv opcode. */
   readonly isDistinctFromKv: boolean;
 
   protected readonly options: unknown;
@@ -236,7 +256,8 @@ abstract class ValueMachine {
     if (value instanceof Promise) throw new TypeError('The machine returned a promise, but it must be synchronous.');
     try {
       const small = this.codec.encode === json.encode ? writeSmallJson(value) : undefined;
-      // Only a store-backed machine can refuse such a reply without stopping its shard.
+      // Reject a reply that JSON would not preserve. Only a store-backed machine does this, because in any other
+      // machine a throw stops the shard.
       if (small === undefined && this.definition.state === 'store' && isJsonCodec(this.codec))
         refuseJsonLoss(value, 'The reply');
       writeReply(reply, TYPED_OK, small ?? this.codec.encode(value));
@@ -292,7 +313,9 @@ export class TypedMachine extends ValueMachine implements StateMachine {
 
   *#prepareImage(): Generator<void> {
     const { chunks, loss } = yield* encodeState(this.state, this.codec);
-    // Earlier releases wrote such images silently. Always failing would let the log of such a program fill the disk.
+    // A snapshot that would lose data fails only if exactness is required. Earlier releases wrote such snapshots
+    // silently, and if they always failed now, the log of an existing program would never be truncated and would fill
+    // the disk.
     if (loss !== undefined && this.plainState.mustBeExact) throw new Error(loss);
     this.plainState.loss = loss;
     this.#image = chunks;
@@ -314,11 +337,14 @@ export class TypedMachine extends ValueMachine implements StateMachine {
   }
 }
 
-/** Has no image of its own: its state is in the kv machine that the sidecar attaches. */
+/**
+ * A machine defined with `state: 'store'`. Its own snapshot is empty, because its state is in the kv machine that the
+ * sidecar passes to `attachStore`.
+ */
 class StoreMachine extends ValueMachine implements StateMachine {
   #transaction = undefined as unknown as StoreTransaction;
 
-  /** A read-only view of the last command's routing key, for the invariants of `simulate`. */
+  /** A read-only view of the data under the last command's routing key. `simulate` uses it to check invariants. */
   get state(): StoreView {
     return this.#transaction.view();
   }

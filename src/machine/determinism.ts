@@ -14,7 +14,10 @@ interface Sources {
 
 const SOURCES = Symbol.for('synod.deterministicSources');
 
-/** Replaces the globals if this thread has not done so yet, and returns the switch that controls them. */
+/**
+ * Replaces `Date` and `Math.random` if this thread has not done so yet, and returns the object whose fields control the
+ * replacements.
+ */
 export function deterministicSources(): Sources {
   const globals = globalThis as typeof globalThis & { [SOURCES]?: Sources };
   const installed = globals[SOURCES];
@@ -35,7 +38,7 @@ export function deterministicSources(): Sources {
 
 /**
  * The sfc32 generator behind `Math.random()`. Its 128-bit state keeps commands, shards and clusters from sharing a
- * sequence. The sequence is part of the stored format too.
+ * sequence. The algorithm must never change, because replayed commands must get the same numbers.
  */
 export class WideRandom {
   readonly #state = new Int32Array(4);
@@ -61,7 +64,7 @@ export class WideRandom {
   }
 
   readonly next = (): number => {
-    // Most commands draw no number, so the seed is mixed only on demand.
+    // Most commands never ask for a random number, so the seed is mixed only at the first request.
     for (let round = 0; !this.#isMixed && round < 15; round++) this.#word();
     this.#isMixed = true;
     return ((this.#word() >>> 5) * 2 ** 26 + (this.#word() >>> 6)) / 2 ** 53;

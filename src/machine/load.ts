@@ -21,7 +21,7 @@ import { moduleUrl } from '../platform/module-url.ts';
 
 export type MachineFactory = MachineModule['createMachine'];
 
-/** A raw module declares its identity by exporting `name` and `version`. */
+/** A module that does not use `defineMachine` declares its identity by exporting `name` and `version`. */
 type Declared = { name?: unknown; version?: unknown; state?: unknown };
 type LoadedModule = Partial<MachineModule> &
   Declared & {
@@ -38,7 +38,10 @@ export interface HostingOptions {
   machineOptions?: unknown;
 }
 
-/** Exports of these names that have another type belong to the module, and are ignored. */
+/**
+ * Returns the machine's kind, name and version. A `name` or `version` export of an unexpected type is ignored, because
+ * the module may use it for something else.
+ */
 function identityOf(path: string, module: LoadedModule): MachineIdentity {
   if (KV_MACHINES.includes(path)) return { kind: 'kv', version: 0 };
   const { name, version } = module.default?.definition ?? module;
@@ -54,13 +57,13 @@ export interface MachineDescription {
   /** The argument of `defineMachine`; undefined for other machines. */
   definition: CallerDefinition | undefined;
   codecName?: MachineStatus['codec'] | undefined;
-  /** None of its commands can be mistaken for a kv command. */
+  /** True if no command of the machine can be mistaken for a kv command. */
   isDistinctFromKv: boolean;
-  /** Why its initial state would not survive a snapshot. */
+  /** The reason why the machine's initial state would not survive a snapshot, or undefined if it would. */
   stateProblem: string | undefined;
 }
 
-/** Loads a machine and reports what the engine checks before it opens a directory. */
+/** Loads a machine and returns the facts about it that the engine checks before it opens a data directory. */
 export async function describeMachine(path: string, machineOptions?: unknown): Promise<MachineDescription> {
   const create = await loadMachine(path);
   const module = await importModule(path);

@@ -21,11 +21,12 @@ import { GatheredCommands, ReplyRun } from './command-batch.ts';
 
 /** The maximum size of an image chunk: SYNOD_CHUNK_BYTES_MAX. */
 const CHUNK_BYTES = 1 << 21;
-/** Returned by `restore` while it has more to do: SYNOD_MORE. */
+/** The result of the native `restore` while it has more work to do (SYNOD_MORE in the C header). */
 const MORE = 1;
 const NOTHING = new Uint8Array(0);
 /**
- * Chunk buffers are reused. With a new one per image, thousands of small groups would keep the garbage collector busy.
+ * Snapshot chunk buffers that are free for reuse. If each snapshot allocated its own, thousands of small groups would
+ * keep the garbage collector busy.
  */
 const idleChunks: Uint8Array[] = [];
 
@@ -39,7 +40,9 @@ const RUNS = 5;
 const SHARE = 6;
 const NUMBERS = 7;
 
-/** Serves the single commands of all machines in this thread. */
+/**
+ * The batch and reply buffers that `apply` uses for a single command. All native machines of this thread share them.
+ */
 let single: { batch: GatheredCommands; replies: ReplyRun } | undefined;
 
 export class NativeMachine implements StateMachine {
@@ -51,7 +54,7 @@ export class NativeMachine implements StateMachine {
   #batch: CommandBatch | undefined;
   #replies: Replies | undefined;
 
-  /** The serial number of the most recent image. */
+  /** The serial number of the most recent snapshot. */
   #image = 0;
 
   constructor(addon: MachineBinding, state: NativeMachineState) {
@@ -60,7 +63,10 @@ export class NativeMachine implements StateMachine {
     this.#numbers[DUE] = Number.POSITIVE_INFINITY;
   }
 
-  /** The value is updated whenever commands are applied. */
+  /**
+   * Returns the fraction of the machine's memory limit that is in use. The addon updates the value whenever commands
+   * are applied.
+   */
   memoryShare(): number {
     return this.#numbers[SHARE];
   }
@@ -70,7 +76,10 @@ export class NativeMachine implements StateMachine {
     this.#addon.machineShare(this.#state, windowId);
   }
 
-  /** Must be called after each slot, before any of its replies leaves the worker. */
+  /**
+   * Makes the current state visible to readers on application threads. Must be called after each log slot is applied,
+   * before any reply of that slot leaves the worker.
+   */
   publish(appliedSlots: number, logTimeMs: number): void {
     this.#addon.machinePublish(this.#state, appliedSlots, logTimeMs);
   }
@@ -92,14 +101,18 @@ export class NativeMachine implements StateMachine {
   }
 
   /**
-   * Must be called before `applyRuns`. It shares the session ids and last request numbers, which the addon reads and
-   * advances, a buffer for runs, and the prefix of commands that belong to another machine.
+   * Must be called before `applyRuns`. It gives the addon access to the session ids, to each session's last request
+   * number (which the addon advances), and to an output buffer that describes each run of consecutive commands from one
+   * session. Commands that start with the prefix `mark` belong to another machine.
    */
   bindSessions(ids: Int32Array, last: Float64Array, runs: Int32Array, mark: Uint8Array): void {
     this.#addon.machineBindSessions(this.#state, ids, last, runs, mark);
   }
 
-  /** Applies a value's consecutive commands from byte `from`, and returns the offset at which it stopped. */
+  /**
+   * Applies consecutive commands of a chosen log value, starting at byte `from`, and returns the offset at which it
+   * stopped.
+   */
   applyRuns(batch: CommandBatch, replies: Replies, from: number, end: number, digest: number): number {
     if (batch !== this.#batch || replies !== this.#replies) this.#bind(batch, replies);
     const numbers = this.#numbers;
@@ -110,12 +123,12 @@ export class NativeMachine implements StateMachine {
     return next;
   }
 
-  /** The digest after the last `applyRuns`. */
+  /** The digest of the replies after the last call of `applyRuns`. */
   get digest(): number {
     return this.#numbers[DIGEST];
   }
 
-  /** The number of runs that the last `applyRuns` produced. */
+  /** The number of runs (sequences of consecutive commands from one session) that the last `applyRuns` applied. */
   get runs(): number {
     return this.#numbers[RUNS];
   }
@@ -146,15 +159,16 @@ export class NativeMachine implements StateMachine {
 
   query(query: Command, reply: Reply): void {
     const { bytes, offset, length, logTimeMs } = query;
-    const target = reply.offset === 0 ? reply.bytes : reply.bytes.subarray(reply.offset); // reason: the engine's begin at 0
+    // reason: the engine's reply buffers have offset 0, so its queries allocate nothing
+    const target = reply.offset === 0 ? reply.bytes : reply.bytes.subarray(reply.offset);
     const result = this.#addon.machineQuery(this.#state, bytes, offset, length, logTimeMs, target, reply.capacity);
     if (result < 0) throw failure('query', result);
     reply.length = result;
   }
 
   /**
-   * Answers query records until one fails or does not fit, advances `places`, and returns the number answered. `answer`
-   * is a scratch buffer for one reply.
+   * Answers consecutive query records until one fails or its reply does not fit, and returns the number answered.
+   * `places` holds the read and write offsets, which are advanced. `answer` is a scratch buffer for one reply.
    */
   queryRun(
     queries: Uint8Array,

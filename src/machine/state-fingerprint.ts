@@ -1,11 +1,12 @@
 /**
- * A hash of a plain state, by which replicas compare their states. It depends on values and their order, but not on
- * which equal objects are shared: a restored replica has copies of the constants that other replicas refer to.
+ * Hashes the JavaScript state of a `defineMachine` machine, so that replicas can compare their states. The hash depends
+ * on values and their order, but not on object identity, because a restored replica has copies of constants that other
+ * replicas share by reference.
  */
 import type { Fingerprint } from '../api/state-machine.ts';
 import { bytesOfView, OBJECT, type StateVisitor, walkState } from './state-walk.ts';
 
-/** The hash of a container with more members is remembered, in case the container is referenced again. */
+/** The hash of a container with more than this many members is cached, in case the container is referenced again. */
 const REHASHED_SIZE_MAX = 16;
 /** This many bytes or characters count as one value when the cost of a walk is estimated. */
 const BYTES_PER_VALUE = 32;
@@ -19,15 +20,23 @@ function mix(hash: number, word: number): number {
 }
 
 class Hasher implements StateVisitor {
-  /** A class instance or function was found. Its contents are unknown, so the state cannot be compared. */
+  /**
+   * Set when a class instance or a function is found. Its contents cannot be hashed, so the state cannot be compared.
+   */
   isDone = false;
   hash = 0;
   bytes = 0;
-  /** The open containers, the hash before each, and how many of them are in `#known`. */
+  /**
+   * `#open` is the stack of containers being visited, and `#outer` holds the hash from before each was entered. The
+   * first `#knownDepth` of these containers have an entry in `#known`.
+   */
   readonly #open: object[] = [];
   readonly #outer: number[] = [];
   #knownDepth = 0;
-  /** The hashes of large and nested containers. An open one has 0, which ends a cycle. */
+  /**
+   * The cached hashes of containers that are large or hold other containers. A container that is still being visited
+   * has the hash 0, which stops the walk from following a cycle.
+   */
   readonly #known = new Map<object, number>();
   #key: string | undefined;
 
@@ -55,7 +64,7 @@ class Hasher implements StateVisitor {
   }
 
   primitive(value: unknown): void {
-    // The JSON snapshots of earlier releases dropped such properties.
+    // Skip properties whose value is undefined, because the JSON snapshots of earlier releases dropped them.
     if (value === undefined && this.#key !== undefined) return;
     this.#begin(typeof value === 'number' ? 1 : typeof value === 'string' ? 2 : 3);
     if (typeof value === 'number') this.#number(value);

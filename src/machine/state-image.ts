@@ -17,7 +17,7 @@ const MARK = new TextEncoder().encode('\0synod.state.1\0');
 
 export interface StateImage {
   chunks: Uint8Array[];
-  /** Set if the restored state will differ: it says why. */
+  /** Set if restoring the snapshot will not reproduce the state exactly. The text gives the reason. */
   loss?: string;
 }
 
@@ -27,7 +27,7 @@ export const isJsonCodec = (codec: Codec<unknown>): boolean =>
 
 export const isBuiltinCodec = (codec: Codec<unknown>): boolean => isJsonCodec(codec) || codec === structured;
 
-/** Encodes `state` in steps. Throws if neither the binary format nor the codec can. */
+/** Encodes `state`, yielding between steps. Throws if neither the binary format nor the codec can encode it. */
 export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<void, StateImage> {
   if (isJsonCodec(codec)) {
     const text = new JsonWriter();
@@ -46,7 +46,7 @@ export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<v
   return { chunks: own ?? [MARK, ...binary.chunks] };
 }
 
-/** Returns the codec's image, or undefined if it does not decode to an equal state. */
+/** Encodes `state` with the codec and returns the chunks, or undefined if they do not decode to an equal state. */
 function* encodeExactly(state: unknown, codec: Codec<unknown>): Generator<void, Uint8Array[] | undefined> {
   try {
     const image = codec.encode(state).slice();
@@ -59,7 +59,10 @@ function* encodeExactly(state: unknown, codec: Codec<unknown>): Generator<void, 
   }
 }
 
-/** A custom codec may know the user's classes. JSON flattens them, as in earlier releases. */
+/**
+ * Encodes a state that the binary format cannot store, using the machine's codec. A custom codec may preserve the
+ * user's classes. JSON turns them into plain objects, as in earlier releases, and the result then reports the loss.
+ */
 function* encodeUnstorable(state: unknown, codec: Codec<unknown>, what: string): Generator<void, StateImage> {
   const exact = isBuiltinCodec(codec) ? undefined : yield* encodeExactly(state, codec);
   if (exact !== undefined) return { chunks: exact };
@@ -86,7 +89,7 @@ function inChunks(image: Uint8Array): Uint8Array[] {
   return chunks;
 }
 
-/** Yields between steps, and returns the state. */
+/** Decodes a snapshot and returns the state, yielding between steps. */
 export function* decodeState(image: Iterable<Uint8Array>, codec: Codec<unknown>): Generator<void, unknown> {
   const chunks: Uint8Array[] = [];
   for (const chunk of image) {

@@ -7,7 +7,10 @@ const HOLE = Symbol('hole');
 interface OpenContainer {
   value: object;
   kind: number;
-  /** The values still to read. Objects and maps have two per entry, and `key` holds the first. */
+  /**
+   * The number of values still to read for this container. Objects and maps have two per entry, and `key` holds an
+   * entry's key until its value is read.
+   */
   left: number;
   key: unknown;
 }
@@ -26,7 +29,7 @@ class StateReader {
     return this.#at === this.#bytes.length;
   }
 
-  /** Returns true if values remain. */
+  /** Reads up to VALUES_PER_STEP values. Returns true if more may remain. */
   step(): boolean {
     const open = this.#open;
     for (let i = 0; i < VALUES_PER_STEP; i++) {
@@ -82,7 +85,8 @@ class StateReader {
       case 'h':
         return HOLE;
       default: {
-        // A view is numbered before its buffer.
+        // Reserve the object's reference index before reading it, because the writer numbers a typed array before its
+        // underlying buffer.
         const index = this.#objects.push(this) - 1;
         this.#objects[index] = this.#readObject(tag);
         return this.#objects[index];

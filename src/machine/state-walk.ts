@@ -18,7 +18,7 @@ export interface StateVisitor {
   readonly isDone: boolean;
   primitive(value: unknown): void;
   leaf(value: object): void;
-  /** An array has no element at this index. */
+  /** Called for a missing element of a sparse array. */
   hole(): void;
   /** Returns false to skip the members of a container. `close` is then not called. */
   open(value: object, kind: number, size: number): boolean;
@@ -33,7 +33,7 @@ class Frame {
   /** The items of an array or set, the property names of an object, or the keys of a map. */
   items: readonly unknown[] = [];
   mapValues: readonly unknown[] = [];
-  /** A map has two positions per entry. */
+  /** The position of the next member to visit. A map has two positions per entry, for the key and the value. */
   at = 0;
   end = 0;
 }
@@ -86,7 +86,7 @@ class Walk {
     return frame;
   }
 
-  /** Returns true if values remain. */
+  /** Visits up to VALUES_PER_STEP values. Returns true if more may remain. */
   step(): boolean {
     const visitor = this.#visitor;
     for (let left = VALUES_PER_STEP; left > 0; left--) {
@@ -111,7 +111,7 @@ class Walk {
   }
 }
 
-/** Yields between steps, and returns the number of values below `state`. */
+/** Visits every value in `state`, yielding between steps, and returns the number of values nested in it. */
 export function* walkState(state: unknown, visitor: StateVisitor): Generator<void, number> {
   const walk = new Walk(visitor);
   walk.visit(state);

@@ -14,12 +14,12 @@ import { SHORT_LENGTH } from '../base/utf8.ts';
 import { ARRAY, bytesOfView, OBJECT, type StateVisitor } from './state-walk.ts';
 
 export const CHUNK_BYTES = 1 << 18;
-/** The order is part of the format. */
+/** The buffer and view types that can be stored. Snapshots refer to them by index, so the order must not change. */
 export const VIEW_TYPES = [
   ...[ArrayBuffer, DataView, Buffer, Int8Array, Uint8ClampedArray, Int16Array, Uint16Array, Int32Array, Uint32Array],
   ...[Float32Array, Float64Array, BigInt64Array, BigUint64Array, Uint8Array],
 ] as const;
-/** The tags of containers, by the kinds of machine/state-walk. */
+/** The tag characters for arrays, sets, objects and maps, indexed by the kind constants of machine/state-walk. */
 export const CONTAINER_TAGS = 'aeom';
 
 /** The `structured` codec refuses deeper values. */
@@ -69,7 +69,10 @@ class ChunkWriter {
 /** Finds objects that are referenced more than once. */
 class SeenObjects {
   readonly #sets = [new Set<object>()];
-  /** Built at the first repetition, because most states have none and a `Set` is faster to fill. */
+  /**
+   * Maps each object to its index. It is built only when the first repeated object is found, because most states have
+   * none and a `Set` is faster to fill.
+   */
   readonly #indices: Map<object, number>[] = [];
   #count = 0;
 
@@ -101,7 +104,7 @@ class SeenObjects {
   }
 }
 
-/** Writes the bytes of `JSON.stringify`, and gives up at the first value that they would not restore exactly. */
+/** Writes the same bytes as `JSON.stringify`, but stops at the first value that JSON would not restore exactly. */
 export class JsonWriter extends ChunkWriter implements StateVisitor {
   isDone = false;
   readonly #seen = new SeenObjects();
@@ -169,12 +172,15 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
   isDone = false;
   /** Describes the value that could not be written, at which the walk ended. */
   unstorable: string | undefined;
-  /** The `structured` codec cannot read the output. */
+  /** True if the output uses features that the `structured` codec cannot read. */
   isExtended = false;
   hasReferences = false;
   readonly #seen = new SeenObjects();
   readonly #buffers = new Set<object>();
-  /** The buffers that several values use. If the walk adds one, it must be repeated with a new writer. */
+  /**
+   * The `ArrayBuffer`s that several values in the state share. If a walk adds a buffer to this set, the caller must
+   * repeat the walk with a new writer that is given the set.
+   */
   readonly sharedBuffers: Set<object>;
   #depth = 0;
 
@@ -247,7 +253,7 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
     else this.#refuse(`a ${typeof value}`);
   }
 
-  /** Writes a reference and returns true if the object was written before. */
+  /** If the object was written before, writes a reference to it and returns true. */
   #isRepeated(value: object): boolean {
     const index = this.#seen.add(value);
     if (index < 0) return false;
@@ -271,7 +277,10 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
     this.#tag('h');
   }
 
-  /** A `Buffer` does not count, because unrelated ones share Node's pool. */
+  /**
+   * True if `value` is a view of an `ArrayBuffer` that other values in the state also use. A Node.js `Buffer` never
+   * counts, because unrelated buffers share Node's allocation pool.
+   */
   #isSharingView(value: object, prototype: unknown): boolean {
     const buffer = ArrayBuffer.isView(value) ? value.buffer : value;
     if (!(buffer instanceof ArrayBuffer) || prototype === Buffer.prototype || viewTypeOf(prototype) < 0) return false;

@@ -48,13 +48,19 @@ const WRITE_BYTES_MAX = PAYLOAD_BYTES_MAX - 4 * KEY_BYTES_MAX;
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 const TTL_MS_MAX = 2 ** 40;
-/** The kv version that has ranges and atomic commands. It is fixed, because replaying must give the same state. */
+/**
+ * The command that upgrades the kv machine to version 2, which adds ranges and atomic commands. The version must not
+ * change, because replaying the log must give the same state.
+ */
 const UPGRADE = encodeUpgrade(2);
 /** Up to this many pending writes are searched without an index. */
 const SEARCHED_WRITES_MAX = 8;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** The machines of a thread share these buffers, because no call outlives a command. */
+/**
+ * Creates the request and reply buffers for calls to the kv machine. All machines of a thread share them, because they
+ * are only used while one command is applied.
+ */
 function makeBuffers() {
   const bytes = new Uint8Array(2 * PAYLOAD_BYTES_MAX);
   const request = { ...emptyCommand(), bytes, words: new Int32Array(bytes.buffer) };
@@ -80,17 +86,20 @@ export class StoreTransaction implements StoreState {
   readonly #codec: Codec<unknown>;
   readonly #isJson: boolean;
   readonly #buffers = (buffers ??= makeBuffers());
-  /** The first `#count` are pending. The objects are reused. */
+  /** The first `#count` entries are the pending writes. The entry objects are reused between commands. */
   readonly #writes: Write[] = [];
   #count = 0;
   /** The position of each name in `#writes`, once there are many. */
   #index: Map<string, number> | undefined;
-  /** `{routing key}`, in the first `#prefixLength` bytes. */
+  /** The first `#prefixLength` bytes hold the prefix of this transaction's keys: the routing key in braces. */
   #prefix = new Uint8Array(32);
   #prefixLength = 0;
   #isWritable = false;
   #writesAtOnce = false;
-  /** Reset when the kv machine is restored, because the image may predate the upgrade. */
+  /**
+   * True once the upgrade command has been applied to the kv machine. It is reset when that machine is restored,
+   * because the snapshot may predate the upgrade.
+   */
   isUpgraded = false;
 
   constructor(kv: StateMachine, codec: Codec<unknown>) {
@@ -121,7 +130,10 @@ export class StoreTransaction implements StoreState {
     this.#index = undefined;
   }
 
-  /** Drops the pending writes, which are either committed or rejected by now. */
+  /**
+   * Returns a read-only view of the current routing key's data. Pending writes are dropped, because by now they have
+   * been committed or rejected.
+   */
   view(): StoreView {
     this.#forgetWrites();
     this.#isWritable = false;
@@ -165,7 +177,10 @@ export class StoreTransaction implements StoreState {
     return entries.slice(0, limit).map(([key, value]) => ({ key, value: this.#decodeEntry(key, value) as Value }));
   }
 
-  /** Reads pages until `count` entries are found. A kv machine that was never upgraded has no ranges. */
+  /**
+   * Queries the keys with `prefix` page by page until `count` entries are found. The result is empty if the kv machine
+   * was never upgraded, because it then rejects range queries.
+   */
   #range(prefix: Uint8Array, count: number): Map<string, Uint8Array> {
     const { words, bytes } = this.#buffers.reply;
     const found = new Map<string, Uint8Array>();
@@ -191,7 +206,7 @@ export class StoreTransaction implements StoreState {
     if (options !== undefined) checkOptions('put', options, 'ttlMs');
     if (ttlMs !== undefined && !(Number.isInteger(ttlMs) && ttlMs > 0 && ttlMs <= TTL_MS_MAX))
       throw new RangeError(`Invalid ttlMs: expected a positive whole number of milliseconds, got ${ttlMs}.`);
-    // A codec may return its argument or reuse a buffer.
+    // The encoded bytes are copied, because a codec may return its argument or reuse a buffer.
     this.#write(name, this.#isJson ? storedJson(value) : new Uint8Array(this.#codec.encode(value)), ttlMs ?? 0);
   }
 
@@ -218,7 +233,10 @@ export class StoreTransaction implements StoreState {
     this.#isWritable = true;
   }
 
-  /** Runs `visit` on each routing key that has data. Its writes apply at once, and have no total limit. */
+  /**
+   * Calls `visit` for each routing key that has data. Writes made by `visit` are applied immediately, so their total
+   * size is not limited.
+   */
   forEachKey(visit: (key: string) => void, time: Pick<Command, 'logTimeMs'>): void {
     const { words, bytes } = this.#buffers.reply;
     const keyAt = PAGE_HEADER_BYTES + ENTRY_HEADER_BYTES;

@@ -11,7 +11,7 @@ export function storedJson(value: unknown): Uint8Array | number {
   const small = writeSmallJson(value);
   if (small !== undefined) return copyBytes(small, 0, small.length);
   const text = JSON.stringify(value) as string | undefined;
-  // The codec throws its usual error.
+  // JSON cannot represent this value, so call the codec, which throws its usual error.
   if (text === undefined) return json.encode(value);
   refuseJsonLoss(value, 'The value');
   return encodeUtf8(text);

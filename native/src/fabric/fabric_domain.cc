@@ -14,9 +14,9 @@ namespace {
 
 constexpr int kErrorAvailable = 259;  // FI_EAVAIL
 constexpr int kWaitMs = 100;
-constexpr long kPauseUs = 200;       // between iterations while the owners do their own polling
+constexpr long kPauseUs = 200;       // the pause while the threads that own the links poll them
 constexpr long kShortPauseUs = 20;   // right after work, if the provider has no wait descriptor
-constexpr long kLongPauseUs = 1000;  // the same, after a period without work
+constexpr long kLongPauseUs = 1000;  // after an idle period, if there is no wait descriptor
 constexpr int kQuietTurns = 500;
 
 struct Choice {
@@ -161,7 +161,7 @@ void FabricDomain::waitForWork(const std::vector<std::shared_ptr<FabricLink>>& l
     if (fd == FabricLink::kMustNotWait) return isArmed ? void() : pauseUs(kPauseUs);
     if (fd >= 0 && count < 64) fds[count++] = {fd, POLLIN, 0};
   }
-  // The owners are awake and do their own polling. This thread only ensures progress while an owner is busy.
+  // The threads that own the links are awake and poll them. This thread only ensures progress while they are busy.
   if (!isArmed && !links.empty()) pauseUs(kPauseUs);
   ::poll(fds, count, kWaitMs);
   uint64_t nudges;

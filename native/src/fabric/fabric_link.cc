@@ -17,8 +17,8 @@ double nowMs() {
   return now.tv_sec * 1e3 + now.tv_nsec / 1e6;
 }
 
-// The released position and its complement. The complement detects a torn write, because eight bytes can arrive in two
-// halves.
+// A flow-control message: the stream position up to which the receiver has read, and its bitwise complement. The
+// complement detects a torn write, because eight bytes can arrive in two halves.
 struct Credit {
   uint64_t released, inverse;
 };
@@ -102,7 +102,8 @@ int64_t FabricLink::poll(uint8_t* target, uint64_t size) {
   std::lock_guard<std::mutex> lock(mutex_);
   if (isClosed_ || memory_ == nullptr) return -ENOTCONN;
   progress();
-  // Doorbells arrive in order on a connection, so the first `arrivals_` bursts have landed.
+  // Each message (burst) raises a completion at the receiver. On a connection these arrive in order, so the first
+  // `arrivals_` messages are fully written.
   const uint64_t arrived = domain_->hasConnections() ? arrivals_ : 0;
   const int64_t filled = reader_.poll(target, size, arrived, false);
   if (filled < 0) return fail(static_cast<int>(filled));
@@ -268,8 +269,8 @@ void FabricLink::close() {
   if (waker_) waker_->release();
 }
 
-// If the fence is not proven, the address range stays reserved and inaccessible, so that a late write cannot hit reused
-// memory.
+// Frees the mailbox memory. Unless the startup test proved that a closed link blocks the peer's writes, the address
+// range stays reserved and inaccessible, so that a late write cannot hit reused memory.
 void FabricLink::giveUpMemory() {
   if (memory_ == nullptr) return;
   if (domain_->fence() == FenceProof::kProven) {

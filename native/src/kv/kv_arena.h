@@ -115,7 +115,8 @@ class KvArena {
     return 0;
   }
 
-  // A block from the extents, after merging if that is worth a pass over all free blocks; otherwise 0.
+  // Allocates a block from the free extents, or returns 0. If none fits and enough memory is idle, it first merges the
+  // free blocks into extents.
   int32_t reuse(int32_t size) {
     const int32_t block = takeExtent(size);
     if (block != 0 || idle_ < kIdleWordsMin || idle_ < end_ / 8) return block;
@@ -158,7 +159,7 @@ class KvArena {
   int64_t end_ = kFirstBlock;
   // The first free block of each size class. Word 1 of a free block links to the next.
   int32_t free_[kFineClasses] = {};
-  // Words in those lists, without the ones that came with an image.
+  // The number of words in the free lists, not counting blocks loaded from a snapshot.
   int64_t idle_ = 0;
   // First extent of each list. No list above `top_` has one.
   int32_t extents_[kFineClasses] = {};

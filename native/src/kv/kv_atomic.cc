@@ -40,7 +40,7 @@ enum ItemKind : int32_t {
 
 constexpr int32_t kGuard = 0x40;
 constexpr int32_t kNot = 0x80;
-// Version 2 accepts this kind and gives it no result.
+// An item kind that has no operation. Kv version 2 accepts it and produces no result for it.
 constexpr int32_t kUnusedKind = 4;
 constexpr int32_t kSequenceBytes = 14;
 constexpr int32_t kClaimBytesMax = 60000;
@@ -308,14 +308,14 @@ void KvAtomic::operate() {
   operateOn(find());
 }
 
-// False if `ttl` names a lease that is not alive, or if the key is the record of a lease itself.
+// False if `ttl` refers to a lease and either that lease is missing or expired, or the key itself represents a lease.
 bool KvAtomic::mayBind(double ttl, const Text& key) const {
   if (ttl >= kTtlKept || ttl < -kLeaseIdMax) return true;
   const int32_t lease = records_.findLease(-ttl);
   return lease != 0 && !records_.isExpired(lease, logTimeMs_) && !isLeaseKey(key);
 }
 
-// The expiry to store for a TTL. kTtlKept gives `kept`.
+// Converts a TTL to the expiry stored with the key. Returns `kept` if the TTL is kTtlKept.
 double KvAtomic::expiry(double ttl, double kept) const {
   if (ttl == kTtlKept) return kept;
   return ttl > 0 ? logTimeMs_ + ttl : ttl;
@@ -365,7 +365,7 @@ void KvAtomic::claim() {
   answer(kOk, 0, false);
 }
 
-// Parks a job that a later/ key delays, so that no further claim has to pass over it.
+// If the job has a later/ key, hides the job until that key's expiry, so that later claims need not scan past it.
 bool KvAtomic::parkIfDelayed(KvJobScan* jobs, int32_t waiting) {
   KvStore& store = records_.store;
   const int32_t later = jobs->find("later/");
@@ -385,7 +385,8 @@ bool KvAtomic::parkIfDelayed(KvJobScan* jobs, int32_t waiting) {
 void KvAtomic::entry(int32_t block, int32_t skipped) {
   const KvStore& store = records_.store;
   if (block == 0) return answer(kNotFound, 0, false);
-  // The value follows the key in the block, and the word before the key makes room for KEY_LENGTH.
+  // The key and value are copied together with the word before the key, which is then overwritten with KEY_LENGTH in
+  // the reply.
   const int32_t* from = store.key(block).words + skipped - 1;
   const Text value = store.value(block);
   const int64_t word = (reply_->length + kResultBytes) / 4;
@@ -570,7 +571,7 @@ void KvAtomic::clear() {
   for (; isInside(block) && count < most; block = store.keys.block()) {
     const bool isLease = isLeaseKey(store.key(block));
     remove(block, KvStore::hashOf(store.key(block)));
-    // Removing the keys of a lease moves the position in the index.
+    // Removing a lease also removes its keys, which moves the index cursor, so seek again.
     if (isLease) store.seekKey(items_.key);
     count += 1;
   }

@@ -43,7 +43,7 @@ class KvImage final : public BlockWatcher {
   }
 
   KvStore& store_;
-  // The revision at the start. A key with a higher one has changed since.
+  // The machine's revision when the snapshot began. A key with a higher revision has changed since then.
   const double revision_;
   Words history_;
   size_t historyRead_ = 0;
@@ -54,7 +54,8 @@ class KvImage final : public BlockWatcher {
   int64_t bytesKept_ = 0;
   // The last key that was read; empty before the first.
   std::string last_;
-  // The first key that may be unchanged and unread. Earlier keys were read, copied aside or written later.
+  // The key at which the scan resumes. Every smaller key has been read, was copied before a change, or was written
+  // after the snapshot began.
   std::string next_;
   bool isStoreRead_ = false;
 };

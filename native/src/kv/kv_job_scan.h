@@ -97,7 +97,8 @@ class KvJobScan {
   }
 
   KvRecords& records_;
-  // The parked key of the current job. Its tail is the wait/ key at which the scan continues.
+  // The reserved key under which the current job would be hidden. It ends with the job's wait/ key, at which the scan
+  // continues.
   int32_t parked_[kParkedWords + kKeyBytesMax / 4 + 2] = {kReservedWord, reservedWord(kReservedParked)};
   int32_t sibling_[kKeyBytesMax / 4 + 2] = {};
   const int32_t prefixLength_;

@@ -31,7 +31,8 @@ constexpr char kUpgradeKey[] = "synod.kv.version";
 constexpr int32_t kUpgradeKeyBytes = sizeof(kUpgradeKey) - 1;
 constexpr int32_t kUpgradeVersion = 2;
 constexpr int32_t kLatestVersion = 3;
-// Reply space reserved for each later command of a run: its length and the longest reply that is written unchecked.
+// The reply space reserved for each remaining command inside a RUN command: the length word and the longest reply that
+// is written without a capacity check.
 constexpr int64_t kRunReserveBytes = 32;
 // The word offsets of the first item of an ATOMIC command and of its key.
 constexpr int32_t kFirstItem = 4;
@@ -281,7 +282,8 @@ class KvMachine {
     return once_.keepRun(words, *reply);
   }
 
-  // Any other command is malformed. A nested upgrade to version 3 would bypass the version gate.
+  // Applies an upgrade command, and answers any other command as malformed. An upgrade to version 3 inside another
+  // command is rejected, because it would bypass the check that all members support that version.
   bool upgrade(const Parsed& command, bool isNested, Reply* reply) {
     const bool isLatest = command.words[1] == kLatestVersion && !isNested;
     const bool isUpgrade = command.length == kHeaderBytes + kUpgradeKeyBytes && command.op == kUpgrade &&
@@ -364,8 +366,8 @@ class KvMachine {
   KvAtomic atomic_{&records_};
   KvRange range_{&records_};
   KvOnce once_{&records_};
-  // The snapshot in progress after the first upgrade. Before it, a snapshot is `dumpHead_` followed by the store's
-  // view.
+  // The snapshot in progress of an upgraded machine. A machine that was never upgraded writes `dumpHead_` and a dump of
+  // the store's memory instead.
   std::unique_ptr<KvImage> image_;
   int32_t dumpHead_[kDumpHeadWords] = {};
   bool isDumpBegun_ = true;

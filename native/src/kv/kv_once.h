@@ -19,7 +19,8 @@ class KvOnce {
 
   explicit KvOnce(KvRecords* records) : records_(*records) {}
 
-  // True for a ONCE command that has a retention and wraps a command without an id.
+  // True if a ONCE command is valid: its retention time is positive, and the wrapped command has no idempotency key of
+  // its own.
   static bool isOnce(const int32_t* words, int32_t length, bool isLatest) {
     if (length <= kHeaderBytes || (words[0] & 0xff) != kOnceOp || words[1] <= 0) return false;
     const int32_t inner = words[kHeaderBytes / 4] & 0xff;
@@ -60,13 +61,14 @@ class KvOnce {
     return true;
   }
 
-  // Stores the reply to the command that `find` did not know. Returns false if memory is exhausted.
+  // Stores the reply to the command for which `find` just returned false. Returns false if memory is exhausted.
   bool keep(const Reply& reply, double expiryMs) {
     if (head_[0] != 0 && reply.words[0] == kMalformed) return true;
     return store(KvStore::keyOf(key_, sizeof(key_)), head_, head_[0] == 0 ? 0 : kHeadWords, reply, expiryMs);
   }
 
-  // Answers a run that must not be applied. Returns false if the run is new and its deadline has not passed.
+  // Answers a RUN command that is a duplicate, was superseded or has expired. Returns false if the command is new and
+  // must be applied.
   bool findRun(const int32_t* words, double logTimeMs, Reply* reply) {
     memcpy(runKey_ + 2, words + 2, 16);
     runKey_[6] = (words[0] >> 8) & 0xff;
@@ -86,7 +88,7 @@ class KvOnce {
     return false;
   }
 
-  // Stores the reply to the run that `findRun` let through. Returns false if memory is exhausted.
+  // Stores the reply to the RUN command for which `findRun` just returned false. Returns false if memory is exhausted.
   bool keepRun(const int32_t* words, const Reply& reply) {
     return store(KvStore::keyOf(runKey_, sizeof(runKey_)), words + 6, kNumberWords, reply, runExpiryMs_);
   }
@@ -95,7 +97,8 @@ class KvOnce {
   static constexpr int64_t kReplyBytesMax = 1 << 16;
   static constexpr int32_t kRunCommandsMax = 256;
   static constexpr double kDurationMax = 4503599627370496.0;
-  // No reply starts with this word.
+  // The first word of a record that has a fingerprint. No reply starts with this value, so such records can be told
+  // from plain replies.
   static constexpr int32_t kFingerprinted = 0x80;
   static constexpr int32_t kHeadWords = 3;
   static constexpr int32_t kNumberWords = 2;
@@ -128,10 +131,10 @@ class KvOnce {
   }
 
   KvRecords& records_;
-  // The keys of the current command and the current run.
+  // The reserved keys that store the replies to the current ONCE or IDEMPOTENT command and to the current RUN command.
   int32_t key_[6] = {kReservedWord, reservedWord(kReservedId)};
   int32_t runKey_[7] = {kReservedWord, reservedWord(kReservedRun)};
-  // What precedes the reply in the record. The first word is 0 for ONCE.
+  // The fingerprint header that is stored before the reply. Its first word is 0 for a ONCE command, which has none.
   int32_t head_[kHeadWords] = {};
   double runExpiryMs_ = 0;
 };

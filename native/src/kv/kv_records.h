@@ -58,7 +58,8 @@ class KvRecords {
   double deadline(int32_t block) const {
     const double expiry = store.expiry(block);
     if (expiry >= 0) return expiry == 0 ? kNever : expiry;
-    // Nothing is due at log time 0, which a restored machine is given.
+    // The deadline is at least 1 so that no key expires at log time 0, with which the machine is called after a
+    // restore.
     if (expiry < -kLeaseIdMax) return std::max(1.0, expiry - kCalendarBase - calendarOffset);
     const int32_t lease = findLease(-expiry);
     return lease == 0 ? 0 : deadline(lease);
@@ -111,7 +112,8 @@ class KvRecords {
     }
   }
 
-  // Removes a key under the current revision. An expired parked key moves back, and a lease takes its keys with it.
+  // Removes a key without advancing the revision. If a parked (hidden) key expires, its value returns to the original
+  // key. Removing a lease also removes the keys bound to it.
   void forget(int32_t block, int32_t hash, Change kind) {
     history.add(kind, revision, store.key(block), Text{nullptr, 0});
     const double lease = leaseOf(block);
@@ -138,7 +140,8 @@ class KvRecords {
   void elapse(double logTimeMs) {
     for (int32_t i = 0; i < kExpiriesMax && dueMs() <= logTimeMs; i++) {
       const int32_t due = nextDue();
-      // The keys of a lease expire one by one before its record, so that a large lease does not stall the shard.
+      // The keys bound to a lease are removed one by one before the lease's own key, so that a large lease does not
+      // stall the shard.
       const double lease = leaseOf(due);
       const int32_t member = lease == 0 ? 0 : store.firstBound(-lease);
       const int32_t block = member == 0 ? due : member;
@@ -147,14 +150,15 @@ class KvRecords {
   }
 
  private:
-  // The id of the lease that a block is the record of, or 0.
+  // If the block's key represents a lease, returns that lease's id. Otherwise returns 0.
   double leaseOf(int32_t block) const {
     if (!isLatest || !isLeaseKey(store.key(block))) return 0;
     const double id = numberAt(store.key(block).words + 2);
     return id > 0 && id <= kLeaseIdMax ? id : 0;
   }
 
-  // Writes the value of a parked key back to the key that it names. Other keys are left alone.
+  // If `block` holds a parked key (a reserved prefix followed by an original key), writes its value back under the
+  // original key.
   void unpark(int32_t block) {
     const Text key = store.key(block);
     const int32_t length = key.length - 4 * kParkedWords;

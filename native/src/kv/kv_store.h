@@ -119,7 +119,8 @@ class KvStore {
 
   KvOrder keys;
   KvOrder expiries;
-  // Blocks with a negative expiry, by expiry and key: calendar dates first, then the keys of each lease.
+  // Indexes the keys that expire at a calendar date or with a lease, both stored as a negative expiry. Dates sort
+  // first, followed by the keys of each lease.
   KvOrder bound;
   // The first block with this negative expiry, or 0.
   int32_t firstBound(double timeMs) {
@@ -127,7 +128,7 @@ class KvStore {
     const int32_t block = bound.block();
     return block != 0 && expiry(block) == timeMs ? block : 0;
   }
-  // Is notified before a block changes or is removed.
+  // The snapshot in progress, if any, which is notified before a block changes or is removed.
   BlockWatcher* watcher = nullptr;
   // Enables size classes between the powers of two and the merging of free blocks. Images of version 2 support neither.
   bool isFine = false;
@@ -163,7 +164,8 @@ class KvStore {
   void link(int32_t hash, int32_t block);
   bool rehash();
   int32_t allocate(int32_t keyLength, int32_t valueLength, int32_t extraWords);
-  // The block, or one with the same contents if it is too small or, since the upgrade, less than half used.
+  // Returns a block of a suitable size for the new value. The entry moves to a new block if the old one is too small
+  // or, when `isFine` is set, would be less than half used.
   int32_t withRoom(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords) {
     const int32_t need = blockWords(key(block).length, valueLength) + extraWords;
     const int32_t size = wordsIn(at(block)[kSizesWord]);

@@ -138,7 +138,8 @@ class RingFlusher : public Flusher {
     log_->complete(slot->run, error);
   }
 
-  // Handles a failure of the ring itself. All current and future writes fail with `error`, which latches the log.
+  // Handles a failure of io_uring itself. All current and future writes fail with `error`, so the log fails
+  // permanently.
   void failAll(int error) {
     for (Slot& slot : slots_) {
       if (slot.isUsed) finish(&slot, error);

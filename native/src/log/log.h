@@ -42,7 +42,7 @@ enum class Taken { run, nothing, end };
 
 class Log;
 
-// Takes runs from a log, makes them durable, and completes them.
+// Takes batches of adjacent submissions (see Run) from a log, makes them durable, and reports their completion.
 class Flusher {
  public:
   virtual ~Flusher() = default;

@@ -78,7 +78,8 @@ inline void fillBurstHeader(uint8_t* header, uint64_t position, uint32_t length,
   atomicAt(header)->store(mark, std::memory_order_release);
 }
 
-// The sender's state. Padding and the largest burst fit together, even while an eighth of the ring is not yet credited.
+// The sender's view of a mailbox ring. The largest message (burst) and its padding always fit, even while the receiver
+// has not yet reported an eighth of the ring as read.
 class MailboxWriter {
  public:
   MailboxWriter() = default;

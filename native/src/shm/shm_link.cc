@@ -50,7 +50,8 @@ int ShmLink::hasRoom(uint32_t length) {
   isBlocked_ = !findsRoom(length);
   blockedLength_ = length;
   if (isBlocked_) {
-    // This side may already be armed, so ask the receiver to ring and then check for space again.
+    // This side may already be waiting for a wake-up, so ask the receiver to signal when it frees space, and then check
+    // for space again.
     peerBell().wantRoom.store(1);
     isBlocked_ = !findsRoom(length);
   }
@@ -133,7 +134,7 @@ bool ShmLink::findsRoom(uint64_t length) {
 void ShmLink::watch() {
   MailboxDoorbell& bell = ownBell();
   int32_t seen = bell.rings.load();
-  // This wake-up covers any rings from before the thread started.
+  // Wake the event loop once, in case the peer signaled before this thread started.
   waker_->wake();
   while (!isStopping_) {
     if (bell.rings.load() == seen && spinNs_ > 0) {

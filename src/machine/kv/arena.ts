@@ -28,20 +28,24 @@ export class KvArena implements ExtentMemory {
   end = FIRST_BLOCK;
   /** The first free block of each size class. Word 1 of a free block links to the next. */
   readonly #free = new Int32Array(FINE_CLASSES);
-  /** Words in the lists of `#free`, without those that came with an image. */
+  /** The number of words in the free lists of `#free`, not counting free blocks that were loaded from a snapshot. */
   #idle = 0;
   readonly #extents = new FreeExtents(this);
   /** The copy-on-write view of a snapshot in progress. */
   #frozen: CopyOnWriteView | undefined;
 
   /**
-   * The used share of the address space, from 0 to 1. Released blocks count, because they may not fit later requests.
+   * The fraction of the arena's address space that is in use, from 0 to 1. Released blocks count as used, because they
+   * may be the wrong size for later allocations.
    */
   get share(): number {
     return this.end / (PAGES_MAX * ARENA_PAGE_WORDS);
   }
 
-  /** A block of this size class. `mayMerge` must be false while images of version 2 are written: they have no extents. */
+  /**
+   * Allocates a block of the given size class and returns its address. `mayMerge` allows merging free blocks into
+   * extents. It must be false while the machine writes snapshots in format 2, which cannot store extents.
+   */
   allocate(sizeClass: number, mayMerge = false): number {
     const size = classWords(sizeClass);
     assert(size >= FIRST_BLOCK && size <= ARENA_PAGE_WORDS, 'a block has a size class');
@@ -65,11 +69,15 @@ export class KvArena implements ExtentMemory {
     return block;
   }
 
-  /** A block from the extents, after merging if that is worth a pass over all free blocks; otherwise 0. */
+  /**
+   * Allocates a block from the free extents, or returns 0 if none fits. If no extent fits but enough memory is idle to
+   * justify a pass over all free blocks, it merges those blocks into extents and tries again.
+   */
   #reuse(size: number): number {
     const block = this.#extents.take(size);
     if (block !== 0 || this.#idle < IDLE_WORDS_MIN || this.#idle < this.end / 8) return block;
-    const free = new Int32Array(Math.ceil(this.end / BLOCK_ALIGNMENT / 32)); // reason: once per eighth of the arena freed
+    // reason: allocated only once for each eighth of the arena that is freed
+    const free = new Int32Array(Math.ceil(this.end / BLOCK_ALIGNMENT / 32));
     for (let sizeClass = CLASS_MIN; sizeClass < FINE_CLASSES; sizeClass++) {
       for (let at = this.#free[sizeClass]; at !== 0; at = this.read(at + 1)) markFree(free, at, classWords(sizeClass));
     }
@@ -118,7 +126,7 @@ export class KvArena implements ExtentMemory {
       if (end <= length) return;
     }
     assert(this.pages.length < PAGES_MAX, 'the kv machine holds 8 GiB');
-    this.pages.push(new Int32Array(ARENA_PAGE_WORDS)); // reason: a page for thousands of blocks
+    this.pages.push(new Int32Array(ARENA_PAGE_WORDS)); // reason: one page holds thousands of blocks
   }
 
   release(block: number, sizeClass: number): void {
@@ -129,7 +137,10 @@ export class KvArena implements ExtentMemory {
     this.#idle += classWords(sizeClass);
   }
 
-  /** Must be called before `count` words at `block` change, so that a snapshot can copy them. */
+  /**
+   * Must be called before `count` words at address `block` change, so that a snapshot in progress can copy their old
+   * contents.
+   */
   keep(block: number, count: number): void {
     if (this.#frozen !== undefined)
       this.#frozen.keep(this.pages[block >>> ARENA_PAGE_BITS] as Int32Array, block, count);
@@ -149,12 +160,15 @@ export class KvArena implements ExtentMemory {
     return this.#frozen === undefined ? 0 : this.#frozen.kept;
   }
 
-  /** Free blocks by size, for an image of version 2. */
+  /** Returns the heads of the free lists by size class, for a snapshot in format 2. */
   freeBlocks(): Int32Array {
     return this.#free.slice(0, CLASSES);
   }
 
-  /** Empties the arena and takes the free lists of an image. `fill` then loads its words from address 0. */
+  /**
+   * Empties the arena and installs the free lists from a snapshot. The caller then loads the snapshot's words with
+   * `fill`, starting at address 0.
+   */
   clear(free: Int32Array): void {
     this.pages.length = 1;
     this.pages[0] = new Int32Array(FIRST_WORDS_MIN);
@@ -167,7 +181,8 @@ export class KvArena implements ExtentMemory {
   }
 
   /**
-   * Appends words of an image, within one page. Pages are allocated on demand, because hundreds at once take 100 ms.
+   * Appends words from a snapshot to the arena. They must lie within one page. Pages are allocated on demand, because
+   * allocating hundreds at once takes 100 ms.
    */
   fill(at: number, words: Int32Array): void {
     assert(at === this.end, 'an image fills an arena in order');

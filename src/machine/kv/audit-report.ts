@@ -13,14 +13,17 @@ export const REPORT_CLIENT_WORDS = 8;
 
 export interface AuditedClient {
   client: number;
-  /** Commands applied. */
+  /** The number of this client's commands that were applied. */
   count: number;
   lastNumber: number;
   digest: number;
 }
 
 export interface AuditReport {
-  /** Commands of any client whose number did not follow the previous one. */
+  /**
+   * The number of commands, over all clients, whose sequence number did not directly follow that of the client's
+   * previous command.
+   */
   outOfOrder: number;
   clients: AuditedClient[];
 }

@@ -13,7 +13,7 @@ import { mixDigest, REPORT_CLIENT_WORDS, REPORT_HEADER_WORDS, REPORT_QUERY } fro
 import { KvMachine } from './machine.ts';
 
 export const AUDIT_HEADER_BYTES = 16;
-/** The number of image chunks that precede those of the kv machine. */
+/** The number of chunks of audit state in a snapshot. They precede the kv machine's chunks. */
 export const AUDIT_CHUNKS = 5;
 /** Commands of clients beyond this limit are applied but not audited, and count as out of order. */
 const CLIENTS_MAX = 4096;
@@ -91,7 +91,10 @@ export class AuditMachine implements StateMachine {
     }
   }
 
-  /** Copies the audit state (115 KB) at once. The kv machine's part is a copy-on-write view. */
+  /**
+   * Takes a snapshot. The audit state (115 KB) is copied immediately, and the kv state is read later through a
+   * copy-on-write view.
+   */
   snapshot(): Iterable<Uint8Array> {
     const own = [this.#ids, this.#counts, this.#numbers, this.#digests].map(
       (part) => new Uint8Array(part.slice().buffer),

@@ -21,9 +21,9 @@ export const EXPIRY_WORDS = 2;
 
 /** Smallest block: 2^4 words. */
 export const CLASS_MIN = 4;
-/** Classes that are powers of two. */
+/** The number of size classes whose block size is a power of two. */
 export const CLASSES = 32;
-/** The number of all classes, including three between each pair of powers of two. */
+/** The total number of size classes, including the three intermediate sizes between neighboring powers of two. */
 export const FINE_CLASSES = 4 * CLASSES;
 /** Block addresses are multiples of this many words. */
 export const BLOCK_ALIGNMENT = 4;
@@ -35,7 +35,10 @@ export function classWords(sizeClass: number): number {
   return ((4 + (fine & 3)) << (fine >> 2)) >> 2;
 }
 
-/** The smallest class that holds `words`. It is a power of two unless `isFine` is set. */
+/**
+ * Returns the smallest size class whose blocks hold `words` words. Only powers of two are considered unless `isFine` is
+ * set.
+ */
 export function classOf(words: number, isFine: boolean): number {
   const power = Math.max(CLASS_MIN, 32 - Math.clz32(words - 1));
   if (!isFine || power === CLASS_MIN) return power;

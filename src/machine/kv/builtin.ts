@@ -9,14 +9,17 @@ import { readInfo } from './protocol/decode.ts';
 import { encodeAtomic, encodeInfo, item } from './protocol/encode.ts';
 import { KV_VERSION_LATEST } from './protocol/layout.ts';
 
-/** Enough for the replies to INFO and to one operation without a value. */
+/**
+ * The size of the reply buffer. It is enough for the reply to an INFO query or to one operation that returns no value.
+ */
 const REPLY_BYTES = 32;
 
 export function createMachine(options: MachineOptions): StateMachine {
   const native = options.openNative?.('kv') ?? '';
   if (typeof native === 'string') return new KvMachine();
   native.setCalendar = (unixMs, logTimeMs) => {
-    // Before version 3 even a malformed command would expire keys that older replicas keep until their next batch.
+    // Send the clock command only from kv version 3 on. In earlier versions it is malformed, but applying it would
+    // still expire keys that replicas of older releases keep until their next batch.
     if (readInfo(call(native, 'query', encodeInfo(), logTimeMs)).version < KV_VERSION_LATEST) return;
     call(native, 'apply', encodeAtomic([], [item.clock(unixMs)]), logTimeMs);
   };

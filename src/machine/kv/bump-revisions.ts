@@ -1,9 +1,14 @@
 /**
- * Revisions that a restored cluster gives out are higher than all that the lost one may have: commands after the backup, or of members that are gone, took
- * some, and a fencing token must never come twice. So the image of a machine is rewritten before anybody starts from it: its revision rises, and its history
- * is forgotten, so that a watch which saw more than was kept begins again.
+ * Raises the kv revision in a snapshot from which a cluster is restored. The lost cluster may have issued revisions
+ * that the snapshot does not contain, for commands after the backup or on members that are gone. Revisions serve as
+ * fencing tokens and must never repeat, so the snapshot is rewritten before any replica starts from it. Its change
+ * history is dropped too, so that a watch that saw lost changes has to start again.
  *
- *   kv   head │ …          audit   five chunks of its own │ kv's          any other   mark │ kv's │ its own,  or its own alone
+ * The chunks of a snapshot, by machine:
+ *
+ *   kv      kv head │ other kv chunks
+ *   audit   five audit chunks │ kv chunks
+ *   other   sidecar mark │ kv chunks │ the machine's chunks, or only the machine's chunks
  */
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
@@ -15,15 +20,16 @@ import { isMark } from './sidecar.ts';
 
 const US_PER_MS = 1000;
 
-/** Word of an image's head at which the last revision stands. */
+/** The word index of the last revision in the first chunk of a format 2 snapshot. */
 const DUMP_REVISION = 1;
 const REVISION = 2;
 const FLOOR = 4;
 const HISTORY_BYTES = 6;
 
 /**
- * `chunks` as `snapshot()` of the machine `machine` gave them, one at a time; each is valid until the next is asked for. The new revision is `least` at
- * least: with one that rises, a backup that is restored twice gives out no token twice either.
+ * Yields `chunks`, which the `snapshot()` of the named machine produced, with the kv revision raised to `least`. Each
+ * chunk is valid until the next one is requested. If `least` increases with every restore, tokens do not repeat even
+ * when the same backup is restored twice.
  */
 export function* bumpRevisions(machine: string, chunks: Iterable<Uint8Array>, least: number): Generator<Uint8Array> {
   const image = chunks[Symbol.iterator]();
@@ -48,7 +54,10 @@ export function* bumpRevisions(machine: string, chunks: Iterable<Uint8Array>, le
   for (let chunk = next(); chunk !== undefined; chunk = next()) yield chunk;
 }
 
-/** Changes the head of a kv image; returns the bytes of history behind it, which are to be left out. */
+/**
+ * Raises the revision in the first chunk of a kv snapshot. Returns the size in bytes of the history after that chunk,
+ * which the caller must omit.
+ */
 function raise(head: Int32Array, least: number): number {
   const [version, bytes = 0] = [head[0], head[HISTORY_BYTES]];
   assert(
@@ -57,8 +66,9 @@ function raise(head: Int32Array, least: number): number {
   );
   const at = version === DUMP_VERSION ? DUMP_REVISION : REVISION;
   const revision = fromWords(head[at], head[at + 1]);
-  // A shard issues less than one revision per microsecond, so the clock is above all that the lost cluster issued. No
-  // number derived from the stored revision would do, because the next restore could derive the same one.
+  // `least` normally comes from the clock. A shard issues less than one revision per microsecond, so the time in
+  // microseconds exceeds every revision of the lost cluster. A number derived from the stored revision would not be
+  // safe, because the next restore could derive the same number.
   if (least <= revision) throw behindRevision(revision, least);
   head.set([least | 0, highWord(least)], at);
   if (version === DUMP_VERSION) return 0;

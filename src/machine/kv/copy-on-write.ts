@@ -12,12 +12,15 @@
  */
 import { assert } from '../../base/assert.ts';
 
-/** A line is as large as a CPU cache line and as the smallest block. */
+/**
+ * Memory is copied in lines of 2^LINE_BITS words (64 bytes), the size of a CPU cache line and of the smallest arena
+ * block.
+ */
 const LINE_BITS = 4;
 const LINE_WORDS = 1 << LINE_BITS;
-/** A unit is copied in one step, which takes about 30 us. */
+/** The number of words that one `read` copies, called a unit. Copying a unit takes about 30 us. */
 export const UNIT_WORDS = 1 << 16;
-/** A slab holds 2^SLAB_BITS lines. */
+/** Copied lines are stored in arrays called slabs, each of which holds 2^SLAB_BITS lines. */
 const SLAB_BITS = 12;
 const SLAB_LINES = 1 << SLAB_BITS;
 const NONE = -1;
@@ -28,14 +31,14 @@ export class CopyOnWriteView {
   readonly #end: number;
   /** One bit per line, set once the line has been copied. */
   readonly #isKept: Int32Array;
-  /** The first copied line of each unit. */
+  /** For each unit of memory, the head of the linked list of its copied lines. */
   readonly #heads: Int32Array;
   readonly #unit: Int32Array;
   #cursor = 0;
   #slabs: Int32Array[] = [];
   /** For each copied line, the next one in its unit and its original address. */
   #links: Int32Array[] = [];
-  #places: Int32Array[] = [];
+  #addresses: Int32Array[] = [];
   #free = NONE;
   /** The current and the peak number of copied lines. */
   kept = 0;
@@ -57,8 +60,8 @@ export class CopyOnWriteView {
   }
 
   /**
-   * Must be called before `count` words at `from` in `page` change. A page that replaced one of the view's pages is
-   * ignored.
+   * Must be called before `count` words at address `from` in `page` change, to save their old contents. It does nothing
+   * if `page` was allocated after the view began, as a replacement for one of the view's pages.
    */
   keep(page: Int32Array, from: number, count: number): void {
     const end = from + count < this.#end ? from + count : this.#end;
@@ -78,7 +81,7 @@ export class CopyOnWriteView {
     if (this.#free === NONE) this.#grow();
     const id = this.#free;
     const links = this.#links[id >> SLAB_BITS] as Int32Array;
-    const places = this.#places[id >> SLAB_BITS] as Int32Array;
+    const places = this.#addresses[id >> SLAB_BITS] as Int32Array;
     const slab = this.#slabs[id >> SLAB_BITS] as Int32Array;
     const index = id & (SLAB_LINES - 1);
     const unit = Math.floor(place / UNIT_WORDS);
@@ -97,8 +100,9 @@ export class CopyOnWriteView {
     const base = this.#slabs.length << SLAB_BITS;
     const links = new Int32Array(SLAB_LINES);
     for (let i = 0; i < SLAB_LINES; i++) links[i] = i + 1 < SLAB_LINES ? base + i + 1 : NONE;
-    this.#links.push(links); // reason: a slab for thousands of lines, only while a snapshot is read
-    this.#places.push(new Int32Array(SLAB_LINES)); // reason: as above
+    // reason: one slab holds thousands of lines, and is allocated only while a snapshot is read
+    this.#links.push(links);
+    this.#addresses.push(new Int32Array(SLAB_LINES)); // reason: as above
     this.#slabs.push(new Int32Array(SLAB_LINES << LINE_BITS)); // reason: as above
     this.#free = base;
   }
@@ -116,7 +120,10 @@ export class CopyOnWriteView {
     return count;
   }
 
-  /** Overlays the copied lines of the unit at `from` and frees them. */
+  /**
+   * Writes the saved lines of the unit at address `from` over the output buffer, which restores their old contents, and
+   * then frees them.
+   */
   #restore(from: number): void {
     const unit = from / UNIT_WORDS;
     let id = this.#heads[unit];
@@ -124,7 +131,7 @@ export class CopyOnWriteView {
       const links = this.#links[id >> SLAB_BITS] as Int32Array;
       const slab = this.#slabs[id >> SLAB_BITS] as Int32Array;
       const index = id & (SLAB_LINES - 1);
-      const to = (this.#places[id >> SLAB_BITS] as Int32Array)[index] - from;
+      const to = (this.#addresses[id >> SLAB_BITS] as Int32Array)[index] - from;
       for (let i = 0; i < LINE_WORDS; i++) this.#unit[to + i] = slab[(index << LINE_BITS) + i];
       const next = links[index];
       links[index] = this.#free;

@@ -9,7 +9,7 @@ import { byteAt, setByte } from './block.ts';
 const MINUS = 45;
 const ZERO = 48;
 const DIGITS_MAX = 16;
-/** Room for a sign and 19 digits. */
+/** The number of 32-bit words needed for a sign and 19 digits. */
 export const DECIMAL_WORDS = 5;
 
 /** Parses an optional minus sign and 1 to 16 digits. Returns NaN for any other text or an unsafe integer. */

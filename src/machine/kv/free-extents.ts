@@ -6,14 +6,17 @@
  */
 import { BLOCK_ALIGNMENT } from './block.ts';
 
-/** The memory that extents lie in. */
+/** Access to the memory that contains the free extents. */
 export interface ExtentMemory {
   read(address: number): number;
   /** Writes the first two words of an extent. */
   link(address: number, size: number, next: number): void;
 }
 
-/** The list for a size. A size class is the smallest size of its list. */
+/**
+ * Returns the index of the free list for extents of `size` words. Each list covers the sizes from one size class up to
+ * the next.
+ */
 function listOf(size: number): number {
   const power = 31 - Math.clz32(size);
   return 4 * power + ((size >>> (power - 2)) & 3);
@@ -22,7 +25,7 @@ function listOf(size: number): number {
 export class FreeExtents {
   readonly #memory: ExtentMemory;
   readonly #heads = new Int32Array(128);
-  /** No list above this one has an extent. */
+  /** An upper bound on the index of the highest non-empty free list. */
   #top = 0;
 
   constructor(memory: ExtentMemory) {
@@ -56,7 +59,10 @@ export class FreeExtents {
     return 0;
   }
 
-  /** Rebuilds the lists from their extents and those marked in `free`, merging neighbours within a page. */
+  /**
+   * Rebuilds the free lists from the current extents plus the words marked in the bitmap `free`. Adjacent free ranges
+   * within a page are merged.
+   */
   merge(free: Int32Array, pageWords: number): void {
     for (let list = 0; list <= this.#top; list++) {
       for (let at = this.#heads[list]; at !== 0; at = this.#memory.read(at + 1))

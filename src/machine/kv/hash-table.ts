@@ -37,12 +37,12 @@ const TABLE_MIN = 1 << 12;
 const TABLE_PAGE_BITS = 31;
 /** The size of a CPU cache line in words. */
 const LINE_WORDS = 16;
-/** Blocks up to this size do not shrink with their value. */
+/** A block of up to this many words is kept when its value shrinks, instead of being replaced by a smaller block. */
 const SMALL_WORDS = 64;
 const FREE = 0;
 const REMOVED = -1;
 
-/** The word of its page at which a block's key starts. */
+/** Returns the word index, within the block's page, at which the block's key starts. */
 export const keyAt = (block: number): number => (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
 
 export class KvHashTable {
@@ -58,12 +58,16 @@ export class KvHashTable {
   /** `keys` orders all blocks by key. `expiries` orders those with a TTL by expiry, then key. */
   readonly keys = new OrderedIndex();
   readonly expiries = new OrderedIndex();
-  /** Blocks with a negative expiry, by expiry and key: calendar dates first, then the keys of each lease. */
+  /**
+   * Indexes the keys that expire at a calendar date or with a lease, both of which are stored as a negative expiry. The
+   * order is by expiry and then key, so dates come first, followed by the keys of each lease.
+   */
   readonly bound = new OrderedIndex();
-  /** Is notified before a block changes or is removed. */
+  /** The snapshot in progress, if any, which is notified before a block changes or is removed. */
   watcher: BlockWatcher | undefined;
   /**
-   * Enables size classes between the powers of two and the merging of free blocks. Images of version 2 support neither.
+   * Enables size classes between the powers of two and the merging of free blocks. Snapshots in format 2 support
+   * neither.
    */
   isFine = false;
   count = 0;
@@ -88,7 +92,7 @@ export class KvHashTable {
     return hash ^ (hash >>> 13);
   }
 
-  /** The block of a key, or 0. */
+  /** Returns the address of the block that stores a key, or 0 if the key is absent. */
   find(words: Int32Array, at: number, length: number, hash: number): number {
     const table = this.#table;
     for (let slot = hash & this.#mask; ; slot = (slot + 1) & this.#mask) {
@@ -152,7 +156,7 @@ export class KvHashTable {
     return this.keys.seek(this.#sought.key(words, at, length));
   }
 
-  /** The word of its page at which a block's value starts. */
+  /** Returns the word index, within the block's page, at which the block's value starts. */
   valueAt(block: number): number {
     return (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS + ((this.keyLength(block) + 3) >> 2);
   }
@@ -173,7 +177,10 @@ export class KvHashTable {
     return fromWords(this.#word(block, REVISION_WORD), this.#word(block, REVISION_WORD + 1));
   }
 
-  /** The block must have been inserted or resized for this change, so that a snapshot has copied it. */
+  /**
+   * Sets a block's revision. The caller must have called `insert` or `resize` for this change, so that a snapshot in
+   * progress has already copied the old contents.
+   */
   setRevision(block: number, revision: number): void {
     const own = this.page(block);
     const at = (block & ARENA_PAGE_MASK) + REVISION_WORD;
@@ -222,7 +229,10 @@ export class KvHashTable {
     index.drop();
   }
 
-  /** The first block with this negative expiry, or 0. */
+  /**
+   * Returns the first block whose stored expiry equals `expiry`, a negative number that identifies a lease or a date,
+   * or 0 if there is none.
+   */
   firstBound(expiry: number): number {
     this.bound.seek(this.#sought.beforeExpiry(expiry));
     const block = this.bound.block;
@@ -244,7 +254,10 @@ export class KvHashTable {
     this.#arena.keep(block, classWords(this.#word(block, SIZES_WORD) & CLASS_MASK));
   }
 
-  /** The block, or one with the same contents if it is too small or, since the upgrade, less than half used. */
+  /**
+   * Returns a block of a suitable size for the new value. This is normally `block` itself. The entry moves to a new
+   * block if the old one is too small or, when `isFine` is set, would be less than half used.
+   */
   #withRoom(block: number, hash: number, valueLength: number, extraWords: number): number {
     const sizes = this.#word(block, SIZES_WORD);
     const keyLength = (sizes >>> KEY_SHIFT) & KEY_MASK;
@@ -346,7 +359,10 @@ export class KvHashTable {
     this.#arena.thaw();
   }
 
-  /** Empties the store for an image of version 2. Returns how many words `fillTable` and `fillArena` must then load. */
+  /**
+   * Empties the store before a snapshot in format 2 is loaded. Returns how many words `fillTable` and `fillArena` must
+   * then load.
+   */
   clear(header: Int32Array, free: Int32Array): { tableWords: number; arenaWords: number } {
     const [mask, used, end, count] = header as unknown as [number, number, number, number];
     assert(mask >= TABLE_MIN - 1 && (mask & (mask + 1)) === 0 && end >= 0, 'the image has a header');
@@ -370,7 +386,10 @@ export class KvHashTable {
     this.#arena.fill(at, words);
   }
 
-  /** Adds the blocks of `count` slots of a loaded table to the ordered indexes. Returns false after the last slot. */
+  /**
+   * After a snapshot is loaded, adds the blocks in `count` hash table slots, starting at `slot`, to the ordered
+   * indexes. Returns false once the last slot is done.
+   */
   sort(slot: number, count: number): boolean {
     const end = slot + count < this.#mask + 1 ? slot + count : this.#mask + 1;
     for (let i = slot; i < end; i++) {
@@ -392,7 +411,10 @@ export interface BlockWatcher {
   beforeChange(block: number): void;
 }
 
-/** A point-in-time view of a store. `table` and `arena` are read unit by unit into `unit`. */
+/**
+ * A point-in-time view of a store. Each `read` of `table` or `arena` copies the next piece of memory into the buffer
+ * `unit`.
+ */
 export interface KvView {
   readonly header: Int32Array;
   readonly free: Int32Array;

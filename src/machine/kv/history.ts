@@ -24,7 +24,10 @@ import {
 const WORDS_MAX = HISTORY_BYTES_MAX / 4;
 const WORDS_MIN = 1 << 10;
 const HEADER_WORDS = ENTRY_HEADER_BYTES / 4;
-/** The minimum distance between two marks, in words. */
+/**
+ * The minimum distance in words between two marks. A mark is an index entry that maps a revision to a position in the
+ * history.
+ */
 const MARK_WORDS = 1 << 10;
 const MARKS = 2 * (WORDS_MAX / MARK_WORDS);
 
@@ -33,12 +36,15 @@ export class KvHistory {
   #mask = WORDS_MIN - 1;
   #head = 0;
   #tail = 0;
-  /** The position and revision of each mark, in a ring that spans [#firstMark, #marks). */
-  readonly #places = new Float64Array(MARKS);
+  /**
+   * The history position and the revision of each index entry (mark). Both arrays are rings whose valid entries are
+   * [#firstMark, #marks).
+   */
+  readonly #positions = new Float64Array(MARKS);
   readonly #revisions = new Float64Array(MARKS);
   #firstMark = 0;
   #marks = 0;
-  /** A contiguous copy of a key, which may wrap around in the ring. */
+  /** Scratch space for a contiguous copy of a key, because a key in the ring may wrap around its end. */
   readonly #key = new Int32Array(KEY_BYTES_MAX / 4);
   /** The revision of the last dropped change. All later changes are available. */
   floor: number;
@@ -74,7 +80,7 @@ export class KvHistory {
     for (let i = 0; i < keyWords; i++) this.#set(at + i, words[keyAt + i]);
     at += keyWords;
     for (let i = 0; i < valueWords; i++) this.#set(at + i, words[valueAt + i]);
-    if ((valueLength & 3) > 0) this.#clearBehind(at + valueWords - 1, valueLength & 3);
+    if ((valueLength & 3) > 0) this.#zeroPadding(at + valueWords - 1, valueLength & 3);
     this.#tail = at + valueWords;
   }
 
@@ -83,13 +89,13 @@ export class KvHistory {
   }
 
   /** Zeroes the padding after the first `count` bytes of a word. */
-  #clearBehind(position: number, count: number): void {
+  #zeroPadding(position: number, count: number): void {
     this.#words[position & this.#mask] = this.#words[position & this.#mask] & ((1 << (8 * count)) - 1);
   }
 
   #mark(revision: number): void {
-    if (this.#marks > this.#firstMark && this.#tail - this.#places[(this.#marks - 1) % MARKS] < MARK_WORDS) return;
-    this.#places[this.#marks % MARKS] = this.#tail;
+    if (this.#marks > this.#firstMark && this.#tail - this.#positions[(this.#marks - 1) % MARKS] < MARK_WORDS) return;
+    this.#positions[this.#marks % MARKS] = this.#tail;
     this.#revisions[this.#marks % MARKS] = revision;
     this.#marks += 1;
   }
@@ -99,7 +105,8 @@ export class KvHistory {
     assert(count <= WORDS_MAX, 'a change fits the history');
     while (this.#tail - this.#head + count > WORDS_MAX) this.#forget();
     while (this.#tail - this.#head + count > this.#mask + 1) {
-      const grown = new Int32Array(2 * (this.#mask + 1)); // reason: twelve times in the life of a machine
+      // reason: the ring grows at most twelve times in a machine's lifetime
+      const grown = new Int32Array(2 * (this.#mask + 1));
       for (let at = this.#head; at < this.#tail; at++) grown[at & (grown.length - 1)] = this.#words[at & this.#mask];
       this.#words = grown;
       this.#mask = grown.length - 1;
@@ -109,7 +116,7 @@ export class KvHistory {
   #forget(): void {
     this.floor = this.#revisionAt(this.#head);
     this.#head += this.#sizeAt(this.#head);
-    while (this.#firstMark < this.#marks && this.#places[this.#firstMark % MARKS] < this.#head) this.#firstMark += 1;
+    while (this.#firstMark < this.#marks && this.#positions[this.#firstMark % MARKS] < this.#head) this.#firstMark += 1;
   }
 
   #revisionAt(position: number): number {
@@ -132,7 +139,7 @@ export class KvHistory {
       if (this.#revisions[middle % MARKS] <= after) low = middle + 1;
       else high = middle;
     }
-    let at = low > this.#firstMark ? this.#places[(low - 1) % MARKS] : this.#head;
+    let at = low > this.#firstMark ? this.#positions[(low - 1) % MARKS] : this.#head;
     while (at < this.#tail && this.#revisionAt(at) <= after) at += this.#sizeAt(at);
     return at;
   }
@@ -193,7 +200,10 @@ export class KvHistory {
     reply.length = length;
   }
 
-  /** True if the key of a change is in one of the ranges that start at `query[first]`, after their count. */
+  /**
+   * True if the key of the change at `position` is in one of the query's ranges. The ranges start at `query[first]`,
+   * and the word before them holds their count.
+   */
   #matches(position: number, query: Int32Array, first: number): boolean {
     const length = this.#words[position & this.#mask] >>> 8;
     this.#copy(position + HEADER_WORDS, (length + 3) >> 2, this.#key, 0);
@@ -210,19 +220,22 @@ export class KvHistory {
     for (let i = 0; i < count; i++) target[to + i] = this.#words[(position + i) & this.#mask];
   }
 
-  /** Copies the whole history into one array, for an image. */
+  /** Copies the whole history into one array, for a snapshot. */
   copy(): Int32Array {
     const all = new Int32Array(this.#tail - this.#head); // reason: snapshots are not on the hot path
     this.#copy(this.#head, all.length, all, 0);
     return all;
   }
 
-  /** The end of the change that starts at word `at` of such a copy. */
+  /**
+   * Returns the word index just after the change that starts at `words[at]`. `words` has the layout that `copy`
+   * returns.
+   */
   static end(words: Int32Array, at: number): number {
     return at + HEADER_WORDS + (((words[at] >>> 8) + 3) >> 2) + ((words[at + 1] + 3) >> 2);
   }
 
-  /** Appends the changes in a chunk of an image. */
+  /** Appends all changes from one chunk of a snapshot. */
   load(words: Int32Array): void {
     for (let at = 0; at < words.length; at = KvHistory.end(words, at)) {
       const keyLength = words[at] >>> 8;

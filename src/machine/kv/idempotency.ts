@@ -26,17 +26,26 @@ import { KV_CONFLICT, KV_MALFORMED, KV_REPLY_BYTES } from './protocol/single-key
 import type { KvRecords } from './records.ts';
 
 const ID_WORD = RESERVED_BYTES / 4;
-/** No reply starts with this word. */
+/**
+ * The first word of a record that has a fingerprint. No reply starts with this value, so such records can be told from
+ * plain replies.
+ */
 const FINGERPRINTED = 0x80;
 const FINGERPRINTED_WORDS = 3;
 const NUMBER_WORDS = 2;
 
 export class IdempotencyTable {
   readonly #records: KvRecords;
-  /** The keys of the current command and the current run. */
+  /**
+   * The reserved keys under which the replies to the current ONCE or IDEMPOTENT command and to the current RUN command
+   * are stored.
+   */
   readonly #key: Int32Array;
   readonly #runKey: Int32Array;
-  /** What precedes the reply in their records. `#head[0]` is 0 for ONCE. */
+  /**
+   * The words stored before the reply: the fingerprint header of an IDEMPOTENT command, and the number of a RUN
+   * command. `#head[0]` is 0 for a ONCE command, which has no header.
+   */
   readonly #head = new Int32Array(FINGERPRINTED_WORDS);
   readonly #number = new Int32Array(NUMBER_WORDS);
   #runExpiryMs = 0;
@@ -67,14 +76,17 @@ export class IdempotencyTable {
     return true;
   }
 
-  /** Stores the reply to the command that `find` did not know. */
+  /** Stores the reply to the command for which `find` just returned false. */
   keep(reply: Reply, expiryMs: number): void {
     if (this.#head[0] === 0) this.#store(this.#key, this.#head, 0, reply, expiryMs);
     else if (reply.words[reply.offset >> 2] !== KV_MALFORMED)
       this.#store(this.#key, this.#head, FINGERPRINTED_WORDS, reply, expiryMs);
   }
 
-  /** Answers a run that must not be applied. Returns false if the run is new and its deadline has not passed. */
+  /**
+   * Answers a RUN command that must not be applied because it is a duplicate, was superseded or has expired. Returns
+   * false, without a reply, if the command is new and its deadline has not passed.
+   */
   findRun({ words, offset, logTimeMs }: Command, reply: Reply): boolean {
     const word = offset >> 2;
     const { store } = this.#records;
@@ -100,7 +112,7 @@ export class IdempotencyTable {
     return true;
   }
 
-  /** Stores the reply to the run that `findRun` let through. */
+  /** Stores the reply to the RUN command for which `findRun` just returned false. */
   keepRun(reply: Reply): void {
     this.#store(this.#runKey, this.#number, NUMBER_WORDS, reply, this.#runExpiryMs);
   }

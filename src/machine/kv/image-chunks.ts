@@ -1,4 +1,7 @@
-/** Finds the end of a kv image that other chunks follow. The native machine would read on into them. */
+/**
+ * Finds where the kv chunks end in a snapshot that also contains a user machine's chunks. Without this boundary, the
+ * native kv machine would consume the user machine's chunks too.
+ */
 import { assert } from '../../base/assert.ts';
 import { fromWords } from '../../base/bits.ts';
 import { DUMP_VERSION } from './machine.ts';
@@ -14,7 +17,8 @@ export function* kvImageChunks(chunks: Iterator<Uint8Array>): Generator<Uint8Arr
   const first = next();
   const head = new Int32Array(first.slice().buffer);
   yield first;
-  // A dump has the hash table (two words per slot) and the arena. Later versions have the history and the keys.
+  // In format 2, a memory dump, the first chunk is followed by the hash table (two words per slot) and the arena. In
+  // later formats it is followed by the history and the keys.
   const isDump = head[0] === DUMP_VERSION;
   for (let left = isDump ? 8 * (head[3] + 1) + 4 * head[5] : head[6]; left > 0; ) {
     const chunk = next();

@@ -27,18 +27,21 @@ const RECORD_WORDS = IMAGE_RECORD_BYTES / 4;
 export class KvImage implements BlockWatcher {
   readonly #store: KvHashTable;
   readonly #aside = new KvHashTable();
-  /** The revision at the start. A key with a higher one has changed since. */
+  /** The machine's revision when the snapshot began. A key with a higher revision has changed since then. */
   readonly #revision: number;
   readonly #head: Int32Array;
   readonly #history: Int32Array;
   /** The last key that was read; empty before the first. */
   #last: Int32Array = new Int32Array(0);
   #lastLength = 0;
-  /** The first key that may be unchanged and unread. Earlier keys were read, copied aside or written later. */
+  /**
+   * The key at which the scan of the store resumes. Every smaller key has been read already, was copied before a
+   * change, or was written after the snapshot began.
+   */
   #next: Int32Array = new Int32Array(0);
   #nextLength = 0;
   #isStoreRead = false;
-  /** The size of the blocks that are copied aside. */
+  /** The total size in bytes of the old entries that were copied before a change and have not been read yet. */
   bytesKept = 0;
 
   constructor(records: KvRecords, history: KvHistory) {
@@ -123,7 +126,9 @@ export class KvImage implements BlockWatcher {
     return bytesOf(chunk.words, chunk.size);
   }
 
-  /** Records where to resume. Otherwise every chunk would scan all changed keys again. */
+  /**
+   * Records the key at which the next chunk resumes its scan. Otherwise every chunk would scan all changed keys again.
+   */
   #noteNext(): void {
     const block = this.#store.keys.block;
     this.#isStoreRead = block === 0;
@@ -201,7 +206,10 @@ function bytesOf(words: Int32Array, count: number): Uint8Array {
   return new Uint8Array(words.buffer, words.byteOffset, 4 * count);
 }
 
-/** Loads an image into empty records and yields after each chunk. `head` is its first chunk. */
+/**
+ * Loads a snapshot into `records`, which must be empty, and yields after each chunk. `head` is the snapshot's first
+ * chunk, and `next` returns the following ones.
+ */
 export function* loadImage(records: KvRecords, head: Int32Array, next: () => Int32Array): Generator<void> {
   const history = records.upgrade(fromWords(head[4], head[5]));
   records.revision[0] = fromWords(head[2], head[3]);

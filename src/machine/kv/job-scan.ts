@@ -1,6 +1,7 @@
 /**
- * Finds and parks the jobs of a queue for the CLAIM operation. The keys of a job share the queue's prefix and a suffix,
- * the job's place; client/recipes/queue describes them.
+ * Finds and parks the jobs of a queue for the CLAIM operation. Parking a job moves its `wait/` key to a reserved key,
+ * which moves back when it expires. All keys of a job share the queue's prefix and a suffix that gives the job's
+ * position in the queue; client/recipes/queue describes them.
  * @hot
  */
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
@@ -19,7 +20,10 @@ const ATTEMPT_DIGITS_MAX = 15;
 
 export class JobScan {
   readonly #records: KvRecords;
-  /** The parked key of the current job. Its tail is the `wait/` key at which the scan continues. */
+  /**
+   * The reserved key under which the current job would be parked. It ends with the job's `wait/` key, at which the scan
+   * continues.
+   */
   readonly #parked = new Int32Array(PARKED_WORDS + KEY_BYTES_MAX / 4 + 2);
   readonly #sibling = new Int32Array(KEY_BYTES_MAX / 4 + 2);
   readonly #decimal = new Int32Array(DECIMAL_WORDS);
@@ -59,7 +63,10 @@ export class JobScan {
     return 0;
   }
 
-  /** The block of another key of the current job, or 0 if that key is missing or has expired. */
+  /**
+   * Returns the block of the current job's key of the given kind, such as `taken/`, or 0 if that key is missing or has
+   * expired.
+   */
   find(kind: string): number {
     const { store } = this.#records;
     const key = this.#sibling;
@@ -72,15 +79,16 @@ export class JobScan {
     return block !== 0 && this.#records.isExpired(block, this.#logTimeMs) ? 0 : block;
   }
 
-  /** Copies the current job's `wait/` key to the delayed jobs, and returns the new block. */
+  /** Copies the current job's `wait/` entry to the reserved key range for delayed jobs, and returns the new block. */
   parkDelayed(waiting: number, expiry: number): number {
     this.#parked[2] = PARKED_DELAYED;
     return this.#records.copy(waiting, this.#parked, 0, 4 * PARKED_WORDS + this.#keyLength, expiry);
   }
 
   /**
-   * Copies the current job's `wait/` key to the taken jobs, and returns the new block. The digits before the last byte
-   * of the value, as in `{"attempt":0}`, are incremented. A value without such digits is copied unchanged.
+   * Copies the current job's `wait/` entry to the reserved key range for claimed jobs, and returns the new block. The
+   * attempt count, which is the number before the last byte of the value as in `{"attempt":0}`, is incremented. A value
+   * without such a number is copied unchanged.
    */
   parkTaken(waiting: number, expiry: number): number {
     const { store } = this.#records;

@@ -55,7 +55,10 @@ import { KvRecords } from './records.ts';
 import { KvTransaction } from './transaction.ts';
 
 const NUMBER_BYTES = 8;
-/** Reply space reserved for each later command of a run: its length and the longest reply that is written unchecked. */
+/**
+ * The reply space reserved for each remaining command inside a RUN command. It covers the length word and the longest
+ * reply that is written without a capacity check.
+ */
 const RUN_RESERVE_BYTES = 32;
 const DURATION_MAX = 2 ** 52;
 
@@ -80,7 +83,7 @@ export class KvMachine implements StateMachine {
     this.#apply(command, reply, false);
   }
 
-  /** `isNested`: the command is inside ONCE, IDEMPOTENT or RUN. */
+  /** Applies one command. `isNested` is true if it is wrapped in a ONCE, IDEMPOTENT or RUN command. */
   #apply(command: Command, reply: Reply, isNested: boolean): void {
     if (this.#records.history !== undefined) {
       this.#records.elapse(command.logTimeMs);
@@ -166,7 +169,10 @@ export class KvMachine implements StateMachine {
     this.#once.keepRun(reply);
   }
 
-  /** Upgrades to a version. 0 stands for any unknown command. */
+  /**
+   * Upgrades the machine to the kv protocol version `version`. If `version` is 0, the command was not a valid upgrade
+   * and is answered as malformed.
+   */
   #upgrade(version: number, reply: Reply): void {
     if (version === 0) {
       this.#answer(reply, KV_MALFORMED, 0);
@@ -186,7 +192,10 @@ export class KvMachine implements StateMachine {
     this.#records.elapse(logTimeMs);
   }
 
-  /** Has the effect of a command with `item.clock`, which is how the native machine gets the calendar. */
+  /**
+   * Sets the shard's calendar time. The effect must equal that of a command with `item.clock`, because the native
+   * machine receives the time through such a command.
+   */
   setCalendar(unixMs: number, logTimeMs: number): void {
     if (!this.#records.isLatest) return;
     this.#records.elapse(logTimeMs);
@@ -211,7 +220,10 @@ export class KvMachine implements StateMachine {
     this.#store.touch(hashes, count);
   }
 
-  /** Answers a get and, after the first upgrade, the queries in machine/kv/protocol/layout. */
+  /**
+   * Answers a get. Once the machine is upgraded to kv version 2, it also answers the queries in
+   * machine/kv/protocol/layout.
+   */
   query(query: Command, reply: Reply): void {
     skipMark(query);
     const op = query.words[query.offset >> 2] & 0xff;
@@ -246,7 +258,10 @@ export class KvMachine implements StateMachine {
     return true;
   }
 
-  /** The block of the command's key, or 0. An expired key is removed. */
+  /**
+   * Returns the block that stores the command's key, or 0 if the key is absent. An expired key is removed and counts as
+   * absent.
+   */
   #live(command: Command): number {
     return this.#records.live(command.words, this.#keyWord, this.#keyLength, this.#hash, command.logTimeMs);
   }
@@ -354,9 +369,9 @@ export class KvMachine implements StateMachine {
   }
 
   /**
-   * Returns a point-in-time image that is read while commands continue. It costs a copy of whatever is overwritten
-   * before it is read and, before the first upgrade, one bit per 64 bytes of state. A chunk is valid until the next one
-   * is requested.
+   * Returns a point-in-time snapshot that can be read while commands continue. Data that is overwritten before it has
+   * been read is copied first. Before the upgrade to kv version 2, tracking the copies also takes one bit per 64 bytes
+   * of state. A chunk is valid until the next one is requested.
    */
   snapshot(): Iterable<Uint8Array> {
     const { history, revision } = this.#records;
@@ -406,11 +421,17 @@ export class KvMachine implements StateMachine {
 }
 
 const LINE_BYTES = 64;
-/** The number of restored slots that are indexed in one step, which takes a few milliseconds. */
+/**
+ * The number of hash table slots that one step of a restore adds to the ordered indexes. A step takes a few
+ * milliseconds.
+ */
 const SORTED_SLOTS = 1 << 12;
-/** The image version before the first upgrade: a dump of the store's memory. */
+/** The snapshot format of a kv machine that was never upgraded: a dump of the store's memory. */
 export const DUMP_VERSION = 2;
-/** The first chunk: version, revision (2), the store's header (4), free blocks by size. */
+/**
+ * Word offsets in the first chunk of a memory dump. The chunk holds the format version, the revision (2 words), the
+ * store's header (4 words) and the heads of the free lists.
+ */
 const HEADER_AT = 3;
 const FREE_AT = HEADER_AT + 4;
 const HEAD_WORDS = FREE_AT + CLASSES;
@@ -448,7 +469,10 @@ function numberAt({ words, offset }: Command, word: number): number {
   return fromWords(words[(offset >> 2) + word], words[(offset >> 2) + word + 1]);
 }
 
-/** True if a ONCE command has a retention and wraps a command without an id. */
+/**
+ * True if a ONCE command is valid: its retention time is positive, and the command that it wraps has no idempotency key
+ * of its own.
+ */
 function isOnce({ words, offset, length }: Command, isLatest: boolean): boolean {
   if (length <= ONCE_HEADER_BYTES || words[(offset >> 2) + 1] <= 0) return false;
   const inner = words[(offset + ONCE_HEADER_BYTES) >> 2] & 0xff;
@@ -479,7 +503,10 @@ function isRun(command: Command): boolean {
 
 const UPGRADE_WORDS = new Int32Array(new TextEncoder().encode(KV_UPGRADE_KEY).buffer);
 
-/** The version that a command upgrades to, or 0. A nested upgrade to version 3 would bypass the version gate. */
+/**
+ * Returns the kv version that a command upgrades to, or 0 if it is not a valid upgrade. An upgrade to version 3 inside
+ * another command is invalid, because it would bypass the check that all members support that version.
+ */
 function upgradeOf({ words, offset, length }: Command, isNested: boolean): number {
   const word = offset >> 2;
   if (length !== KV_HEADER_BYTES + KV_UPGRADE_KEY.length || (words[word] & 0xff) !== KV_UPGRADE) return 0;

@@ -11,7 +11,7 @@
  */
 import { assert } from '../../base/assert.ts';
 
-/** The capacity of a leaf. An insertion shifts half of it on average, in about 20 ns. */
+/** The number of blocks that a leaf holds. An insertion shifts half a leaf on average, which takes about 20 ns. */
 export const LEAF_BLOCKS = 256;
 
 /** A search key. `compare` is negative if the key sorts before the block. */
@@ -107,13 +107,14 @@ export class OrderedIndex {
   }
 
   /**
-   * Splits a full leaf. When appending to the last leaf it stays full, which halves the memory for sorted insertions.
+   * Splits a full leaf in half. When a block is appended to the end of the index, the full leaf is kept and an empty
+   * one is added instead, which halves the memory used by keys inserted in order.
    */
   #split(): void {
     const leaf = this.#leaves[this.#leaf] as Int32Array;
     const isEnd = this.#leaf === this.#leaves.length - 1 && this.#index === LEAF_BLOCKS;
     const kept = isEnd ? LEAF_BLOCKS : LEAF_BLOCKS / 2;
-    const other = new Int32Array(LEAF_BLOCKS); // reason: a leaf for a hundred new keys
+    const other = new Int32Array(LEAF_BLOCKS); // reason: one leaf is allocated per hundred or so new keys
     for (let i = kept; i < LEAF_BLOCKS; i++) other[i - kept] = leaf[i];
     this.#leaves.splice(this.#leaf + 1, 0, other);
     this.#sizes.splice(this.#leaf + 1, 0, LEAF_BLOCKS - kept);

@@ -129,7 +129,10 @@ export class KvRange {
     return order < 0 || (order === 0 && (this.#flags & RANGE_AFTER) === 0);
   }
 
-  /** Counts by the ranks of both ends. While expired keys await removal, it counts key by key instead. */
+  /**
+   * Counts the keys in the range by subtracting the index positions of its two ends. If some expired keys have not been
+   * removed yet, it counts key by key instead.
+   */
   #count(): number {
     const { store } = this.#records;
     this.#flags = this.#flags & ~RANGE_REVERSE;

@@ -1,6 +1,6 @@
 /**
- * The keys of a kv machine with their revisions and expiries, shared by all commands and queries. After the first
- * upgrade, removals also take a revision and every change is added to the history.
+ * The keys of a kv machine with their revisions and expiries, shared by all commands and queries. Once the machine is
+ * upgraded to kv version 2, removals also get a revision and every change is added to the history.
  * @hot
  */
 import { fromWords, highWord } from '../../base/bits.ts';
@@ -27,15 +27,18 @@ export class KvRecords {
   readonly store = new KvHashTable();
   /** The last revision assigned. */
   readonly revision = new Float64Array(1);
-  /** Undefined until the first upgrade. */
+  /** The recent changes, which watches read. Undefined until the machine is upgraded to kv version 2. */
   history: KvHistory | undefined;
-  /** True from the upgrade to version 3 on. */
+  /** True once the machine has been upgraded to kv version 3. */
   isLatest = false;
   /** The calendar time minus the log time, in ms. */
   calendarOffset = 0;
   readonly #leaseKey = new Int32Array(reservedKey(RESERVED_LEASE, 8).buffer);
 
-  /** Starts the history, at the first upgrade or when loading an image. Changes up to revision `floor` are unknown. */
+  /**
+   * Creates the change history, either at the upgrade to kv version 2 or when a snapshot is loaded. The history does
+   * not cover changes up to revision `floor`.
+   */
   upgrade(floor: number): KvHistory {
     this.history = new KvHistory(floor);
     this.store.isFine = true;
@@ -46,7 +49,8 @@ export class KvRecords {
   deadline(block: number): number {
     const expiry = this.store.expiry(block);
     if (expiry >= 0) return expiry === 0 ? Number.POSITIVE_INFINITY : expiry;
-    // Nothing is due at log time 0, which a restored native machine is given.
+    // The deadline is at least 1 so that no key expires at log time 0. The native machine is called with log time 0
+    // after a restore.
     if (expiry < -LEASE_ID_MAX) return Math.max(1, expiry - CALENDAR_BASE - this.calendarOffset);
     const lease = this.findLease(-expiry);
     return lease === 0 ? 0 : this.deadline(lease);
@@ -56,7 +60,7 @@ export class KvRecords {
     return this.deadline(block) <= logTimeMs;
   }
 
-  /** The block of a lease's record, or 0. */
+  /** Returns the block of the key that represents lease `id`, or 0 if there is no such lease. */
   findLease(id: number): number {
     const key = this.#leaseKey;
     key[2] = id;
@@ -68,7 +72,7 @@ export class KvRecords {
     return length === LEASE_KEY_BYTES && words[at] === this.#leaseKey[0] && words[at + 1] === this.#leaseKey[1];
   }
 
-  /** The id of the lease that a block is the record of, or 0. */
+  /** If the block's key represents a lease, returns that lease's id. Otherwise returns 0. */
   #leaseOf(block: number): number {
     const page = this.store.page(block);
     const key = keyAt(block);
@@ -87,7 +91,10 @@ export class KvRecords {
     return block;
   }
 
-  /** Writes the value of another key's block under a key, with the last revision, and returns the new block. */
+  /**
+   * Copies the value of the block `source` to the key at `words[at]`, gives that key the current revision, and returns
+   * its block.
+   */
   copy(source: number, words: Int32Array, at: number, length: number, expiry: number): number {
     const store = this.store;
     const hash = store.hash(words, at, length);
@@ -97,7 +104,10 @@ export class KvRecords {
     return store.setExpiry(block, hash, expiry);
   }
 
-  /** Writes the value of a parked key back to the key that it names. Other keys are left alone. */
+  /**
+   * If `block` holds a parked key (a reserved prefix followed by an original key), writes its value back under the
+   * original key. Otherwise does nothing.
+   */
   #unpark(block: number): void {
     const page = this.store.page(block);
     const key = keyAt(block);
@@ -106,7 +116,7 @@ export class KvRecords {
     this.remember(this.copy(block, page, key + PARKED_WORDS, length, 0));
   }
 
-  /** The block of a key, or 0. An expired key is removed. */
+  /** Returns the block that stores a key, or 0 if the key is absent. An expired key is removed and counts as absent. */
   live(words: Int32Array, at: number, length: number, hash: number, logTimeMs: number): number {
     const block = this.store.find(words, at, length, hash);
     if (block === 0 || !this.isExpired(block, logTimeMs)) return block;
@@ -114,7 +124,7 @@ export class KvRecords {
     return 0;
   }
 
-  /** Removes a key. After the first upgrade this takes the next revision. */
+  /** Removes a key. From kv version 2 on, the removal gets the next revision. */
   remove(block: number, hash: number, kind: number): void {
     if (this.history !== undefined) {
       this.revision[0] = this.revision[0] + 1;
@@ -122,7 +132,10 @@ export class KvRecords {
     } else this.store.remove(block, hash);
   }
 
-  /** Removes a key under the current revision. An expired parked key moves back, and a lease takes its keys with it. */
+  /**
+   * Removes a key without advancing the revision. If a parked key expires, its value returns to the original key. If
+   * the key represents a lease, all keys bound to that lease are removed too.
+   */
   forget(block: number, hash: number, kind: number): void {
     const store = this.store;
     const key = keyAt(block);
@@ -135,7 +148,7 @@ export class KvRecords {
       this.forget(member, this.hashOf(member), CHANGE_EXPIRY);
   }
 
-  /** Adds a key's new value to the history, if there is one. */
+  /** Adds a key's new value to the change history, if the machine keeps a history. */
   remember(block: number): void {
     if (this.history === undefined) return;
     const store = this.store;
@@ -171,13 +184,15 @@ export class KvRecords {
   }
 
   /**
-   * Removes up to EXPIRIES_MAX expired keys in order. Before the first upgrade this takes no revision and changes no
-   * reply, because replicas of the first release remove such keys only when a command names them.
+   * Removes up to EXPIRIES_MAX expired keys, in order of expiry. Before the upgrade to kv version 2, this must not
+   * advance the revision or affect any reply, because replicas of the first release remove an expired key only when a
+   * command uses it.
    */
   elapse(logTimeMs: number): void {
     for (let i = 0; i < EXPIRIES_MAX && this.dueMs() <= logTimeMs; i++) {
       const due = this.#nextDue();
-      // The keys of a lease expire one by one before its record, so that a large lease does not stall the shard.
+      // The keys bound to a lease are removed one by one before the lease's own key, so that a large lease does not
+      // stall the shard.
       const lease = this.#leaseOf(due);
       const member = lease === 0 ? 0 : this.store.firstBound(-lease);
       const block = member === 0 ? due : member;

@@ -19,7 +19,7 @@ export class SearchKey implements Sought {
     this.#pages = pages;
   }
 
-  /** Searches for a key in any memory. */
+  /** Sets the search key to the `length` bytes at `words[at]`, which need not be in the arena. */
   key(words: Int32Array, at: number, length: number): this {
     this.#words = words;
     this.#at = at;
@@ -42,7 +42,7 @@ export class SearchKey implements Sought {
     return this;
   }
 
-  /** The position before all keys with this expiry. */
+  /** Sets the search key to sort before all keys with this expiry. */
   beforeExpiry(expiry: number): this {
     this.#length = 0;
     this.#expiry = expiry;

@@ -31,7 +31,10 @@ export class KvSidecar implements StateMachine {
   /** Undefined while the shard has no kv state. */
   #kv: StateMachine | undefined;
   readonly #isStoreBacked: boolean;
-  /** Unmarked commands with a kv opcode go to kv, for clients that connected before the machine was added. */
+  /**
+   * If true, commands without the sidecar prefix also go to the kv machine when they start with a kv opcode. This
+   * serves clients that connected before the user's machine was added.
+   */
   #takesUnmarkedKv = false;
   #isInstalled = true;
   #needsOwnImage = false;
@@ -52,10 +55,11 @@ export class KvSidecar implements StateMachine {
     this.#isStoreBacked = own.attachStore !== undefined;
     own.attachStore?.(this.#openKv());
     if (declared?.beganAsKv === true) this.setOrigin(true, false);
-    this.#hasTime = hearsOfTime(own);
+    this.#hasTime = supportsTimers(own);
     if (own.contract === 2 && own.applyBatch !== undefined)
       this.applyBatch = (batch, replies) => this.#applyBatch(batch, replies);
-    if (own.prefetch !== undefined) this.prefetch = (words, payloads, count) => this.#announce(words, payloads, count);
+    if (own.prefetch !== undefined)
+      this.prefetch = (words, payloads, count) => this.#prefetchOwn(words, payloads, count);
   }
 
   migrate(fromVersion: number, toVersion: number, isUnused: boolean): void {
@@ -81,7 +85,7 @@ export class KvSidecar implements StateMachine {
     return this.own.failedCommand;
   }
 
-  /** Returns true if the payload is for the kv machine, and then removes its mark. */
+  /** Returns true if the payload is for the kv machine, and in that case removes its sidecar prefix. */
   #routesToKv(command: Command): boolean {
     if (!this.#isInstalled || skipMark(command)) return true;
     return this.#takesUnmarkedKv && command.length > 0 && command.bytes[command.offset] < KV_OPCODES_END;
@@ -130,8 +134,8 @@ export class KvSidecar implements StateMachine {
     }
   }
 
-  /** Announces only the user's own commands to the user's machine. */
-  #announce(words: Int32Array, payloads: Int32Array, count: number): void {
+  /** Calls `prefetch` of the user's machine, leaving out the commands that are for the kv machine. */
+  #prefetchOwn(words: Int32Array, payloads: Int32Array, count: number): void {
     let own = 0;
     for (let i = 0; i < count; i++) {
       if (isMarked(words, payloads[i], BESIDE_MARK_BYTES)) continue;
@@ -161,13 +165,19 @@ export class KvSidecar implements StateMachine {
     return this.#kv === undefined ? own.snapshot() : bothImages(this.#kv, own);
   }
 
-  /** A raw machine of an earlier release may have an empty stub for `snapshot`, and rely on the replay of its log. */
+  /**
+   * Makes the next snapshot fail if it would lose state. In particular, a byte-level machine written for an earlier
+   * release may have an empty stub for `snapshot` and rely on log replay instead.
+   */
   beforeFinalSnapshot(): void {
     if (this.own.plainState !== undefined) this.own.plainState.mustBeExact = true;
     else this.#needsOwnImage = !this.#isStoreBacked && (this.declared?.version ?? 0) === 0;
   }
 
-  /** A machine without a version may have given the second parameter a meaning of its own. */
+  /**
+   * Restores the user's machine. `version` is passed to `restore` only if the machine declares a version, because other
+   * machines may use the second parameter for something else.
+   */
   #restoreOwn(chunks: Iterable<Uint8Array>, version: number): ReturnType<StateMachine['restore']> {
     if (this.own.restoreInSteps !== undefined) return this.own.restoreInSteps(chunks);
     return (this.declared?.version ?? 0) > 0 ? this.own.restore(chunks, version) : this.own.restore(chunks);
@@ -201,7 +211,7 @@ export class KvSidecar implements StateMachine {
  * unrelated methods of these names. A machine without `contract: 2` therefore qualifies only if it has both methods
  * with the documented number of parameters, and `dueMs` returns a number.
  */
-function hearsOfTime(own: StateMachine): boolean {
+function supportsTimers(own: StateMachine): boolean {
   if (own.contract === 2) return true;
   if (typeof own.dueMs !== 'function' || typeof own.elapse !== 'function') return false;
   if (own.dueMs.length !== 0 || own.elapse.length !== 1) return false;
@@ -218,7 +228,10 @@ export function isMark(chunk: Uint8Array): boolean {
   return chunk.length === BESIDE_MARK_BYTES && isMarked(new Int32Array(chunk.slice().buffer), 0, chunk.length);
 }
 
-/** Requests the first chunk of both images together, because a machine may freeze its state only at that point. */
+/**
+ * Yields the sidecar mark, the kv machine's snapshot and then the user machine's snapshot. The first chunks of both are
+ * requested together, because a machine may capture its state only when its first chunk is requested.
+ */
 function* bothImages(kv: StateMachine, own: Pick<StateMachine, 'snapshot'>): Generator<Uint8Array> {
   const images = [kv, own].map((machine) => machine.snapshot()[Symbol.iterator]());
   try {

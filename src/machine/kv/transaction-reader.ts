@@ -35,7 +35,7 @@ import {
 
 /** A longer TTL could lose precision when it is added to the log time. */
 const TTL_MAX = 2 ** 52;
-/** Version 2 accepts this kind and gives it no result. */
+/** An item kind that has no operation. Kv version 2 accepts it and produces no result for it; version 3 rejects it. */
 const UNUSED_KIND = 4;
 
 export class TransactionReader {
@@ -44,7 +44,7 @@ export class TransactionReader {
   /** The number of operations in the first branch and in the else branch. */
   operations = 0;
   others = 0;
-  /** Without the flags, which are in `isGuard` and `isNegated`. */
+  /** The kind of the current item, without the flag bits, which are in `isGuard` and `isNegated`. */
   kind = 0;
   isGuard = false;
   isNegated = false;

@@ -67,7 +67,7 @@ export class KvTransaction {
   readonly #records: KvRecords;
   readonly #items = new TransactionReader();
   readonly #decimal = new Int32Array(DECIMAL_WORDS);
-  /** A key that an operation composes. */
+  /** Scratch space for the key that an APPEND operation builds. */
   readonly #key = new Int32Array(KEY_BYTES_MAX / 4);
   readonly #sum = new Int64Sum();
   readonly #jobs: JobScan;
@@ -76,7 +76,10 @@ export class KvTransaction {
   #logTimeMs = 0;
   #hash = 0;
   #hasChanged = false;
-  /** The value that `#put` stores and `#write` returns. */
+  /**
+   * The current value: `#length` bytes at `#words[#at]`. `#put` stores it under a key, and `#write` adds it to the
+   * reply.
+   */
   #words: Int32Array = this.#decimal;
   #at = 0;
   #length = 0;
@@ -245,7 +248,10 @@ export class KvTransaction {
     else this.#operateOn(this.#find());
   }
 
-  /** False if `ttl` names a lease that is not alive, or if the key is the record of a lease itself. */
+  /**
+   * Checks whether a key may be written with this `ttl`. Returns false if `ttl` refers to a lease and either that lease
+   * is missing or expired, or the key itself represents a lease.
+   */
   #mayBind(ttl: number, words: Int32Array, at: number, length: number): boolean {
     if (ttl >= TTL_KEPT || ttl < -LEASE_ID_MAX) return true;
     const lease = this.#records.findLease(-ttl);
@@ -254,7 +260,7 @@ export class KvTransaction {
     );
   }
 
-  /** The expiry to store for a TTL. TTL_KEPT gives `kept`. */
+  /** Converts a TTL to the expiry that is stored with the key. Returns `kept` if the TTL is TTL_KEPT. */
   #expiry(ttl: number, kept = 0): number {
     if (ttl === TTL_KEPT) return kept;
     return ttl > 0 ? this.#logTimeMs + ttl : ttl;
@@ -320,14 +326,17 @@ export class KvTransaction {
     this.#answer(status, 0, false);
   }
 
-  /** Parks a job that a `later/` key delays, so that no further claim has to pass over it. */
+  /**
+   * If the current job has a `later/` key, hides the job until that key's expiry, so that later claims need not scan
+   * past it. Returns true if it did so.
+   */
   #parkIfDelayed(waiting: number): boolean {
     const later = this.#jobs.find(LATER);
     if (later === 0) return false;
     this.#change();
     this.#records.remember(this.#jobs.parkDelayed(waiting, this.#records.store.expiry(later)));
     this.#remove(waiting, this.#records.hashOf(waiting));
-    // The key is looked up again, because a removal can take other keys with it.
+    // Look up the `later/` key again, because removing one key can remove others too.
     const left = this.#jobs.find(LATER);
     if (left !== 0) this.#remove(left, this.#records.hashOf(left));
     return true;
@@ -340,7 +349,8 @@ export class KvTransaction {
       this.#answer(KV_NOT_FOUND, 0, false);
       return;
     }
-    // The value follows the key in the block, and the word before the key makes room for KEY_LENGTH.
+    // The key and value are adjacent in the block, so they are copied together with the word before the key. That word
+    // is then overwritten with KEY_LENGTH in the reply.
     const from = keyAt(block) + skipped - 1;
     this.#value(store.page(block), from, 4 * (store.valueAt(block) - from) + store.valueLength(block));
     const reply = this.#reply as Reply;
@@ -534,15 +544,15 @@ export class KvTransaction {
       return;
     }
     const full = (number > nowUs ? number : nowUs) + operand;
-    const isThere = full - nowUs <= ttl;
+    const hasCapacity = full - nowUs <= ttl;
     let revision = 0;
-    if (isThere && operand > 0) {
+    if (hasCapacity && operand > 0) {
       this.#number(full);
       const taken = this.#put(block, Math.ceil(full / US_PER_MS) - this.#logTimeMs);
       revision = this.#records.store.revision(taken);
     }
     this.#number(full - nowUs);
-    this.#write(isThere ? KV_OK : KV_NOT_FOUND, revision);
+    this.#write(hasCapacity ? KV_OK : KV_NOT_FOUND, revision);
   }
 
   /** Deletes up to EXPIRIES_MAX keys of a range. The result has the count and the first remaining key. */
@@ -561,7 +571,7 @@ export class KvTransaction {
         store.keyLength(block),
       );
       this.#remove(block, this.#records.hashOf(block));
-      // Removing the keys of a lease moves the position in the index.
+      // Removing a lease also removes its keys, which moves the index cursor, so seek again.
       if (isLease) store.seekKey(words, keyAt, keyLength);
       count += 1;
     }

@@ -37,14 +37,17 @@ export class CommandWriter {
     return out.view(valueAt + valueLength);
   }
 
-  /** One operation, applied if `check` is absent or holds. Throws ERR_SYNOD_KEY for an invalid key. */
+  /**
+   * Encodes a transaction with one operation, which is applied if `check` is absent or holds. Throws ERR_SYNOD_KEY for
+   * an invalid key.
+   */
   conditional(check: InlineItem | undefined, operation: InlineItem): Uint8Array {
     this.#begin(KV_ATOMIC, check === undefined ? 0 : 1, 1, 0);
     const at = check === undefined ? ATOMIC_HEADER_BYTES : this.#item(check, ATOMIC_HEADER_BYTES, true);
     return this.#out.view(this.#item(operation, at, true));
   }
 
-  /** A transaction. Its keys are not validated, because some items take an empty range bound. */
+  /** Encodes a transaction. Its keys are not validated, because some items use an empty key as a range bound. */
   atomic(checks: readonly InlineItem[], operations: readonly InlineItem[], others: readonly InlineItem[]): Uint8Array {
     this.#begin(KV_ATOMIC, checks.length, operations.length, others.length);
     let at = ATOMIC_HEADER_BYTES;
@@ -71,7 +74,10 @@ export class CommandWriter {
     words[3] = fourth;
   }
 
-  /** Returns the offset after the item. With `isChecked`, it needs a valid key, and a put needs a value. */
+  /**
+   * Writes one check or operation at byte `at` and returns the offset after it. If `isChecked` is set, the key must be
+   * valid and a put must have a value.
+   */
   #item({ kind, key, value, operand = 0, ttl = 0 }: InlineItem, at: number, isChecked: boolean): number {
     const out = this.#out;
     const keyLength = out.write(key, at + ITEM_HEADER_BYTES);
@@ -90,7 +96,7 @@ export class CommandWriter {
   }
 }
 
-/** Returns `length`, which is the size of the key in bytes. */
+/** Throws ERR_SYNOD_KEY if the key is invalid. Otherwise returns `length`, which is the key's size in bytes. */
 function checkKey(key: Field, length: number): number {
   if (length === 0 || length > KEY_BYTES_MAX)
     throw new SynodError(
@@ -103,5 +109,5 @@ function checkKey(key: Field, length: number): number {
   return length;
 }
 
-/** The writer of this thread's calls. */
+/** The command writer that all store calls on this thread share. */
 export const commandWriter = new CommandWriter();

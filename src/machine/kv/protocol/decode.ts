@@ -13,8 +13,8 @@ export interface ItemResult {
 
 export interface AtomicAnswer {
   /**
-   * KV_OK, KV_CONFLICT if a check failed, KV_NOT_A_NUMBER, or KV_MALFORMED, which a machine also answers before the
-   * upgrade.
+   * KV_OK, KV_CONFLICT if a check failed, KV_NOT_A_NUMBER, or KV_MALFORMED. A machine that has not been upgraded to kv
+   * version 2 answers every transaction with KV_MALFORMED.
    */
   status: number;
   revision: number;
@@ -44,14 +44,20 @@ export interface HistoryChange extends RangeEntry {
 }
 
 export interface HistoryAnswer {
-  /** KV_OK, KV_NOT_FOUND if the requested changes were dropped, or KV_MALFORMED before the upgrade. */
+  /**
+   * KV_OK, KV_NOT_FOUND if the requested changes were dropped from the history, or KV_MALFORMED if the machine has not
+   * been upgraded to kv version 2.
+   */
   status: number;
   revision: number;
   hasMore: boolean;
   changes: HistoryChange[];
 }
 
-/** Short strings are sliced from a decoded stretch of this size, which each of them keeps in memory. */
+/**
+ * This many bytes of a reply are decoded at once, and short strings are sliced from the result. Each slice keeps the
+ * whole decoded string in memory.
+ */
 const STRETCH_BYTES = 1024;
 
 const padded = (length: number): number => (length + 3) & ~3;
@@ -87,7 +93,7 @@ class Words {
   }
 }
 
-/** The reply is `reply[offset, offset + size)`. */
+/** Decodes the reply to a transaction, which is in `reply[offset, offset + size)`. */
 export function readAtomic(reply: Uint8Array, offset = 0, size = reply.length): AtomicAnswer {
   const words = new Words(reply, offset);
   const status = words.word();
@@ -190,8 +196,8 @@ export class RangePage {
   }
 
   /**
-   * Calling the decoder costs more than decoding a short string, so short ASCII strings are sliced from one decoded
-   * stretch.
+   * Decodes the bytes [from, to) of the reply. The fixed cost of a decoder call exceeds the work for a short string, so
+   * short ASCII strings are sliced from a longer section that is decoded once.
    */
   #textOf(from: number, to: number): string {
     if (to - from > STRETCH_BYTES / 4 || !this.#isAscii(from, to)) return this.#reply.toString('utf8', from, to);
@@ -234,9 +240,9 @@ export function readHistory(reply: Uint8Array): HistoryAnswer {
 }
 
 export interface FilteredChange extends HistoryChange {
-  /** The position among all changes of its revision, including those that were filtered out. */
+  /** The position of this change among all changes with the same revision, including those that were filtered out. */
   index: number;
-  /** True if its revision has no later change. */
+  /** True if this is the last change of its revision. */
   isLast: boolean;
 }
 
@@ -267,7 +273,10 @@ export function readChanges(reply: Uint8Array): ChangesAnswer {
   return { status, revision, hasMore, changes, next };
 }
 
-/** The version is 0 if the node does not know the query or the shard was never upgraded. */
+/**
+ * Decodes the reply to an INFO query. The version is 0 if the node does not support the query or the shard's kv machine
+ * was never upgraded.
+ */
 export function readInfo(reply: Uint8Array): { version: number; revision: number; logTimeMs: number } {
   const words = new Words(reply);
   if (words.word() !== KV_OK) return { version: 0, revision: 0, logTimeMs: 0 };

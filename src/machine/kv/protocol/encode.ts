@@ -111,9 +111,9 @@ export const item = {
   first: (from: Uint8Array, to: Uint8Array): Item => ({ kind: ITEM_FIRST, key: from, value: to }),
   last: (from: Uint8Array, to: Uint8Array): Item => ({ kind: ITEM_LAST, key: from, value: to }),
   /**
-   * Claims the first `count` free jobs of the queue with this key prefix: it parks their `wait/` keys for `ttl` ms and
-   * counts an attempt. Unlike other items, it has several results: for each job the entry of its `wait/` key and its
-   * payload, and then KV_NOT_FOUND if no job is left or KV_OK if there may be more.
+   * Claims the first `count` free jobs of the queue with this key prefix. It hides each job's `wait/` key for `ttl` ms
+   * and increments the job's attempt count. Unlike other items, it has several results. Each job produces two: its
+   * `wait/` entry and its payload. The final result is KV_NOT_FOUND if no job is left, or KV_OK if there may be more.
    */
   claim: (prefix: Uint8Array, count: number, ttl: number): Item => ({
     kind: ITEM_CLAIM,
@@ -132,7 +132,7 @@ export const item = {
   }),
   /** Adds two signed 64-bit integers in canonical decimal form. `ttl` applies only to a new key. */
   add: (key: Uint8Array, decimal: Uint8Array, ttl = 0): Item => ({ kind: ITEM_ADD, key, value: decimal, ttl }),
-  /** With TTL_KEPT the destination gets the expiry of the source. */
+  /** Copies a value to another key. If `ttl` is TTL_KEPT, the destination gets the expiry of the source. */
   copy: (from: Uint8Array, to: Uint8Array, ttl = TTL_KEPT): Item => ({ kind: ITEM_COPY, key: from, value: to, ttl }),
   move: (from: Uint8Array, to: Uint8Array, ttl = TTL_KEPT): Item => ({ kind: ITEM_MOVE, key: from, value: to, ttl }),
   /** Sets the shard's calendar, which then advances with log time. The leader does so every second while keys can expire. */
@@ -155,7 +155,10 @@ export const isReadOnly = (items: readonly Item[]): boolean => items.every(({ ki
 const padded = (length: number): number => (length + 3) & ~3;
 
 const encoder = new TextEncoder();
-/** A separate writer, so that encoding cannot overwrite a command that a call has staged. */
+/**
+ * This module has its own writer, so that its encoders cannot overwrite a command that a store call has left in the
+ * thread's shared writer.
+ */
 const writer = new CommandWriter();
 
 export function encodeUpgrade(version = KV_VERSION): Uint8Array {
@@ -169,8 +172,8 @@ export function encodeUpgrade(version = KV_VERSION): Uint8Array {
 const UPGRADE = encodeUpgrade();
 
 /**
- * The version that a command upgrades to, or 0 for any other argument. It accepts the sidecar mark and, like the
- * machine, ignores the key length.
+ * Returns the kv version that a command upgrades to, or 0 if it is not an upgrade command. The command may start with
+ * the prefix that addresses the kv sidecar. Its key length field is ignored, as it is by the machine.
  */
 export function upgradeVersion(command: Uint8Array): number {
   if (!ArrayBuffer.isView(command)) return 0;
@@ -254,7 +257,10 @@ export function encodeChanges(
 /** A query for the machine's version, revision and log time. */
 export const encodeInfo = (): Uint8Array => Uint8Array.of(KV_INFO, 0, 0, 0, 0, 0, 0, 0);
 
-/** False if a command only reads or deletes, including inside a transaction, an idempotent command or a run. */
+/**
+ * True if a command may enlarge the state. False if it only reads or deletes, even when it is wrapped in an ATOMIC,
+ * ONCE, IDEMPOTENT or RUN command.
+ */
 export function mayGrow(command: Uint8Array): boolean {
   const op = command[0];
   if (op === KV_GET || op === KV_DELETE) return false;

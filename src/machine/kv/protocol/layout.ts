@@ -153,7 +153,10 @@ export const CHANGE_PUT = 1;
 export const CHANGE_DELETE = 2;
 export const CHANGE_EXPIRY = 3;
 
-/** A reply of this size takes about 0.1 ms. Longer ones would delay commands. */
+/**
+ * The maximum size of a range or history reply. Building one of this size takes about 0.1 ms, and longer ones would
+ * delay commands.
+ */
 export const RANGE_BYTES_MAX = 1 << 17;
 /** The size of a shard's history, which holds several commands of the maximum size. */
 export const HISTORY_BYTES_MAX = 1 << 22;
@@ -199,7 +202,9 @@ export const ITEM_STAMP = 42;
 export const ITEM_GUARD = 0x40;
 export const CHECK_NOT = 0x80;
 
-/** Statuses of version 3. They continue those of machine/kv/protocol/single-key. */
+/**
+ * Reply statuses added in kv version 3. Their numbers follow those of the statuses in machine/kv/protocol/single-key.
+ */
 export const KV_SKIPPED = 5;
 export const KV_NO_LEASE = 6;
 export const KV_TOO_LARGE = 7;
@@ -216,7 +221,10 @@ export const CALENDAR_BASE = -(2 ** 53);
 
 /** The number of hexadecimal digits in which APPEND and STAMP write the revision. */
 export const SEQUENCE_BYTES = 14;
-/** Claims stop at this reply size, so that an idempotency record or a run record can hold the reply. */
+/**
+ * A CLAIM operation takes no more jobs once its reply reaches this size, so that the reply can still be stored for
+ * deduplication by ONCE, IDEMPOTENT or RUN.
+ */
 export const CLAIM_BYTES_MAX = 60_000;
 /** The longest value that SPLICE produces. It still fits a reply. */
 export const SPLICE_BYTES_MAX = (1 << 20) - 4096;
@@ -232,6 +240,9 @@ export const RESERVED_PARKED = 2;
 export const RESERVED_RUN = 3;
 export const RESERVED_BYTES = 8;
 
-/** The tags under which CLAIM parks the `wait/` keys of jobs. */
+/**
+ * CLAIM hides a job by moving its `wait/` key to a reserved key. These tags in the reserved key separate claimed jobs
+ * from delayed jobs.
+ */
 export const PARKED_TAKEN = 1;
 export const PARKED_DELAYED = 2;

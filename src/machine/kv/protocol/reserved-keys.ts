@@ -14,14 +14,20 @@ export function reservedKey(kind: number, length: number): Uint8Array {
 /** A random id from 2 to LEASE_ID_MAX. */
 export const newLeaseId = (): number => randomInt(2 ** 20) * 2 ** 32 + randomInt(2, 2 ** 32);
 
-/** The record of a lease in one shard. When it is deleted or expires, so do the keys that are bound to the lease. */
+/**
+ * Returns the key that represents a lease in a shard. When this key is deleted or expires, all keys bound to the lease
+ * are removed too.
+ */
 export function leaseKey(id: number): Uint8Array {
   const key = reservedKey(RESERVED_LEASE, 8);
   new Int32Array(key.buffer).set([id, highWord(id)], 2);
   return key;
 }
 
-/** A key that is renamed to `key` when it expires. `tag` is a byte that keeps different uses in separate ranges. */
+/**
+ * Returns a reserved key that the machine renames to `key` when it expires. `tag` is a byte that keeps different uses
+ * in separate key ranges.
+ */
 export function parkedKey(tag: number, key: Uint8Array): Uint8Array {
   const parked = reservedKey(RESERVED_PARKED, 4 + key.length);
   parked[RESERVED_BYTES] = tag;

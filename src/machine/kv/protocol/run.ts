@@ -15,11 +15,14 @@ import { KV_MALFORMED, KV_REPLY_BYTES } from './single-key.ts';
 export interface RunHeader {
   /** 16 random bytes. */
   client: Uint8Array;
-  /** 0 to 255. */
+  /**
+   * The client's deduplication slot, from 0 to 255. The machine remembers the last RUN command of each slot. It is
+   * unrelated to log slots.
+   */
   slot: number;
-  /** Starts at 1 and rises with each run in the slot. */
+  /** The sequence number of this RUN command within its deduplication slot, starting at 1. */
   number: number;
-  /** The log time from which the run is no longer applied. */
+  /** The command is rejected with KV_EXPIRED if it is applied at or after this log time. */
   deadlineMs: number;
 }
 

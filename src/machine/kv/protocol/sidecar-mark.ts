@@ -1,6 +1,7 @@
 /**
- * The mark that addresses a payload to the kv machine beside a user's machine (machine/kv/sidecar). A kv machine that
- * runs alone skips the mark too, because nodes that already have the user's machine send it while that is being added.
+ * The sidecar mark: a 16-byte prefix that addresses a payload to the kv machine that runs beside a user's machine
+ * (machine/kv/sidecar). A standalone kv machine also accepts and skips the prefix, because while a user's machine is
+ * being added to a kv cluster, the nodes that already have it send prefixed payloads.
  * @hot
  */
 import type { Command } from '../../../api/state-machine.ts';
@@ -17,7 +18,7 @@ export function isMarked(words: Int32Array, word: number, length: number): boole
   return words[word + 1] === MARK[1] && words[word + 2] === MARK[2] && words[word + 3] === MARK[3];
 }
 
-/** Removes the mark from a command, and returns false if it has none. */
+/** Removes the sidecar prefix from a command. Returns false if the command has no such prefix. */
 export function skipMark(command: Command): boolean {
   if (!isMarked(command.words, command.offset >> 2, command.length)) return false;
   command.offset += BESIDE_MARK_BYTES;

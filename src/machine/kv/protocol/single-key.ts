@@ -36,7 +36,7 @@ export const KV_NOT_A_NUMBER = 3;
 export const KV_MALFORMED = 4;
 
 export const KV_TTL_WORD = 1;
-/** About 24 days, the most that a signed word holds. */
+/** The longest TTL of a single-key put: about 24 days, the most that a signed 32-bit word holds. */
 export const KV_TTL_MS_MAX = 2 ** 31 - 1;
 /** The word that holds the expected revision or the delta. */
 export const KV_OPERAND_WORD = 2;

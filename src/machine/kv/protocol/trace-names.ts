@@ -46,7 +46,8 @@ const ITEM_NAMES = new Map([
 ]);
 
 /**
- * Returns undefined if the payload is not a kv call. With `isBeside`, only payloads with the sidecar mark are kv calls.
+ * Returns the name of a kv call for traces, or undefined if the payload is not a kv call. If `isBeside` is set, kv runs
+ * as a sidecar and only payloads with the sidecar prefix are kv calls.
  */
 export function nameOfKvCall(payload: Uint8Array, isBeside: boolean): string | undefined {
   if (!isBeside) return nameOf(payload);
