@@ -336,10 +336,7 @@ export class Proposer {
     this.#learner.maybeAdvance();
   }
 
-  /**
-   * Counts one member's vote for a slot. The slot is chosen exactly when an accept quorum has voted for it (rules P11,
-   * I10).
-   */
+  /** P11: Counts one member's vote. A slot is chosen exactly when an accept quorum has voted for it (rule I10). */
   #count(slot: Slot, bit: number): void {
     const window = this.#state.window;
     const i = window.index(slot);
