@@ -43,7 +43,7 @@ export class Engine<_Router = unknown> extends Handle {
   readonly #parts: EngineParts;
   readonly #config: EngineConfig;
   readonly #memory: EngineParts['memory'];
-  readonly #release: () => void;
+  readonly #release: EngineParts['release'];
   readonly #inspections = new Inspections();
   readonly #allocations = new Allocations();
   readonly #threads: ThreadPorts;
@@ -374,7 +374,7 @@ export class Engine<_Router = unknown> extends Handle {
     await this.pump.stop();
     await this.stopWorkers();
     for (const slot of this.workers.slots) this.#inspections.fail(slot, closed());
-    this.#release();
+    await this.#release();
     publishHandle('closed', this.topology);
   }
 }
@@ -393,5 +393,5 @@ export interface EngineParts {
   /** Returns a reader for the snapshots of a group on a replica in this process. */
   images(replica: number, group: GroupId): SnapshotReader;
   /** Releases the data directory. It is the last step of closing. */
-  release(): void;
+  release(): Promise<void> | void;
 }

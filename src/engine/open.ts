@@ -50,9 +50,10 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
     machine: factory.machine,
     leading,
     images: (replica, group) => openSnapshotReader(factory, replica, group),
-    release: () => {
+    release: async () => {
       leading.end();
-      void publisher.close();
+      // A snapshot must not be renamed in a directory that another process may already have opened.
+      await publisher.close();
       release(memory.logEnds());
     },
     makeWorkers: (engine) => {

@@ -129,14 +129,16 @@ test('a failed snapshot is logged and counted, commands continue, and the next s
   writeFileSync(inTheWay, '');
   await cluster.propose('key-0', kv.put('key-0', VALUE));
   cluster.snapshot(0);
-  for (let i = 0; snapshotOf().failures === 0; i++) await cluster.propose('key-0', kv.put('key-0', `${i}`));
+  for (let i = 0; snapshotOf().failures === 0 || !snapshotOf().error; i++)
+    await cluster.propose('key-0', kv.put('key-0', `${i}`));
   assert.match(snapshotOf().error ?? '', /ENOTDIR|EEXIST|cannot be read/);
-  while (warnings.length === 0) await cluster.read('key-0', kv.get('key-0'));
-  assert.match(warnings[0] ?? '', /A snapshot of shard 0 failed: .*The log is kept, and the snapshot will be retried/);
+  const warning = () => warnings.find((text) => text.includes('A snapshot of shard 0 failed'));
+  await until(() => warning() !== undefined);
+  assert.match(warning() ?? '', 'The log is kept, and the snapshot will be retried');
   rmSync(inTheWay);
   cluster.snapshot(0);
   while (snapshotOf().taken === 0) await cluster.propose('key-0', kv.put('key-0', 'x'));
-  assert.is(snapshotOf().error, undefined);
+  await until(() => snapshotOf().error === undefined);
   await cluster.close();
 });
 

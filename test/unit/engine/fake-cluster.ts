@@ -62,7 +62,7 @@ export class FakeCluster {
       leading: { payload: 0 },
       images: (replica, group) => ({ open: (from) => this.openImage(replica, group, from) }),
       makeWorkers: () => this.#supervisor(),
-      release: () => this.calls.push('release'),
+      release: () => void this.calls.push('release'),
     });
     void this.cluster.begin();
     for (const group of this.groups) group.elect(0);

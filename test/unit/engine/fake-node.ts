@@ -81,7 +81,7 @@ export class FakeNode {
       isUnverified: () => this.isUnverified,
       closeStamps: async () => void this.calls.push('close stamps'),
       makeMembers: () => this.#members(),
-      release: () => this.calls.push('release'),
+      release: () => void this.calls.push('release'),
     });
     // Tests write directly into the status blocks.
     const words = new Int32Array(this.memory.clientDoorbell);
