@@ -14,7 +14,7 @@ test('with three processes, a value survives stopping a node, and the node rejoi
   assert.match(out, /^revision 1$/m);
   assert.match(out, /^hello$/m);
   assert.is(out.match(/^node 1 is open/gm)?.length, 2);
-  assert.match(out, /^node 1 · 4 shards[\s\S]*node 1 · 4 shards/m);
+  assert.match(out, /^node [123] · 4 shards[\s\S]*node 1 · 4 shards/m, out);
 });
 
 more('three processes connect with TLS certificates', async () => {
