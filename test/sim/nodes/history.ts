@@ -6,7 +6,9 @@
  *   a read returns a position at least as high as those
  *   no position is reported with two values
  *
- * A disaster tool may lose writes. It begins a new era, whose writes come after all earlier ones.
+ * A disaster tool may lose writes. It begins a new era, whose writes come after all earlier ones. Only `synod accept`
+ * issues revisions again, and not only to new writes: an earlier write that a survivor had voted for is decided again,
+ * and may take the revision of a lost one.
  */
 
 /** The place of a write in its key's order. */
@@ -29,6 +31,7 @@ export class History {
   /** The highest revision of each key, which later writes must exceed even after a restore. */
   readonly #tokens = new Map<string, number>();
   readonly #written = new Map<string, { key: string; era: number }>();
+  /** The value at each key and revision since the last `synod accept`, whichever era its write began in. */
   readonly #values = new Map<string, string>();
   #era = 0;
 
@@ -47,7 +50,9 @@ export class History {
   beginEra(kept: Floors, mayRepeatTokens = false): void {
     this.#era += 1;
     this.#floors = new Map(kept);
-    if (mayRepeatTokens) this.#tokens.clear();
+    if (!mayRepeatTokens) return;
+    this.#tokens.clear();
+    this.#values.clear();
   }
 
   /** Returns the value to write, and the function to call with the revision if the write is acknowledged. */
@@ -81,7 +86,7 @@ export class History {
 
   #observe(node: number, key: string, position: Position): void {
     const { era, revision, value } = position;
-    const name = `${key} ${era} ${revision}`;
+    const name = `${key} ${revision}`;
     const known = this.#values.get(name) ?? value;
     if (known !== value)
       this.#fail(`node ${node} has ${value} at revision ${revision} of ${key}, and another has ${known}`);
