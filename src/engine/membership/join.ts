@@ -120,10 +120,11 @@ async function findNews(
   { clusterId, incarnation, memberIds, members: known }: NodeFile,
 ): Promise<(AboutCluster & JoinedCluster) | undefined> {
   const ids = known === undefined ? memberIds : [...known.members.map(({ id }) => id), ...known.removed];
-  // If the directory is still in the first epoch but the settings omit a founding member, the membership must have
-  // changed. All configured members are then probed.
-  const omitsFounder = known === undefined && ids.some((id) => config.members.every((member) => member.id !== id));
-  const members = config.members.filter(({ id }) => omitsFounder || !ids.includes(id));
+  const unknown = config.members.filter(({ id }) => !ids.includes(id));
+  // A directory in the first epoch opens with other members than its founders only if a member confirms a change. All
+  // configured members are then probed, because the added ones may be down.
+  const needsNews = known === undefined && (unknown.length > 0 || config.members.length !== ids.length);
+  const members = needsNews ? config.members : unknown;
   const [about] = await askMembers({ ...config, members }, material, { clusterId, incarnation });
   return about?.clusterId === clusterId && about.set.epoch > (known?.epoch ?? 1) ? about : undefined;
 }

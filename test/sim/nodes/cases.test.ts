@@ -81,6 +81,22 @@ scripted(
   },
 );
 
+scripted('a copy from the first epoch starts while the only added member is down', async (operator) => {
+  const founders = await operator.bootstrap([1, 2, 3]);
+  const { host, directory } = operator.keepCopy(founders[0]);
+  const added = await operator.offer(4);
+  await operator.change(host, { voters: founders, standbys: [added] });
+  await operator.ready();
+  await operator.stop([host, added]);
+  host.putBack(directory, false);
+  host.commandLine = { members: [1, 2, 3, 4] };
+  await operator.expectService(host);
+});
+
+test('a copy from the first epoch starts with settings that name a removed member', async () => {
+  await expectToPass([771001557]);
+});
+
 scripted('a former sole voter rejoins with an empty directory', async (operator) => {
   operator.network.latencyMs = 40;
   const { host } = await grow(operator);
