@@ -173,9 +173,13 @@ export class Election {
     return hasState && configuration.isMember && nextEpochSlot === 0 && !isHeld;
   }
 
-  /** A replica may campaign only if it is a voter, has state, and its epoch has not ended. */
+  /**
+   * A replica may campaign only if it is a voter, has state, and its epoch has not ended. A rolled-back replica must
+   * also be verified again, or two such replicas could elect each other (rule T10).
+   */
   get #mayStand(): boolean {
-    return this.#mayAsk && this.#state.configuration.isVoter;
+    const { configuration, isRolledBack, isRejoining, isUnverified } = this.#state;
+    return this.#mayAsk && configuration.isVoter && !(isRolledBack && (isRejoining || isUnverified));
   }
 
   #tickLeader(): void {

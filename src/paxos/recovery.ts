@@ -110,12 +110,14 @@ export function recoverLostState(state: ReplicaState): void {
  * Marks the replica as unverified: its data directory may be an old copy, so the recovered records are correct but may
  * be incomplete. The recovered votes are kept. This has no effect on a replica that is already known to have lost
  * state. `isRolledBack` means that peers know that records are missing. The replica then takes part in no election
- * until it has rejoined, not even one in which all voters promise (rule I24).
+ * until it has rejoined, not even one in which all voters promise (rule I24), unless it is one of two voters (rule
+ * T10).
  */
 export function recoverUnverified(state: ReplicaState, isRolledBack = false): void {
   if (state.isRejoining) return;
   state.isRejoining = true;
-  state.isUnverified = !isRolledBack;
+  state.isRolledBack = isRolledBack;
+  state.isUnverified = !isRolledBack || state.isOneOfTwoVoters;
   state.hasLostState = false;
 }
 

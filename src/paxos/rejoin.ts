@@ -59,11 +59,14 @@ export class Rejoin {
 
   /**
    * Restarts the rejoin in a new epoch. This replica may have voted in the new epoch before it lost its state, so it
-   * must ask that epoch's voters for their promises (rule M16).
+   * must ask that epoch's voters for their promises (rule M16). A rolled-back replica counts as unverified only in an
+   * epoch in which it is one of two voters, because no leader can be elected without it there (rule T10).
    */
   beginEpoch(): void {
     this.#answeredMembers = 0;
-    if (this.#state.isUnverified) this.#state.isRejoining = true;
+    const state = this.#state;
+    if (state.isUnverified) state.isRejoining = true;
+    if (state.isRejoining && state.isRolledBack) state.isUnverified = state.isOneOfTwoVoters;
   }
 
   /**

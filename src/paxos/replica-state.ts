@@ -112,6 +112,8 @@ export class ReplicaState {
    * PROMISE_UNVERIFIED in its PROMISE. [set by recovery, cleared by rejoin]
    */
   isUnverified = false;
+  /** True if this replica started from a directory that a verified peer has proven to be rolled back (rule T10). */
+  isRolledBack = false;
   /** The newest epoch that another node has announced, or 0. The worker sets it. */
   announcedEpoch = 0;
   /** True while this replica must not lead, because its node's data may be outdated (rule T19). The worker sets it. */
@@ -196,6 +198,13 @@ export class ReplicaState {
   /** True if this replica is the only voter. Standbys and learners do not count. */
   get isQuorumAlone(): boolean {
     return this.configuration.isMember && this.configuration.quorums.isLeaderQuorum(this.selfBit);
+  }
+
+  /** True if this replica and exactly one other member vote. Neither can then be elected without the other. */
+  get isOneOfTwoVoters(): boolean {
+    const { isVoter, peers, quorums } = this.configuration;
+    const others = peers & quorums.voters;
+    return isVoter && others !== 0 && (others & (others - 1)) === 0;
   }
 
   /**

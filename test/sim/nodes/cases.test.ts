@@ -104,6 +104,22 @@ scripted('a former sole voter rejoins with an empty directory', async (operator)
   await expectVote(operator, host);
 });
 
+scripted('one of two voters votes again after a rollback to a time with three voters', async (operator) => {
+  const [one, two, three] = await operator.bootstrap([1, 2, 3]);
+  const { directory } = operator.keepCopy(one);
+  await operator.change(one, { voters: [one, two], standbys: [three] });
+  await operator.stop([one]);
+  await operator.expectService(one);
+  await operator.stop([one]);
+  one.putBack(directory, false);
+  one.start({ members: [1, 2, 3] });
+  await expectVote(operator, one);
+});
+
+test('one of two voters votes again after it gets the same old copy twice', async () => {
+  await expectToPass([771000982]);
+});
+
 scripted('a rejoining node that starts before its peers takes their cluster id', async (operator) => {
   const [one, , three] = await operator.bootstrap([1, 2, 3]);
   const four = await operator.offer(4);

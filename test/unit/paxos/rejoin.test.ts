@@ -11,6 +11,7 @@ import {
   DOUBT,
   HEARTBEAT,
   LEARNED,
+  M_EPOCH,
   M_VALUE_CRC,
   PREPARE,
   PROMISE,
@@ -239,6 +240,34 @@ test('votes recovered from a copy are kept, and a log that reports a loss is bel
   recoverValue(state, 0, OLD, 1, 8, 1);
   recoverUnverified(state);
   assert.equal([state.window.voteBallot[0], state.isRejoining, state.isUnverified], [OLD, true, true]);
+});
+
+test('T10: a rolled-back member promises only while it is one of two voters, and does not campaign', () => {
+  const replica = make();
+  const { state } = replica;
+  const enter = (epoch: number, nodeIds: number[]): void => {
+    replica.epochs.skipTo(new Configuration(epoch, nodeIds, 0));
+    drain(replica.outbox);
+  };
+  state.isRejoining = false;
+  recoverUnverified(state, true);
+  enter(2, [1]);
+  assert.equal([state.isRejoining, state.isUnverified], [true, false]);
+  enter(3, [1, 2]);
+  const inEpoch = (words: Float64Array): Float64Array => words.fill(3, M_EPOCH, M_EPOCH + 1);
+  replica.step(inEpoch(told(ask(replica).nonce, 1, OLD)));
+  drain(replica.outbox);
+  for (let n = 0; n < 5 * TIMING.electionTimeoutTicks; n++) {
+    replica.tick();
+    drain(replica.outbox);
+    replica.step(inEpoch(told(0, 1, OLD)));
+    drain(replica.outbox);
+    assert.is.not(state.role, CANDIDATE);
+  }
+  replica.step(inEpoch(message(PREPARE, { from: 1, ballot: makeBallot(9, 1), aux2: 1, length: DOUBT })));
+  assert.is(drain(replica.outbox).find(({ kind }) => kind === 'PROMISE')?.length, DOUBT);
+  enter(4, [1, 2, 3]);
+  assert.equal([state.isRejoining, state.isUnverified], [true, false]);
 });
 
 test('a sole voter does not lead while it is held, or in an epoch that is announced to be over (M26)', () => {
