@@ -136,3 +136,6 @@ export function environmentProblem(globals: Globals): string | undefined {
 
 const problem = environmentProblem(globalThis);
 if (problem !== undefined) throw new Error(problem);
+
+/** Why `inspect` fails while a replica installs a snapshot. Unlike other failures of a query, this one passes by itself. */
+export const REPLICA_IS_RESTORING = 'the replica is restoring a snapshot; try again';

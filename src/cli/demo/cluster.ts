@@ -2,7 +2,7 @@
  * Wraps the demo's cluster. Besides the public API, it queries the audit state machine, which records the commands that
  * it has applied for each client.
  */
-import { SynodError } from '../../base/errors.ts';
+import { REPLICA_IS_RESTORING, SynodError } from '../../base/errors.ts';
 import type { Histogram } from '../../base/histogram.ts';
 import { LOG_SEGMENT_BYTES, PAYLOAD_BYTES_DEFAULT } from '../../base/limits.ts';
 import { type Cluster, type Lane, openCluster, type WorkerStatus } from '../../index.ts';
@@ -216,14 +216,16 @@ export class DemoCluster {
 
   /**
    * Reads the audit report and the applied watermark of one replica. Returns undefined while the replica's worker is
-   * down.
+   * down or the replica installs a snapshot.
    */
   async #reportOf(shard: number, replica: number): Promise<{ applied: number; report: ReplicaReport } | undefined> {
     try {
       const { applied, reply } = await this.#cluster.inspect(shard, replica, reportQuery());
       return { applied, report: { shard, replica, ...decodeReport(reply) } };
     } catch (error) {
-      if (error instanceof SynodError && error.retryable) return undefined;
+      const isTemporary =
+        error instanceof SynodError && (error.retryable || error.message.includes(REPLICA_IS_RESTORING));
+      if (isTemporary) return undefined;
       throw error;
     }
   }

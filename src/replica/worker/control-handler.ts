@@ -2,6 +2,7 @@
  * Handles the application thread's control messages inside the event loop. They are rare, so this code may allocate.
  */
 
+import { REPLICA_IS_RESTORING } from '../../base/errors.ts';
 import type { AllocationMeter } from '../../platform/allocation-meter.ts';
 import { REPLY_QUERY_FAILED } from '../../platform/memory/layout.ts';
 import type { BuiltWorker } from './build.ts';
@@ -150,7 +151,7 @@ export class ControlHandler {
     if (driver === undefined) return;
     const applier = driver.applier;
     if (applier.isRestoring) {
-      const reply = new TextEncoder().encode('the replica is restoring a snapshot; try again');
+      const reply = new TextEncoder().encode(REPLICA_IS_RESTORING);
       this.#post({ kind: 'inspected', requestId, status: REPLY_QUERY_FAILED, applied: driver.appliedWatermark, reply });
       return;
     }
