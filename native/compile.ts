@@ -13,6 +13,8 @@ export const FLAGS: readonly string[] = [
   '-fno-exceptions',
   '-DNAPI_VERSION=8',
   '-DNODE_ADDON_API_DISABLE_CPP_EXCEPTIONS',
+  // A worker that is being terminated refuses many Node-API calls. Without this flag, that aborts the whole process.
+  '-DNODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS',
   '-DNODE_GYP_MODULE_NAME=synod',
   '-s',
   '-pthread',

@@ -52,12 +52,21 @@ interface Totals {
   seconds: Map<string, number>;
   /** The files that failed. They are listed at the end, because readers often see only the end of a long output. */
   failing: Set<string>;
+  /** The output of parallel children that had a failure. It is printed last, for the same reason. */
+  failureOutput: Buffer[];
 }
 
 async function main(): Promise<void> {
   const options = parseArguments(process.argv.slice(2));
   const files = findFiles(options);
-  const totals: Totals = { passed: 0, failed: 0, skipped: 0, seconds: new Map(), failing: new Set() };
+  const totals: Totals = {
+    passed: 0,
+    failed: 0,
+    skipped: 0,
+    seconds: new Map(),
+    failing: new Set(),
+    failureOutput: [],
+  };
   if (files.length === 0) {
     console.log(`no test file under ${options.root} matches ${JSON.stringify(options.filters)}`);
     totals.failed++;
@@ -72,6 +81,7 @@ async function main(): Promise<void> {
   };
   await Promise.all(Array.from({ length: options.jobs }, work));
   if (files.length > SLOWEST_SHOWN) showSlowest(totals.seconds);
+  process.stdout.write(Buffer.concat(totals.failureOutput));
   for (const file of totals.failing) console.log(`failed: ${file}`);
   const skipped = totals.skipped > 0 ? `, ${totals.skipped} skipped` : '';
   process.exitCode = totals.failed === 0 && totals.passed > 0 ? 0 : 1;
@@ -166,6 +176,7 @@ function runFiles(files: string[], options: Options, totals: Totals, output: 'in
   let begunAt = performance.now();
   let done = false;
   let hung = false;
+  let hasFailure = false;
   const bite = (): void => {
     hung = true;
     child.kill('SIGKILL');
@@ -185,6 +196,7 @@ function runFiles(files: string[], options: Options, totals: Totals, output: 'in
       totals.failed += event.failed;
       totals.skipped += event.skipped;
       if (event.failed > 0) totals.failing.add(file);
+      hasFailure ||= event.failed > 0;
       totals.seconds.set(file, (performance.now() - begunAt) / 1000);
     } else {
       done = true;
@@ -193,13 +205,17 @@ function runFiles(files: string[], options: Options, totals: Totals, output: 'in
   return new Promise((settle) => {
     child.once('close', (code, signal) => {
       clearTimeout(watchdog);
-      process.stdout.write(Buffer.concat(said));
+      const isComplete = done && (code === 0 || hung);
+      if (isComplete && !hasFailure) process.stdout.write(Buffer.concat(said));
+      else totals.failureOutput.push(...said);
       if (done && hung) console.log(`\nthe process did not exit after all results of ${file}: it was ended`);
-      if (done && (code === 0 || hung)) return settle(files.length);
+      if (isComplete) return settle(files.length);
       totals.failed++;
       totals.failing.add(file);
-      if (hung) console.log(`\n✘ HUNG: ${where} gave no result in ${options.suiteMs} ms`);
-      else console.log(`\n✘ ENDED EARLY: the process ended in ${where} with ${signal ?? `code ${code}`}`);
+      const verdict = hung
+        ? `HUNG: ${where} gave no result in ${options.suiteMs} ms`
+        : `ENDED EARLY: the process ended in ${where} with ${signal ?? `code ${code}`}`;
+      totals.failureOutput.push(Buffer.from(`\n✘ ${verdict}\n`));
       settle(fileIndex + 1);
     });
   });

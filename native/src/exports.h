@@ -2,6 +2,7 @@
 #pragma once
 #include <cstdint>
 #include <napi.h>
+#include <string>
 
 #include "regions.h"
 
@@ -26,6 +27,9 @@ inline bool boolAt(const Napi::CallbackInfo& info, size_t i) {
   napi_get_value_bool(info.Env(), info[i], &value);
   return value;
 }
+
+// Unlike `ToString`, this also works while the calling worker is being terminated, so a path is never read as empty.
+inline std::string stringAt(const Napi::CallbackInfo& info, size_t i) { return info[i].As<Napi::String>().Utf8Value(); }
 
 inline Napi::Value number(const Napi::CallbackInfo& info, double value) { return Napi::Number::New(info.Env(), value); }
 

@@ -60,7 +60,7 @@ std::shared_ptr<LoopWaker> wakerAt(const Napi::CallbackInfo& info, size_t i) {
 
 // fabricOpen(provider, address, onChange)
 Napi::Value FabricOpen(const Napi::CallbackInfo& info) {
-  auto domain = std::make_shared<FabricDomain>(info[0].ToString().Utf8Value(), info[1].ToString().Utf8Value());
+  auto domain = std::make_shared<FabricDomain>(stringAt(info, 0), stringAt(info, 1));
   int handle;
   {
     std::lock_guard<std::mutex> lock(domains().mutex);

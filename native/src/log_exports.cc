@@ -42,7 +42,7 @@ bool takesSyncedStores(int fd) {
 }
 
 Napi::Value ProbePath(const Napi::CallbackInfo& info) {
-  const std::string path = info[0].ToString();
+  const std::string path = stringAt(info, 0);
   Napi::Object result = Napi::Object::New(info.Env());
   struct statfs fs {};
   const bool isKnown = statfs(path.c_str(), &fs) == 0;
@@ -61,8 +61,8 @@ Napi::Value ProbePath(const Napi::CallbackInfo& info) {
 }
 
 Napi::Value LogOpen(const Napi::CallbackInfo& info) {
-  const std::string directory = info[0].ToString();
-  const std::string name = info[1].ToString();
+  const std::string directory = stringAt(info, 0);
+  const std::string name = stringAt(info, 1);
   const LogMode mode = name == "dax" ? LogMode::dax : name == "direct" ? LogMode::direct : LogMode::buffered;
   if (mode == LogMode::dax && persistMeans() == nullptr) return number(info, -EOPNOTSUPP);
   return number(info, LogRegistry::instance().open(directory, mode, boolAt(info, 2)));
@@ -131,15 +131,15 @@ Napi::Value LogRead(const Napi::CallbackInfo& info) {
 
 void LogClose(const Napi::CallbackInfo& info) { LogRegistry::instance().close(intAt(info, 0)); }
 
-void LogCloseDirectory(const Napi::CallbackInfo& info) { LogRegistry::instance().closeDirectory(info[0].ToString()); }
+void LogCloseDirectory(const Napi::CallbackInfo& info) { LogRegistry::instance().closeDirectory(stringAt(info, 0)); }
 
 Napi::Value ImageBegin(const Napi::CallbackInfo& info) {
-  const std::string path = info[0].ToString();
+  const std::string path = stringAt(info, 0);
   return number(info, -beginImage(path.c_str(), static_cast<int64_t>(numberAt(info, 1)), static_cast<int64_t>(numberAt(info, 2))));
 }
 
 Napi::Value ImageFlush(const Napi::CallbackInfo& info) {
-  const std::string path = info[0].ToString();
+  const std::string path = stringAt(info, 0);
   const int64_t from = static_cast<int64_t>(numberAt(info, 1));
   const int64_t end = static_cast<int64_t>(numberAt(info, 2));
   return number(info, -flushImage(path.c_str(), from, end, boolAt(info, 3)));

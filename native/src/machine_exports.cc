@@ -143,7 +143,7 @@ const synod_machine_identity* identityOf(const std::string& name) {
 
 // machineIdentity(path) returns an object with the name and version that a library declares.
 Napi::Value MachineIdentity(const Napi::CallbackInfo& info) {
-  const synod_machine_identity* identity = identityOf(info[0].ToString().Utf8Value());
+  const synod_machine_identity* identity = identityOf(stringAt(info, 0));
   Napi::Object declared = Napi::Object::New(info.Env());
   if (identity == nullptr) return declared;
   if (identity->name != nullptr) declared.Set("name", identity->name);
@@ -168,7 +168,7 @@ void MachineBeforeRestore(const Napi::CallbackInfo& info) {
 // machineOpen(name or path, group, replica) returns the machine, or an error message.
 Napi::Value MachineOpen(const Napi::CallbackInfo& info) {
   std::string reason;
-  const std::string name = info[0].ToString().Utf8Value();
+  const std::string name = stringAt(info, 0);
   const synod_machine* calls = callsOf(name, &reason);
   if (calls == nullptr) return Napi::String::New(info.Env(), reason);
   void* state = calls->open(intAt(info, 1), intAt(info, 2));
@@ -305,7 +305,8 @@ Napi::Value ReaderOpen(const Napi::CallbackInfo& info) {
   const auto ids = info[3].As<Napi::Array>();
   for (uint32_t i = 0; i < ids.Length(); i++) {
     void* id = nullptr;
-    napi_get_typedarray_info(info.Env(), ids.Get(i), nullptr, nullptr, &id, nullptr, nullptr);
+    // This fails if the calling worker is being terminated, in which case the reader is never used.
+    if (napi_get_typedarray_info(info.Env(), ids.Get(i), nullptr, nullptr, &id, nullptr, nullptr) != napi_ok) break;
     reader->shard.windows.push_back(windowOf(id));
   }
   return Napi::External<Reader>::New(info.Env(), reader, [](Napi::Env, Reader* reader) { delete reader; });

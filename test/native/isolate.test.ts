@@ -140,5 +140,32 @@ function testIsolates(): void {
     assert.equal(new Set(results).size, 1);
   });
 
+  const calls = {
+    attach: 'addon.detach(addon.attach(view))',
+    probePath: 'addon.probePath(directory)',
+    logCloseDirectory: 'addon.logCloseDirectory(directory)',
+    machineIdentity: "addon.machineIdentity('kv')",
+    machineOpen: "addon.machineOpen('', 0, 0)",
+    readerOpen: 'addon.readerOpen(view, 0, view, ids)',
+    loading: 'process.dlopen({ exports: {} }, file)',
+  };
+  for (const [name, call] of Object.entries(calls)) {
+    withAddon(`terminating a worker during ${name} does not abort the process`, async ({ directory }) => {
+      const program = `
+        const { parentPort, workerData: { file, directory } } = require('node:worker_threads');
+        const addon = require(file);
+        const view = new Uint8Array(new SharedArrayBuffer(64));
+        const ids = Array(64).fill(view);
+        parentPort.postMessage('calling');
+        for (;;) ${call};`;
+      const options = { eval: true, workerData: { file: loadNative('required').reason, directory } };
+      for (let round = 0; round < 5; round++) {
+        const worker = new Worker(program, options);
+        await new Promise((resolve, reject) => worker.once('message', resolve).once('error', reject));
+        assert.is(await worker.terminate(), 1);
+      }
+    });
+  }
+
   test.run();
 }

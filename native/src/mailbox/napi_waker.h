@@ -33,7 +33,7 @@ class NapiWaker : public LoopWaker {
   static void deliver(Napi::Env env, Napi::Function onWake, NapiWaker* waker, std::nullptr_t*) {
     if (env == nullptr || waker->isGone_) return;
     waker->isPending_ = false;
-    // Uses the raw API, because a terminating isolate refuses the call and the C++ wrapper would treat that as fatal.
+    // A terminating isolate refuses the call, and the wake-up is then no longer needed.
     napi_value receiver = nullptr;
     napi_value result = nullptr;
     if (napi_get_undefined(env, &receiver) == napi_ok) napi_call_function(env, receiver, onWake, 0, nullptr, &result);
