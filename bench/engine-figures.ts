@@ -6,7 +6,7 @@ import { STAGE_NAMES, type WorkerStatus } from '../src/api/status.ts';
 import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
 import type { EngineCluster } from './engine-cluster.ts';
 import { measureRawLog, measureRawRing } from './limits.bench.ts';
-import { mediumBytesOf } from './machine.ts';
+import { diskBytesOf } from './machine.ts';
 import { median } from './repeat.ts';
 import type { Figures } from './row.ts';
 
@@ -55,7 +55,7 @@ export class EngineFigures {
 
   #written(): number | null {
     const { durability, directory } = this.#engine.plan;
-    return durability === 'memory' ? null : mediumBytesOf(directory);
+    return durability === 'memory' ? null : diskBytesOf(directory);
   }
 
   figures(operations: number, seconds: number): Figures {

@@ -21,17 +21,17 @@ import { DEFAULTS, type Settings } from './flags.ts';
 import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
 import { type Call, PromiseLoad } from './promise-load.ts';
 import { writeKeys } from './query-mix.ts';
-import { RawMedium } from './raw-medium.ts';
+import { RawDisk } from './raw-medium.ts';
 import type { Figures } from './row.ts';
 import { ThreadLoad } from './thread-load.ts';
 import { warmUp } from './thread-time.ts';
 
 const WINDOW_MS = 50;
-const LONE_PER_WINDOW = 16;
+const SINGLE_PER_WINDOW = 16;
 /** The median of this many first commands is reported separately, because V8 has not compiled the engine yet. */
-const LONE_FIRST = 1000;
+const SINGLE_FIRST = 1000;
 /** The longest time to wait for V8 to compile the engine's code. */
-const LONE_WARM_MS_MAX = 10_000;
+const SINGLE_WARM_MS_MAX = 10_000;
 const READS_IN_FLIGHT = 1000;
 const PROMISES_IN_FLIGHT = 10_000;
 const CALLING_THREADS = 2;
@@ -46,8 +46,8 @@ export function engineCases({ durability }: Settings): BenchCase[] {
     windowed('engine', 'promise-memory', (context) => promiseSubject(context, 'memory')),
     windowed('engine', 'promise-traced', tracedSubject),
     windowed('engine', 'promise-two-threads', (context) => threadSubject(context, 'memory')),
-    windowed('engine', 'lone-durable', (context) => loneSubject(context, durable)),
-    windowed('engine', 'lone-memory', (context) => loneSubject(context, 'memory')),
+    windowed('engine', 'lone-durable', (context) => singleCommandSubject(context, durable)),
+    windowed('engine', 'lone-memory', (context) => singleCommandSubject(context, 'memory')),
     windowed('engine', 'read-durable', (context) => readSubject(context, durable, 'linearizable')),
     windowed('engine', 'read-lease', (context) => readSubject(context, durable, 'lease')),
     windowed('engine', 'read-session', (context) => readSubject(context, durable, 'session')),
@@ -188,16 +188,16 @@ async function threadSubject({ settings, scratch }: Context, durability: string)
 }
 
 /** Sends one command at a time, and measures a plain quorum append between the windows. */
-async function loneSubject({ settings, scratch }: Context, durability: string): Promise<Subject> {
+async function singleCommandSubject({ settings, scratch }: Context, durability: string): Promise<Subject> {
   const latency = new Histogram();
   const raw = new Histogram();
   const engine = new EngineCluster({ settings, directory: scratch(), durability, shards: settings.shards }, latency);
   const measured = new EngineFigures(engine, scratch());
   const { replicas } = settings;
   const isVolatile = durability === 'memory';
-  const medium = isVolatile
+  const disk = isVolatile
     ? undefined
-    : await RawMedium.open({ directory: scratch(), files: replicas, threadsPerFile: 1, writeBytes: LOG_BLOCK_BYTES });
+    : await RawDisk.open({ directory: scratch(), files: replicas, threadsPerFile: 1, writeBytes: LOG_BLOCK_BYTES });
   await engine.open();
   await engine.awaitLeaders();
   const propose = engine.proposals();
@@ -207,8 +207,8 @@ async function loneSubject({ settings, scratch }: Context, durability: string): 
     into.record((performance.now() - start) * 1e3);
   };
   const first = new Histogram();
-  const warmEnd = performance.now() + Math.min(LONE_WARM_MS_MAX, settings.seconds * 1e3);
-  while (first.count < LONE_FIRST && performance.now() < warmEnd) await send(first);
+  const warmEnd = performance.now() + Math.min(SINGLE_WARM_MS_MAX, settings.seconds * 1e3);
+  while (first.count < SINGLE_FIRST && performance.now() < warmEnd) await send(first);
   while (performance.now() < warmEnd) await send(latency);
   measured.begin();
   return {
@@ -216,27 +216,27 @@ async function loneSubject({ settings, scratch }: Context, durability: string): 
     isAsync: true,
     latency,
     prepare() {
-      if (medium === undefined) return;
-      for (let round = 0; round < LONE_PER_WINDOW; round++) raw.record(medium.append(majority(replicas)));
+      if (disk === undefined) return;
+      for (let round = 0; round < SINGLE_PER_WINDOW; round++) raw.record(disk.append(majority(replicas)));
     },
     async window() {
-      for (let count = 0; count < LONE_PER_WINDOW; count++) await send(latency);
-      return LONE_PER_WINDOW;
+      for (let count = 0; count < SINGLE_PER_WINDOW; count++) await send(latency);
+      return SINGLE_PER_WINDOW;
     },
     figures: (operations, seconds) => ({
       ...measured.figures(operations, seconds),
       inFlight: 1,
       firstThousandUs: first.quantile(0.5),
-      ...loneFigures(latency.quantile(0.5), isVolatile ? undefined : raw.quantile(0.5)),
+      ...singleCommandFigures(latency.quantile(0.5), isVolatile ? undefined : raw.quantile(0.5)),
     }),
     async close() {
-      await medium?.close();
+      await disk?.close();
       await engine.close();
     },
   };
 }
 
-function loneFigures(medianUs: number, rawUs: number | undefined): Figures {
+function singleCommandFigures(medianUs: number, rawUs: number | undefined): Figures {
   if (rawUs === undefined) return { medianUs };
   return { medianUs, rawQuorumAppendUs: rawUs, ratioToRawQuorumAppend: medianUs / rawUs };
 }

@@ -16,7 +16,7 @@ import { majority } from '../src/paxos/quorum.ts';
 import { loadNative } from '../src/platform/addon/binding.ts';
 import type { Settings } from './flags.ts';
 import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
-import { RawMedium } from './raw-medium.ts';
+import { RawDisk } from './raw-medium.ts';
 import { RawRing } from './raw-ring.ts';
 
 /** The number of flusher threads of a native log. */
@@ -35,23 +35,23 @@ export function limitsCases(): BenchCase[] {
 }
 
 async function threadWake(): Promise<Subject> {
-  const medium = await RawMedium.open({ directory: undefined, files: 1, threadsPerFile: 1, writeBytes: 0 });
+  const disk = await RawDisk.open({ directory: undefined, files: 1, threadsPerFile: 1, writeBytes: 0 });
   const latency = new Histogram();
   return {
     operation: 'round trips',
     latency,
     window() {
-      for (let wake = 0; wake < WAKES_PER_WINDOW; wake++) latency.record(medium.append(1));
+      for (let wake = 0; wake < WAKES_PER_WINDOW; wake++) latency.record(disk.append(1));
       return WAKES_PER_WINDOW;
     },
     figures: () => ({ threadWakeRoundTripUs: latency.quantile(0.5) }),
-    close: () => medium.close(),
+    close: () => disk.close(),
   };
 }
 
 async function rawQuorumAppend({ settings, scratch }: Context): Promise<Subject> {
   const { replicas } = settings;
-  const medium = await RawMedium.open({
+  const disk = await RawDisk.open({
     directory: scratch(),
     files: replicas,
     threadsPerFile: 1,
@@ -62,15 +62,15 @@ async function rawQuorumAppend({ settings, scratch }: Context): Promise<Subject>
     operation: 'appends',
     latency,
     window() {
-      for (let round = 0; round < APPENDS_PER_WINDOW; round++) latency.record(medium.append(majority(replicas)));
+      for (let round = 0; round < APPENDS_PER_WINDOW; round++) latency.record(disk.append(majority(replicas)));
       return APPENDS_PER_WINDOW;
     },
     figures: () => ({
       replicas,
-      device: medium.isDirect ? 'direct' : 'dsync',
+      device: disk.isDirect ? 'direct' : 'dsync',
       rawQuorumAppendUs: latency.quantile(0.5),
     }),
-    close: () => medium.close(),
+    close: () => disk.close(),
   };
 }
 
@@ -115,27 +115,27 @@ export function measureRawRing(settings: Settings, ms: number): number {
   return run();
 }
 
-function openRawLog(settings: Settings, shards: number, writeBytes: number, directory: string): Promise<RawMedium> {
+function openRawLog(settings: Settings, shards: number, writeBytes: number, directory: string): Promise<RawDisk> {
   const workers = settings.workers === 'per-group' ? shards : settings.workers;
   const files = settings.replicas * workers;
-  return RawMedium.open({ directory, files, threadsPerFile: FLUSHERS_PER_LOG, writeBytes });
+  return RawDisk.open({ directory, files, threadsPerFile: FLUSHERS_PER_LOG, writeBytes });
 }
 
 async function rawLog({ settings, scratch }: Context): Promise<Subject> {
   const writeBytes = settings.flushBytes;
-  const medium = await openRawLog(settings, settings.shards, writeBytes, scratch());
+  const disk = await openRawLog(settings, settings.shards, writeBytes, scratch());
   return {
     operation: 'writes',
-    window: () => medium.write(WRITE_WINDOW_MS),
+    window: () => disk.write(WRITE_WINDOW_MS),
     figures: (writes, seconds) => ({
       replicas: settings.replicas,
       workers: settings.workers,
-      device: medium.isDirect ? 'direct' : 'dsync',
-      files: medium.files,
+      device: disk.isDirect ? 'direct' : 'dsync',
+      files: disk.files,
       flushBytes: writeBytes,
       rawLogBytesPerSecond: (writes * writeBytes) / seconds,
     }),
-    close: () => medium.close(),
+    close: () => disk.close(),
   };
 }
 
@@ -147,10 +147,10 @@ export async function measureRawLog(
   directory: string,
   ms: number,
 ): Promise<number> {
-  const medium = await openRawLog(settings, shards, writeBytes, directory);
+  const disk = await openRawLog(settings, shards, writeBytes, directory);
   const start = performance.now();
-  const writes = medium.write(ms);
+  const writes = disk.write(ms);
   const seconds = (performance.now() - start) / 1e3;
-  await medium.close();
+  await disk.close();
   return (writes * writeBytes) / seconds;
 }

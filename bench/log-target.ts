@@ -55,7 +55,7 @@ export function openLogTarget(durability: string, directory: string): LogTarget 
       hasLostState: false,
       groupIds: new Set([0]),
     },
-    { onRecord: () => {}, onForgotten: () => {} },
+    { onRecord: () => {}, onStateLost: () => {} },
   );
   return { log, reason, sleeper, close: () => device.close() };
 }

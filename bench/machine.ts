@@ -103,7 +103,7 @@ export function parseWrittenBytes(text: string, device: number): number | null {
 }
 
 /** Returns the bytes that all processes have written to the device of `path` since boot. */
-export function mediumBytesOf(path: string): number | null {
+export function diskBytesOf(path: string): number | null {
   return parseWrittenBytes(readProc('/proc/diskstats'), statSync(path).dev);
 }
 

@@ -46,7 +46,7 @@ async function run({ settings, scratch }: Context): Promise<Figures> {
     );
     const [opening] = await callEach(nodes[0], inUse);
     for (let round = 0; round < (smoke ? 0 : WARMING_ROUNDS); round++) await callEach(nodes[0], inUse);
-    const restMs = smoke ? 0 : await untilRest(nodes);
+    const restMs = smoke ? 0 : await untilQuiesced(nodes);
     await pause(Math.min(SETTLE_MS, seconds * 1e3));
     const [before, beganMs] = [await used(), performance.now()];
     await pause(seconds * 1e3);
@@ -88,7 +88,7 @@ async function callEach(node: NodeProcess, keys: readonly string[]): Promise<His
 }
 
 /** Resolves with the time until all shards have their preferred leader and have quiesced. */
-async function untilRest(nodes: readonly NodeProcess[]): Promise<number> {
+async function untilQuiesced(nodes: readonly NodeProcess[]): Promise<number> {
   const beganMs = performance.now();
   const frames = async (): Promise<number> =>
     (await Promise.all(nodes.map((node) => node.links()))).flat().reduce((sum, { framesIn }) => sum + framesIn, 0);

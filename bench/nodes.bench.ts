@@ -26,12 +26,12 @@ import { idleCase } from './nodes-idle.ts';
 import { type NodesPlan, NodesUnderLoad } from './nodes-under-load.ts';
 import { type Call, PromiseLoad } from './promise-load.ts';
 import { QueryMix, writeKeys } from './query-mix.ts';
-import { RawMedium } from './raw-medium.ts';
+import { RawDisk } from './raw-medium.ts';
 import type { Figures } from './row.ts';
 import { warmUp } from './thread-time.ts';
 
 const WINDOW_MS = 50;
-const LONE_PER_WINDOW = 16;
+const SINGLE_PER_WINDOW = 16;
 const READS_IN_FLIGHT = 1000;
 const PROMISES_IN_FLIGHT = 10_000;
 const MAJORITY = 2;
@@ -66,7 +66,7 @@ export function nodesCases(): BenchCase[] {
     ),
     windowed('nodes', 'lane-forwarded', (context) => laneSubject(context, { leader: 'elsewhere', options: {} })),
     windowed('nodes', 'promise-tcp', (context) => callSubject(context, 'commands', PROMISES_IN_FLIGHT, propose)),
-    windowed('nodes', 'lone-tcp', loneSubject),
+    windowed('nodes', 'lone-tcp', singleCommandSubject),
     windowed('nodes', 'read-linearizable', (context) =>
       callSubject(context, 'reads', READS_IN_FLIGHT, read('linearizable')),
     ),
@@ -167,19 +167,19 @@ async function callSubject(context: Context, operation: string, slots: number, m
 }
 
 /** Sends one command at a time. Between the windows it measures the floor: disk, loopback and wake-ups. */
-async function loneSubject(context: Context): Promise<Subject> {
+async function singleCommandSubject(context: Context): Promise<Subject> {
   const { settings, scratch } = context;
   const latency = new Histogram();
   const append = new Histogram();
   const roundTrip = new Histogram();
   const wake = new Histogram();
-  const medium = await RawMedium.open({
+  const disk = await RawDisk.open({
     directory: scratch(),
     files: 3,
     threadsPerFile: 1,
     writeBytes: LOG_BLOCK_BYTES,
   });
-  const waker = await RawMedium.open({ directory: undefined, files: 1, threadsPerFile: 1, writeBytes: 0 });
+  const waker = await RawDisk.open({ directory: undefined, files: 1, threadsPerFile: 1, writeBytes: 0 });
   const echo = await LoopbackEcho.open();
   const nodes = await open(context, { leader: 'here', options: {} });
   const { keys, commands } = nodes.promiseCommands();
@@ -189,20 +189,20 @@ async function loneSubject(context: Context): Promise<Subject> {
     isAsync: true,
     latency,
     async prepare() {
-      for (let round = 0; round < LONE_PER_WINDOW; round++) {
-        append.record(medium.append(MAJORITY));
+      for (let round = 0; round < SINGLE_PER_WINDOW; round++) {
+        append.record(disk.append(MAJORITY));
         wake.record(waker.append(1) / 2);
         roundTrip.record(await echo.roundTrip());
       }
     },
     async window() {
-      for (let count = 0; count < LONE_PER_WINDOW; count++) {
+      for (let count = 0; count < SINGLE_PER_WINDOW; count++) {
         next = next + 1 === keys.length ? 0 : next + 1;
         const start = performance.now();
         await nodes.node.propose(keys[next], commands[next]);
         latency.record((performance.now() - start) * 1e3);
       }
-      return LONE_PER_WINDOW;
+      return SINGLE_PER_WINDOW;
     },
     figures: () => {
       const parts = {
@@ -222,7 +222,7 @@ async function loneSubject(context: Context): Promise<Subject> {
       };
     },
     async close() {
-      await Promise.all([medium.close(), waker.close(), echo.close(), nodes.close()]);
+      await Promise.all([disk.close(), waker.close(), echo.close(), nodes.close()]);
     },
   };
 }

@@ -22,7 +22,7 @@ import {
 export const FILE_BYTES = 1 << 24;
 const FILL_BYTES = 1 << 20;
 
-export interface RawMediumOptions {
+export interface RawDiskOptions {
   /** If undefined, the threads write nothing, which measures their wake-up alone. */
   directory: string | undefined;
   files: number;
@@ -30,7 +30,7 @@ export interface RawMediumOptions {
   writeBytes: number;
 }
 
-export class RawMedium {
+export class RawDisk {
   readonly #control: Int32Array;
   readonly #threads: Worker[] = [];
   readonly #count: number;
@@ -45,24 +45,24 @@ export class RawMedium {
     this.#control = new Int32Array(new SharedArrayBuffer((WRITES_WORD + count * THREAD_WORDS) * 4));
   }
 
-  static async open(options: RawMediumOptions): Promise<RawMedium> {
+  static async open(options: RawDiskOptions): Promise<RawDisk> {
     const { directory, files, threadsPerFile, writeBytes } = options;
     const paths = Array.from({ length: files }, (_, index) => directory && join(directory, `raw-${index}`));
     for (const path of paths) if (path !== undefined) zeroFill(path);
-    const medium = new RawMedium(files, files * threadsPerFile, paths[0] !== undefined && allowsDirect(paths[0]));
+    const disk = new RawDisk(files, files * threadsPerFile, paths[0] !== undefined && allowsDirect(paths[0]));
     for (let threadIndex = 0; threadIndex < files * threadsPerFile; threadIndex++) {
       const regionBytes = FILE_BYTES / threadsPerFile;
-      await medium.#start({
-        control: medium.#control.buffer as SharedArrayBuffer,
+      await disk.#start({
+        control: disk.#control.buffer as SharedArrayBuffer,
         threadIndex,
         path: paths[Math.floor(threadIndex / threadsPerFile)],
         writeBytes,
         firstByte: Math.floor(((threadIndex % threadsPerFile) * regionBytes) / LOG_BLOCK_BYTES) * LOG_BLOCK_BYTES,
         regionBytes,
-        isDirect: medium.isDirect,
+        isDirect: disk.isDirect,
       });
     }
-    return medium;
+    return disk;
   }
 
   async #start(data: WriteThreadData): Promise<void> {

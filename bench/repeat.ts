@@ -43,8 +43,8 @@ export function medianLines(rows: readonly Row[]): string[] {
     cases.set(key, [...(cases.get(key) ?? []), row]);
   }
   return [...cases].map(([key, all]) => {
-    const calm = all.filter((row) => row['disturbed'] !== true);
-    const counted = calm.length > 0 ? calm : all;
+    const undisturbed = all.filter((row) => row['disturbed'] !== true);
+    const counted = undisturbed.length > 0 ? undisturbed : all;
     const rates = counted.map((row) => row.opsPerSecond as number).sort((a, b) => a - b);
     const range = `${grouped(rates[0])} to ${grouped(rates[rates.length - 1])}`;
     const note = counted.length < all.length ? `, ${all.length - counted.length} disturbed left out` : '';

@@ -27,9 +27,9 @@ const moduleUrl = new URL(`./stream-machine${import.meta.url.endsWith('.ts') ? '
 
 export async function streamFigures(directory: string, bytes: number): Promise<Figures> {
   process.env[STREAM_BYTES_VARIABLE] = String(bytes);
-  const home = join(directory, 'cluster');
+  const dataDir = join(directory, 'cluster');
   const options = {
-    directory: home,
+    directory: dataDir,
     shards: 1,
     machine: moduleUrl,
     snapshotLogBytes: 0,
@@ -47,7 +47,7 @@ export async function streamFigures(directory: string, bytes: number): Promise<F
     await writeFigures(cluster, 2);
     const lose = async (): Promise<number> => {
       await cluster.close();
-      rmSync(join(home, `replica-${LOST}`), { recursive: true });
+      rmSync(join(dataDir, `replica-${LOST}`), { recursive: true });
       const start = performance.now();
       cluster = await openCluster({ ...options, lostReplicas: 'rejoin' });
       await cluster.propose(KEY, COMMAND);

@@ -13,8 +13,8 @@ export function sweepTable(rows: readonly Row[]): string[] {
     grouped(row.latencyUs?.p99 ?? 0),
     String(row['leaders'] ?? ''),
   ]);
-  const calm = measured.filter((row) => row['disturbed'] !== true);
-  const candidates = calm.length > 0 ? calm : measured;
+  const undisturbed = measured.filter((row) => row['disturbed'] !== true);
+  const candidates = undisturbed.length > 0 ? undisturbed : measured;
   const best = candidates.reduce((a, b) => ((b.opsPerSecond as number) > (a.opsPerSecond as number) ? b : a));
   return [
     ...aligned([head, ...body]),

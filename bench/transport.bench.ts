@@ -232,7 +232,7 @@ function received(socket: Socket, size: number): Promise<void> {
 async function socketRoundTrip(size: number): Promise<Subject> {
   const [peer, socket] = await openSocket();
   const latency = new Histogram();
-  const question = message(size, size);
+  const request = message(size, size);
   return {
     operation: 'round trips',
     isAsync: true,
@@ -241,7 +241,7 @@ async function socketRoundTrip(size: number): Promise<Subject> {
       for (let round = 0; round < ROUND_TRIPS; round++) {
         const start = performance.now();
         const answer = received(socket, size);
-        socket.write(question);
+        socket.write(request);
         await answer;
         latency.record((performance.now() - start) * 1e3);
       }

@@ -5,7 +5,7 @@ import { LOG_BLOCK_BYTES, SUBMISSION_BYTES_MAX } from '../../src/base/limits.ts'
 import type { Store } from '../../src/index.ts';
 import type { Measure, Others } from '../compare.ts';
 import type { Context } from '../harness.ts';
-import { RawMedium } from '../raw-medium.ts';
+import { RawDisk } from '../raw-medium.ts';
 import type { Figures } from '../row.ts';
 import { type Curve, latencyChart } from './chart.ts';
 import { type Call, closedLoop, fixedRate, medianAlone, promiseFloor } from './load.ts';
@@ -58,7 +58,7 @@ export function put(callers: number, bytes?: number, options?: { ttlMs: number }
 async function floorD({ settings, scratch }: Context, stack: Closers, bytes: number): Promise<Others> {
   if (settings.smoke) return {};
   const options = { directory: scratch(), files: settings.replicas, threadsPerFile: 2 };
-  const disk = await RawMedium.open({ ...options, writeBytes: SUBMISSION_BYTES_MAX });
+  const disk = await RawDisk.open({ ...options, writeBytes: SUBMISSION_BYTES_MAX });
   stack.push(() => disk.close());
   return { floorD: async (ms) => (disk.write(ms) * SUBMISSION_BYTES_MAX * 1000) / (ms * bytes * settings.replicas) };
 }
@@ -99,7 +99,7 @@ export const singlePut: CallsCase = async (context, stack) => {
   const { settings, scratch } = context;
   const calls = (await storesOf(context, stack)).map(putsOf(context, settings.payload));
   const files = (settings.replicas >> 1) + 1;
-  const disk = await RawMedium.open({ directory: scratch(), files, threadsPerFile: 1, writeBytes: LOG_BLOCK_BYTES });
+  const disk = await RawDisk.open({ directory: scratch(), files, threadsPerFile: 1, writeBytes: LOG_BLOCK_BYTES });
   stack.push(() => disk.close());
   const floorQ: Measure = async (ms) => {
     const times = new Histogram();

@@ -24,12 +24,14 @@ export interface ExcludedMember {
  * Returns true if a member's own history includes the stamp that a peer reports for it. `starts` lists the member's
  * stamps, oldest first. Stamps older than that list count as known.
  */
-export function remembers(starts: readonly GenerationStamp[], told: GenerationStamp): boolean {
+export function remembers(starts: readonly GenerationStamp[], reported: GenerationStamp): boolean {
   const oldest = starts[0];
-  if (told.start === 0 || oldest === undefined) return true;
+  if (reported.start === 0 || oldest === undefined) return true;
   const present = starts[starts.length - 1];
   // Without a nonce, only the start numbers can be compared.
-  if (told.mark === 0) return told.start <= present.start;
-  if (told.start < oldest.start) return true;
-  return starts.some(({ start, mark, beat }) => start === told.start && mark === told.mark && beat >= told.beat);
+  if (reported.mark === 0) return reported.start <= present.start;
+  if (reported.start < oldest.start) return true;
+  return starts.some(
+    ({ start, mark, beat }) => start === reported.start && mark === reported.mark && beat >= reported.beat,
+  );
 }

@@ -27,8 +27,8 @@ export class RetryTimeout {
    */
   get time(): number {
     const twice = 2 * this.#answerTime < this.#timeMin ? this.#timeMin : 2 * this.#answerTime;
-    const patient = twice * 2 ** this.#losses;
-    return patient < this.#timeMax ? patient : this.#timeMax;
+    const backedOff = twice * 2 ** this.#losses;
+    return backedOff < this.#timeMax ? backedOff : this.#timeMax;
   }
 
   /** Records a response that arrived `time` after its request was first sent. */

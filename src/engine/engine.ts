@@ -51,7 +51,7 @@ export class Engine<_Router = unknown> extends Handle {
   constructor(parts: EngineParts) {
     const { config, topology, routing, memory, makeWorkers, release } = parts;
     const { status, clientDoorbell } = memory;
-    super({ config, topology, routing, status, clientDoorbell, news: clientDoorbell });
+    super({ config, topology, routing, status, clientDoorbell, changeCounter: clientDoorbell });
     this.#parts = parts;
     this.#config = config;
     this.#memory = memory;
@@ -135,7 +135,7 @@ export class Engine<_Router = unknown> extends Handle {
       topology: this.topology,
       routing,
       status: this.#memory.status,
-      news: this.#memory.clientDoorbell,
+      changeCounter: this.#memory.clientDoorbell,
       blocks: this.workers.slots.map(({ words }) => words.buffer as SharedArrayBuffer),
       laneCounts: this.lanes.counts,
       mayUpgrade: this.versionRefusalOf(encodeUpgrade()) === undefined,
@@ -174,7 +174,7 @@ export class Engine<_Router = unknown> extends Handle {
     else if (message.kind === 'stateHash') this.rollout?.states.onLocal(slot.replica, message);
     else if (message.kind === 'warning') this.warn(message.message);
     else if (message.kind === 'progress') this.#onProgress(slot, message);
-    else if (message.kind === 'deviates') this.#onDeviates(message);
+    else if (message.kind === 'deviates') this.#onDivergence(message);
     else if (message.kind === 'allocation') this.#allocations.settle(slot, message);
   }
 
@@ -188,7 +188,7 @@ export class Engine<_Router = unknown> extends Handle {
    * Handles a leader's report that a member's replies differ from the majority's. If that member is in this process,
    * its replica of the shard is stopped. Otherwise the operator is warned.
    */
-  #onDeviates({ groupId, memberIndex, slot }: Extract<WorkerMessage, { kind: 'deviates' }>): void {
+  #onDivergence({ groupId, memberIndex, slot }: Extract<WorkerMessage, { kind: 'deviates' }>): void {
     if (memberIndex < 0) {
       const text = `The replicas of shard ${groupId} have different states at or below slot ${slot}, and too few members are up to tell which is right. Start the other members.`;
       this.#reportDivergence(groupId, text);
@@ -228,10 +228,10 @@ export class Engine<_Router = unknown> extends Handle {
   /** @internal */
   onWorkerUp(slot: WorkerSlot): void {
     if (slot.restarts === 0) return;
-    this.rollout?.tellWorker(slot);
+    this.rollout?.notifyWorker(slot);
     const { replica, worker } = slot;
     this.onRestart(replica, worker);
-    this.#threads.tell({ kind: 'restart', replica, worker });
+    this.#threads.post({ kind: 'restart', replica, worker });
   }
 
   /** @internal */
@@ -264,7 +264,9 @@ export class Engine<_Router = unknown> extends Handle {
   protected inspectLocal(shard: number, replica: number, query: Uint8Array): Promise<Inspection> {
     if (this.isClosing) return Promise.reject(closed());
     const slot = this.slot(replica, shard);
-    return this.#inspections.ask(slot, (requestId) => slot.post({ kind: 'inspect', requestId, groupId: shard, query }));
+    return this.#inspections.request(slot, (requestId) =>
+      slot.post({ kind: 'inspect', requestId, groupId: shard, query }),
+    );
   }
 
   /** Asks every replica of the shard in this process to take a snapshot. */

@@ -170,11 +170,11 @@ function checkDirectory(
 }
 
 /**
- * Returns the machine options needed to replay the log in `home`, which is a data directory or one replica's folder
+ * Returns the machine options needed to replay the log in `dataDir`, which is a data directory or one replica's folder
  * inside a data directory.
  */
-export function hostingOptionsOf(home: string): HostingOptions {
-  const path = [home, dirname(resolve(home))].map((folder) => join(folder, MACHINE_FILE)).find(existsSync);
+export function hostingOptionsOf(dataDir: string): HostingOptions {
+  const path = [dataDir, dirname(resolve(dataDir))].map((folder) => join(folder, MACHINE_FILE)).find(existsSync);
   return path === undefined ? {} : readJson<MachineFile>(path);
 }
 

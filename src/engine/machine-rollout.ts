@@ -21,7 +21,7 @@ import { type ComparisonPorts, StateComparison } from './machine-state-compariso
 
 interface RolloutWorker {
   post(message: ControlMessage): void;
-  beginAnew(): Promise<void>;
+  restart(): Promise<void>;
 }
 
 export interface RolloutPorts extends ComparisonPorts {
@@ -101,13 +101,13 @@ export class MachineRollout {
     this.#lowest = NOT_INSTALLED;
     this.#active.fill(NOT_INSTALLED);
     this.#deployment.adoptKvOrigin(isInstalled);
-    await Promise.all(this.#ports.workers().map((worker) => worker.beginAnew()));
+    await Promise.all(this.#ports.workers().map((worker) => worker.restart()));
     this.#ports.announce(this.#deployment.announced);
   }
 
   /** Handles a message from another node's handle. Returns false if the message is not a state hash. */
-  onNews(nodeId: number, bytes: Uint8Array): boolean {
-    return this.states.onNews(nodeId, bytes);
+  onPeerMessage(nodeId: number, bytes: Uint8Array): boolean {
+    return this.states.onPeerMessage(nodeId, bytes);
   }
 
   /**
@@ -121,14 +121,14 @@ export class MachineRollout {
     const kvVersion = Math.min(KV_VERSION_LATEST, ...others.map((id) => this.#kvVersionOf(id)));
     if (isAgreed === setup.agreement.isAgreed && kvVersion === setup.agreement.kvVersion) return;
     setup.agreement = { isAgreed, kvVersion };
-    for (const worker of this.#ports.workers()) this.tellWorker(worker);
+    for (const worker of this.#ports.workers()) this.notifyWorker(worker);
   }
 
   #kvVersionOf(nodeId: number): number {
     return this.#members.get(nodeId)?.kvVersion ?? (this.#ports.routesByTag() ? KV_VERSION : 1);
   }
 
-  tellWorker(worker: RolloutWorker): void {
+  notifyWorker(worker: RolloutWorker): void {
     worker.post({ kind: 'machineAgreed', agreement: this.#deployment.setup.agreement });
   }
 

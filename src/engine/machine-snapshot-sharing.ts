@@ -8,14 +8,14 @@ import { makeDirectory, syncDirectory, syncFile } from '../storage/datadir/files
 import { listSnapshots, snapshotFileName } from '../storage/snapshot/file-store.ts';
 
 /**
- * Copies each shard's newest snapshot to the replicas that lack it. `homes` are the replicas' snapshot directories, and
- * no worker may be running. To a replica, the copy looks like a snapshot that it received from a peer just before it
- * stopped. Returns a warning if a copy failed.
+ * Copies each shard's newest snapshot to the replicas that lack it. `dataDirs` are the replicas' snapshot directories,
+ * and no worker may be running. To a replica, the copy looks like a snapshot that it received from a peer just before
+ * it stopped. Returns a warning if a copy failed.
  */
-export function shareNewestSnapshots(homes: readonly string[], shards: number): string | undefined {
+export function shareNewestSnapshots(dataDirs: readonly string[], shards: number): string | undefined {
   try {
     for (let shard = 0; shard < shards; shard++) {
-      const folders = homes.map((home) => join(home, `group-${shard}`));
+      const folders = dataDirs.map((dataDir) => join(dataDir, `group-${shard}`));
       const newest = folders.map((folder) => listSnapshots(folder).at(-1) ?? 0);
       const watermark = Math.max(...newest);
       for (const [replica, folder] of folders.entries())

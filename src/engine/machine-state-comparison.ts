@@ -53,7 +53,7 @@ export class StateComparison {
   }
 
   /** Handles a message from another node. Returns false if the message is not a state hash. */
-  onNews(nodeId: number, bytes: Uint8Array): boolean {
+  onPeerMessage(nodeId: number, bytes: Uint8Array): boolean {
     if (Buffer.compare(bytes.subarray(0, PREFIX.length), PREFIX) !== 0) return false;
     try {
       const { stateHash } = JSON.parse(Buffer.from(bytes).toString()) as { stateHash: StateHash };

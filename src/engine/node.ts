@@ -32,7 +32,7 @@ import type { TransportSupervisor, WorkerSlot } from './workers/supervisor.ts';
 export interface NodeParts extends EngineParts {
   config: NodeConfig;
   memory: SharedMemory;
-  accord: FeatureNegotiation;
+  features: FeatureNegotiation;
   /** Creates the transport worker, which reports to the node, without starting it. */
   makeTransport(node: Node): TransportSupervisor;
   /**
@@ -71,7 +71,7 @@ export class Node extends Engine {
     this.#config = parts.config;
     this.#availability = new AvailabilityLog(parts.config.logger, () => this.#memberView());
     this.on('leader', (change) => this.#availability.onLeader(change));
-    this.#negotiation = parts.accord;
+    this.#negotiation = parts.features;
     this.#linkStatus = parts.memory.linkStatus;
     this.#transport = parts.makeTransport(this);
     this.#isUnverified = parts.isUnverified;
@@ -82,7 +82,7 @@ export class Node extends Engine {
         for (const slot of this.workers.slots) slot.post(message(slot.worker));
       },
       transport: (message) => this.#transport.post(message),
-      isUp: (place) => readLinkStatus(this.#linkStatus, place).state === 'up',
+      isUp: (memberIndex) => readLinkStatus(this.#linkStatus, memberIndex).state === 'up',
       slots: () => {
         const slots = Array.from(
           { length: parts.config.shards },
@@ -306,7 +306,7 @@ export class Node extends Engine {
    * @internal
    */
   async beginAnew(): Promise<void> {
-    await Promise.all(this.workers.slots.map((slot) => slot.beginAnew()));
+    await Promise.all(this.workers.slots.map((slot) => slot.restart()));
   }
 
   /** @internal */
@@ -323,11 +323,11 @@ export class Node extends Engine {
     else if (message.kind === 'link') this.#onLink(message);
     else if (message.kind === 'told') this.#onHandshake(message);
     else if (message.kind === 'machine') this.rollout?.onHandshake(message.nodeId, message.level, message.machine);
-    else if (message.kind === 'news') this.#onNews(message.memberIndex, message.bytes);
+    else if (message.kind === 'news') this.#onPeerMessage(message.memberIndex, message.bytes);
   }
 
-  #onNews(member: number, bytes: Uint8Array): void {
-    if (this.rollout?.onNews(this.topology.nodeIds[member] ?? 0, bytes) !== true) this.onNews?.(member, bytes);
+  #onPeerMessage(member: number, bytes: Uint8Array): void {
+    if (this.rollout?.onPeerMessage(this.topology.nodeIds[member] ?? 0, bytes) !== true) this.onNews?.(member, bytes);
   }
 
   protected override announceMachine(machine: AnnouncedMachine): void {

@@ -22,7 +22,7 @@ import type { WorkerDataFactory } from './workers/worker-data.ts';
  * directory.
  */
 export function openWorkers(factory: WorkerDataFactory, release: (ends: number[][]) => void): EngineParts {
-  const { config, topology, homes, memory, leading } = factory;
+  const { config, topology, directories, memory, leading } = factory;
   const load = loadNative(config.native);
   const { binding } = load;
   config.logger?.info({}, describeNative(load));
@@ -33,7 +33,7 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
   // stays marked as unverified and repeats the check at its next start.
   const trust = (replica: number, warn: (text: string) => void): void => {
     try {
-      homes.trust(replica);
+      directories.trust(replica);
     } catch (error) {
       warn(
         `Replica ${replica} is verified and votes, but this could not be recorded in its directory: ` +
@@ -44,9 +44,9 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
   return {
     config,
     topology,
-    routing: routingOf(config, homes.routesByTag),
+    routing: routingOf(config, directories.routesByTag),
     memory,
-    clusterId: homes.clusterId,
+    clusterId: directories.clusterId,
     machine: factory.machine,
     leading,
     images: (replica, group) => openSnapshotReader(factory, replica, group),
@@ -61,7 +61,7 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
         memory.workers.map((row) => row.map(({ block }) => block)),
         {
           entry: moduleUrl('workers/group-worker'),
-          birthData: (replica, worker) => factory.of(replica, worker, (place, group) => engine.lanesOf(place, group)),
+          startupData: (replica, worker) => factory.of(replica, worker, (place, group) => engine.lanesOf(place, group)),
           // The whole process must use one kind of waker, because a native wake-up does not end an `Atomics.wait`, or
           // vice versa.
           wakerOf: (block) => (binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block)),
@@ -70,7 +70,7 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
           // the memory is reused (rule S22).
           closeLog: (replica, worker) => {
             for (const log of logsOfWorker(worker, topology.logs, topology.workers)) {
-              const path = homes.logDirectory(replica, log);
+              const path = directories.logDirectory(replica, log);
               if (path !== '') linuxPart(binding)?.logCloseDirectory(path);
             }
           },
@@ -105,14 +105,19 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
 
 /** Reads snapshots from files, or from shared memory if the replica has no directory. */
 function openSnapshotReader(
-  { homes, memory, config }: WorkerDataFactory,
+  { directories, memory, config }: WorkerDataFactory,
   replica: number,
   group: GroupId,
 ): SnapshotReader {
-  const directory = homes.snapshotDirectory(replica);
+  const directory = directories.snapshotDirectory(replica);
   if (directory !== '') return fileSnapshotReader(join(directory, `group-${group}`));
   const images = memory.imagesOf(replica, group);
-  return memorySnapshotReader(images, homes.clusterId, group, snapshotChecksum(loadNative(config.native).binding));
+  return memorySnapshotReader(
+    images,
+    directories.clusterId,
+    group,
+    snapshotChecksum(loadNative(config.native).binding),
+  );
 }
 
 /**

@@ -26,16 +26,16 @@ export async function startClusterMonitor(cluster: Cluster, config: Config): Pro
 export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<void> {
   const extras = extrasOf(node, config.directory);
   const certificateEnd = () => certificateEndOf(config.tls?.cert);
-  const news = startStatusExchange(node, config, certificateEnd);
+  const exchange = startStatusExchange(node, config, certificateEnd);
   const observe = () => {
     const status = node.status();
     const { entries } = node;
     const ids = entries.map(({ id }) => id);
-    const heard = news.told();
-    const told = entries.map(({ place }) => heard[place]);
-    const own = { behind: news.behind, certificateEnd: certificateEnd() };
-    const seen = observeNode(status, ids, told, own, extras(), (id) => news.isSeen(id));
-    news.ask(status);
+    const heard = exchange.reports();
+    const reports = entries.map(({ place }) => heard[place]);
+    const own = { behind: exchange.behind, certificateEnd: certificateEnd() };
+    const seen = observeNode(status, ids, reports, own, extras(), (id) => exchange.isSeen(id));
+    exchange.requestReports(status);
     return {
       ...seen,
       nodes: seen.nodes.map((row, at) => ({ ...row, address: formatAddress(entries[at] as Address) })),
@@ -64,7 +64,7 @@ function startStatusExchange(
 ): PeerStatusExchange {
   const self = node.place;
   const hostOf = (member: number): string => node.entries.find(({ place }) => place === member)?.host ?? '';
-  const news = new PeerStatusExchange({
+  const exchange = new PeerStatusExchange({
     members: MEMBERS_MAX,
     self,
     status: () => node.status(),
@@ -75,8 +75,8 @@ function startStatusExchange(
     send: (member, bytes) => node.sendNews(member, bytes),
     now: () => performance.now(),
   });
-  node.onNews = (member, bytes) => news.take(member, bytes);
-  return news;
+  node.onNews = (member, bytes) => exchange.take(member, bytes);
+  return exchange;
 }
 
 /** Returns the monitor's port for peers, or 0 if it listens on loopback and the peers are on other machines. */
@@ -102,7 +102,8 @@ export async function watch(
   if (listen === 'off') return;
   const server = await MonitorServer.open({ source, target: handle, listen, ...more });
   handle.monitor = server;
-  for (const event of ['leader', 'down', 'restart', 'stopped'] as const) handle.on(event, () => server.hurry());
+  for (const event of ['leader', 'down', 'restart', 'stopped'] as const)
+    handle.on(event, () => server.scheduleEarlyUpdate());
 }
 
 /** Reads the refusal counters from the Prometheus text of the client endpoint. */

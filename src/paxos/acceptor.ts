@@ -10,7 +10,6 @@ import {
   ACCEPT,
   ACCEPTED,
   ACCEPTED_END,
-  DOUBT,
   isStopSign,
   M_BALLOT,
   M_COMMIT,
@@ -33,9 +32,10 @@ import {
   PROMISE_VOTES,
   REJECT,
   REJECT_PROMISED,
+  UNVERIFIED_FLAG,
 } from './message.ts';
 import { A_FLAGS, PERSIST_PROMISE, PERSIST_VOTE, VALUE_NOOP, VALUE_RECORDED, VALUE_STAGED } from './outbox.ts';
-import { ANSWERED_IN_EARLIER_LIFE, type ReplicaState } from './replica-state.ts';
+import { ANSWERED_BEFORE_RESTART, type ReplicaState } from './replica-state.ts';
 
 export class Acceptor {
   readonly #state: ReplicaState;
@@ -98,7 +98,7 @@ export class Acceptor {
     words[at + M_COMMIT] = state.commitWatermark;
     words[at + PROMISE_VOTES] = reported;
     words[at + PROMISE_TRUNCATION] = state.truncationPoint;
-    words[at + PROMISE_UNVERIFIED] = state.isUnverified ? DOUBT : 0;
+    words[at + PROMISE_UNVERIFIED] = state.isUnverified ? UNVERIFIED_FLAG : 0;
     words[at + PROMISE_PAYLOAD] = state.payload;
     if (CONTRACTS) ensures(state.promisedBallot === message[M_BALLOT], 'A6: the ballot is promised');
     return true;
@@ -115,7 +115,7 @@ export class Acceptor {
     const attempt = message[PREPARE_ATTEMPT];
     assert(ballot >= state.answeredBallot, 'a ballot must be promised before it is answered');
     if (ballot === state.answeredBallot && attempt <= state.answeredAttempt) {
-      if (state.answeredAttempt === ANSWERED_IN_EARLIER_LIFE) this.#reject(message[M_FROM] as MemberIndex, ballot);
+      if (state.answeredAttempt === ANSWERED_BEFORE_RESTART) this.#reject(message[M_FROM] as MemberIndex, ballot);
       return false;
     }
     state.answeredBallot = ballot;

@@ -124,7 +124,7 @@ export class CatchUp {
       const m = (this.#asked + n) % MEMBERS_MAX;
       const commit = this.#peerCommit[m] as Slot;
       if (isRetry && commit > state.commitWatermark) return m;
-      if (commit > bestCommit || (best >= 0 && commit === bestCommit && m === state.wayToLeader)) {
+      if (commit > bestCommit || (best >= 0 && commit === bestCommit && m === state.nextHopToLeader)) {
         best = m;
         bestCommit = commit;
       }
@@ -157,7 +157,7 @@ export class CatchUp {
   }
 
   /** Requests the missing slots at once, because a campaign is waiting for them. */
-  hurry(): void {
+  fetchNow(): void {
     if (this.#askTick < 0) this.#begin(false);
   }
 
@@ -176,7 +176,7 @@ export class CatchUp {
     pace.progress(commit - this.#settledEnd);
     this.#settledEnd = commit;
     if (this.#askedEnd < commit) this.#askedEnd = commit;
-    if (commit < (this.#peerCommit[this.#asked] as Slot)) this.#ask();
+    if (commit < (this.#peerCommit[this.#asked] as Slot)) this.#sendFetches();
     else this.#begin(false);
   }
 
@@ -192,19 +192,19 @@ export class CatchUp {
     if (this.#timedSlot < state.commitWatermark) this.#timedSlot = -1;
     this.#askedEnd = state.commitWatermark;
     this.#settledEnd = state.commitWatermark;
-    this.#ask();
+    this.#sendFetches();
   }
 
   /**
    * Sends full-sized FETCH requests until the flow-control window is full. A request for fewer slots is sent only if no
    * other request is in flight.
    */
-  #ask(): void {
+  #sendFetches(): void {
     const { window, commitWatermark } = this.#state;
-    const told = this.#peerCommit[this.#asked] as Slot;
+    const peerCommit = this.#peerCommit[this.#asked] as Slot;
     const allowed = commitWatermark + this.#fetchWindow.window;
-    const limit = allowed < told ? allowed : told;
-    const size = this.#fetchWindow.question;
+    const limit = allowed < peerCommit ? allowed : peerCommit;
+    const size = this.#fetchWindow.slotsPerRequest;
     for (;;) {
       while (window.contains(this.#askedEnd) && window.learned[window.index(this.#askedEnd)] === 1) this.#askedEnd += 1;
       const first = this.#askedEnd;

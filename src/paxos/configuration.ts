@@ -41,7 +41,7 @@ export class Configuration {
     this.self = self;
     this.quorums = quorums;
     this.nodeId = nodeId;
-    const others = nodeIds.reduce((mask, id, place) => (id === 0 ? mask : mask | (1 << place)), 0);
+    const others = nodeIds.reduce((mask, id, memberIndex) => (id === 0 ? mask : mask | (1 << memberIndex)), 0);
     this.peers = (known.length === 0 ? (1 << MEMBERS_MAX) - 1 : others) & ~(1 << self);
   }
 
@@ -71,9 +71,9 @@ export class Configuration {
   }
 
   /** Returns the first voter at or after a member index, wrapping around. Returns -1 for a negative index. */
-  voterFrom(place: MemberIndex): MemberIndex {
-    if (place < 0) return -1;
-    let voter = place % this.nodeIds.length;
+  voterFrom(memberIndex: MemberIndex): MemberIndex {
+    if (memberIndex < 0) return -1;
+    let voter = memberIndex % this.nodeIds.length;
     while (((this.quorums.voters >>> voter) & 1) === 0) voter = (voter + 1) % this.nodeIds.length;
     return voter;
   }

@@ -92,14 +92,14 @@ export class Election {
     this.#heardTick = -1;
     this.#queryTick = -1;
     this.campaignAt = 0;
-    this.#isDue = isFirst && this.#mayStand;
+    this.#isDue = isFirst && this.#mayCampaign;
     this.#isRetry = false;
     this.#state.isAppointed = false;
     this.#deadline = this.#state.tick + this.#timeout();
   }
 
   /** Records a message from the leader `member`, and restarts the election timeout. */
-  hear(member: MemberIndex): void {
+  onLeaderMessage(member: MemberIndex): void {
     const state = this.#state;
     assert(member !== state.configuration.self, 'a leader must not receive its own heartbeat');
     assert(state.role === FOLLOWER, 'a member that hears a leader must be a follower');
@@ -159,7 +159,7 @@ export class Election {
     const isPlanned = this.#isDue || this.campaignAt > 0 || state.isQuorumAlone;
     const wasCandidate = state.role === CANDIDATE;
     if (state.role === LEADER) this.#tickLeader();
-    else if (state.role === FOLLOWER && this.#mayAsk) this.#tickFollower();
+    else if (state.role === FOLLOWER && this.#mayPreVote) this.#tickFollower();
     if (CONTRACTS)
       ensures(wasCandidate || isPlanned || state.role !== CANDIDATE, 'C4: a tick alone must not start a campaign');
   }
@@ -168,7 +168,7 @@ export class Election {
    * True if this replica may send pre-vote queries. A standby (non-voting member) sends them too, because otherwise it
    * would never find out that it has missed its own removal (rule M20).
    */
-  get #mayAsk(): boolean {
+  get #mayPreVote(): boolean {
     const { hasState, isHeld, configuration, nextEpochSlot } = this.#state;
     return hasState && configuration.isMember && nextEpochSlot === 0 && !isHeld;
   }
@@ -177,9 +177,9 @@ export class Election {
    * A replica may campaign only if it is a voter, has state, and its epoch has not ended. A rolled-back replica must
    * also be verified again, or two such replicas could elect each other (rule T10).
    */
-  get #mayStand(): boolean {
+  get #mayCampaign(): boolean {
     const { configuration, isRolledBack, isRejoining, isUnverified } = this.#state;
-    return this.#mayAsk && configuration.isVoter && !(isRolledBack && (isRejoining || isUnverified));
+    return this.#mayPreVote && configuration.isVoter && !(isRolledBack && (isRejoining || isUnverified));
   }
 
   #tickLeader(): void {
@@ -295,7 +295,7 @@ export class Election {
     if (message[M_FROM] === state.relay) state.relay = -1;
     if ((message[M_COMMIT] as Slot) > this.#leaderlessCommit) this.#leaderlessCommit = message[M_COMMIT] as Slot;
     this.#leaderlessMembers |= 1 << (message[M_FROM] as MemberIndex);
-    if (state.tick < this.#deadline || !this.#mayStand) return;
+    if (state.tick < this.#deadline || !this.#mayCampaign) return;
     if (!state.configuration.quorums.isLeaderQuorum(this.#leaderlessMembers)) return;
     state.isAppointed = false;
     this.campaignAt = this.#leaderlessCommit;
@@ -327,7 +327,7 @@ export class Election {
   onTransfer(message: Float64Array): void {
     const state = this.#state;
     const promised = state.promisedBallot;
-    if (!this.#mayStand || message[M_BALLOT] < state.promisedBallot) return;
+    if (!this.#mayCampaign || message[M_BALLOT] < state.promisedBallot) return;
     if (state.role === FOLLOWER) {
       state.releasedBallot = message[M_BALLOT] as Ballot;
       this.#campaign(message[TRANSFER_APPOINTS] === 1);

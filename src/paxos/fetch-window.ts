@@ -42,19 +42,19 @@ export class FetchWindow {
   #slowStartThreshold = Number.POSITIVE_INFINITY;
   readonly #wait = new RetryTimeout(STUCK_TICKS, RETRY_TICKS_MAX);
   /** The shortest response time of this catch-up, which estimates the round trip without queueing. */
-  #wayTicks = 0;
+  #roundTripTicks = 0;
   /** The expected size of a value. */
   #valueBytes = 0;
 
   /** The number of slots to ask for in one request. */
-  get question(): number {
+  get slotsPerRequest(): number {
     const fitting = Math.floor(REQUEST_BYTES / (this.#valueBytes + 1));
     return fitting < 1 ? 1 : fitting < FETCH_SLOTS_MAX ? fitting : FETCH_SLOTS_MAX;
   }
 
   /** The number of slots that may be in flight. */
   get window(): number {
-    const ways = 1 + Math.floor(this.#wayTicks / STUCK_TICKS);
+    const ways = 1 + Math.floor(this.#roundTripTicks / STUCK_TICKS);
     const fitting = Math.floor((ways * WINDOW_BYTES) / (this.#valueBytes + 1));
     const slots = fitting < this.#slots ? fitting : Math.floor(this.#slots);
     return slots < 1 ? 1 : slots;
@@ -73,13 +73,13 @@ export class FetchWindow {
     this.#slots = FETCH_SLOTS_MAX;
     this.#slowStartThreshold = Number.POSITIVE_INFINITY;
     this.#wait.begin();
-    this.#wayTicks = this.#wait.answerTime;
+    this.#roundTripTicks = this.#wait.answerTime;
   }
 
   /** Records that a response arrived `ticks` after its request. */
   answered(ticks: number): void {
     this.#wait.answered(ticks);
-    if (ticks < this.#wayTicks || this.#wayTicks === 0) this.#wayTicks = ticks;
+    if (ticks < this.#roundTripTicks || this.#roundTripTicks === 0) this.#roundTripTicks = ticks;
   }
 
   /** Records the size of a received value. */
@@ -93,7 +93,7 @@ export class FetchWindow {
   progress(slots: number): void {
     assert(slots > 0, 'a fetch must advance by at least one slot');
     this.#slots += this.#slots < this.#slowStartThreshold ? slots : slots / 8;
-    const most = FETCH_SLOTS_PER_TICK * (1 + this.#wayTicks);
+    const most = FETCH_SLOTS_PER_TICK * (1 + this.#roundTripTicks);
     if (this.#slots > most) this.#slots = most;
   }
 

@@ -34,7 +34,7 @@ import type { ReplicaState } from './replica-state.ts';
 export interface FollowerRoles {
   learner: Learner;
   leasePromise: LeaseGrant;
-  rest: Quiescence;
+  quiescence: Quiescence;
 }
 
 export class FollowerHeartbeat {
@@ -44,12 +44,12 @@ export class FollowerHeartbeat {
   readonly #lease: LeaseGrant;
   readonly #quiescence: Quiescence;
 
-  constructor(state: ReplicaState, acceptor: Acceptor, { learner, leasePromise, rest }: FollowerRoles) {
+  constructor(state: ReplicaState, acceptor: Acceptor, { learner, leasePromise, quiescence }: FollowerRoles) {
     this.#state = state;
     this.#acceptor = acceptor;
     this.#learner = learner;
     this.#lease = leasePromise;
-    this.#quiescence = rest;
+    this.#quiescence = quiescence;
   }
 
   /**
@@ -68,7 +68,7 @@ export class FollowerHeartbeat {
     if (CONTRACTS) requires(message[M_KIND] === HEARTBEAT, 'H1: not a HEARTBEAT');
     const sequence = this.#acceptor.promise(ballot);
     const stamp = state.hasVotedForStop ? 0 : this.#lease.grant(from, ballot, message[HEARTBEAT_LEASE_MS]);
-    this.#learner.hear(ballot, message[M_COMMIT] as Slot);
+    this.#learner.recordLeaderCommit(ballot, message[M_COMMIT] as Slot);
     const at = state.send(HEARTBEAT_REPLY, 1 << from, sequence);
     const words = state.outbox.words;
     words[at + M_BALLOT] = ballot;
@@ -89,9 +89,9 @@ export class FollowerHeartbeat {
    * Learns the leader's commit watermark from a TRANSFER message, so that this replica need not fetch the last chosen
    * slots before it takes over.
    */
-  hearLast(message: Float64Array): void {
+  learnFinalCommit(message: Float64Array): void {
     if (message[M_BALLOT] === this.#state.promisedBallot)
-      this.#learner.hear(message[M_BALLOT] as Ballot, message[M_COMMIT] as Slot);
+      this.#learner.recordLeaderCommit(message[M_BALLOT] as Ballot, message[M_COMMIT] as Slot);
   }
 
   /** Rejects a heartbeat from a deposed leader. */

@@ -95,7 +95,7 @@ export class LeaderHeartbeat {
       words[at + M_COMMIT] = state.commitWatermark;
       words[at + HEARTBEAT_ROUND] = this.roundSerial;
       words[at + HEARTBEAT_LEASE_MS] = this.lease.askedMs;
-      words[at + HEARTBEAT_QUIESCE] = state.restRound > 0 ? 1 : 0;
+      words[at + HEARTBEAT_QUIESCE] = state.quiesceRound > 0 ? 1 : 0;
     }
     this.#confirm(this.roundSerial);
     return this.roundSerial;

@@ -22,7 +22,7 @@ export class Learner {
    *
    * ensures L1: heardBallot never decreases, and neither does the watermark within one ballot
    */
-  hear(ballot: Ballot, commit: Slot): void {
+  recordLeaderCommit(ballot: Ballot, commit: Slot): void {
     const state = this.#state;
     if (ballot > state.heardBallot) {
       state.heardBallot = ballot;

@@ -43,10 +43,11 @@ export const PREPARE = 1;
 export const PREPARE_RELEASED = M_AUX;
 export const PREPARE_ATTEMPT = M_AUX2;
 /**
- * A candidate sets this field to DOUBT to announce that its software version understands the PROMISE_UNVERIFIED field.
+ * A candidate sets this field to UNVERIFIED_FLAG to announce that its software version understands the
+ * PROMISE_UNVERIFIED field.
  */
 export const PREPARE_UNVERIFIED = M_VALUE_LENGTH;
-export const DOUBT = 1;
+export const UNVERIFIED_FLAG = 1;
 
 /** Part of phase 1b. One is sent for each vote from the requested slot on. SLOT and VALUE_* describe the vote. */
 export const PROMISE_VOTE = 2;
@@ -63,7 +64,7 @@ export const PROMISE_ATTEMPT = M_SLOT;
 export const PROMISE_VOTES = M_AUX;
 /** The acceptor's truncation point: the first slot that it still stores in its log (rule S6). */
 export const PROMISE_TRUNCATION = M_AUX2;
-/** Set to DOUBT if the acceptor's directory may be an old copy that lacks some votes. */
+/** Set to UNVERIFIED_FLAG if the acceptor's directory may be an old copy that lacks some votes. */
 export const PROMISE_UNVERIFIED = M_VALUE_LENGTH;
 
 /** The number that the application attached to this member's votes (`ReplicaState.payload`). */

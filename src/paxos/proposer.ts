@@ -15,7 +15,6 @@ import type { Learner } from './learner.ts';
 import {
   ACCEPT,
   ACCEPTED_END,
-  DOUBT,
   FETCH_VOTE,
   FETCH_VOTE_BALLOT,
   isStopSign,
@@ -36,6 +35,7 @@ import {
   PROMISE_VOTES,
   REJECT_PROMISED,
   STOP_SIGN,
+  UNVERIFIED_FLAG,
 } from './message.ts';
 import { ROLE, ROLE_NOW, ROLE_SERIAL, VALUE_NOOP, VALUE_RECORDED, VALUE_STAGED } from './outbox.ts';
 import { PromiseTracker } from './promise-tracker.ts';
@@ -55,7 +55,7 @@ export class Proposer {
    * The mask of members that have promised but are unverified: their data directory may be a stale copy that lacks some
    * votes.
    */
-  #doubtfulMembers = 0;
+  #unverifiedMembers = 0;
   /**
    * One past the last slot that phase 1 recovered. New values are proposed only from this slot on, and a read index is
    * never below it (rule S20).
@@ -102,7 +102,7 @@ export class Proposer {
     this.ballot = nextBallot(state.seenBallot, state.configuration.nodeId);
     this.#acceptor.promise(this.ballot);
     this.promisedMembers = 0;
-    this.#doubtfulMembers = 0;
+    this.#unverifiedMembers = 0;
     this.awaitedValues = 0;
     this.hasProposedStop = false;
     this.#ledger.begin(state.lastAttempt + 1);
@@ -155,7 +155,7 @@ export class Proposer {
     );
     this.promisedMembers |= 1 << from;
     state.payloads[from] = message[PROMISE_PAYLOAD];
-    if (message[PROMISE_UNVERIFIED] === DOUBT) this.#doubtfulMembers |= 1 << from;
+    if (message[PROMISE_UNVERIFIED] === UNVERIFIED_FLAG) this.#unverifiedMembers |= 1 << from;
     this.#maybeLead();
     return -1;
   }
@@ -198,8 +198,8 @@ export class Proposer {
 
   #isElected(): boolean {
     const { quorums } = this.#state.configuration;
-    const sound = this.promisedMembers & ~this.#doubtfulMembers;
-    return quorums.isPrepareQuorum(sound) || (this.promisedMembers & quorums.voters) === quorums.voters;
+    const verified = this.promisedMembers & ~this.#unverifiedMembers;
+    return quorums.isPrepareQuorum(verified) || (this.promisedMembers & quorums.voters) === quorums.voters;
   }
 
   /**
@@ -359,7 +359,7 @@ export class Proposer {
       if (state.promiseSequence > state.persistedSequence) return;
       this.#ledger.reportOwn();
       this.promisedMembers |= state.selfBit;
-      if (state.isUnverified) this.#doubtfulMembers |= state.selfBit;
+      if (state.isUnverified) this.#unverifiedMembers |= state.selfBit;
       this.#maybeLead();
     }
     if (state.role !== LEADER) return;
@@ -444,7 +444,7 @@ export function sendPrepare(state: ReplicaState, ballot: Ballot, attempt: number
   words[at + M_COMMIT] = state.commitWatermark;
   words[at + PREPARE_RELEASED] = state.releasedBallot;
   words[at + PREPARE_ATTEMPT] = attempt;
-  words[at + PREPARE_UNVERIFIED] = DOUBT;
+  words[at + PREPARE_UNVERIFIED] = UNVERIFIED_FLAG;
 }
 
 /** Requests the value of the slot's highest reported vote from all other members that reported that vote. */

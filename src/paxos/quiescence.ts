@@ -38,7 +38,7 @@ import { LEADER, type ReplicaState } from './replica-state.ts';
 
 export interface QuiescenceRoles {
   catchUp: CatchUp;
-  place: PreferredLeader;
+  preferredLeader: PreferredLeader;
   reads: ReadIndex;
 }
 
@@ -59,7 +59,7 @@ export class Quiescence {
   }
 
   /** Records the arrival of a message. Election messages wake the group without counting as activity. */
-  hear(kind: number): void {
+  recordMessage(kind: number): void {
     switch (kind) {
       case HEARTBEAT:
       case HEARTBEAT_REPLY:
@@ -93,8 +93,8 @@ export class Quiescence {
     if (state.isQuiesced) this.onUnquiesced();
     this.#quiescedMembers = 0;
     state.isQuiesced = false;
-    state.restRound = 0;
-    if (CONTRACTS) ensures(!state.isQuiesced && state.restRound === 0, 'Z1: any activity must end quiescence');
+    state.quiesceRound = 0;
+    if (CONTRACTS) ensures(!state.isQuiesced && state.quiesceRound === 0, 'Z1: any activity must end quiescence');
   }
 
   /**
@@ -104,10 +104,10 @@ export class Quiescence {
   onTick(nextRound: number): void {
     const state = this.#state;
     state.isIdle = state.role === LEADER && this.#isIdle;
-    if (!state.isIdle || this.#roles.place.isMoving) {
-      if (state.restRound > 0) this.wake();
-    } else if (state.restRound === 0) {
-      state.restRound = nextRound;
+    if (!state.isIdle || this.#roles.preferredLeader.isMoving) {
+      if (state.quiesceRound > 0) this.wake();
+    } else if (state.quiesceRound === 0) {
+      state.quiesceRound = nextRound;
       state.isQuiesced = state.configuration.peers === 0;
     }
   }
@@ -149,7 +149,7 @@ export class Quiescence {
     const state = this.#state;
     if (CONTRACTS) requires(state.role === LEADER, 'Z3: only a leader asks others to quiesce');
     const from = message[M_FROM] as MemberIndex;
-    const isMeant = state.restRound > 0 && message[HEARTBEAT_ROUND] >= state.restRound;
+    const isMeant = state.quiesceRound > 0 && message[HEARTBEAT_ROUND] >= state.quiesceRound;
     const rests = isMeant && (message[HEARTBEAT_REPLY_FLAGS] & REPLY_QUIESCED) !== 0;
     this.#quiescedMembers = rests ? this.#quiescedMembers | (1 << from) : this.#quiescedMembers & ~(1 << from);
     state.isQuiesced = isMeant && this.#areAllQuiesced();

@@ -93,7 +93,7 @@ export class ReadIndex {
    * Requests a read index for the reads that are waiting now, and returns a serial number. Those reads may use the read
    * index once `answered(mode)` has reached that number.
    */
-  ask(mode: number): number {
+  request(mode: number): number {
     assert(mode === READ_BY_ROUND || mode === READ_BY_LEASE, 'a read must be confirmed by a round or by a lease');
     if (this.#isAwaited(mode)) {
       this.#wanted[mode] = this.#asked[mode] + 1;
@@ -130,7 +130,7 @@ export class ReadIndex {
     const next = this.#asked[mode] + 1;
     this.#asked[mode] = this.#answered[mode] === 0 && floor > next ? floor : next;
     this.#askTick[mode] = state.tick;
-    const leader = state.wayToLeader;
+    const leader = state.nextHopToLeader;
     if (this.#askedMember[mode] !== leader) this.#tookTicks[mode] = 0;
     this.#askedMember[mode] = leader;
     if (leader < 0 || leader === state.configuration.self) return;
@@ -174,7 +174,7 @@ export class ReadIndex {
       if (!this.#isAwaited(mode)) continue;
       const since = state.tick - (this.#askTick[mode] as Tick);
       const patience = Math.min(retryTicks + this.#tookTicks[mode], RETRY_FACTOR_MAX * retryTicks);
-      const isLate = since >= patience || this.#askedMember[mode] !== state.wayToLeader;
+      const isLate = since >= patience || this.#askedMember[mode] !== state.nextHopToLeader;
       if (isLate && since > 0) this.#begin(mode);
     }
   }
@@ -189,7 +189,7 @@ export class ReadIndex {
    * ensures  R4: the index is taken after the request arrived, and is sent under a lease or after a later round is
    * confirmed (S20)
    */
-  onQuestion(message: Float64Array, index: Slot, round: number): void {
+  onRequest(message: Float64Array, index: Slot, round: number): void {
     const state = this.#state;
     if (CONTRACTS) requires(state.role === LEADER, 'R3: only a leader knows the read index');
     if (CONTRACTS) ensures(index >= state.commitWatermark, 'R4: the index covers everything chosen so far');
@@ -273,7 +273,7 @@ export class ReadIndex {
   passOn(message: Float64Array): void {
     assert(this.#state.role !== LEADER, 'a leader answers itself');
     const mode = message[READ_INDEX_MODE] === READ_BY_LEASE ? READ_BY_LEASE : READ_BY_ROUND;
-    this.#keep(message, mode, this.ask(mode), 0);
+    this.#keep(message, mode, this.request(mode), 0);
   }
 
   /**

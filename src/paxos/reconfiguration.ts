@@ -49,7 +49,7 @@ export interface EpochRoles {
   leasePromise: LeaseGrant;
   learner: Learner;
   rejoin: Rejoin;
-  replica: { readonly catchUp: CatchUp; readonly reads: ReadIndex; readonly rest: Quiescence };
+  replica: { readonly catchUp: CatchUp; readonly reads: ReadIndex; readonly quiescence: Quiescence };
 }
 
 export class Reconfiguration {
@@ -72,7 +72,7 @@ export class Reconfiguration {
   proposeStop(bytes: number, crc: number): Slot {
     const { contact, proposer, replica } = this.#roles;
     assert(this.#state.outbox.count === 0, 'the outbox was drained');
-    replica.rest.recordActivity();
+    replica.quiescence.recordActivity();
     contact.endReads();
     const slot = proposer.proposeStop(bytes, crc);
     if (CONTRACTS) ensures(!contact.lease.holds(), 'M11: no read is answered by a lease any more');

@@ -12,7 +12,7 @@ import type { Ballot, Sequence, Slot } from '../base/types.ts';
 import { BALLOT_CHOSEN } from './ballot.ts';
 import type { Configuration } from './configuration.ts';
 import { isStopSign } from './message.ts';
-import { ANSWERED_IN_EARLIER_LIFE, type ReplicaState } from './replica-state.ts';
+import { ANSWERED_BEFORE_RESTART, type ReplicaState } from './replica-state.ts';
 
 /**
  * Applies a record's commit watermark. Recorded values below the truncation point may be void, because an installed
@@ -64,7 +64,7 @@ export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Se
     state.promisedBallot = ballot;
     state.promiseSequence = sequence;
     state.answeredBallot = ballot;
-    state.answeredAttempt = ANSWERED_IN_EARLIER_LIFE;
+    state.answeredAttempt = ANSWERED_BEFORE_RESTART;
   }
   state.isRejoining = false;
   state.see(ballot);

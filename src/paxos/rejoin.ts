@@ -23,7 +23,6 @@ import type { Prng } from '../base/prng.ts';
 import type { Ballot, MemberIndex, Slot, Tick } from '../base/types.ts';
 import type { Acceptor } from './acceptor.ts';
 import {
-  DOUBT,
   M_BALLOT,
   M_COMMIT,
   M_FROM,
@@ -34,6 +33,7 @@ import {
   STATUS_REPLY_END,
   STATUS_REPLY_LEADER,
   STATUS_REPLY_NONCE,
+  UNVERIFIED_FLAG,
 } from './message.ts';
 import { ROLE, ROLE_NOW } from './outbox.ts';
 import { FOLLOWER, type ReplicaState } from './replica-state.ts';
@@ -112,16 +112,16 @@ export class Rejoin {
    */
   isSilent(prepare: Float64Array): boolean {
     const state = this.#state;
-    return state.isRejoining || (state.isUnverified && prepare[PREPARE_UNVERIFIED] !== DOUBT);
+    return state.isRejoining || (state.isUnverified && prepare[PREPARE_UNVERIFIED] !== UNVERIFIED_FLAG);
   }
 
   /**
    * Returns true if a STATUS_QUERY is to be answered. An unverified replica reports its promise, because others may be
    * rejoining or starting for the first time.
    */
-  isToTell(question: Float64Array): boolean {
+  shouldAnswer(query: Float64Array): boolean {
     const { isUnverified, isRejoining } = this.#state;
-    const isNew = (this.#answeredMembers & (1 << (question[M_FROM] as MemberIndex))) === 0;
+    const isNew = (this.#answeredMembers & (1 << (query[M_FROM] as MemberIndex))) === 0;
     if (isUnverified && isNew) this.#askTick = -1;
     return isUnverified || !isRejoining;
   }

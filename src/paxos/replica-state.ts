@@ -24,7 +24,7 @@ export const LEADER = 3;
  * The value of `answeredAttempt` after a restart, when any attempt of the promised ballot may have been answered
  * already.
  */
-export const ANSWERED_IN_EARLIER_LIFE = Number.MAX_SAFE_INTEGER;
+export const ANSWERED_BEFORE_RESTART = Number.MAX_SAFE_INTEGER;
 
 /** A replica's timeouts in ticks, and its pipeline depth. */
 export interface Timing {
@@ -73,7 +73,7 @@ export class ReplicaState {
   /** True if this leader has had no work for a while. [quiescence] */
   isIdle = false;
   /** The first heartbeat round in which this leader asked the others to quiesce, or 0. [quiescence] */
-  restRound = 0;
+  quiesceRound = 0;
   /** FOLLOWER, CANDIDATE or LEADER. [proposer] */
   role = FOLLOWER;
   /** Incremented each time this replica becomes leader. [proposer] */
@@ -222,7 +222,7 @@ export class ReplicaState {
    * The member to which requests for the leader are sent: the relay if the leader is reachable only through another
    * member, else the leader itself, or -1 if no leader is known.
    */
-  get wayToLeader(): MemberIndex {
+  get nextHopToLeader(): MemberIndex {
     return this.relay >= 0 ? this.relay : this.leaderHint;
   }
 

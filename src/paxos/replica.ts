@@ -71,8 +71,8 @@ export class Replica {
   readonly catchUp: CatchUp;
   readonly #rejoin: Rejoin;
   readonly epochs: Reconfiguration;
-  readonly place: PreferredLeader;
-  readonly rest: Quiescence;
+  readonly preferredLeader: PreferredLeader;
+  readonly quiescence: Quiescence;
   #serialSeen = 0;
 
   constructor(options: ReplicaOptions) {
@@ -89,11 +89,18 @@ export class Replica {
     this.catchUp = new CatchUp(this.state);
     this.#rejoin = new Rejoin(this.state, this.#acceptor, prng.fork('rejoin'));
     this.reads = new ReadIndex(this.state, prng.fork('reads'));
-    this.place = new PreferredLeader(this.state, this.#leaderHeartbeat, this.catchUp, prng.fork('place'));
-    this.rest = new Quiescence(this.state, { catchUp: this.catchUp, place: this.place, reads: this.reads });
+    this.preferredLeader = new PreferredLeader(this.state, this.#leaderHeartbeat, this.catchUp, prng.fork('place'));
+    this.quiescence = new Quiescence(this.state, {
+      catchUp: this.catchUp,
+      preferredLeader: this.preferredLeader,
+      reads: this.reads,
+    });
     const roles = { replica: this, proposer: this.#proposer, contact: this.#leaderHeartbeat, election: this.#election };
     const followers = { leasePromise: this.leasePromise, learner: this.#learner, rejoin: this.#rejoin };
-    this.#followerHeartbeat = new FollowerHeartbeat(this.state, this.#acceptor, { ...followers, rest: this.rest });
+    this.#followerHeartbeat = new FollowerHeartbeat(this.state, this.#acceptor, {
+      ...followers,
+      quiescence: this.quiescence,
+    });
     this.epochs = new Reconfiguration(this.state, { ...roles, ...followers });
   }
 
@@ -116,7 +123,7 @@ export class Replica {
   step(message: Float64Array): void {
     const state = this.state;
     assert(this.outbox.count === 0, 'the outbox was drained');
-    this.rest.hear(message[M_KIND]);
+    this.quiescence.recordMessage(message[M_KIND]);
     const from = message[M_FROM] as MemberIndex;
     if (from < 0 || from >= MEMBERS_MAX || from === state.configuration.self) return;
     const { epoch, isMember, peers } = state.configuration;
@@ -167,7 +174,7 @@ export class Replica {
     switch (message[M_KIND]) {
       case STATUS_QUERY:
         this.#noteCommit(message);
-        if (this.#rejoin.isToTell(message)) this.#election.onStatusQuery(message);
+        if (this.#rejoin.shouldAnswer(message)) this.#election.onStatusQuery(message);
         break;
       case STATUS_REPLY:
         this.#noteCommit(message);
@@ -194,7 +201,7 @@ export class Replica {
         break;
       case TRANSFER:
         if (this.state.isRejoining) break;
-        this.#followerHeartbeat.hearLast(message);
+        this.#followerHeartbeat.learnFinalCommit(message);
         this.#election.onTransfer(message);
         break;
       default:
@@ -220,7 +227,7 @@ export class Replica {
     const ahead = this.#proposer.onPromise(message);
     if (ahead < 0) return;
     this.#election.postpone(ahead);
-    this.catchUp.hurry();
+    this.catchUp.fetchNow();
   }
 
   #onAccept(message: Float64Array): void {
@@ -229,7 +236,7 @@ export class Replica {
     if (this.state.isRejoining || this.#rejoin.ignores(ballot)) return;
     if (!this.#acceptor.onAccept(message)) return;
     this.#follow(message[M_FROM] as MemberIndex, ballot);
-    this.#learner.hear(ballot, message[M_COMMIT] as Slot);
+    this.#learner.recordLeaderCommit(ballot, message[M_COMMIT] as Slot);
   }
 
   /** Follows a live leader whose ballot is at or above this replica's promise, stepping down if necessary. */
@@ -238,7 +245,7 @@ export class Replica {
       assert(ballot > this.#proposer.ballot, 'two members never lead in one ballot');
       this.#proposer.stepDown();
     }
-    this.#election.hear(leader);
+    this.#election.onLeaderMessage(leader);
   }
 
   #onAccepted(message: Float64Array): void {
@@ -266,7 +273,7 @@ export class Replica {
     this.#noteCommit(message);
     if (!this.isLeader || message[M_BALLOT] !== this.#proposer.ballot) return;
     this.#leaderHeartbeat.onAnswer(message);
-    this.rest.onReply(message);
+    this.quiescence.onReply(message);
     this.reads.onConfirmed(this.#leaderHeartbeat.confirmedRound);
   }
 
@@ -275,7 +282,7 @@ export class Replica {
     if (!this.isLeader && this.#election.hearsLeader()) this.reads.passOn(message);
     if (!this.isLeader) return;
     const isLeased = message[READ_INDEX_MODE] === READ_BY_LEASE && this.holdsLease;
-    this.reads.onQuestion(message, this.readIndex, isLeased ? 0 : this.#election.heartbeat());
+    this.reads.onRequest(message, this.readIndex, isLeased ? 0 : this.#election.heartbeat());
   }
 
   #onLearned(message: Float64Array): void {
@@ -301,7 +308,7 @@ export class Replica {
   tick(): void {
     assert(this.outbox.count === 0, 'the outbox was drained');
     this.state.tick += 1;
-    this.rest.onTick(this.#leaderHeartbeat.roundSerial + 1);
+    this.quiescence.onTick(this.#leaderHeartbeat.roundSerial + 1);
     this.#proposer.onTick();
     this.epochs.onTick();
     const { isSuperseded, isHeld } = this.state;
@@ -313,17 +320,17 @@ export class Replica {
     if (this.#election.campaignAt > 0) this.#learner.maybeAdvance();
     this.catchUp.onTick();
     this.reads.onTick();
-    const successor = this.isLeader ? this.place.onTick() : -1;
+    const successor = this.isLeader ? this.preferredLeader.onTick() : -1;
     if (successor >= 0) this.#leaderHeartbeat.transfer(this.#proposer.ballot, successor, false);
     this.#afterStep();
     // A quiesced follower sends messages on a tick only if it has lost its leader, so it must leave quiescence.
-    if (this.state.isQuiesced && !this.isLeader && this.outbox.count > 0) this.rest.wake();
+    if (this.state.isQuiesced && !this.isLeader && this.outbox.count > 0) this.quiescence.wake();
   }
 
   /** Proposes the staged value and returns its slot. `canPropose` must be true. */
   propose(length: number, crc: number): Slot {
     assert(this.outbox.count === 0, 'the outbox was drained');
-    this.rest.recordActivity();
+    this.quiescence.recordActivity();
     return this.#proposer.propose(length, crc);
   }
 
@@ -375,7 +382,7 @@ export class Replica {
    */
   beginReadRound(): number {
     assert(this.isLeader, 'only a leader confirms reads');
-    this.rest.recordActivity();
+    this.quiescence.recordActivity();
     return this.#election.heartbeat();
   }
 
@@ -409,15 +416,15 @@ export class Replica {
   }
 
   /** Requests a read index from the leader for the reads that are waiting. Returns the request's serial number. */
-  askReadIndex(mode: number): number {
-    this.rest.recordActivity();
-    return this.reads.ask(mode);
+  requestReadIndex(mode: number): number {
+    this.quiescence.recordActivity();
+    return this.reads.request(mode);
   }
 
   /** Gives up the lease (S21) and asks `member`, which should be caught up, to campaign at once. */
   transfer(member: MemberIndex, isAppointed = false): void {
     assert(this.outbox.count === 0, 'the outbox was drained');
-    this.rest.recordActivity();
+    this.quiescence.recordActivity();
     if (this.isLeader) this.#leaderHeartbeat.transfer(this.#proposer.ballot, member, isAppointed);
     if (this.state.isLeaving) this.#election.promised();
   }
@@ -427,7 +434,7 @@ export class Replica {
    * shortens its election timeout. Waking a quiesced follower is left to the worker.
    */
   suspect(member: MemberIndex): void {
-    if (this.isLeader) this.rest.wake();
+    if (this.isLeader) this.quiescence.wake();
     this.#election.suspect(member);
   }
 }

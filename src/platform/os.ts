@@ -7,7 +7,7 @@ const isWindows = process.platform === 'win32';
 export const DIRECTORY_FLUSH_FLAGS = isWindows ? 'r+' : 'r';
 
 /** How written data gets through every cache to the storage device. */
-export interface MediumFlush {
+export interface FsyncStrategy {
   /** The open flag that makes writes durable, or 0 if each write must be followed by a flush. */
   openFlag: number;
   /** The name of the mechanism, for display. */
@@ -19,13 +19,13 @@ export interface MediumFlush {
  * data in the drive's cache. Other systems use fdatasync, which libuv implements with F_FULLFSYNC on macOS and with
  * FlushFileBuffers on Windows.
  */
-export function mediumFlushOf(platform: NodeJS.Platform): MediumFlush {
+export function fsyncStrategyFor(platform: NodeJS.Platform): FsyncStrategy {
   if (platform === 'linux') return { openFlag: constants.O_DSYNC, means: 'O_DSYNC' };
   const means = { darwin: 'F_FULLFSYNC', win32: 'FlushFileBuffers' }[platform as string] ?? 'fdatasync';
   return { openFlag: 0, means };
 }
 
-export const MEDIUM_FLUSH = mediumFlushOf(process.platform);
+export const FSYNC_STRATEGY = fsyncStrategyFor(process.platform);
 
 /**
  * Flags that open a file exclusively until the process ends, even by a crash. This is libuv's UV_FS_O_EXLOCK, which
@@ -45,14 +45,14 @@ const RENAME_PAUSE_MS = 50;
  * Renames a file over another. On Windows the rename fails while a virus scanner, backup or editor has the target open,
  * so it is retried there.
  */
-export function renameOver(from: string, to: string, rename = renameSync, isPatient = isWindows): void {
+export function renameOver(from: string, to: string, rename = renameSync, shouldRetry = isWindows): void {
   for (let attempt = 1; ; attempt++) {
     try {
       rename(from, to);
       return;
     } catch (error) {
       const isHeld = ['EPERM', 'EACCES', 'EBUSY'].includes((error as NodeJS.ErrnoException).code ?? '');
-      if (!isPatient || !isHeld || attempt === RENAME_ATTEMPTS) throw error;
+      if (!shouldRetry || !isHeld || attempt === RENAME_ATTEMPTS) throw error;
       pause(RENAME_PAUSE_MS);
     }
   }

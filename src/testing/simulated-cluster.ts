@@ -73,7 +73,7 @@ export interface SimulatedWorld {
 export class SimulatedMemory {
   readonly config: Config;
   readonly topology: Topology;
-  readonly births: WorkerDataFactory;
+  readonly workerDataFactory: WorkerDataFactory;
   /** One ring buffer per replica, which carries its replies to the client. */
   readonly completions: readonly SharedArrayBuffer[];
   readonly replies = makeReplyMemory();
@@ -88,25 +88,27 @@ export class SimulatedMemory {
       ...volatileDirectory(),
       hasLostState: (replica) => this.#forgotten.has(replica),
     };
-    this.births = new WorkerDataFactory(this.config, this.topology, directories);
+    this.workerDataFactory = new WorkerDataFactory(this.config, this.topology, directories);
     this.completions = hosted.map(() => createRing(this.config.completionBytes));
   }
 
   /** Erases a replica's log and snapshots. */
   forget(replica: number): void {
     this.#forgotten.add(replica);
-    for (const { volatileControl, images } of this.births.memory.workers[replica].flatMap(({ logs }) => logs))
+    for (const { volatileControl, images } of this.workerDataFactory.memory.workers[replica].flatMap(
+      ({ logs }) => logs,
+    ))
       for (const memory of [volatileControl, ...[...images.values()].map(({ control }) => control)]) clear(memory);
   }
 
   /** Resets all memory for the next run. */
   wipe(): void {
-    const { workers, status, snapshotTurn, innerLinks } = this.births.memory;
+    const { workers, status, snapshotTurn, innerLinks } = this.workerDataFactory.memory;
     const { hosted } = this.topology;
     for (const replica of hosted) {
       this.forget(replica);
       for (const other of hosted) if (other !== replica) innerLinks.set(replica, other, true);
-      for (const { outboundBulk, outboundControl } of this.births.memory.peersOf(replica, 0))
+      for (const { outboundBulk, outboundControl } of this.workerDataFactory.memory.peersOf(replica, 0))
         for (const ring of [outboundBulk, outboundControl]) empty(ring);
     }
     for (const ring of this.completions) empty(ring);
@@ -135,8 +137,8 @@ export class SimulatedCluster {
     memory.wipe();
     this.#memory = memory;
     this.#world = world;
-    const { births, topology, config, completions } = memory;
-    const { status, workers } = births.memory;
+    const { workerDataFactory, topology, config, completions } = memory;
+    const { status, workers } = workerDataFactory.memory;
     this.#schedulers = topology.hosted.map(() => undefined);
     this.#startCounts = topology.hosted.map(() => 0);
     const ends = {
@@ -147,7 +149,7 @@ export class SimulatedCluster {
       slot: (replica: number) => ({
         isUp: this.isUp(replica),
         epoch: this.#startCounts[replica],
-        post: () => this.#schedulers[replica]?.group(0)?.driver.replica.rest.recordActivity(),
+        post: () => this.#schedulers[replica]?.group(0)?.driver.replica.quiescence.recordActivity(),
       }),
     };
     this.#router = new Router({ status }, ends, topology);
@@ -173,9 +175,9 @@ export class SimulatedCluster {
 
   start(replica: number): void {
     this.#startCounts[replica] += 1;
-    const birth = this.#memory.births.of(replica, 0, () => [this.lane.dataFor(replica)]);
+    const workerData = this.#memory.workerDataFactory.of(replica, 0, () => [this.lane.dataFor(replica)]);
     const data = {
-      ...birth,
+      ...workerData,
       seed: this.#world.seed,
       ownerEpoch: this.#startCounts[replica],
       machineSetup: { beganVersioned: true },
@@ -188,7 +190,7 @@ export class SimulatedCluster {
       bulk: makePortableBulk(crc32c),
       clock: this.#clock,
       createMachine: this.#world.createMachine,
-      tellClient: () => {},
+      notifyClient: () => {},
       post,
       progress: new StartProgress(post),
       checksum: snapshotChecksum(undefined),
@@ -216,12 +218,12 @@ export class SimulatedCluster {
 
   /** Cuts or restores a link in both directions. */
   link(one: number, other: number, isUp: boolean): void {
-    this.#memory.births.memory.innerLinks.set(one, other, isUp);
+    this.#memory.workerDataFactory.memory.innerLinks.set(one, other, isUp);
   }
 
   takeSnapshot(replica: number): void {
     const host = this.#schedulers[replica];
-    if (host !== undefined) groupOf(host).snapshots?.ask();
+    if (host !== undefined) groupOf(host).snapshots?.request();
   }
 
   advanceLogTime(ms: number): void {

@@ -30,9 +30,9 @@ test.after(() => cluster.close());
 async function settled(): Promise<void> {
   await Promise.all([0, 1, 2].map((node) => cluster.nodes[node] ?? cluster.start(node)));
   await cluster.ready();
-  const isSure = (_: unknown, node: number): boolean =>
+  const isVerified = (_: unknown, node: number): boolean =>
     JSON.parse(readFileSync(join(cluster.directory, `node-${node + 1}`, 'stamp.json'), 'utf8')).isInDoubt === false;
-  await until(() => cluster.nodes.every(isSure));
+  await until(() => cluster.nodes.every(isVerified));
 }
 
 const textOf = (reply: Uint8Array): string => new TextDecoder().decode(kv.decodeReply(reply).value);

@@ -32,14 +32,14 @@ export const DISTANCE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/fetch-window',
-    'const ways = 1 + Math.floor(this.#wayTicks / STUCK_TICKS);',
+    'const ways = 1 + Math.floor(this.#roundTripTicks / STUCK_TICKS);',
     'return FETCH_SLOTS_MAX;',
     'sixteen slots per round trip',
     ['unit/paxos/fetch-window', 'unit/paxos/catch-up'],
   ),
   m(
     'base/retry-timeout',
-    'const patient = twice * 2 ** this.#losses;',
+    'const backedOff = twice * 2 ** this.#losses;',
     'return this.#timeMin;',
     'asked again too soon',
     ['unit/base/utilities', 'unit/paxos/catch-up'],

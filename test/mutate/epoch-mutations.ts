@@ -165,8 +165,8 @@ export const EPOCH_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/election',
-    'this.#mayAsk)',
-    'this.#mayStand)',
+    'this.#mayPreVote)',
+    'this.#mayCampaign)',
     'epoch: a standby that slept never hears that it was removed (M20)',
     ['unit/paxos/reconfiguration'],
   ),

@@ -68,8 +68,8 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
   m('replica/worker/scheduler', 'this.#watch.fail();', '', 'a failed log waits for an election timeout', HOST),
   m(
     'replica/worker/wal-health',
-    'this.#become(this.#log.isFull ? LOG_FULL : isSlow ? LOG_SLOW : LOG_SOUND);',
-    'this.#become(isSlow ? LOG_SLOW : LOG_SOUND);',
+    'this.#become(this.#log.isFull ? LOG_FULL : isSlow ? LOG_SLOW : LOG_HEALTHY);',
+    'this.#become(isSlow ? LOG_SLOW : LOG_HEALTHY);',
     'a leader without space keeps the leadership',
     HOST,
   ),

@@ -124,7 +124,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/recovery',
-    'state.answeredAttempt = ANSWERED_IN_EARLIER_LIFE;',
+    'state.answeredAttempt = ANSWERED_BEFORE_RESTART;',
     '',
     'a restart forgets which attempts were answered (I9)',
     ['unit/paxos'],
@@ -335,7 +335,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/proposer',
-    'this.promisedMembers & ~this.#doubtfulMembers',
+    'this.promisedMembers & ~this.#unverifiedMembers',
     'this.promisedMembers',
     'an old copy of a disk counts like the disk (I24)',
     ['unit/paxos/proposer', 'property/proposer'],

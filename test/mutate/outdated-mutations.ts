@@ -14,8 +14,8 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'engine/identity/stamp-exchange',
-    '?.merge(told ?? []);',
-    '?.merge([]); told = undefined;',
+    '?.merge(reported ?? []);',
+    '?.merge([]); reported = undefined;',
     'outdated: only the accepted node knows its exclusions (T16)',
     SIM,
   ),

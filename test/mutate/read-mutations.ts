@@ -47,7 +47,7 @@ export const READ_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/apply/session-table',
-    'this.noteUnknown(before);\n        this.#nameAnew(index);',
+    'this.noteUnknown(before);\n        this.#assignNewId(index);',
     '',
     'an earlier life may go on with a resumed session',
     ['unit/replica/apply/session-table', 'property/session'],

@@ -65,8 +65,8 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/snapshot/manager',
-    'isHeld ? Math.min(this.taker.releasable, needed) : this.taker.releasable',
-    'this.taker.releasable',
+    'isHeld ? Math.min(this.writer.releasable, needed) : this.writer.releasable',
+    'this.writer.releasable',
     'the log goes though a live member needs it',
     ['unit/replica/snapshot/manager'],
   ),

@@ -46,7 +46,7 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'storage/wal/recovery',
-    'if (segments[0].header?.hasLostState === true)\n            this.#onForgotten();',
+    'if (segments[0].header?.hasLostState === true)\n            this.#onStateLost();',
     '',
     'the mark of who forgot is not read (S12)',
     SIM,

@@ -16,7 +16,7 @@ import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
 import { WORKER_WORDS } from '../../src/platform/memory/layout.ts';
-import { mediumFlushOf } from '../../src/platform/os.ts';
+import { fsyncStrategyFor } from '../../src/platform/os.ts';
 import { ENTRY_HEADER_BYTES } from '../../src/storage/wal/format.ts';
 import { FsDevice } from '../../src/storage/wal/fs-device.ts';
 import { NativeDevice } from '../../src/storage/wal/native-device.ts';
@@ -85,7 +85,7 @@ class CrashedLog {
       checksum: softwareChecksum,
       identity: IDENTITY,
       visitor: () => {},
-      onForgotten: () => {},
+      onStateLost: () => {},
       mayRejoin: false,
       ...(aheadOffset === undefined ? {} : { aheadOffset }),
     });
@@ -308,7 +308,7 @@ const watchFs =
   (directory, memory) => {
     const fs = new RecordingFs();
     return {
-      device: new FsDevice(directory, memory, true, fs.calls, mediumFlushOf(platform)),
+      device: new FsDevice(directory, memory, true, fs.calls, fsyncStrategyFor(platform)),
       inFlightMax: 1,
       record: () => {
         fs.trace.length = 0;

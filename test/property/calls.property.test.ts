@@ -13,7 +13,7 @@ import type { ProposeOptions } from '../../src/api/options.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { LaneClient } from '../../src/engine/calls/lane-client.ts';
 import type { Session } from '../../src/index.ts';
-import { LOG_FULL, LOG_SOUND } from '../../src/platform/memory/layout.ts';
+import { LOG_FULL, LOG_HEALTHY } from '../../src/platform/memory/layout.ts';
 import { effort } from '../support/effort.ts';
 import { codeOf } from '../support/error-codes.ts';
 import { FakeCluster } from '../unit/engine/fake-cluster.ts';
@@ -87,14 +87,14 @@ class Chaos {
     else if (action === 17) this.#sessions.pop()?.detach();
     else if (action === 18) this.#breakLane();
     else if (action > 19)
-      for (const { status } of group.replicas) status.setLogState(below(2) === 0 ? LOG_FULL : LOG_SOUND);
+      for (const { status } of group.replicas) status.setLogState(below(2) === 0 ? LOG_FULL : LOG_HEALTHY);
     else for (const session of this.#sessions) this.#call((command, options) => session.propose(command, options));
   }
 
   async #open(): Promise<void> {
     for (const group of this.#fake.groups) {
       if (group.leader < 0) group.elect(0);
-      for (const { status } of group.replicas) status.setLogState(LOG_SOUND);
+      for (const { status } of group.replicas) status.setLogState(LOG_HEALTHY);
     }
     await this.#fake.cluster.session({ key: `s${this.#next}` }).then(
       (session) => this.#sessions.push(session),

@@ -112,7 +112,7 @@ test('Q2, Q3, R5: a quorum that answers a heartbeat round or a later one confirm
           const round = contact.beginRound(BALLOT);
           ledger.answer(0, round);
           ledger.ask(member, round);
-          reads.onQuestion(message(READ_INDEX, { from: member, slot: READ_BY_ROUND, aux: 1, aux2: 1 }), 0, round);
+          reads.onRequest(message(READ_INDEX, { from: member, slot: READ_BY_ROUND, aux: 1, aux2: 1 }), 0, round);
         }
         drain(state.outbox);
         assert.is(contact.confirmedRound, ledger.confirmed, 'Q2');

@@ -93,7 +93,7 @@ function hear(ballot: number, commit: number) {
   return command<Table, Real>(
     `hear ${ballot} at ${commit}`,
     (table, real) => {
-      real.learner.hear(ballot, commit);
+      real.learner.recordLeaderCommit(ballot, commit);
       if (ballot > table.heardBallot) {
         table.heardBallot = ballot;
         table.heardCommit = commit;
@@ -114,10 +114,10 @@ function learn(slot: number, crc: number) {
       return;
     }
     real.learner.onLearned(words);
-    const isNews = slot >= table.commit && known?.isLearned !== true;
-    if (isNews && known?.crc !== crc) table.persisted = 1;
-    if (isNews) table.slots.set(slot, { ballot: known?.ballot ?? 0, crc, isLearned: true });
-    check(table, real, isNews ? table.advance() : [], 'L2');
+    const isNewlyRemoved = slot >= table.commit && known?.isLearned !== true;
+    if (isNewlyRemoved && known?.crc !== crc) table.persisted = 1;
+    if (isNewlyRemoved) table.slots.set(slot, { ballot: known?.ballot ?? 0, crc, isLearned: true });
+    check(table, real, isNewlyRemoved ? table.advance() : [], 'L2');
   });
 }
 

@@ -192,13 +192,13 @@ test('R2, R4: a read index covers everything that was chosen before its reads ar
         };
         for (const [kind, which] of steps) {
           if (kind === 0) chosen += which;
-          else if (kind === 1) waiting.push({ serial: asking.ask(READ_BY_ROUND), needs: chosen });
+          else if (kind === 1) waiting.push({ serial: asking.request(READ_BY_ROUND), needs: chosen });
           else if (kind === 2) asker.tick += which;
           else if (kind === 3) asking.onTick();
           else if (kind === 4) confirmed = round;
           else if (network.length > 0) {
             const one = network[which % network.length] as Float64Array;
-            if (one[0] === READ_INDEX) answering.onQuestion(one, chosen, ++round);
+            if (one[0] === READ_INDEX) answering.onRequest(one, chosen, ++round);
             else asking.onReply(one);
           }
           answering.onConfirmed(confirmed);

@@ -55,7 +55,7 @@ class End {
       wake: () => {},
       onUp: () => {},
       onDown: () => {},
-      onBeat: () => {},
+      onStampCounter: () => {},
     });
   }
 

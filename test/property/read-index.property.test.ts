@@ -33,7 +33,7 @@ test('R2, R6: local and relayed reads get an index that the leader issued after 
       };
       for (const [verb, which] of steps) {
         now += 1;
-        if (verb === 'read') own.push({ serial: reads.ask(READ_BY_ROUND), at: now });
+        if (verb === 'read') own.push({ serial: reads.request(READ_BY_ROUND), at: now });
         else if (verb === 'wait') {
           state.tick += state.timing.retryTicks;
           reads.onTick();

@@ -44,7 +44,7 @@ class Transfer {
     shelf.shelf.set(WATERMARK, this.bytes);
     this.sender = new SnapshotSender({
       driver: this.source.driver,
-      medium: shelf,
+      store: shelf,
       transport: this.source.transport,
       bulk: portableBulk,
       turn: new SnapshotThrottle(new Float64Array(1), 0),
@@ -53,10 +53,10 @@ class Transfer {
     });
     this.receiver = new SnapshotReceiver({
       driver: this.kit.driver,
-      medium: this.medium,
+      store: this.medium,
       clusterId: 7,
       crc: crc32c,
-      ask: (_to, slot, aux, aux2) => {
+      sendFetch: (_to, slot, aux, aux2) => {
         this.credit = Math.max(this.credit, Math.min(2 * aux + FETCH_SLOTS_MAX * PART, this.bytes.length));
         this.push('sender', message(SNAPSHOT_FETCH, { from: 1, slot, aux, aux2 }));
       },

@@ -16,8 +16,8 @@ import {
   ENTRY_VALUE_LENGTH_WORD,
   KIND_FLOOR,
   SEGMENT_CUT_WORD,
-  SEGMENT_FORGOTTEN_WORD,
   SEGMENT_HEADER_BYTES,
+  SEGMENT_LOST_STATE_WORD,
   SUBMISSION_FLOOR_WORD,
   SUBMISSION_HEADER_BYTES,
   SUBMISSION_SIZE_WORD,
@@ -82,7 +82,7 @@ export class DiskDamage {
    */
   onOpened(base: LogPosition, header: Uint8Array): void {
     const words = new Int32Array(header.buffer, header.byteOffset, header.length >> 2);
-    if (this.isPending && words[SEGMENT_FORGOTTEN_WORD] !== 1)
+    if (this.isPending && words[SEGMENT_LOST_STATE_WORD] !== 1)
       throw new Error('a damaged log was taken for a whole one');
     const cut = readPair(words, SEGMENT_CUT_WORD);
     this.#submissions = this.#submissions.filter(({ position }) => position < cut);

@@ -86,7 +86,7 @@ export class MemberSnapshots {
     this.#turn = group === 0 ? new SnapshotThrottle(clockMs, this.#sendBytesPerSecond, this.#partBytes) : this.#turn;
     const snapshots = new SnapshotManager({
       driver,
-      medium,
+      store: medium,
       clusterId: 1,
       crc: crc32c,
       transport,

@@ -170,7 +170,7 @@ export class SimMember {
         this.#events.onRecord(this.index, record);
         recoverRecord(drivers[record.group], record);
       },
-      onForgotten: () => {
+      onStateLost: () => {
         for (const driver of drivers) recoverLoss(driver);
       },
       mayRejoin: this.#memberCount > 2 || this.seat.epoch > 1,
@@ -223,7 +223,7 @@ export class SimMember {
       worker: {
         ...{ memberIndex: seat.place, laneReplica: index, forwards, ownerEpoch: lives },
         ...{ memberNodeIds: [...seat.founders], memberCount: this.#memberCount },
-        standing: { announcedEpoch: this.#announcedEpoch, isHeld: false },
+        epochStatus: { announcedEpoch: this.#announcedEpoch, isHeld: false },
       },
       tuning: { leaseMs, clockDriftPpm: driftPpm, batchBytesTarget: 1 << 12, payloadBytesMax: LARGE_BYTES },
       groups: this.#groups,

@@ -31,7 +31,7 @@ class Application {
     for (const { index, replica } of replicasOf(members)) {
       const { state } = replica;
       const payload = this.#term * PER_TERM + index;
-      if (state.payload !== payload) replica.rest.recordActivity();
+      if (state.payload !== payload) replica.quiescence.recordActivity();
       state.payload = payload;
       state.mayLead = index !== this.#vetoed;
       if (!state.mayLead && state.role === FOLLOWER) this.#barred.add(state);

@@ -56,7 +56,7 @@ export function sourceOf(shards: readonly KvShard[], changes: Partial<BackupSour
   return {
     ...{ clusterId: CLUSTER, shards: shards.length, routesByTag: true, machine: 'kv' },
     settle: async () => SLOT,
-    ask: () => {},
+    requestSnapshot: () => {},
     image: async (shard) => {
       const bytes = snapshotOf(shards[shard] as KvShard, shard);
       async function* parts(): AsyncGenerator<Uint8Array> {

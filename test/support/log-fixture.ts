@@ -67,7 +67,7 @@ export function open(medium: TestMedium, mayRejoin = false, hasLostState = false
     checksum: softwareChecksum,
     identity: IDENTITY,
     visitor,
-    onForgotten: () => losses.push(records.length),
+    onStateLost: () => losses.push(records.length),
     mayRejoin,
     hasLostState,
   });

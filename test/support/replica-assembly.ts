@@ -28,7 +28,7 @@ export interface AssemblyOptions extends SimulationPorts {
     WorkerData,
     'memberIndex' | 'laneReplica' | 'memberNodeIds' | 'memberCount' | 'forwards' | 'ownerEpoch'
   > &
-    Partial<Pick<WorkerData, 'standing'>>;
+    Partial<Pick<WorkerData, 'epochStatus'>>;
   tuning: Partial<Tuning>;
   groups: readonly GroupData[];
   transport: Transport;
@@ -61,7 +61,7 @@ export class ReplicaAssembly {
       },
       ...{ transport, clock, post, replyMemory, bulk: makePortableBulk(crc32c), checksum: crc32c, addon: undefined },
       createMachine: ({ groupId }) => createMachine(groupId),
-      tellClient: () => {},
+      notifyClient: () => {},
       progress: new StartProgress(post),
       simulation: {
         ...simulation,

@@ -65,7 +65,7 @@ async function* counted(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8A
   try {
     for await (const part of parts) {
       bytes += part.length;
-      progress.tell(() => `${sizeOf(bytes)} so far`);
+      progress.update(() => `${sizeOf(bytes)} so far`);
       yield part;
     }
   } finally {

@@ -121,7 +121,7 @@ export async function runIncrement(args: readonly string[]): Promise<number> {
   const binary = kv.increment(key, Number(delta));
   const calls = await connect(call);
   const sum = await addToText(calls, key, Number(delta));
-  return sum === undefined ? await change(call, calls, binary) : tell(call, key, sum);
+  return sum === undefined ? await change(call, calls, binary) : printReply(call, key, sum);
 }
 
 /**
@@ -168,10 +168,10 @@ async function addToText(calls: KvCalls, key: string, delta: number): Promise<Kv
 
 /** Proposes a kv command, prints its result and returns the exit code. */
 async function change(call: Call, calls: KvCalls, command: Uint8Array): Promise<number> {
-  return tell(call, keyOf(call), decode(await calls.propose(keyOf(call), command)));
+  return printReply(call, keyOf(call), decode(await calls.propose(keyOf(call), command)));
 }
 
-function tell(call: Call, key: string, reply: KvReply): number {
+function printReply(call: Call, key: string, reply: KvReply): number {
   const { status } = reply;
   if (call.values['json'] === true) {
     const { revision, number } = reply;

@@ -71,7 +71,7 @@ function inspectAll(command: string, args: readonly string[], show: (log: LogIns
   if (values['help'] === true) return help(command, FLAGS);
   const progress = new Progress();
   const logs = findLogs(words[0] as string).map((directory) =>
-    inspectLog(directory, ({ position }) => progress.tell(() => `${directory}, up to byte ${position}`)),
+    inspectLog(directory, ({ position }) => progress.update(() => `${directory}, up to byte ${position}`)),
   );
   progress.end();
   const ok = logs.every(({ damage }) => damage === undefined);

@@ -122,7 +122,7 @@ async function runList(args: readonly string[]): Promise<number> {
     console.log(commandHelp(LIST));
     return EXIT_OK;
   }
-  tell(await statusOf(clientOf(values)), values['json'] === true);
+  printMembers(await statusOf(clientOf(values)), values['json'] === true);
   return EXIT_OK;
 }
 
@@ -168,7 +168,7 @@ async function runChange(command: Change, args: readonly string[]): Promise<numb
         'The members were changed again by another request. Check them with synod member list.',
       )
     );
-  tell(status, values['json'] === true);
+  printMembers(status, values['json'] === true);
   const warning = evenWarning(status.members.filter(({ votes }) => votes).length);
   if (warning !== undefined) console.error(`synod: ${warning}`);
   return EXIT_OK;
@@ -225,7 +225,7 @@ async function statusOf(client: HttpClient): Promise<NodeStatus> {
   );
 }
 
-function tell({ epoch, isChanging, members }: NodeStatus, isJson: boolean): void {
+function printMembers({ epoch, isChanging, members }: NodeStatus, isJson: boolean): void {
   if (isJson) console.log(JSON.stringify({ epoch, isChanging, members }));
   else {
     for (const member of members) console.log(`${formatMember(member)}${describe(member)}`);

@@ -10,7 +10,7 @@ import { timeOf } from '../../storage/datadir/stamp-file.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, FlagError, integerIn, parseCall } from '../args/flags.ts';
-import { startOf, tellingShards } from './restore.ts';
+import { startOf, withShardProgress } from './restore.ts';
 
 const HELP: CommandHelp = {
   usage: 'synod recover <directory> [--force-new-cluster] [flags]',
@@ -65,11 +65,11 @@ export async function runRecover(args: readonly string[]): Promise<number> {
   const machine = values['machine'] as string | undefined;
   const others = (values['with'] as string | undefined)?.split(',');
   const minRevision = values['minRevision'] as number | undefined;
-  const recovery = await tellingShards((onProgress) =>
+  const recovery = await withShardProgress((onProgress) =>
     forceNewCluster(directory, { addresses, machine, others, minRevision, isTrial: !isForced, onProgress }),
   );
   if (values['json'] === true) console.log(JSON.stringify({ ok: isForced, ...recovery }));
-  else for (const line of isForced ? told(recovery) : dryRunLines(recovery)) console.log(line);
+  else for (const line of isForced ? describeRecovery(recovery) : dryRunLines(recovery)) console.log(line);
   return isForced ? EXIT_OK : EXIT_NO;
 }
 
@@ -90,7 +90,7 @@ function dryRunLines(recovery: Recovery): string[] {
   ];
 }
 
-function told(recovery: Recovery): string[] {
+function describeRecovery(recovery: Recovery): string[] {
   const { directory, machine } = recovery;
   return [...known(recovery), '', `${directory} is a new cluster now. ${startOf(directory, machine)}`];
 }

@@ -68,7 +68,7 @@ export async function runRestore(args: readonly string[]): Promise<number> {
   const asked = values as { shards?: number; machine?: string; machineOptions?: string; minRevision?: number };
   const machineOptions = asked.machineOptions === undefined ? undefined : (JSON.parse(asked.machineOptions) as object);
   const options = { shards: asked.shards, machine: asked.machine, machineOptions, minRevision: asked.minRevision };
-  const restored = await tellingShards((onProgress) => restore(file, directory, { ...options, onProgress }));
+  const restored = await withShardProgress((onProgress) => restore(file, directory, { ...options, onProgress }));
   const { shards, madeAt, bytes, warning } = restored;
   if (warning !== undefined) console.error(`warning: ${warning}`);
   const start = startOf(directory, restored.machine || (asked.machine ?? ''));
@@ -77,14 +77,14 @@ export async function runRestore(args: readonly string[]): Promise<number> {
   return EXIT_OK;
 }
 
-export async function tellingShards<Result>(
+export async function withShardProgress<Result>(
   work: (onProgress: (progress: BackupProgress) => void) => Promise<Result>,
 ): Promise<Result> {
   let at: BackupProgress = { done: 0, shards: 0, bytes: 0 };
-  const told = work((progress) => {
+  const running = work((progress) => {
     at = progress;
   });
-  return await withProgress(() => `shard ${at.done} of ${at.shards}, ${sizeOf(at.bytes)} so far`, told);
+  return await withProgress(() => `shard ${at.done} of ${at.shards}, ${sizeOf(at.bytes)} so far`, running);
 }
 
 /** Returns the command that starts a node in the directory. `machine` is '' for a user machine with an unknown path. */

@@ -97,7 +97,7 @@ export async function runSnapshotVerify(args: readonly string[]): Promise<number
   let read = 0;
   const checksum: typeof crc32c = (bytes, offset, length, seed) => {
     read += length;
-    progress.tell(() => `${sizeOf(read)} read`);
+    progress.update(() => `${sizeOf(read)} read`);
     return crc32c(bytes, offset, length, seed);
   };
   try {

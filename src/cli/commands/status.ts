@@ -83,7 +83,7 @@ async function waitUntilReady(client: HttpClient, waitMs: number): Promise<void>
       const failure = await whyNotReady(client);
       if (failure === undefined) return;
       if (performance.now() > deadline) throw failure;
-      progress.tell(() => failure.message);
+      progress.update(() => failure.message);
       await new Promise((resolve) => {
         setTimeout(resolve, POLL_MS);
       });

@@ -220,8 +220,8 @@ class DemoRun {
     const opsPerSecond = load.acknowledged - this.#acknowledgedBefore;
     this.#acknowledgedBefore = load.acknowledged;
     const [p50Us, p99Us] = [this.#recent.quantile(0.5), this.#recent.quantile(0.99)];
-    const told = (us: number): number | null => (this.#recent.count === 0 ? null : us / US_PER_MS);
-    Object.assign(this.#figures, { p50: told(p50Us), p99: told(p99Us) });
+    const toMs = (us: number): number | null => (this.#recent.count === 0 ? null : us / US_PER_MS);
+    Object.assign(this.#figures, { p50: toMs(p50Us), p99: toMs(p99Us) });
     this.#latency.merge(this.#recent);
     this.#recent.reset();
     if (!this.#options.json) this.#show(liveLine({ second, opsPerSecond, p50Us, p99Us, leaders: cluster.leaders }));

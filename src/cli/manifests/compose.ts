@@ -11,7 +11,7 @@ import {
   idsOf,
   MONITOR_PORT,
   membersOf,
-  NOBODY,
+  NOBODY_UID,
   settingsOf,
   TLS_PATH,
 } from './deployment.ts';
@@ -32,7 +32,7 @@ const headOf = (
   deployment: Deployment,
 ): string => `# Create the certificates first. Each node sees only its own folder. Keep certs/ca-key.pem secret.
 #   ${certCommandOf(deployment)} --folders --client admin
-#   sudo chgrp -R ${NOBODY} certs/node-*/ && chmod -R g+rX certs/node-*/
+#   sudo chgrp -R ${NOBODY_UID} certs/node-*/ && chmod -R g+rX certs/node-*/
 # The same commands renew them while the nodes run. Every node must be up for the first start. Then check:
 #   synod status ${connectionFlags('certs', 'client-admin')}
 `;
@@ -50,7 +50,7 @@ function serviceOf(id: number, { image }: Deployment, environment: Record<string
       SYNOD_TLS_CERT: `${TLS_PATH}/node-${id}.pem`,
       SYNOD_TLS_KEY: `${TLS_PATH}/node-${id}-key.pem`,
     },
-    user: `${NOBODY}:${NOBODY}`,
+    user: `${NOBODY_UID}:${NOBODY_UID}`,
     read_only: true,
     restart: 'unless-stopped',
     stop_grace_period: '30s',

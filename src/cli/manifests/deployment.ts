@@ -24,7 +24,7 @@ export const MONITOR_PORT = 7301;
 export const DATA_PATH = '/data';
 export const TLS_PATH = '/tls';
 /** `nobody` on Debian and in most images. */
-export const NOBODY = 65534;
+export const NOBODY_UID = 65534;
 
 export function idsOf(nodes: number): number[] {
   return Array.from({ length: nodes }, (_, index) => index + 1);

@@ -16,7 +16,7 @@ import {
   FORMER_CLIENT_PORT,
   MONITOR_PORT,
   membersOf,
-  NOBODY,
+  NOBODY_UID,
   PEER_PORT,
   settingsOf,
   TLS_PATH,
@@ -141,9 +141,9 @@ function podOf(deployment: Deployment): PodSpec {
     terminationGracePeriodSeconds: 30,
     securityContext: {
       runAsNonRoot: true,
-      runAsUser: NOBODY,
-      runAsGroup: NOBODY,
-      fsGroup: NOBODY,
+      runAsUser: NOBODY_UID,
+      runAsGroup: NOBODY_UID,
+      fsGroup: NOBODY_UID,
       seccompProfile: { type: 'RuntimeDefault' },
     },
     affinity: {

@@ -10,7 +10,7 @@ import { parseNodeIds } from '../commands/cert.ts';
 import { alertsFile } from './alerts.ts';
 import { composeFile } from './compose.ts';
 import type { Deployment } from './deployment.ts';
-import { allIdsOf, CLIENT_PORT, MONITOR_PORT, NOBODY } from './deployment.ts';
+import { allIdsOf, CLIENT_PORT, MONITOR_PORT, NOBODY_UID } from './deployment.ts';
 import { kubernetesFile } from './kubernetes.ts';
 
 const KINDS: Readonly<Record<string, (deployment: Deployment) => string>> = {
@@ -103,8 +103,8 @@ export function containerFile(): string {
 FROM node:22-bookworm-slim
 COPY synod-*.tgz /tmp/
 RUN npm install --global --omit=optional /tmp/synod-*.tgz && rm -rf /tmp/* \\
- && mkdir /data && chown ${NOBODY}:${NOBODY} /data
-USER ${NOBODY}:${NOBODY}
+ && mkdir /data && chown ${NOBODY_UID}:${NOBODY_UID} /data
+USER ${NOBODY_UID}:${NOBODY_UID}
 VOLUME /data
 ENTRYPOINT ["synod"]
 CMD ["node"]

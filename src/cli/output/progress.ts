@@ -29,7 +29,7 @@ export class Progress {
    * Updates the line. It throttles itself, so it may be called often. Nothing is written unless the stream is a
    * terminal.
    */
-  tell(what: () => string): void {
+  update(what: () => string): void {
     const { stream, now } = this.#ports;
     if (stream.isTTY !== true) return;
     const ms = now();
@@ -51,7 +51,7 @@ export async function withProgress<Result>(
   work: Promise<Result>,
   progress = new Progress(),
 ): Promise<Result> {
-  const timer = setInterval(() => progress.tell(what), EACH_MS);
+  const timer = setInterval(() => progress.update(what), EACH_MS);
   try {
     return await work;
   } finally {

@@ -109,7 +109,7 @@ export async function runTune(args: readonly string[]): Promise<number> {
     const size = sizeFor(found.best, load.replicas, asked.keys, rows[0]?.bytesPerKey ?? load.payload);
     const apply = existing && applyAdvice(existing, found.best);
     if (asked.json) console.log(JSON.stringify({ ...found, size, trials: rows, apply }));
-    else tell(found, size, load, asked.keys, rows[0]);
+    else printResult(found, size, load, asked.keys, rows[0]);
     say(`\n${apply?.join('\n') ?? 'For a cluster that has data, add --directory to see how to apply these settings.'}`);
     return EXIT_OK;
   } finally {
@@ -163,7 +163,7 @@ function lineOf({ shards, workers, windowSlots, batchBytes, perSecond, p50Ms, p9
   return cellsOf([shards, workers, windowSlots, batchBytes, rate, p50Ms.toFixed(2), p99Ms.toFixed(2)]);
 }
 
-function tell(
+function printResult(
   { best, reasons, noisePercent }: Found,
   size: Size,
   { replicas, payload }: Load,

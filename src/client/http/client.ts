@@ -15,13 +15,13 @@ import type { TypedProtocol } from '../../api/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeOnce, encodeUpgrade } from '../../machine/kv/protocol/encode.ts';
 import {
-  BESIDE_MARK_BYTES,
-  besideMark,
   KV_IDEMPOTENT,
   KV_ONCE,
   KV_RUN,
   KV_UPGRADE,
   ONCE_ID_BYTES,
+  SIDECAR_PREFIX_BYTES,
+  sidecarPrefix,
 } from '../../machine/kv/protocol/layout.ts';
 import { KV_MALFORMED, keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
 import { type Batch, Batcher } from '../resp/batcher.ts';
@@ -69,8 +69,8 @@ const CONNECTIONS = 64;
  * How long a node may hold a long poll before answering. This bounds how long watches take to notice that the node is
  * paused or partitioned from the cluster.
  */
-const NEWS_MS = 2000;
-const MARK = besideMark();
+const LONG_POLL_MS = 2000;
+const MARK = sidecarPrefix();
 
 const parse = <T>(bytes: Uint8Array): T => JSON.parse(new TextDecoder().decode(bytes)) as T;
 
@@ -91,7 +91,7 @@ export class Client implements ByteHost, AsyncDisposable {
   #routingRequest: Promise<Routing> | undefined;
   /** The calls that wait for the first handshake, in the order in which they were made. */
   readonly #routingWaiters = new Set<(routing: Routing) => void>();
-  readonly #news = new WatchPoller((after, signal) => this.#poll(after, signal));
+  readonly #poller = new WatchPoller((after, signal) => this.#poll(after, signal));
 
   constructor(options: ClientOptions) {
     checkClientOptions(options);
@@ -200,7 +200,7 @@ export class Client implements ByteHost, AsyncDisposable {
         );
         return;
       }
-      const payload = isMarked ? bytes.subarray(BESIDE_MARK_BYTES) : bytes;
+      const payload = isMarked ? bytes.subarray(SIDECAR_PREFIX_BYTES) : bytes;
       const mode = isWrite ? 'write' : this.#readMode(options?.consistency);
       const timeoutMs = checkTimeout(options?.timeout ?? this.#timeoutMs);
       this.#batcher
@@ -245,7 +245,7 @@ export class Client implements ByteHost, AsyncDisposable {
   async #reroute(error: SynodError, key: string, bytes: Uint8Array, call: Limits & Pick<Batch, 'target' | 'mode'>) {
     if (error.code !== 'ERR_SYNOD_CROSS_SHARD' || performance.now() >= call.deadline) throw error;
     const routing = this.#transport.routing ?? (await this.#fetchRouting(call));
-    const kv = routing.isKvBeside !== true ? bytes : hasMark(bytes) ? bytes.subarray(BESIDE_MARK_BYTES) : undefined;
+    const kv = routing.isKvBeside !== true ? bytes : hasMark(bytes) ? bytes.subarray(SIDECAR_PREFIX_BYTES) : undefined;
     if (routing.shards === call.target.routing.shards || (kv !== undefined && !canReroute(kv, key, routing)))
       throw error;
     if (call.mode === 'write') return callCommand(this, key, bytes, BYTES_RECEIVER, optionsWithin(call));
@@ -302,18 +302,18 @@ export class Client implements ByteHost, AsyncDisposable {
 
   /** Used by watches. Resolves when the shard's revision may be above `after`, or when `signal` is aborted. */
   async moved(shard: number, after: number, signal: AbortSignal): Promise<void> {
-    if (!(await this.#transport.watch(shard, after, signal))) await this.#news.wait(shard, after, signal);
+    if (!(await this.#transport.watch(shard, after, signal))) await this.#poller.wait(shard, after, signal);
   }
 
   async #poll(after: string, signal: AbortSignal): Promise<Record<string, number>> {
     const request = { method: 'GET', kind: 'read', signal, isSinglePass: true, timeoutMs: TIMEOUT_MS } as const;
-    const parameters = { after, timeout: NEWS_MS };
-    const answer = await this.#http.send({ ...request, path: '/news', parameters, holdMs: NEWS_MS });
-    const news = parse<Record<string, number>>(answer);
+    const parameters = { after, timeout: LONG_POLL_MS };
+    const answer = await this.#http.send({ ...request, path: '/news', parameters, holdMs: LONG_POLL_MS });
+    const revisions = parse<Record<string, number>>(answer);
     // An empty response may also come from a node that is partitioned or was removed from the cluster. Check readiness,
     // so that the next poll goes to a healthy node.
-    if (Object.keys(news).length === 0) await this.#http.findReadyNode();
-    return news;
+    if (Object.keys(revisions).length === 0) await this.#http.findReadyNode();
+    return revisions;
   }
 
   /** Watches keys with string values. The same as `kv(client).watch(…)`. */
@@ -406,7 +406,7 @@ function copyInTransit(cause: unknown): SynodError {
 }
 
 function hasMark(command: Uint8Array): boolean {
-  for (let i = 0; i < BESIDE_MARK_BYTES; i++) if (command[i] !== MARK[i]) return false;
+  for (let i = 0; i < SIDECAR_PREFIX_BYTES; i++) if (command[i] !== MARK[i]) return false;
   return true;
 }
 

@@ -3,10 +3,10 @@
  * stores each reply for a while under the command's id, so a duplicate gets the stored reply, and the highest stored
  * number tells a resuming client which commands were applied.
  *
- *   command id = session nonce │ life │ number, big-endian      so a session's records sort together, in order
+ *   command id = session nonce │ run  │ number, big-endian      so a session's records sort together, in order
  *
- * A life is the period from one open or resume of the session to the next. A resume first stores a fencing record,
- * called a signature, under the next command id of the previous life. A delayed command with that id is then treated as
+ * A run is the period from one open or resume of the session to the next. A resume first stores a fencing record,
+ * called a signature, under the next command id of the previous run. A delayed command with that id is then treated as
  * a duplicate and is not applied.
  */
 
@@ -20,10 +20,10 @@ import { type Host, KvCalls } from '../store/kv-calls.ts';
 
 const TOKEN = /^synod-client\.([0-9a-f]{16})\.([\w-]+)$/;
 const NONCE_BYTES = 8;
-const LIFE_BYTES = 3;
+const RUN_BYTES = 3;
 const NUMBER_BYTES = 5;
 const NUMBER_MAX = 2 ** (8 * NUMBER_BYTES) - 1;
-const LIFE_MAX = 2 ** (8 * LIFE_BYTES) - 1;
+const RUN_MAX = 2 ** (8 * RUN_BYTES) - 1;
 /** A session that is idle for longer than this expires. */
 const KEPT_MS = 86_400_000;
 /**
@@ -49,11 +49,11 @@ interface SessionAddress {
 }
 
 /**
- * A life is the period from one open or resume of a session to the next. `life` numbers these periods, and the commands
+ * A run is the period from one open or resume of a session to the next. `run` numbers these periods, and the commands
  * of this one start at `lastApplied + 1`.
  */
-interface Life {
-  life: number;
+interface SessionRun {
+  run: number;
   lastApplied: number;
 }
 
@@ -69,7 +69,7 @@ export class ClientSession {
   lastNumber: number;
   readonly #calls: KvCalls;
   readonly #place: SessionAddress;
-  readonly #life: number;
+  readonly #run: number;
   #received: number;
   #keptMs = LATE_MS;
   #last: Promise<unknown> = Promise.resolve();
@@ -78,10 +78,10 @@ export class ClientSession {
   #failure: unknown;
   #isOver = false;
 
-  constructor(calls: KvCalls, place: SessionAddress, { life, lastApplied }: Life) {
+  constructor(calls: KvCalls, place: SessionAddress, { run, lastApplied }: SessionRun) {
     this.#calls = calls;
     this.#place = place;
-    this.#life = life;
+    this.#run = run;
     this.lastApplied = lastApplied;
     this.lastNumber = lastApplied;
     this.#received = lastApplied;
@@ -121,7 +121,7 @@ export class ClientSession {
 
   async #send(number: number, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
     const { key, nonce } = this.#place;
-    const once = encodeOnce(idOf(nonce, this.#life, number), KEPT_MS, command);
+    const once = encodeOnce(idOf(nonce, this.#run, number), KEPT_MS, command);
     const reply = await this.#calls.proposeUpgraded(key, once, options);
     if (signatureIn(reply) !== undefined) throw expired();
     this.#keptMs = Math.max(this.#keptMs, LATE_MS + (options?.timeout ?? 0));
@@ -137,7 +137,7 @@ export class ClientSession {
     const { key, nonce } = this.#place;
     const first = this.#received + 1;
     this.#received += RECEIVED_AT_ONCE;
-    const ids = Array.from({ length: RECEIVED_AT_ONCE }, (_, i) => idOf(nonce, this.#life, first + i));
+    const ids = Array.from({ length: RECEIVED_AT_ONCE }, (_, i) => idOf(nonce, this.#run, first + i));
     return this.#calls.atomic(key, { operations: ids.map((id) => item.touch(nameOf(id), this.#keptMs)) });
   }
 
@@ -148,7 +148,7 @@ export class ClientSession {
     const { key, nonce } = this.#place;
     // Record in the shard that the session is closed. If that write fails, the session expires within a day anyway.
     void this.#last
-      .then(() => sign(this.#calls, key, idOf(nonce, this.#life, this.lastNumber + 1), CLOSED))
+      .then(() => sign(this.#calls, key, idOf(nonce, this.#run, this.lastNumber + 1), CLOSED))
       .catch(() => {});
   }
 
@@ -168,7 +168,7 @@ export async function openClientSession(client: Host, options: SessionOptions = 
   const calls = KvCalls.of(client);
   const calling = timeout === undefined ? {} : { timeout };
   const place = token === undefined ? { key, nonce: randomBytes(NONCE_BYTES) } : parseToken(token);
-  const last = token === undefined ? { life: 0, lastApplied: 0 } : await lastOf(calls, place, calling);
+  const last = token === undefined ? { run: 0, lastApplied: 0 } : await lastOf(calls, place, calling);
   return new ClientSession(calls, place, await begin(calls, place, last, calling));
 }
 
@@ -183,18 +183,18 @@ function parseToken(token: string): SessionAddress {
 }
 
 /**
- * Finds the session's newest stored reply, and returns the life (the count of opens and resumes) and the last applied
+ * Finds the session's newest stored reply, and returns the run (the count of opens and resumes) and the last applied
  * command number that its id encodes.
  */
-async function lastOf(calls: KvCalls, { key, nonce }: SessionAddress, options: ProposeOptions): Promise<Life> {
-  const range = { from: nameOf(idOf(nonce, 0, 0)), to: nameOf(idOf(nonce, LIFE_MAX, NUMBER_MAX)) };
+async function lastOf(calls: KvCalls, { key, nonce }: SessionAddress, options: ProposeOptions): Promise<SessionRun> {
+  const range = { from: nameOf(idOf(nonce, 0, 0)), to: nameOf(idOf(nonce, RUN_MAX, NUMBER_MAX)) };
   const { entries } = await calls.range(key, { ...range, limit: 1, flags: RANGE_REVERSE }, options);
   const last = entries[0];
   if (last === undefined) throw expired();
   const id = Buffer.from(last.key.subarray(ONCE_KEY.length));
-  const number = id.readUIntBE(NONCE_BYTES + LIFE_BYTES, NUMBER_BYTES);
+  const number = id.readUIntBE(NONCE_BYTES + RUN_BYTES, NUMBER_BYTES);
   const isSigned = signatureIn(last.value) !== undefined;
-  return { life: id.readUIntBE(NONCE_BYTES, LIFE_BYTES), lastApplied: isSigned ? number - 1 : number };
+  return { run: id.readUIntBE(NONCE_BYTES, RUN_BYTES), lastApplied: isSigned ? number - 1 : number };
 }
 
 /**
@@ -204,17 +204,17 @@ async function lastOf(calls: KvCalls, { key, nonce }: SessionAddress, options: P
 async function begin(
   calls: KvCalls,
   { key, nonce }: SessionAddress,
-  last: Life,
+  last: SessionRun,
   options: ProposeOptions,
-): Promise<Life> {
+): Promise<SessionRun> {
   const own = randomBytes(CLOSED.length);
-  let { life, lastApplied } = last;
+  let { run, lastApplied } = last;
   for (;;) {
-    const signed = signatureIn(await sign(calls, key, idOf(nonce, life, lastApplied + 1), own, options));
+    const signed = signatureIn(await sign(calls, key, idOf(nonce, run, lastApplied + 1), own, options));
     if (signed === undefined) lastApplied += 1;
     else if (signed.equals(CLOSED)) throw expired();
-    else life += 1;
-    if (signed?.equals(own)) return { life, lastApplied };
+    else run += 1;
+    if (signed?.equals(own)) return { run, lastApplied };
   }
 }
 
@@ -241,11 +241,11 @@ function signatureIn(reply: Uint8Array): Buffer | undefined {
   return isSigned ? signature.subarray(SIGNED.length, SIGNED.length + CLOSED.length) : undefined;
 }
 
-function idOf(nonce: Uint8Array, life: number, number: number): Buffer {
-  const id = Buffer.alloc(NONCE_BYTES + LIFE_BYTES + NUMBER_BYTES);
+function idOf(nonce: Uint8Array, run: number, number: number): Buffer {
+  const id = Buffer.alloc(NONCE_BYTES + RUN_BYTES + NUMBER_BYTES);
   id.set(nonce);
-  id.writeUIntBE(life, NONCE_BYTES, LIFE_BYTES);
-  id.writeUIntBE(number, NONCE_BYTES + LIFE_BYTES, NUMBER_BYTES);
+  id.writeUIntBE(run, NONCE_BYTES, RUN_BYTES);
+  id.writeUIntBE(number, NONCE_BYTES + RUN_BYTES, NUMBER_BYTES);
   return id;
 }
 

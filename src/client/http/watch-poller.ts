@@ -8,7 +8,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 
 /** Long-polls with `shard:revision` pairs. Resolves with newer revisions by shard, or with none after a while. */
-export type AskNews = (after: string, signal: AbortSignal) => Promise<Record<string, number>>;
+export type PollRevisions = (after: string, signal: AbortSignal) => Promise<Record<string, number>>;
 
 interface Waiting {
   shard: number;
@@ -20,7 +20,7 @@ interface Waiting {
 const RETRY_MS = 100;
 
 export class WatchPoller {
-  readonly #ask: AskNews;
+  readonly #poll: PollRevisions;
   /** The newest revision reported for each shard. */
   readonly #revisions = new Map<number, number>();
   readonly #waiting = new Set<Waiting>();
@@ -28,8 +28,8 @@ export class WatchPoller {
   #asked = new Set<number>();
   #request: AbortController | undefined;
 
-  constructor(ask: AskNews) {
-    this.#ask = ask;
+  constructor(poll: PollRevisions) {
+    this.#poll = poll;
   }
 
   /** Resolves once the shard may have changes after this revision, or `signal` is aborted. */
@@ -69,14 +69,14 @@ export class WatchPoller {
       this.#asked = new Set(positions.keys());
       try {
         const after = [...positions].map(([shard, revision]) => `${shard}:${revision}`).join();
-        const news = await this.#ask(after, request.signal);
-        moved = Object.keys(news).map(Number);
-        for (const shard of moved) this.#revisions.set(shard, news[shard]);
-        this.#tell(({ shard, after }) => (this.#revisions.get(shard) ?? 0) > after);
+        const revisions = await this.#poll(after, request.signal);
+        moved = Object.keys(revisions).map(Number);
+        for (const shard of moved) this.#revisions.set(shard, revisions[shard]);
+        this.#wakeWaiters(({ shard, after }) => (this.#revisions.get(shard) ?? 0) > after);
       } catch {
         if (request.signal.aborted) continue;
         await pause(RETRY_MS);
-        this.#tell(() => true);
+        this.#wakeWaiters(() => true);
       }
     }
     this.#request = undefined;
@@ -89,7 +89,7 @@ export class WatchPoller {
     return positions;
   }
 
-  #tell(shouldWake: (waiting: Waiting) => boolean): void {
+  #wakeWaiters(shouldWake: (waiting: Waiting) => boolean): void {
     for (const waiting of [...this.#waiting]) if (shouldWake(waiting)) waiting.resolve();
   }
 }

@@ -154,7 +154,7 @@ export class JobClaims {
     const { calls, name } = this.#line;
     return new Promise((resolve, reject) => {
       const listener: Listener = {
-        hear(page, error) {
+        onPollResult(page, error) {
           signal.removeEventListener('abort', leave);
           if (page === undefined) reject(error);
           else resolve(page);

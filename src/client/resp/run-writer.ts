@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
 import { readInfo } from '../../machine/kv/protocol/decode.ts';
 import { encodeInfo } from '../../machine/kv/protocol/encode.ts';
-import { besideMark, KV_EXPIRED, KV_REPLY_EVICTED } from '../../machine/kv/protocol/layout.ts';
+import { KV_EXPIRED, KV_REPLY_EVICTED, sidecarPrefix } from '../../machine/kv/protocol/layout.ts';
 import { encodeRun, readRun } from '../../machine/kv/protocol/run.ts';
 import { KV_MALFORMED, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import type { Limits, Result, Target, Transport } from './transport.ts';
@@ -30,7 +30,7 @@ const LIFETIME_MS_MAX = 3_600_000;
  */
 const VERSION_CHECK_MS = 1000;
 const PROBE_MS = 10_000;
-const MARK = besideMark();
+const MARK = sidecarPrefix();
 
 export const withMark = ({ routing }: Target, bytes: Uint8Array): Uint8Array =>
   routing.isKvBeside === true ? Buffer.concat([MARK, bytes]) : bytes;

@@ -194,13 +194,13 @@ export class Transport {
     if (pool.nodes.length === 1 || link === undefined) return;
     let { leads } = await link.hello();
     if (leads * pool.nodes.length >= routing.shards) return;
-    const ask = async (node: PoolNode): Promise<void> => {
+    const probe = async (node: PoolNode): Promise<void> => {
       const hello = await (await this.#route(node)).link?.hello(AbortSignal.timeout(pool.stallMs));
       if (hello === undefined || hello.leads <= leads || hello.unavailable.length + hello.full.length > 0) return;
       leads = hello.leads;
       pool.promote(node);
     };
-    await Promise.all(pool.nodes.filter((node) => node !== current).map(ask));
+    await Promise.all(pool.nodes.filter((node) => node !== current).map(probe));
   }
 
   #route(node: PoolNode): Route | Promise<Route> {

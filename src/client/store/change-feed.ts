@@ -60,11 +60,11 @@ const NO_LISTENERS = 'no listeners';
 const LATER_THAN_ALL = Number.MAX_SAFE_INTEGER;
 
 /**
- * A subscriber to a poll. `hear` is called once with the poll's result or error. A listener that awaits the poll's
- * `answer` promise instead may omit `hear`.
+ * A subscriber to a poll. `onPollResult` is called once with the poll's result or error. A listener that awaits
+ * the poll's `answer` promise instead may omit it.
  */
 export interface Listener {
-  hear?(answer: HistoryAnswer | undefined, error?: unknown): void;
+  onPollResult?(answer: HistoryAnswer | undefined, error?: unknown): void;
 }
 
 /**
@@ -73,22 +73,18 @@ export interface Listener {
 export class ChangePoll {
   readonly answer: Promise<HistoryAnswer>;
   readonly #listeners = new Set<Listener>();
-  readonly #forget: (question: ChangePoll) => void;
+  readonly #forget: (poll: ChangePoll) => void;
   /** Aborted when the last listener leaves. */
   readonly #end = new AbortController();
 
-  constructor(
-    first: Listener,
-    ask: (question: ChangePoll) => Promise<HistoryAnswer>,
-    forget: (question: ChangePoll) => void,
-  ) {
+  constructor(first: Listener, send: (poll: ChangePoll) => Promise<HistoryAnswer>, forget: (poll: ChangePoll) => void) {
     this.#forget = forget;
     this.#listeners.add(first);
-    this.answer = ask(this).finally(() => forget(this));
+    this.answer = send(this).finally(() => forget(this));
     // Only current listeners are notified, so an error that occurs after the last listener has left is dropped.
     this.answer.then(
-      (answer) => this.#tell(answer),
-      (error) => this.#tell(undefined, error),
+      (answer) => this.#notify(answer),
+      (error) => this.#notify(undefined, error),
     );
   }
 
@@ -111,8 +107,8 @@ export class ChangePoll {
     this.#end.abort(NO_LISTENERS);
   }
 
-  #tell(answer: HistoryAnswer | undefined, error?: unknown): void {
-    for (const listener of this.#listeners) listener.hear?.(answer, error);
+  #notify(answer: HistoryAnswer | undefined, error?: unknown): void {
+    for (const listener of this.#listeners) listener.onPollResult?.(answer, error);
   }
 }
 
@@ -142,10 +138,10 @@ export class ChangeFeeds {
     const filtered = `${name}\0${filter?.name}`;
     const count = this.#filterCounts.get(route) ?? 0;
     if (filter === undefined || (count >= FILTERS_MAX && !this.#polls.has(filtered)))
-      return this.#join(name, listener, (question) => this.#ask(route, place, question));
-    return this.#join(filtered, listener, (question) => {
+      return this.#join(name, listener, (poll) => this.#poll(route, place, poll));
+    return this.#join(filtered, listener, (poll) => {
       this.#filterCounts.set(route, count + 1);
-      return this.#ask(route, place, question, filter).finally(() => {
+      return this.#poll(route, place, poll, filter).finally(() => {
         const left = (this.#filterCounts.get(route) as number) - 1;
         if (left === 0) this.#filterCounts.delete(route);
         else this.#filterCounts.set(route, left);
@@ -167,36 +163,36 @@ export class ChangeFeeds {
 
   /** Polls for the shard's current revision. Watches that start in the same tick share the query. */
   now(route: string, listener: Listener): ChangePoll {
-    return this.#join(route, listener, async (question) => {
+    return this.#join(route, listener, async (poll) => {
       await undefined;
       // Stop sharing this query before it is sent. A watch that starts later needs its own query, because its caller
       // may have written in the meantime.
-      this.#forget(route, question);
+      this.#forget(route, poll);
       return withRetries(
         () => this.#calls.history(route, LATER_THAN_ALL, 0),
-        () => question.isOver,
+        () => poll.isOver,
       );
     });
   }
 
-  #join(name: string, listener: Listener, ask: (question: ChangePoll) => Promise<HistoryAnswer>): ChangePoll {
+  #join(name: string, listener: Listener, send: (poll: ChangePoll) => Promise<HistoryAnswer>): ChangePoll {
     const asked = this.#polls.get(name);
     if (asked !== undefined) {
       asked.join(listener);
       return asked;
     }
-    const question = new ChangePoll(listener, ask, (own) => this.#forget(name, own));
-    this.#polls.set(name, question);
-    return question;
+    const poll = new ChangePoll(listener, send, (own) => this.#forget(name, own));
+    this.#polls.set(name, poll);
+    return poll;
   }
 
-  #forget(name: string, question: ChangePoll): void {
-    if (this.#polls.get(name) === question) this.#polls.delete(name);
+  #forget(name: string, poll: ChangePoll): void {
+    if (this.#polls.get(name) === poll) this.#polls.delete(name);
   }
 
-  async #ask(route: string, place: FeedCursor, question: ChangePoll, filter?: Filter): Promise<HistoryAnswer> {
+  async #poll(route: string, place: FeedCursor, poll: ChangePoll, filter?: Filter): Promise<HistoryAnswer> {
     const { after } = place;
-    const isOver = (): boolean => question.isOver;
+    const isOver = (): boolean => poll.isOver;
     const { host } = this.#calls;
     const { applySignals } = host as { applySignals?: ApplyWaiter };
     const shard = shardOf(route, await host.routing);
@@ -206,9 +202,9 @@ export class ChangeFeeds {
       if (answer.status !== KV_OK || answer.changes.length > 0 || answer.revision > after) return answer;
       if (answer.revision < after && (await this.#isAhead(route, after, isOver)))
         return { ...answer, status: KV_NOT_FOUND };
-      if (applySignals !== undefined) await applySignals.wait(shard, mark, question.signal);
+      if (applySignals !== undefined) await applySignals.wait(shard, mark, poll.signal);
       else if (host.moved === undefined) await pause(pauseMs);
-      else await host.moved(shardOf(route, await host.routing), after, question.signal);
+      else await host.moved(shardOf(route, await host.routing), after, poll.signal);
       if (isOver()) throw new SynodError('ERR_SYNOD_ABORTED', 'The watch has ended.');
     }
   }
@@ -223,11 +219,11 @@ export class ChangeFeeds {
   }
 }
 
-/** Repeats `ask` after transient errors, until `isOver` returns true. */
-export async function withRetries<Answer>(ask: () => Promise<Answer>, isOver: () => boolean): Promise<Answer> {
+/** Repeats `poll` after transient errors, until `isOver` returns true. */
+export async function withRetries<Answer>(poll: () => Promise<Answer>, isOver: () => boolean): Promise<Answer> {
   for (;;) {
     try {
-      return await ask();
+      return await poll();
     } catch (error) {
       if (!isPassing(error) || isOver()) throw error;
       await pause(RETRY_MS);

@@ -29,8 +29,8 @@ export interface HeldKey {
 
 /**
  * The number of renewals per time to live. Renewals run on the application's event loop on purpose, because a separate
- * thread would keep renewing for a program that is stuck. Given this value and SHARE_SURE, a lock or lease survives an
- * event loop that is blocked for half the time to live.
+ * thread would keep renewing for a program that is stuck. Given this value and VALID_TTL_FRACTION, a lock or lease
+ * survives an event loop that is blocked for half the time to live.
  */
 const RENEWALS = 3;
 /**
@@ -50,7 +50,7 @@ const ARRIVED_MS = 5;
  * The fraction of the time to live during which the holder assumes that it still has the lock or lease. The remaining
  * time allows for clock drift and for the holder to stop its work.
  */
-const SHARE_SURE = 0.9;
+const VALID_TTL_FRACTION = 0.9;
 
 /** A revision value that disables the revision check. It is used for lease records, which only their holder writes. */
 const ANY_REVISION = 0;
@@ -70,7 +70,7 @@ export class KeepAlive implements Lease, Lock {
    */
   readonly #keys = new Map<string | number, HeldKey>();
   readonly #controller = new AbortController();
-  #sureUntil: number;
+  #validUntil: number;
   #timer: NodeJS.Timeout | undefined;
   #isOver = false;
   #id: number | undefined;
@@ -83,7 +83,7 @@ export class KeepAlive implements Lease, Lock {
     this.name = name;
     this.ttlMs = ttlMs;
     this.#first = first;
-    this.#sureUntil = since + ttlMs * SHARE_SURE;
+    this.#validUntil = since + ttlMs * VALID_TTL_FRACTION;
     this.add(first);
     this.#schedule(ttlMs / RENEWALS);
   }
@@ -147,7 +147,7 @@ export class KeepAlive implements Lease, Lock {
   }
 
   #schedule(afterMs: number): void {
-    const leftMs = this.#sureUntil - performance.now();
+    const leftMs = this.#validUntil - performance.now();
     this.#after(Math.min(afterMs, leftMs), () => void this.#renew());
   }
 
@@ -161,12 +161,12 @@ export class KeepAlive implements Lease, Lock {
   async #renew(): Promise<void> {
     const sentAt = performance.now();
     if (this.#isOver) return;
-    if (sentAt >= this.#sureUntil) {
+    if (sentAt >= this.#validUntil) {
       this.#lose(`it was not renewed within ${this.ttlMs} ms`);
       return;
     }
     // Set the expiry timer now, so that the loss is detected even if the renewal's reply never arrives.
-    this.#after(this.#sureUntil - sentAt, () => this.#after(ARRIVED_MS, () => void this.#renew()));
+    this.#after(this.#validUntil - sentAt, () => this.#after(ARRIVED_MS, () => void this.#renew()));
     try {
       const isThere = await onEveryShard(this.#calls, () => this.#touchAll());
       if (this.#isOver) return;
@@ -174,7 +174,7 @@ export class KeepAlive implements Lease, Lock {
         this.#lose('its key is gone');
         return;
       }
-      this.#sureUntil = sentAt + this.ttlMs * SHARE_SURE;
+      this.#validUntil = sentAt + this.ttlMs * VALID_TTL_FRACTION;
       this.#schedule(this.ttlMs / RENEWALS);
     } catch {
       if (!this.#isOver) this.#schedule(Math.min(RETRY_MS, this.ttlMs / RENEWALS));
@@ -245,7 +245,7 @@ export class KeepAlive implements Lease, Lock {
   async release(): Promise<void> {
     if (this.#isOver) return;
     this.#end();
-    const timeout = Math.max(1, this.#sureUntil - performance.now());
+    const timeout = Math.max(1, this.#validUntil - performance.now());
     // Errors are ignored: `timeout` is the time left until expiry, so keys that cannot be deleted by then expire by
     // themselves.
     await onEveryShard(this.#calls, async () =>

@@ -34,7 +34,7 @@ import {
   readRange,
 } from '../../machine/kv/protocol/decode.ts';
 import { encodeHistory, encodeInfo, encodeUpgrade, type Item } from '../../machine/kv/protocol/encode.ts';
-import { BESIDE_MARK_BYTES, besideMark, KV_INFO, KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
+import { KV_INFO, KV_VERSION_LATEST, SIDECAR_PREFIX_BYTES, sidecarPrefix } from '../../machine/kv/protocol/layout.ts';
 import { KV_MALFORMED, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
 import { checkingId, type NamedOptions, withId } from './idempotency.ts';
@@ -66,7 +66,7 @@ export type Host = ByteHost | { readonly inBytes: ByteHost };
 
 export { keysOfShards, type NamedOptions };
 
-const BESIDE_MARK = besideMark();
+const SIDECAR_PREFIX = sidecarPrefix();
 const UPGRADE_WAIT_MS = 1000;
 const UPGRADE_RETRY_MS = 50;
 const VERSION_RECHECK_MS = 1000;
@@ -121,7 +121,7 @@ export class KvCalls {
    * is set only if every member supports that upgrade.
    */
   #untouched: Set<number> | undefined;
-  #isBeside = false;
+  #isSidecar = false;
 
   private constructor(host: ByteHost) {
     this.host = host;
@@ -159,7 +159,7 @@ export class KvCalls {
   #open(routing: Routing): void {
     this.#isOpen = true;
     this.#routing = routing;
-    this.#isBeside = routing.isKvBeside === true;
+    this.#isSidecar = routing.isKvBeside === true;
     // Only an in-process handle upgrades a shard's kv machine before its first write. A remote client (which has
     // `moved`) leaves that to the nodes.
     if (routing.byTag && this.host.moved === undefined) this.#untouched = new Set(keysOfShards(routing).keys());
@@ -313,10 +313,10 @@ export class KvCalls {
   }
 
   #marked(payload: Uint8Array): Uint8Array {
-    if (!this.#isBeside) return payload;
-    const marked = Buffer.allocUnsafe(BESIDE_MARK_BYTES + payload.length);
-    marked.set(BESIDE_MARK);
-    marked.set(payload, BESIDE_MARK_BYTES);
+    if (!this.#isSidecar) return payload;
+    const marked = Buffer.allocUnsafe(SIDECAR_PREFIX_BYTES + payload.length);
+    marked.set(SIDECAR_PREFIX);
+    marked.set(payload, SIDECAR_PREFIX_BYTES);
     return marked;
   }
 
@@ -454,14 +454,14 @@ export class KvCalls {
    * because the client may lack write access.
    */
   async readFor(route: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
-    if (query.at(-8) === KV_INFO && query.length <= BESIDE_MARK_BYTES + 8) {
+    if (query.at(-8) === KV_INFO && query.length <= SIDECAR_PREFIX_BYTES + 8) {
       await this.#opened();
       if (Buffer.compare(query, this.#marked(encodeInfo())) === 0) await this.isCurrent(route).catch(() => false);
     }
     const reply = await this.host.read(route, query, options);
     if (reply[0] !== KV_MALFORMED) return reply;
     await this.#opened();
-    const name = nameOfKvCall(query, this.#isBeside);
+    const name = nameOfKvCall(query, this.#isSidecar);
     if (name !== 'list' && name !== 'watch') return reply;
     try {
       await this.#upgrade(route);

@@ -52,7 +52,7 @@ class Shard implements Listener {
   readonly route: string;
   readonly #feeds: ChangeFeeds;
   readonly #onPage: (shard: Shard) => void;
-  #question: ChangePoll | undefined;
+  #poll: ChangePoll | undefined;
   place: FeedCursor = { after: 0, skip: 0 };
   listed: Listed[] = [];
   page: HistoryAnswer | undefined;
@@ -68,19 +68,19 @@ class Shard implements Listener {
 
   ask(filter: Filter): void {
     this.page = undefined;
-    this.#question = this.#feeds.next(this.route, this.place, this, filter);
+    this.#poll = this.#feeds.next(this.route, this.place, this, filter);
   }
 
-  hear(page: HistoryAnswer | undefined, error: unknown): void {
-    this.#question = undefined;
+  onPollResult(page: HistoryAnswer | undefined, error: unknown): void {
+    this.#poll = undefined;
     this.page = page;
     this.error = error;
     this.#onPage(this);
   }
 
   leave(): void {
-    this.#question?.leave(this);
-    this.#question = undefined;
+    this.#poll?.leave(this);
+    this.#poll = undefined;
   }
 }
 
@@ -428,7 +428,7 @@ export class Watcher implements Watch<Event> {
   }
 
   #leaveAll(): void {
-    for (const question of this.#joins) question.leave(this.#joining);
+    for (const poll of this.#joins) poll.leave(this.#joining);
     for (const shard of this.#shards) shard.leave();
     this.#waiting.length = 0;
     this.#open(undefined);

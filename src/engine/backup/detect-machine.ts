@@ -41,16 +41,16 @@ const STRONGEST_FIRST = ['kv', 'kv-like', 'keyed', 'user', 'unknown'] as const;
 const namesIn = (directory: string): string[] => (existsSync(directory) ? readdirSync(directory).sort() : []);
 
 export function detectMachine(directory: string): Detected {
-  const homes = [directory, join(directory, 'replica-0'), join(directory, 'replica-1')];
-  const inSnapshots = (home: string): Detected[] =>
-    namesIn(join(home, 'snapshots'))
+  const dataDirs = [directory, join(directory, 'replica-0'), join(directory, 'replica-1')];
+  const inSnapshots = (dataDir: string): Detected[] =>
+    namesIn(join(dataDir, 'snapshots'))
       .filter((name) => name.startsWith('group-'))
-      .map((group) => detectInSnapshot(join(home, 'snapshots', group)));
-  const found = new Set(homes.flatMap(inSnapshots));
+      .map((group) => detectInSnapshot(join(dataDir, 'snapshots', group)));
+  const found = new Set(dataDirs.flatMap(inSnapshots));
   const named = [...found].filter((one) => typeof one === 'object').sort((a, b) => b.version - a.version);
   if (named.length > 0 || found.has('kv')) return named[0] ?? 'kv';
-  const logs = homes.flatMap((home) =>
-    namesIn(home).flatMap((name) => (/^log-\d+$/.test(name) ? [join(home, name)] : [])),
+  const logs = dataDirs.flatMap((dataDir) =>
+    namesIn(dataDir).flatMap((name) => (/^log-\d+$/.test(name) ? [join(dataDir, name)] : [])),
   );
   for (const log of logs) {
     for (const segment of namesIn(log).filter((name) => name.endsWith('.seg')))

@@ -20,7 +20,7 @@ import {
 } from '../../storage/datadir/offline-directory.ts';
 import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
-import { NewDirectory, rebornImage, takeBackMove } from './new-directory.ts';
+import { NewDirectory, rewriteImageForRestore, takeBackMove } from './new-directory.ts';
 import { OfflineReplica, type ShardReach } from './offline-replica.ts';
 import type { BackupProgress } from './take.ts';
 
@@ -67,16 +67,16 @@ export interface Recovery {
  */
 export async function forceNewCluster(path: string, options: RecoverOptions = {}): Promise<Recovery> {
   takeBackMove(path);
-  const home = lockOfflineDirectory(path);
-  const homes = [home];
+  const dataDir = lockOfflineDirectory(path);
+  const dataDirs = [dataDir];
   try {
-    for (const other of options.others ?? []) homes.push(lockOfflineDirectory(other));
-    const foreign = homes.find(({ clusterId }) => clusterId !== home.clusterId);
+    for (const other of options.others ?? []) dataDirs.push(lockOfflineDirectory(other));
+    const foreign = dataDirs.find(({ clusterId }) => clusterId !== dataDir.clusterId);
     if (foreign !== undefined)
-      throw mismatch(`${foreign.directory} belongs to another cluster than ${home.directory}. Nothing was changed.`);
-    for (const one of homes) await refuseQuorum(one, { ...one.addresses, ...options.addresses });
-    const replicas = await Promise.all(homes.map((one) => OfflineReplica.open(one, options.machine)));
-    const { directory, nodeId: node, voterIds: members, workedMs } = home;
+      throw mismatch(`${foreign.directory} belongs to another cluster than ${dataDir.directory}. Nothing was changed.`);
+    for (const one of dataDirs) await refuseQuorum(one, { ...one.addresses, ...options.addresses });
+    const replicas = await Promise.all(dataDirs.map((one) => OfflineReplica.open(one, options.machine)));
+    const { directory, nodeId: node, voterIds: members, workedMs } = dataDir;
     const [{ machine }] = replicas;
     const damages = replicas.flatMap((replica) => replica.damages);
     const recovery = { directory, node, members, machine, workedMs, shards: furthest(replicas), damages };
@@ -87,7 +87,7 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
     if (options.isTrial !== true) await begin(replicas, recovery, options);
     return recovery;
   } finally {
-    for (const one of homes) one.release();
+    for (const one of dataDirs) one.release();
   }
 }
 
@@ -113,29 +113,29 @@ async function begin(
 ): Promise<void> {
   const [member] = replicas;
   const clusterId = restoredClusterId(mintId());
-  const home = new NewDirectory(directory, clusterId, snapshotChecksum(loadNative('auto').binding), true);
+  const dataDir = new NewDirectory(directory, clusterId, snapshotChecksum(loadNative('auto').binding), true);
   const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
   try {
     for (const { shard, held, from } of shards) {
       // Even a shard that is empty on this member may have issued revisions, so it also gets a snapshot.
       const end = Math.max(1, held) as Slot;
-      const steps = (replicas.find(({ home }) => home.nodeId === from) ?? member).replay(shard, end);
+      const steps = (replicas.find(({ home: dataDir }) => dataDir.nodeId === from) ?? member).replay(shard, end);
       let step = steps.next();
       while (step.done !== true) {
-        onProgress?.({ done: shard, shards: shards.length, bytes: home.bytes });
+        onProgress?.({ done: shard, shards: shards.length, bytes: dataDir.bytes });
         await turn();
         step = steps.next();
       }
-      for (const _step of home.add(shard, end, rebornImage(step.value.image(), machine, leastRevision))) {
-        onProgress?.({ done: shard, shards: shards.length, bytes: home.bytes });
+      for (const _step of dataDir.add(shard, end, rewriteImageForRestore(step.value.image(), machine, leastRevision))) {
+        onProgress?.({ done: shard, shards: shards.length, bytes: dataDir.bytes });
         await turn();
       }
     }
     const { routesByTag, clusterId: from } = member.home;
     const origin = { recovered: new Date().toISOString(), clusterId: from, node, members };
-    home.finish({ clusterId, shards: shards.length, routesByTag, origin });
+    dataDir.finish({ clusterId, shards: shards.length, routesByTag, origin });
   } catch (error) {
-    home.abandon();
+    dataDir.abandon();
     throw error;
   }
   const slots = shards.map(({ shard, chosen, held }) => `${shard}:${chosen}..${held}`).join(' ');
@@ -147,18 +147,18 @@ async function begin(
  * Rejects the recovery if a majority, including this node, is alive. No data is lost then, and the node only needs to
  * be started.
  */
-async function refuseQuorum(home: OfflineDirectory, addresses: Readonly<Record<string, string>>): Promise<void> {
-  const { nodeId, voterIds } = home;
+async function refuseQuorum(dataDir: OfflineDirectory, addresses: Readonly<Record<string, string>>): Promise<void> {
+  const { nodeId, voterIds } = dataDir;
   const others = voterIds.filter((id) => id !== nodeId);
   const unknown = others.filter((id) => addresses[id] === undefined);
   if (unknown.length > 0) {
     throw new SynodError(
       'ERR_SYNOD_CONFIG',
-      `${home.directory} has no addresses for nodes ${unknown.join(', ')}, so it cannot be checked whether ` +
+      `${dataDir.directory} has no addresses for nodes ${unknown.join(', ')}, so it cannot be checked whether ` +
         'they are still running. Pass their addresses with --members.',
     );
   }
-  await refuseLaterMembers(home, addresses);
+  await refuseLaterMembers(dataDir, addresses);
   const answers = await Promise.all(others.map((id) => answersAt(addresses[id] as string)));
   const alive = others.filter((_, index) => answers[index]);
   const isVoter = others.length < voterIds.length;
@@ -175,13 +175,16 @@ async function refuseQuorum(home: OfflineDirectory, addresses: Readonly<Record<s
  * Rejects the recovery if a running node is unknown to this directory. Such a node was added by a reconfiguration that
  * this member missed, and may be part of a live majority.
  */
-async function refuseLaterMembers(home: OfflineDirectory, addresses: Readonly<Record<string, string>>): Promise<void> {
-  const known = [home.nodeId, ...home.voterIds, ...Object.keys(home.addresses).map(Number)];
+async function refuseLaterMembers(
+  dataDir: OfflineDirectory,
+  addresses: Readonly<Record<string, string>>,
+): Promise<void> {
+  const known = [dataDir.nodeId, ...dataDir.voterIds, ...Object.keys(dataDir.addresses).map(Number)];
   for (const id of Object.keys(addresses).filter((id) => !known.includes(Number(id)))) {
     if (!(await answersAt(addresses[id]))) continue;
     throw new SynodError(
       'ERR_SYNOD_QUORUM',
-      `Node ${id} answers, but ${home.directory} does not know it, so this node has missed a change of members. Start it with the current members, or stop node ${id} and recover from its directory. Nothing was changed.`,
+      `Node ${id} answers, but ${dataDir.directory} does not know it, so this node has missed a change of members. Start it with the current members, or stop node ${id} and recover from its directory. Nothing was changed.`,
     );
   }
 }

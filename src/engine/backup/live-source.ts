@@ -46,7 +46,7 @@ export function liveBackupSource(port: LiveBackupPort): BackupSource {
     routesByTag: Promise.resolve(port.routing).then(({ byTag }) => byTag),
     machine: machineInHead(port.machine),
     settle: (shard, timeout) => awaitApplied(port, shard, keys[shard] as string, timeout),
-    ask: (shard) => {
+    requestSnapshot: (shard) => {
       if (!failuresBefore.has(shard)) failuresBefore.set(shard, snapshotFailures(port, shard));
       port.snapshot(shard);
     },

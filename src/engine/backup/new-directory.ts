@@ -74,11 +74,11 @@ export class NewDirectory {
    * Moves the staged snapshots to their final location and marks the directory as restored. A node or a cluster can
    * then start in it.
    */
-  finish(home: RestoredDirectory): void {
+  finish(dataDir: RestoredDirectory): void {
     syncDirectory(this.#stage);
     if (this.#replaces) moveAside(this.directory);
     renameSync(this.#stage, join(this.directory, SNAPSHOTS));
-    writeRestored(this.directory, home);
+    writeRestored(this.directory, dataDir);
   }
 
   /** Deletes the staging folder, and the directory if this object created it. */
@@ -157,7 +157,7 @@ export function takeBackMove(directory: string): void {
  * may have seen replies to commands that this state lacks, and would otherwise continue as if nothing were missing.
  * `chunks` come from an Applier, and `machine` is the machine name in a backup's first line.
  */
-export function* rebornImage(
+export function* rewriteImageForRestore(
   chunks: Iterator<Uint8Array>,
   machine: string,
   leastRevision: number,

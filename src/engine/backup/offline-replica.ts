@@ -78,21 +78,25 @@ export class OfflineReplica {
   readonly #values: ValueReader;
   readonly #memory = makeReplyMemory();
 
-  private constructor(home: OfflineDirectory, machine: string, createMachine: MachineFactory) {
-    this.home = home;
+  private constructor(dataDir: OfflineDirectory, machine: string, createMachine: MachineFactory) {
+    this.home = dataDir;
     this.machine = machineInHead(machine);
     this.#createMachine = createMachine;
     this.#binding = loadNative('auto').binding;
     this.#crc = snapshotChecksum(this.#binding);
     this.#values = new ValueReader(this.#checksum());
-    for (let log = 0; log < home.logs; log++) this.#readLog(log);
+    for (let log = 0; log < dataDir.logs; log++) this.#readLog(log);
   }
 
   /** Reads the member's logs. `machine` overrides the state machine that the directory records. */
-  static async open(home: OfflineDirectory, machine = home.machine): Promise<OfflineReplica> {
+  static async open(dataDir: OfflineDirectory, machine = dataDir.machine): Promise<OfflineReplica> {
     if (machine !== undefined)
-      return new OfflineReplica(home, machine, await loadHostedMachine(machine, hostingOptionsOf(home.directory)));
-    const { directory } = home;
+      return new OfflineReplica(
+        dataDir,
+        machine,
+        await loadHostedMachine(machine, hostingOptionsOf(dataDir.directory)),
+      );
+    const { directory } = dataDir;
     throw new SynodError('ERR_SYNOD_CONFIG', `${directory} does not record its state machine. Name it with --machine.`);
   }
 

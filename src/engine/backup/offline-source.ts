@@ -21,21 +21,21 @@ export interface StoppedBackupOptions {
 
 /** Throws ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG, ERR_SYNOD_LOG_DAMAGED. */
 export async function* backupStopped(path: string, options: StoppedBackupOptions = {}): AsyncGenerator<Uint8Array> {
-  const home = lockOfflineDirectory(path);
+  const dataDir = lockOfflineDirectory(path);
   try {
-    const member = await OfflineReplica.open(home, options.machine);
+    const member = await OfflineReplica.open(dataDir, options.machine);
     const [damage] = member.damages;
     if (damage !== undefined)
       throw new SynodError('ERR_SYNOD_LOG_DAMAGED', `${damage}. Use the directory of another node.`);
     yield* takeBackup(stoppedSource(member, options.until ?? new Map()), options);
   } finally {
-    home.release();
+    dataDir.release();
   }
 }
 
 function stoppedSource(member: OfflineReplica, until: ReadonlyMap<number, Slot>): BackupSource {
-  const { machine, home } = member;
-  const { clusterId, shards, routesByTag } = home;
+  const { machine, home: dataDir } = member;
+  const { clusterId, shards, routesByTag } = dataDir;
   const reach = member.reach();
   const crc = snapshotChecksum(undefined);
   return {
@@ -49,7 +49,7 @@ function stoppedSource(member: OfflineReplica, until: ReadonlyMap<number, Slot>)
         `Shard ${shard} ends at slot ${held} in this directory, before ${end}. Choose an earlier slot.`,
       );
     },
-    ask: () => {},
+    requestSnapshot: () => {},
     image: async (shard, end) => imageOf(member, shard, end, crc),
     failure: () => undefined,
   };

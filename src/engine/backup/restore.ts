@@ -15,7 +15,7 @@ import { SINGLE_SHARD_WARNING } from '../resharding/refusals.ts';
 import { Repartition } from '../resharding/repartition.ts';
 import { StepRunner } from '../resharding/steps.ts';
 import type { BackupPart } from './format.ts';
-import { NewDirectory, rebornImage } from './new-directory.ts';
+import { NewDirectory, rewriteImageForRestore } from './new-directory.ts';
 import { BackupReader } from './reader.ts';
 import type { BackupProgress } from './take.ts';
 
@@ -125,44 +125,49 @@ async function restoreAll(
   const { id, clusterId: oldId, shards: from, routesByTag, madeAt, machine } = reader.head;
   const clusterId = restoredClusterId(id, owner && shards);
   const crc = snapshotChecksum(loadNative('auto').binding);
-  const home = new NewDirectory(directory, clusterId, crc);
+  const dataDir = new NewDirectory(directory, clusterId, crc);
   const repartition = owner && new Repartition({ from, to: shards, routesByTag }, owner);
   // New revisions start at the current time in microseconds. No shard sustains one revision per microsecond, so
   // revisions never repeat, even if the same backup is restored twice.
   const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
   const progress = { done: 0, shards: from + (owner === undefined ? 0 : shards) };
-  const runner = new StepRunner(() => onProgress?.({ ...progress, bytes: home.bytes }));
+  const runner = new StepRunner(() => onProgress?.({ ...progress, bytes: dataDir.bytes }));
   try {
     let latestSlot = 0;
     for (let part = reader.next(); part !== undefined; part = reader.next(), progress.done++) {
-      const chunks = rebornPart(reader, part, crc, leastRevision);
-      await runner.run(repartition?.read(part.shard, chunks) ?? home.add(part.shard, part.slot, chunks));
+      const chunks = rewritePartForRestore(reader, part, crc, leastRevision);
+      await runner.run(repartition?.read(part.shard, chunks) ?? dataDir.add(part.shard, part.slot, chunks));
       latestSlot = Math.max(latestSlot, part.slot);
     }
     if (repartition !== undefined) {
       repartition.check({ replicas: 1 });
-      checkDiskSpace(home.directory, repartition.imageBytes, shards);
+      checkDiskSpace(dataDir.directory, repartition.imageBytes, shards);
       for (let shard = 0; shard < shards; shard++, progress.done++)
-        await runner.run(home.add(shard, latestSlot, await runner.run(repartition.image(shard))));
+        await runner.run(dataDir.add(shard, latestSlot, await runner.run(repartition.image(shard))));
     }
-    onProgress?.({ ...progress, bytes: home.bytes });
-    home.finish({ clusterId, shards, routesByTag, origin: { backup: id, clusterId: oldId, madeAt } });
+    onProgress?.({ ...progress, bytes: dataDir.bytes });
+    dataDir.finish({ clusterId, shards, routesByTag, origin: { backup: id, clusterId: oldId, madeAt } });
   } catch (error) {
-    home.abandon();
+    dataDir.abandon();
     throw isDamage(error) ? reader.damaged(error) : error;
   }
   const warning = from === 1 && shards > 1 ? { warning: SINGLE_SHARD_WARNING } : {};
-  return { directory: home.directory, shards, madeAt, machine, bytes: home.bytes, ...warning };
+  return { directory: dataDir.directory, shards, madeAt, machine, bytes: dataDir.bytes, ...warning };
 }
 
 /**
  * Yields a shard's serialized state, rewritten for the new cluster. Throws when it reaches a damaged block of the
  * backup.
  */
-function* rebornPart(reader: BackupReader, part: BackupPart, crc: Crc, leastRevision: number): Generator<Uint8Array> {
+function* rewritePartForRestore(
+  reader: BackupReader,
+  part: BackupPart,
+  crc: Crc,
+  leastRevision: number,
+): Generator<Uint8Array> {
   const { clusterId, machine } = reader.head;
   const chunks = readSnapshot(reader.source(part), { clusterId, group: part.shard, watermark: part.slot }, crc);
-  yield* rebornImage(chunks, machine, leastRevision);
+  yield* rewriteImageForRestore(chunks, machine, leastRevision);
 }
 
 /** True for the errors that a damaged backup causes. Other errors already name their cause. */

@@ -26,7 +26,7 @@ export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'shards' | 
   /** Waits until every acknowledged command is applied locally. Resolves with the next slot, which is at least 1. */
   settle(shard: number, timeoutMs: number | undefined): Promise<Slot>;
   /** Asks every local replica of the shard to take a snapshot. */
-  ask(shard: number): void;
+  requestSnapshot(shard: number): void;
   image(shard: number, from: Slot): Promise<OpenImage | undefined>;
   /** Returns the error that prevents a snapshot, or undefined if one may still appear. */
   failure(shard: number): SynodError | undefined;
@@ -55,7 +55,7 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
     slots.push(...(await Promise.all(some.map((shard) => source.settle(shard, timeout)))));
     refuseAborted(signal);
   }
-  for (let shard = 0; shard < shards; shard++) source.ask(shard);
+  for (let shard = 0; shard < shards; shard++) source.requestSnapshot(shard);
   const id = mintId();
   const madeAt = new Date().toISOString();
   const routesByTag = await source.routesByTag;
@@ -94,7 +94,7 @@ async function nextImage(
     const failure = source.failure(shard);
     if (failure !== undefined) throw failure;
     refuseAborted(signal);
-    if (look % (ASK_MS / POLL_MS) === 0) source.ask(shard);
+    if (look % (ASK_MS / POLL_MS) === 0) source.requestSnapshot(shard);
     await delay(POLL_MS);
   }
 }

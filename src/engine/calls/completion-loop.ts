@@ -50,7 +50,7 @@ export class CompletionLoop {
   }
 
   /** Switches to the short timer interval, because a new call has a deadline. */
-  hurry(): void {
+  useShortInterval(): void {
     if (this.#sleepMs === IDLE_MS) this.#pace(SLEEP_MS);
   }
 
@@ -60,7 +60,7 @@ export class CompletionLoop {
     this.#sleepMs = sleepMs;
     clearInterval(this.#timer);
     this.#timer = setInterval(() => {
-      this.#sleeper.rouse();
+      this.#sleeper.cancelWait();
       this.#pace(this.#isAwaited() || this.#waiters.length > 0 ? SLEEP_MS : IDLE_MS);
     }, sleepMs).unref();
   }
@@ -68,7 +68,7 @@ export class CompletionLoop {
   /** Resolves after the next wake-up, at the latest after SLEEP_MS, and immediately if the loop has stopped. */
   nextWake(): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
-    this.hurry();
+    this.useShortInterval();
     return new Promise((resolve) => {
       this.#waiters.push(resolve);
     });
@@ -76,7 +76,7 @@ export class CompletionLoop {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#sleeper.rouse();
+    this.#sleeper.cancelWait();
     await this.#done;
     this.#wakeWaiters();
   }

@@ -57,7 +57,7 @@ export interface HandleParts {
    * Holds a counter that workers increment when they change `status`. If it is absent, every poll reads all of
    * `status`.
    */
-  news?: SharedArrayBuffer | undefined;
+  changeCounter?: SharedArrayBuffer | undefined;
   /**
    * The last lane id and the number of open lanes per group, shared by the handles of all threads. The first handle
    * allocates this memory.
@@ -96,7 +96,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   readonly #localReads: LocalReads | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor({ config, topology, routing, status, news, clientDoorbell, laneCounts }: HandleParts) {
+  constructor({ config, topology, routing, status, changeCounter, clientDoorbell, laneCounts }: HandleParts) {
     super();
     this.#config = config;
     this.topology = topology;
@@ -106,7 +106,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     const { binding } = loadNative(config.machine === 'kv' && !routing.isKvBeside ? config.native : 'off');
     this.#localReads = binding && new LocalReads(binding, status, isWhole(topology));
     this.router = new Router(
-      { status, clientDoorbell: news },
+      { status, clientDoorbell: changeCounter },
       {
         onLeader: (shard, replica) => this.tell('leader', { shard, replica, node: topology.nodeIds[replica] ?? 0 }),
         onGroupError: (shard, replica, error) => this.onGroupError(shard, replica, error),
@@ -376,7 +376,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     proposals.timeoutCause = () => this.timeoutCause(lane.shard);
     proposals.onUse = () => {
       this.#polled.add(proposals);
-      this.pump.hurry();
+      this.pump.useShortInterval();
     };
     proposals.onUse();
     this.#active.add(proposals);
@@ -454,7 +454,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   protected onRestart(replica: number, worker: number): void {
     for (let group = 0; group < this.#config.shards; group++)
       if (this.workerOf(group) === worker) this.router.forget(replica, group);
-    this.pump.hurry();
+    this.pump.useShortInterval();
     this.tell('restart', { replica, worker });
   }
 

@@ -19,7 +19,7 @@ export const DEFAULT_DEADLINE = Number.MAX_VALUE;
 
 const INITIAL_CAPACITY = 64;
 const NEVER = Number.POSITIVE_INFINITY;
-const NOBODY: Receiver<unknown> = { reply() {}, fail() {} };
+const NOOP_RECEIVER: Receiver<unknown> = { reply() {}, fail() {} };
 
 export class PendingCalls {
   #mask = INITIAL_CAPACITY - 1;
@@ -81,7 +81,7 @@ export class PendingCalls {
    */
   remove(number: number): PendingCall {
     const index = number & this.#mask;
-    const receiver = (this.#slots[2 * index] as Receiver<unknown> | undefined) ?? NOBODY;
+    const receiver = (this.#slots[2 * index] as Receiver<unknown> | undefined) ?? NOOP_RECEIVER;
     const call = { receiver, context: this.#slots[2 * index + 1], deadline: this.#deadlines[index] };
     this.#clear(index);
     return call;

@@ -12,7 +12,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import { mayGrow } from '../../machine/kv/protocol/encode.ts';
 import {
-  CLIENT_NEWS_WORD,
+  CLIENT_CHANGE_COUNTER_WORD,
   GROUP_ERROR_INVARIANT,
   GROUP_ERROR_LOG,
   GROUP_ERROR_MACHINE,
@@ -221,7 +221,7 @@ export class Router {
 
   #isNew(): boolean {
     if (this.#changeCounter === undefined) return true;
-    let seen = Atomics.load(this.#changeCounter, CLIENT_NEWS_WORD);
+    let seen = Atomics.load(this.#changeCounter, CLIENT_CHANGE_COUNTER_WORD);
     for (let replica = 0; replica < this.#hosted.length; replica++) {
       for (let worker = 0; worker < this.#workers; worker++) {
         // The worker's index can be passed as a group id, because worker n always hosts group n.
@@ -246,7 +246,7 @@ export class Router {
       }
     }
     const changed = this.#route(view, leader, leader < 0 ? 0 : view.statuses[leader].leadership);
-    if (leader < 0 && view.leader >= 0) this.#stir(group);
+    if (leader < 0 && view.leader >= 0) this.#wakeReplicas(group);
     view.leader = leader;
     if (changed > 0 && leader >= 0) this.#host.onLeader(group, leader);
     return changed;
@@ -256,7 +256,7 @@ export class Router {
    * Wakes the replicas of a group that lost its leader, so that they elect a new one. They may be quiesced, and no
    * command reaches them while there is no leader.
    */
-  #stir(group: GroupId): void {
+  #wakeReplicas(group: GroupId): void {
     for (let replica = 0; replica < this.#hosted.length; replica++)
       this.#host.slot(replica, group).post?.({ kind: 'stir', groupId: group });
   }

@@ -76,14 +76,14 @@ export class ThreadPorts {
     return all.filter((lane): lane is LaneData => lane?.groupId === group);
   }
 
-  tell(message: ToThread): void {
+  post(message: ToThread): void {
     for (const port of this.#threads.keys()) port.postMessage(message);
   }
 
   /** Tells every thread to close its handle. Resolves when their lanes are closed, or after `timeoutMs`. */
   async close(timeoutMs: number): Promise<void> {
     this.#isClosing = true;
-    this.tell({ kind: 'close' });
+    this.post({ kind: 'close' });
     if (this.#threads.size === 0) return;
     const deadline = performance.now() + timeoutMs;
     // Wait at least once, because the announcement of a lane may still be queued. Port messages are delivered after the

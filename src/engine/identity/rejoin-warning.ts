@@ -20,7 +20,7 @@ export interface Noticed {
   warn(text: string): void;
 }
 
-type Doubtful = Pick<OpenedNodeDirectory, 'isUnverified' | 'isRolledBack' | 'doubt'>;
+type VerificationState = Pick<OpenedNodeDirectory, 'isUnverified' | 'isRolledBack' | 'unverifiedReason'>;
 
 /**
  * Starts the periodic warnings and returns a function that stops them. `path` is the data directory, or undefined if
@@ -28,14 +28,14 @@ type Doubtful = Pick<OpenedNodeDirectory, 'isUnverified' | 'isRolledBack' | 'dou
  */
 export function warnWhileRejoining(
   node: Noticed,
-  directory: Doubtful,
+  directory: VerificationState,
   path: string | undefined,
   everyMs = NOTICE_MS,
 ): () => void {
   let notices = 0;
   const timer = setInterval(() => {
     notices += 1;
-    const isEarly = directory.doubt === FIRST_START && notices < FIRST_START_NOTICES;
+    const isEarly = directory.unverifiedReason === FIRST_START && notices < FIRST_START_NOTICES;
     const text = directory.isUnverified
       ? unverifiedWarning(node, directory, isEarly ? undefined : path)
       : lostLogWarning(node);
@@ -45,11 +45,15 @@ export function warnWhileRejoining(
   return () => clearInterval(timer);
 }
 
-function unverifiedWarning(node: Noticed, { doubt, isRolledBack }: Doubtful, path: string | undefined): string {
+function unverifiedWarning(
+  node: Noticed,
+  { unverifiedReason, isRolledBack }: VerificationState,
+  path: string | undefined,
+): string {
   const away = node.links.filter(({ state }) => state !== 'up');
   const isStalled = isRolledBack && node.status().shards.some(({ leader }) => leader === 0);
   if (away.length === 0 && !isStalled) return '';
-  const why = `This node does not vote yet: ${doubt}.`;
+  const why = `This node does not vote yet: ${unverifiedReason}.`;
   const knowing = away.filter(({ reason }) => reason === 'wrongIncarnation');
   if (knowing.length > 0)
     return (

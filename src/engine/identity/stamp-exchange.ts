@@ -20,7 +20,7 @@ import type { WorkerMemory } from '../workers/shared-memory.ts';
 import { type Noticed, warnWhileRejoining } from './rejoin-warning.ts';
 import { StampRenewal } from './stamp-renewal.ts';
 
-type Told<Kind> = Extract<TransportMessage, { kind: Kind }>;
+type TransportMessageOf<Kind> = Extract<TransportMessage, { kind: Kind }>;
 
 /** The parts of a node that the exchange uses. */
 export interface StampedNode extends Noticed {
@@ -51,13 +51,13 @@ export class StampExchange {
     this.#nodeIds = nodeIds;
     this.#directory = directory;
     this.#node = node;
-    const { home, incarnation } = directory;
-    this.#excludedMembers = home === undefined ? undefined : new ExcludedMembers(home, incarnation);
-    this.#endNotice = warnWhileRejoining(node, directory, home);
+    const { dataDir, incarnation } = directory;
+    this.#excludedMembers = dataDir === undefined ? undefined : new ExcludedMembers(dataDir, incarnation);
+    this.#endNotice = warnWhileRejoining(node, directory, dataDir);
     this.#renewal = new StampRenewal({
       workers,
       renew: async (worked) => {
-        if (await directory.renew(worked)) this.tell();
+        if (await directory.renew(worked)) this.publish();
       },
       warn: (text) => node.warn(text),
     });
@@ -75,7 +75,7 @@ export class StampExchange {
     const givenUp = this.#excludedMembers?.givenUp ?? [];
     return {
       starts,
-      isSure: !isUnverified && !hasLostState,
+      isVerified: !isUnverified && !hasLostState,
       givenUp,
       isShutOut: this.#isShutOut,
       excluded: this.#excludedMembers?.refused ?? [],
@@ -89,59 +89,59 @@ export class StampExchange {
   }
 
   /**
-   * Stores the member exclusions that node `id` has reported. `told` is undefined if that node's version does not
+   * Stores the member exclusions that node `id` has reported. `reported` is undefined if that node's version does not
    * support exclusions. `known` has the newest member set that either node knows, with the incarnations that node `id`
    * has seen.
    */
-  onExclusions(id: number, told: readonly Exclusion[] | undefined, known?: KnownMembers): void {
+  onExclusions(id: number, reported: readonly Exclusion[] | undefined, known?: KnownMembers): void {
     const before = JSON.stringify(this.own);
     this.#keep(`the exclusions of node ${id}`, () => {
-      this.#excludedMembers?.merge(told ?? []);
+      this.#excludedMembers?.merge(reported ?? []);
       if (known !== undefined) this.#excludedMembers?.review(known);
-      if (known?.voters.includes(id) !== false) this.#excludedMembers?.confirm(id, told);
+      if (known?.voters.includes(id) !== false) this.#excludedMembers?.confirm(id, reported);
     });
-    if (JSON.stringify(this.own) !== before) this.tell();
+    if (JSON.stringify(this.own) !== before) this.publish();
     if (this.#excludedMembers?.isExcluded !== true || this.#isShutOut) return;
     this.#node.tellTransport({ kind: 'leave' });
     this.#shutOut(id);
   }
 
   /**
-   * Sends this node's generation stamps and exclusions to the transport worker. `isAnew` is true after a disk rollback
-   * was detected.
+   * Sends this node's generation stamps and exclusions to the transport worker. `isAfterRollback` is true after a disk
+   * rollback was detected.
    */
-  tell(isAnew = false): void {
-    this.#node.tellTransport({ kind: 'stamps', stamps: this.own, isAnew });
+  publish(isAfterRollback = false): void {
+    this.#node.tellTransport({ kind: 'stamps', stamps: this.own, isAfterRollback });
   }
 
   /**
    * Stores a peer's generation stamp, so that a later rollback of the peer's disk is detected. If the write fails, the
    * link proceeds anyway, because a full disk must not partition the cluster.
    */
-  onSeen({ memberIndex, incarnation, bootCounter, mark, beat }: Told<'seen'>): void {
+  onSeen({ memberIndex, incarnation, bootCounter, mark, beat }: TransportMessageOf<'seen'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
     if (id === 0) return;
     const known = this.#directory.peer(id);
     const isKnown = known.incarnation === incarnation && known.boots === bootCounter && (known.mark ?? 0) === mark;
     this.#keep(`the generation stamp of node ${id}`, () => {
-      if (isKnown) this.#directory.hearBeat(id, beat);
+      if (isKnown) this.#directory.recordPeerCounter(id, beat);
       else this.#directory.notePeer(id, { incarnation, boots: bootCounter, mark, beat });
     });
     this.#node.tellTransport({ kind: 'kept', memberIndex, mark });
   }
 
   /** A handshake with a member has succeeded. */
-  onHello({ memberIndex, level, incarnation = 0 }: Told<'told'>): void {
+  onHello({ memberIndex, level, incarnation = 0 }: TransportMessageOf<'told'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
     const before = this.#excludedMembers?.givenUp;
     this.#keep(`that node ${id} has connected`, () => this.#excludedMembers?.meet(id, incarnation));
-    if (this.#excludedMembers?.givenUp !== before) this.tell();
+    if (this.#excludedMembers?.givenUp !== before) this.publish();
     // Protocol level 0 is Synod's first release, which answers no probes. Such a peer can never confirm an exclusion,
     // so it is recorded as not supporting them.
     if (level === 0) this.onExclusions(id, undefined);
   }
 
-  onGivenUp({ memberIndex }: Told<'givenUp'>): void {
+  onGivenUp({ memberIndex }: TransportMessageOf<'givenUp'>): void {
     if (!this.#isShutOut) this.#shutOut(this.#nodeIds[memberIndex] ?? 0);
   }
 
@@ -172,19 +172,19 @@ export class StampExchange {
     }
   }
 
-  async onWentBack({ memberIndex, told, isSure }: Told<'wentBack'>): Promise<void> {
+  async onRollbackDetected({ memberIndex, reported, isVerified }: TransportMessageOf<'wentBack'>): Promise<void> {
     const id = this.#nodeIds[memberIndex] ?? 0;
     try {
-      this.#directory.markRolledBack(told, id, isSure);
+      this.#directory.markRolledBack(reported, id, isVerified);
     } catch (error) {
       this.#node.warn(
-        `${this.#directory.doubt}. This could not be recorded on disk, so the node stays disconnected until it ` +
+        `${this.#directory.unverifiedReason}. This could not be recorded on disk, so the node stays disconnected until it ` +
           `is restarted: ${String(error)}`,
       );
       return;
     }
-    this.#node.warn(`${this.#directory.doubt}. This node will catch up from the others before it votes.`);
+    this.#node.warn(`${this.#directory.unverifiedReason}. This node will catch up from the others before it votes.`);
     await this.#node.beginAnew();
-    this.tell(true);
+    this.publish(true);
   }
 }

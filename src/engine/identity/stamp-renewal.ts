@@ -6,7 +6,7 @@ import { STAMP_RENEWAL_MS } from '../../base/limits.ts';
 import { durableWordOf } from '../../platform/memory/layout.ts';
 import type { WorkerMemory } from '../workers/shared-memory.ts';
 
-export interface StampKeeperPorts {
+export interface StampRenewalPorts {
   workers: readonly Pick<WorkerMemory, 'block' | 'logs'>[];
   /** Renews the generation stamp. `worked` is true if a WAL was written since the last renewal. */
   renew(worked: boolean): Promise<unknown>;
@@ -14,13 +14,13 @@ export interface StampKeeperPorts {
 }
 
 export class StampRenewal {
-  readonly #ports: StampKeeperPorts;
+  readonly #ports: StampRenewalPorts;
   readonly #timer: NodeJS.Timeout;
   #written: number;
   #renewal: Promise<void> = Promise.resolve();
   #isWarned = false;
 
-  constructor(ports: StampKeeperPorts, everyMs = STAMP_RENEWAL_MS) {
+  constructor(ports: StampRenewalPorts, everyMs = STAMP_RENEWAL_MS) {
     this.#ports = ports;
     this.#written = this.#submissions();
     this.#timer = setInterval(() => this.#renew(), everyMs);

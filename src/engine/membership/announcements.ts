@@ -8,7 +8,7 @@
  */
 import { HOUSEKEEPING_MS_MAX, SILENT_MS_MAX } from '../../base/limits.ts';
 import { isMemberSet, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
-import type { Standing } from '../../replica/worker/protocol.ts';
+import type { EpochStatus } from '../../replica/worker/protocol.ts';
 import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { AboutCluster } from './description.ts';
@@ -40,9 +40,9 @@ export interface AnnouncementPorts {
    * The newest epoch that a peer has announced, and whether this node is barred from leading. The workers' startup data
    * refers to the same object.
    */
-  standing: Standing;
+  epochStatus: EpochStatus;
   set(): MemberSet;
-  isUp(place: number): boolean;
+  isUp(memberIndex: number): boolean;
   /** Resolves with the member's JSON description of the cluster, or with '' if the member does not answer. */
   probe(member: MemberEntry, announces: boolean): Promise<string>;
   exclusions(): readonly Exclusion[];
@@ -50,19 +50,19 @@ export interface AnnouncementPorts {
   onDescription(by: number, about: AboutCluster): void;
   /** Called when a probe of node `by` has finished. `text` is '' if the node did not answer. */
   onAnswer(by: number, text: string): void;
-  /** Sends `standing` to the workers after it has changed. */
+  /** Sends `epochStatus` to the workers after it has changed. */
   publish(): void;
 }
 
 /**
- * Returns a starting node's `Standing`. The node is barred from leading at first if it could form a quorum from an
+ * Returns a starting node's `EpochStatus`. The node is barred from leading at first if it could form a quorum from an
  * outdated directory.
  */
-export function initialStanding(
+export function initialEpochStatus(
   set: MemberSet,
   { isUnverified }: Pick<OpenedNodeDirectory, 'isUnverified'>,
   announcedEpoch = 0,
-): Standing {
+): EpochStatus {
   const voters = set.members.filter(({ isVoter }) => isVoter).length;
   return { announcedEpoch, isHeld: isUnverified ? voters <= 2 : voters === 1 && set.members.length > 1 };
 }
@@ -95,7 +95,7 @@ export class Announcements {
 
   /** Permanently bars this node from leading, because it has served from an outdated directory. */
   holdForever(): void {
-    this.#ports.standing.isHeld = true;
+    this.#ports.epochStatus.isHeld = true;
     this.#ports.publish();
     this.close();
   }
@@ -140,10 +140,10 @@ export class Announcements {
    * whether the node may have led before its peers confirmed that the directory is current.
    */
   #review(unlinked: number): void {
-    const { directory, standing, set, publish } = this.#ports;
+    const { directory, epochStatus, set, publish } = this.#ports;
     const isConfirmed = !directory.isUnverified && unlinked === 0;
     const isLate = this.#rounds >= (directory.boots > 1 ? RESTART_ROUNDS : FIRST_START_ROUNDS);
-    const isReleased = standing.isHeld && (isConfirmed || isLate);
+    const isReleased = epochStatus.isHeld && (isConfirmed || isLate);
     try {
       if (isConfirmed && set().members.length > 1) directory.hasLedUnconfirmed = false;
       else if (isReleased && !directory.isUnverified) directory.hasLedUnconfirmed = true;
@@ -152,7 +152,7 @@ export class Announcements {
       // includes `hasLedUnconfirmed`.
     }
     if (!isReleased) return;
-    standing.isHeld = false;
+    epochStatus.isHeld = false;
     publish();
   }
 

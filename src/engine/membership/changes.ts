@@ -12,10 +12,10 @@ import { remembers } from '../../base/generation-stamp.ts';
 import type { MemberIndex } from '../../base/types.ts';
 import { checkMembers, type Member } from '../../config/index.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
-import type { ControlMessage, Standing, WorkerMessage } from '../../replica/worker/protocol.ts';
+import type { ControlMessage, EpochStatus, WorkerMessage } from '../../replica/worker/protocol.ts';
 import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
-import type { makeAsk, NoAnswer, ProbeResult } from '../../transport/connection/probe.ts';
+import type { createProber, NoAnswer, ProbeResult } from '../../transport/connection/probe.ts';
 import type { TransportControl } from '../../transport/link/worker-protocol.ts';
 import { invalidOption, resolveTimeout } from '../calls/validate.ts';
 import type { StampExchange } from '../identity/stamp-exchange.ts';
@@ -24,7 +24,7 @@ import { ANSWER_MS, Announcements } from './announcements.ts';
 import type { AboutCluster } from './description.ts';
 import type { FeatureNegotiation } from './feature-negotiation.ts';
 import type { MemberTable } from './member-table.ts';
-import { ChangeProgress, type Told } from './progress.ts';
+import { ChangeProgress, type ReportedProgress } from './progress.ts';
 import { MembershipTracker } from './tracker.ts';
 
 const ASK_AGAIN_MS = 150;
@@ -51,7 +51,7 @@ export interface MembersHost {
   /** Posts a message to each group worker. The callback receives the worker's index. */
   postEach(message: (worker: number) => ControlMessage): void;
   transport(message: TransportControl): void;
-  isUp(place: MemberIndex): boolean;
+  isUp(memberIndex: MemberIndex): boolean;
   /** The number of slots that this node knows to be chosen, summed over all shards. */
   slots(): number;
   warn(text: string): void;
@@ -63,16 +63,16 @@ export interface NodeMembersParts {
   timeoutMs: number;
   directory: OpenedNodeDirectory;
   present: MemberSet;
-  roster: MemberTable;
-  accord: Pick<FeatureNegotiation, 'follow' | 'before'>;
+  memberTable: MemberTable;
+  features: Pick<FeatureNegotiation, 'follow' | 'before'>;
   memory: Pick<SharedMemory, 'linkTo'>;
   workers: number;
-  ask: ReturnType<typeof makeAsk>;
+  probe: ReturnType<typeof createProber>;
   /**
    * The newest epoch that a peer has announced, and whether this node is barred from leading. The workers' startup data
    * refers to the same object.
    */
-  standing?: Standing;
+  epochStatus?: EpochStatus;
   exclusions?: Pick<StampExchange, 'exclusions' | 'onExclusions'> | undefined;
   /**
    * Called when node `by` reveals that this node's directory is outdated, after this node has already led alone from
@@ -85,7 +85,7 @@ export function aboutCluster(
   directory: OpenedNodeDirectory,
   shards: number,
   set: MemberSet,
-  progress?: Told,
+  progress?: ReportedProgress,
   exclusions: readonly Exclusion[] = [],
 ): string {
   const { clusterId, memberIds, routesByTag, givenName } = directory;
@@ -107,7 +107,7 @@ export class MembershipChanges {
   readonly #host: MembersHost;
   readonly #membership: MembershipTracker;
   readonly #progress: ChangeProgress;
-  readonly #standing: Standing;
+  readonly #epochStatus: EpochStatus;
   readonly #announcements: Announcements;
   #isReleased = false;
 
@@ -126,29 +126,29 @@ export class MembershipChanges {
       want: (groupId, set, isAsking) => host.post(groupId, { kind: 'change', groupId, set, isAsking }),
       onMembers: (set) => this.#adopt(set),
     });
-    this.#standing = parts.standing ?? { announcedEpoch: 0, isHeld: false };
+    this.#epochStatus = parts.epochStatus ?? { announcedEpoch: 0, isHeld: false };
     this.#announcements = new Announcements({
-      ...{ id, directory: parts.directory, standing: this.#standing },
+      ...{ id, directory: parts.directory, epochStatus: this.#epochStatus },
       set: () => this.#membership.set,
-      isUp: (place) => host.isUp(place),
+      isUp: (memberIndex) => host.isUp(memberIndex),
       probe: async (member, announces) => {
         const text = announces ? this.#description : '';
-        const answer = await parts.ask({ ...member, nodeId: member.id }, ANSWER_MS, text).catch(() => undefined);
+        const answer = await parts.probe({ ...member, nodeId: member.id }, ANSWER_MS, text).catch(() => undefined);
         return answer?.about ?? '';
       },
       exclusions: () => parts.exclusions?.exclusions ?? [],
       onDescription: (by, about) => this.#onDescription(by, about),
       onAnswer: (by, text) => this.onAnnouncement(by, text),
-      publish: () => this.#publishStanding(),
+      publish: () => this.#publishEpochStatus(),
     });
     this.#progress = new ChangeProgress({
       id: parts.id,
       isChanging: () => this.isChanging,
       members: () => this.entries,
       own: () => this.#own,
-      tell: () => this.#publishDescription(),
-      ask: async ({ id, host, port }) => {
-        const answer = await parts.ask({ nodeId: id, host, port }, ANSWER_MS).catch(() => undefined);
+      publish: () => this.#publishDescription(),
+      probe: async ({ id, host, port }) => {
+        const answer = await parts.probe({ nodeId: id, host, port }, ANSWER_MS).catch(() => undefined);
         return answer === undefined || answer.about === ''
           ? undefined
           : (JSON.parse(answer.about) as AboutCluster).progress;
@@ -180,7 +180,9 @@ export class MembershipChanges {
   get hasLedAlone(): boolean {
     const { id, directory } = this.#parts;
     const isSoleVoter = this.entries.every((member) => member.isVoter === (member.id === id));
-    return isSoleVoter && !directory.isUnverified && (!this.#standing.isHeld || directory.hasLedUnconfirmed === true);
+    return (
+      isSoleVoter && !directory.isUnverified && (!this.#epochStatus.isHeld || directory.hasLedUnconfirmed === true)
+    );
   }
 
   /** Permanently stops this node from leading and from probing its peers. */
@@ -189,9 +191,9 @@ export class MembershipChanges {
   }
 
   #adoptAnnounced(set: MemberSet): void {
-    this.#standing.announcedEpoch = set.epoch;
+    this.#epochStatus.announcedEpoch = set.epoch;
     this.#parts.directory.announcedEpoch = set.epoch;
-    this.#publishStanding();
+    this.#publishEpochStatus();
     this.#membership.adopt(set);
     const { id } = this.#parts;
     if (set.removed.includes(id))
@@ -200,8 +202,8 @@ export class MembershipChanges {
       );
   }
 
-  #publishStanding(): void {
-    this.#host.postEach(() => ({ kind: 'standing', standing: this.#standing }));
+  #publishEpochStatus(): void {
+    this.#host.postEach(() => ({ kind: 'epochStatus', epochStatus: this.#epochStatus }));
   }
 
   /**
@@ -229,7 +231,7 @@ export class MembershipChanges {
     return [...this.#membership.set.removed];
   }
 
-  get #own(): Told {
+  get #own(): ReportedProgress {
     return { shards: this.#membership.arrived, slots: this.#host.slots() };
   }
 
@@ -259,11 +261,11 @@ export class MembershipChanges {
     const standbys = [...named, ...list.filter(isStandby).map(({ id }) => id)];
     const timeLimitMs = resolveTimeout(timeout ?? this.#parts.timeoutMs);
     if (timeLimitMs < 0) throw invalidOption('timeout', timeout, 'a non-negative number of milliseconds');
-    const stranger = standbys.find((id) => wanted.every((member) => member.id !== id));
-    if (stranger !== undefined)
-      throw impossible(`Node ${stranger} is listed as a standby but not as a member. Add it to the members.`);
+    const nonMember = standbys.find((id) => wanted.every((member) => member.id !== id));
+    if (nonMember !== undefined)
+      throw impossible(`Node ${nonMember} is listed as a standby but not as a member. Add it to the members.`);
     const present = this.#membership.set;
-    const [old] = this.#parts.accord.before(CHANGES_LEVEL);
+    const [old] = this.#parts.features.before(CHANGES_LEVEL);
     if (old !== undefined)
       throw impossible(`Node ${old} runs a version that does not support this change. Upgrade every node first.`);
     const looked = await Promise.all(
@@ -310,7 +312,7 @@ export class MembershipChanges {
     const isThere = known !== undefined && known.host === host && known.port === port;
     if (isThere || id === this.#parts.id || removed.includes(id)) return wanted;
     const where = `Node ${id} at ${host}:${port}`;
-    const { hello } = await this.#ask({ nodeId: id, host, port }).catch((error: NoAnswer) => {
+    const { hello } = await this.#probe({ nodeId: id, host, port }).catch((error: NoAnswer) => {
       const remedy =
         known === undefined ? 'start it with join: true and the current members' : 'start it, or correct its address';
       throw impossible(`${where} does not answer (${error.message}): ${remedy}.`);
@@ -326,12 +328,12 @@ export class MembershipChanges {
   }
 
   /** Probes with one retry, because a node that was just added stops listening for a moment. */
-  #ask(target: Parameters<NodeMembersParts['ask']>[0]): Promise<ProbeResult> {
-    const { ask } = this.#parts;
-    return ask(target, ANSWER_MS).catch(async (error: NoAnswer) => {
+  #probe(target: Parameters<NodeMembersParts['probe']>[0]): Promise<ProbeResult> {
+    const { probe } = this.#parts;
+    return probe(target, ANSWER_MS).catch(async (error: NoAnswer) => {
       if (error.reason === 'slow') throw error;
       await delay(ASK_AGAIN_MS);
-      return await ask(target, ANSWER_MS);
+      return await probe(target, ANSWER_MS);
     });
   }
 
@@ -349,11 +351,11 @@ export class MembershipChanges {
 
   /** Applies a new member set. It is stored first, so that the next start finds it. */
   #adopt(set: MemberSet): void {
-    const { roster, accord, id } = this.#parts;
-    accord.follow(othersOf(set, id));
+    const { memberTable, features, id } = this.#parts;
+    features.follow(othersOf(set, id));
     // A shard that lags by an epoch may need the votes of departing members, even after a restart.
-    this.#note(set, roster.besides(set));
-    const { come, moved } = roster.adopt(set);
+    this.#note(set, memberTable.besides(set));
+    const { come, moved } = memberTable.adopt(set);
     for (const member of come) this.#link(member);
     for (const { place, host, port } of moved)
       this.#host.transport({ kind: 'address', memberIndex: place, host, port });

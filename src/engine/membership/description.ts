@@ -2,12 +2,12 @@
 import type { MemberSet } from '../../paxos/member-set.ts';
 import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
 import type { JoinedCluster, SeenPeer } from '../../storage/datadir/node-metadata.ts';
-import type { Told } from './progress.ts';
+import type { ReportedProgress } from './progress.ts';
 
 export interface AboutCluster extends JoinedCluster {
   set: MemberSet;
   /** The sender's progress in catching up during a membership change. */
-  progress?: Told;
+  progress?: ReportedProgress;
   /** The newest generation stamp that the sender has seen from each member, by node id. */
   seen?: Readonly<Record<string, SeenPeer>>;
   /** The records of excluded members that the sender has stored durably. Earlier versions omit the field. */

@@ -19,7 +19,7 @@ import { readJson } from '../../storage/datadir/files.ts';
 import { clusterIdOf } from '../../storage/datadir/node-directory.ts';
 import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
 import { MEMBERS_TO_REJOIN, type NodeFile, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
-import { makeAsk, serveProbes } from '../../transport/connection/probe.ts';
+import { createProber, serveProbes } from '../../transport/connection/probe.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import type { AboutCluster } from './description.ts';
 
@@ -31,7 +31,7 @@ const ASK_AGAIN_MS = 200;
  */
 const TURNS_MAX = 10;
 /** The identity in the probes of a node that has no directory yet. */
-const NOBODY = { clusterId: 0, incarnation: 0 };
+const NO_IDENTITY = { clusterId: 0, incarnation: 0 };
 
 type Open = (joined: JoinedCluster | undefined) => OpenedNodeDirectory;
 
@@ -47,9 +47,11 @@ export async function joinCluster(
   const path = join(config.directory ?? '', 'node.json');
   const stored = config.directory !== undefined && existsSync(path) ? readJson<NodeFile>(path) : undefined;
   // A node that is still waiting to be added has no stored member set to bring up to date.
-  const news = stored === undefined || directoryState(stored) === 'waiting' ? undefined : stored;
+  const established = stored === undefined || directoryState(stored) === 'waiting' ? undefined : stored;
   const found =
-    stored === undefined ? await findCluster(config, material) : news && (await findNews(config, material, news));
+    stored === undefined
+      ? await findCluster(config, material)
+      : established && (await findMissedChange(config, material, established));
   const directory = open(found);
   try {
     if (stored !== undefined && found !== undefined) directory.announcedEpoch = found.set.epoch;
@@ -68,16 +70,16 @@ export async function joinCluster(
  * Stores the exclusions that the members reported. This must happen before the first link is opened, or this node could
  * connect to an excluded node.
  */
-function inheritExclusions({ home, incarnation }: OpenedNodeDirectory, answers: readonly AboutCluster[]): void {
-  if (home !== undefined) new ExcludedMembers(home, incarnation).merge(exclusionsIn(answers));
+function inheritExclusions({ dataDir, incarnation }: OpenedNodeDirectory, answers: readonly AboutCluster[]): void {
+  if (dataDir !== undefined) new ExcludedMembers(dataDir, incarnation).merge(exclusionsIn(answers));
 }
 
 function exclusionsIn(answers: readonly AboutCluster[]): Exclusion[] {
   return answers.filter(({ clusterId }) => clusterId === answers[0].clusterId).flatMap((one) => one.exclusions ?? []);
 }
 
-export function storedExclusions({ home, incarnation }: OpenedNodeDirectory): readonly Exclusion[] {
-  return home === undefined ? [] : new ExcludedMembers(home, incarnation).shared;
+export function storedExclusions({ dataDir, incarnation }: OpenedNodeDirectory): readonly Exclusion[] {
+  return dataDir === undefined ? [] : new ExcludedMembers(dataDir, incarnation).shared;
 }
 
 /**
@@ -114,7 +116,7 @@ async function findCluster(
  * Looks for a membership change that this node missed, by probing the nodes that are in the settings but unknown to the
  * data directory. Returns a response only if it has a later epoch.
  */
-async function findNews(
+async function findMissedChange(
   config: NodeConfig,
   material: TlsCertificates | undefined,
   { clusterId, incarnation, memberIds, members: known }: NodeFile,
@@ -123,9 +125,9 @@ async function findNews(
   const unknown = config.members.filter(({ id }) => !ids.includes(id));
   // A directory in the first epoch opens with other members than its founders only if a member confirms a change. All
   // configured members are then probed, because the added ones may be down.
-  const needsNews = known === undefined && (unknown.length > 0 || config.members.length !== ids.length);
-  const members = needsNews ? config.members : unknown;
-  const [about] = await askMembers({ ...config, members }, material, { clusterId, incarnation });
+  const mayHaveMissedChange = known === undefined && (unknown.length > 0 || config.members.length !== ids.length);
+  const members = mayHaveMissedChange ? config.members : unknown;
+  const [about] = await probeMembers({ ...config, members }, material, { clusterId, incarnation });
   return about?.clusterId === clusterId && about.set.epoch > (known?.epoch ?? 1) ? about : undefined;
 }
 
@@ -146,7 +148,7 @@ function formerOf({ members, memberIds, addresses = {} }: NodeFile, { members: p
 async function awaitMembers(config: NodeConfig, material: TlsCertificates | undefined): Promise<AboutCluster[]> {
   const deadline = performance.now() + config.startTimeoutMs;
   while (performance.now() < deadline) {
-    const answers = await askMembers(config, material, NOBODY);
+    const answers = await probeMembers(config, material, NO_IDENTITY);
     if (answers.length > 0) return answers;
     await delay(ASK_AGAIN_MS);
   }
@@ -174,7 +176,7 @@ async function waitForPlace(
   );
   try {
     for (let turnsLeft = TURNS_MAX; ; ) {
-      const [newest, ...others] = await askMembers(config, material, directory);
+      const [newest, ...others] = await probeMembers(config, material, directory);
       if (newest !== undefined && isTaken(newest.set, id, incarnation)) {
         // A member that has not learned of the new node yet would refuse it and log a warning.
         const isHeard = others.every(({ set }) => set.epoch === newest.set.epoch);
@@ -206,16 +208,16 @@ function usedBefore(id: number): SynodError {
 }
 
 /** Probes the other members and returns their answers, newest epoch first. */
-async function askMembers(
+async function probeMembers(
   { id, shards, members, insecure, cluster, join: isJoining }: NodeConfig,
   material: TlsCertificates | undefined,
   self: { clusterId: number; incarnation: number },
 ): Promise<AboutCluster[]> {
-  const ask = makeAsk(material, insecure, { ...self, nodeId: id, bootCounter: 0, shards });
+  const probe = createProber(material, insecure, { ...self, nodeId: id, bootCounter: 0, shards });
   const others = members.filter((member) => member.id !== id).map((member) => ({ ...member, nodeId: member.id }));
-  const answers = await Promise.allSettled(others.map((member) => ask(member, ANSWER_MS)));
+  const answers = await Promise.allSettled(others.map((member) => probe(member, ANSWER_MS)));
   const memberIds = members.map((member) => member.id);
-  const told = answers.flatMap((answer): AboutCluster[] => {
+  const reports = answers.flatMap((answer): AboutCluster[] => {
     if (answer.status !== 'fulfilled') return [];
     const { hello, about } = answer.value;
     if (about !== '') return [JSON.parse(about) as AboutCluster];
@@ -226,5 +228,5 @@ async function askMembers(
       ? [{ clusterId: hello.clusterId, memberIds, shards: hello.shards, set: firstMembers(members) }]
       : [];
   });
-  return told.sort((a, b) => b.set.epoch - a.set.epoch);
+  return reports.sort((a, b) => b.set.epoch - a.set.epoch);
 }

@@ -21,11 +21,11 @@ export class MemberTable {
   constructor(
     set: MemberSet,
     id: number,
-    place: MemberIndex,
+    memberIndex: MemberIndex,
     hosting: Hosting & Pick<Topology, 'preferredNodes'>,
     former: readonly MemberEntry[] = [],
   ) {
-    const self = set.members.find((member) => member.id === id)?.place ?? place;
+    const self = set.members.find((member) => member.id === id)?.place ?? memberIndex;
     this.#nodeIds[self] = id;
     this.topology = { ...hosting, nodeIds: this.#nodeIds, hosted: [self], voters: this.#voters, isNode: true };
     this.adopt({ members: former });

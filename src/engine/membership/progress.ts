@@ -7,7 +7,7 @@ import type { MemberEntry } from '../../paxos/member-set.ts';
 const POLL_MS = 500;
 
 /** The progress that a node reports about itself. */
-export interface Told {
+export interface ReportedProgress {
   /** The number of the node's shards that have reached the newest epoch. */
   shards: number;
   /** The number of slots that the node knows to be chosen, summed over all shards. */
@@ -18,11 +18,11 @@ export interface ProgressPorts {
   id: number;
   isChanging(): boolean;
   members(): readonly MemberEntry[];
-  own(): Told;
+  own(): ReportedProgress;
   /** Updates this node's response to probes with the current result of `own()`. */
-  tell(): void;
+  publish(): void;
   /** Resolves with undefined if the member does not answer or its version reports no progress. */
-  ask(member: MemberEntry): Promise<Told | undefined>;
+  probe(member: MemberEntry): Promise<ReportedProgress | undefined>;
 }
 
 /** One member's progress in `status().members`. */
@@ -33,7 +33,7 @@ export interface Progress {
 
 export class ChangeProgress {
   readonly #ports: ProgressPorts;
-  readonly #reported = new Map<number, Told>();
+  readonly #reported = new Map<number, ReportedProgress>();
   readonly #timer: NodeJS.Timeout;
   #wasChanging = false;
 
@@ -47,10 +47,10 @@ export class ChangeProgress {
    * more after the change has ended locally, because other nodes may still be polling.
    */
   async look(): Promise<void> {
-    const { id, isChanging, members, tell, ask } = this.#ports;
-    const isToTell = isChanging() || this.#wasChanging;
+    const { id, isChanging, members, publish, probe } = this.#ports;
+    const shouldPublish = isChanging() || this.#wasChanging;
     this.#wasChanging = isChanging();
-    if (isToTell) tell();
+    if (shouldPublish) publish();
     if (!this.#wasChanging) {
       this.#reported.clear();
       return;
@@ -58,9 +58,9 @@ export class ChangeProgress {
     const others = members().filter((member) => member.id !== id);
     await Promise.all(
       others.map(async (member) => {
-        const told = await ask(member);
-        if (told === undefined) this.#reported.delete(member.id);
-        else this.#reported.set(member.id, told);
+        const reported = await probe(member);
+        if (reported === undefined) this.#reported.delete(member.id);
+        else this.#reported.set(member.id, reported);
       }),
     );
   }
@@ -72,10 +72,10 @@ export class ChangeProgress {
   of(id: number): Progress | undefined {
     if (!this.#ports.isChanging()) return undefined;
     const own = this.#ports.own();
-    const told = id === this.#ports.id ? own : this.#reported.get(id);
-    if (told === undefined) return undefined;
+    const reported = id === this.#ports.id ? own : this.#reported.get(id);
+    if (reported === undefined) return undefined;
     const most = Math.max(own.slots, ...[...this.#reported.values()].map(({ slots }) => slots));
-    return { shardsArrived: told.shards, slotsBehind: most - told.slots };
+    return { shardsArrived: reported.shards, slotsBehind: most - reported.slots };
   }
 
   close(): void {

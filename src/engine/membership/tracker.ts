@@ -146,7 +146,7 @@ export class MembershipTracker {
       );
     if (!wanted.some(({ isVoter }) => isVoter))
       return refuse('The new members include no voter. Name at least one voting member.');
-    const isUnderWay = present.wanted !== undefined && isAlike(present.wanted, wanted);
+    const isUnderWay = present.wanted !== undefined && hasSameVotingRights(present.wanted, wanted);
     // While learners catch up the voters have not changed, so any other target may replace the pending one.
     const replacesPending = present.wanted !== undefined && !isUnderWay;
     let next: MemberSet | undefined;
@@ -220,7 +220,7 @@ export class MembershipTracker {
     const request = this.#request;
     // A report about an earlier epoch does not answer the request.
     if (request === undefined || this.#newest.epoch < request.set.epoch) return;
-    const isOwn = isAlike(this.#newest.wanted ?? this.#newest.members, request.wanted);
+    const isOwn = hasSameVotingRights(this.#newest.wanted ?? this.#newest.members, request.wanted);
     if (isOwn && !this.isSettled) return;
     this.#request = undefined;
     if (isOwn) request.resolve();
@@ -229,7 +229,7 @@ export class MembershipTracker {
 }
 
 /** True if both lists have the same ids with the same voting rights. */
-function isAlike(
+function hasSameVotingRights(
   some: readonly Pick<MemberEntry, 'id' | 'isVoter'>[],
   others: readonly Pick<MemberEntry, 'id' | 'isVoter'>[],
 ): boolean {

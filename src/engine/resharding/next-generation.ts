@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { Slot } from '../../base/types.ts';
-import { homeOf, type StoredCluster, switchGeneration } from '../../storage/datadir/cluster-directory.ts';
+import { replicaDirectoryOf, type StoredCluster, switchGeneration } from '../../storage/datadir/cluster-directory.ts';
 import { makeDirectory, mintId, syncDirectory, unwritable } from '../../storage/datadir/files.ts';
 import { removeStages, shareStage, stageOf } from '../../storage/datadir/generation-switch.ts';
 import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
@@ -39,14 +39,14 @@ export interface GenerationChange {
 export async function changeGeneration(change: GenerationChange): Promise<void> {
   const { directory, old, shards, logs, progress } = change;
   const clusterId = mintId();
-  const homes = Array.from({ length: old.replicas }, (_, replica) => homeOf(directory, replica));
-  const [stage, ...others] = homes.map((home) => stageOf(home, clusterId));
+  const dataDirs = Array.from({ length: old.replicas }, (_, replica) => replicaDirectoryOf(directory, replica));
+  const [stage, ...others] = dataDirs.map((dataDir) => stageOf(dataDir, clusterId));
   const runner = new StepRunner(progress.tick);
   try {
     await runner.run(build(change, stage, clusterId));
     for (const other of others) await runner.run(shareStage(stage, other));
   } catch (error) {
-    if (change.isLocked()) homes.forEach(removeStages);
+    if (change.isLocked()) dataDirs.forEach(removeStages);
     throw asTyped(directory, error);
   }
   if (!change.isLocked())
@@ -72,7 +72,7 @@ function* build(change: GenerationChange, stage: string, clusterId: number): Gen
   // Switching to the new data frees the space of the old WALs. Each additional WAL needs space for its first segment,
   // or the resharded cluster cannot start.
   const logBytes = Math.max(0, logs - old.logs) * old.replicas * LOG_SEGMENT_BYTES;
-  checkDiskSpace(homeOf(directory, 0), imageBytes + logBytes, shards * old.replicas);
+  checkDiskSpace(replicaDirectoryOf(directory, 0), imageBytes + logBytes, shards * old.replicas);
   progress.begin('write');
   makeDirectory(stage);
   // Every new shard starts at the highest slot of any old shard. Slot numbers must never decrease, because a state
@@ -95,7 +95,7 @@ class OldSnapshot {
   readonly #path: string;
 
   constructor(change: GenerationChange, replica: number, group: number) {
-    const folder = join(homeOf(change.directory, replica), 'snapshots', `group-${group}`);
+    const folder = join(replicaDirectoryOf(change.directory, replica), 'snapshots', `group-${group}`);
     this.watermark = listSnapshots(folder).at(-1) ?? 0;
     this.#change = change;
     this.#group = group;

@@ -8,7 +8,7 @@
  */
 import { freemem } from 'node:os';
 import { isSameMachine, type MachineIdentity, machineLabel } from '../../api/machine-identity.ts';
-import { besideMark } from '../../machine/kv/protocol/layout.ts';
+import { sidecarPrefix } from '../../machine/kv/protocol/layout.ts';
 import { isMark } from '../../machine/kv/sidecar.ts';
 import { IMAGE_HEAD_BYTES, machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
@@ -150,7 +150,7 @@ export class Repartition {
     sessions[0] = this.#sessionSerial;
     yield new Uint8Array(sessions.buffer);
     if (this.#kv.isUsed) {
-      if (this.#owner.kind !== 'kv') yield besideMark();
+      if (this.#owner.kind !== 'kv') yield sidecarPrefix();
       yield* this.#kv.image(shard, this.#logTimeMs);
     }
     yield* own;

@@ -31,7 +31,7 @@ export class Inspections {
    * Registers a query to a worker and resolves with the reply. The `post` callback must send the query with the request
    * id that it receives.
    */
-  ask(slot: WorkerSlot, post: (requestId: number) => void): Promise<Inspection> {
+  request(slot: WorkerSlot, post: (requestId: number) => void): Promise<Inspection> {
     if (!slot.isUp) return Promise.reject(workerDown(slot));
     const requestId = this.#nextRequest++;
     return new Promise((resolve, reject) => {

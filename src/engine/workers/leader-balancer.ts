@@ -67,9 +67,9 @@ export class LeaderBalancer {
 
   /** Returns the settings for a worker that is starting. Later changes are sent to it as messages. */
   placeOf(replica: number, shard: GroupId): Place {
-    const place = this.#currentSettings(replica, shard);
-    this.#sent[replica][shard] = place;
-    return place;
+    const settings = this.#currentSettings(replica, shard);
+    this.#sent[replica][shard] = settings;
+    return settings;
   }
 
   /** Starts the timer, which runs until `end` is called. */
@@ -154,13 +154,13 @@ export class LeaderBalancer {
 
   #sendIfChanged(replica: number, shard: GroupId): void {
     const before = this.#sent[replica][shard];
-    const place = this.#currentSettings(replica, shard);
-    if (before?.mayLead === place.mayLead && before.preferredMember === place.preferredMember) return;
-    this.#sent[replica][shard] = place;
+    const settings = this.#currentSettings(replica, shard);
+    if (before?.mayLead === settings.mayLead && before.preferredMember === settings.preferredMember) return;
+    this.#sent[replica][shard] = settings;
     this.#ports?.post(replica, shard, {
       kind: 'leading',
       groupId: shard,
-      ...place,
+      ...settings,
       ...(this.#isGathered(shard) && { isUrgent: true }),
     });
   }

@@ -11,9 +11,9 @@ import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } f
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 import { Doorbell, type Waker } from '../../platform/memory/doorbell.ts';
 import {
-  WORKER_BEAT_WORD,
   WORKER_CONTROL_WORD,
   WORKER_DOORBELL_WORD,
+  WORKER_HEARTBEAT_WORD,
   WORKER_LOADED_WORD,
   WORKER_OWNER_WORD,
   WORKER_READY_WORD,
@@ -39,7 +39,7 @@ const SILENT_BEATS_WARN = 5;
 const HEAP_MB = 4096;
 
 /** The startup data that every task receives in addition to its own. */
-interface Birth {
+interface TaskStartupData {
   ownerEpoch: number;
   control: MessagePort;
 }
@@ -47,7 +47,7 @@ interface Birth {
 type ErrorMessage = { kind: 'error'; code: string; message: string };
 type ReadyOf<Message> = Extract<Message, { kind: 'ready' }>;
 
-export interface TaskOptions<Data extends Birth, Message extends { kind: string }> {
+export interface TaskOptions<Data extends TaskStartupData, Message extends { kind: string }> {
   /** The task's name as it appears at the start of error messages and warnings, such as `Worker 0 of replica 1`. */
   name: string;
   entry: URL;
@@ -61,7 +61,7 @@ export interface TaskOptions<Data extends Birth, Message extends { kind: string 
   silentBeatsMax: number;
   watchMs?: number | undefined;
   /** Returns the startup data without the epoch and the port. Called for every start. */
-  birthData(): Omit<Data, keyof Birth>;
+  startupData(): Omit<Data, keyof TaskStartupData>;
   /**
    * Called after the thread has exited. When it returns, no I/O that the thread started may still be in flight (rule
    * S22).
@@ -73,7 +73,7 @@ export interface TaskOptions<Data extends Birth, Message extends { kind: string 
   onWarning(text: string): void;
 }
 
-export class SupervisedTask<Data extends Birth, Message extends { kind: string }> {
+export class SupervisedTask<Data extends TaskStartupData, Message extends { kind: string }> {
   readonly words: Int32Array;
   readonly doorbell: Doorbell;
   /** Counts the launches of the task, and so identifies the current one. It is unrelated to membership epochs. */
@@ -96,7 +96,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
   /** Fails the launch in progress. It is set only while a launch waits for the task's 'ready' message. */
   #failStart: ((error: unknown) => void) | undefined;
   #upSince = Number.NEGATIVE_INFINITY;
-  #beat = 0;
+  #heartbeat = 0;
   #silentBeats = 0;
   #isClosing = false;
 
@@ -116,7 +116,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     });
     this.#pool.on('error', (error) => this.#onPoolError(error));
     this.#pool.on('workerCreate', () => this.#noteThreads());
-    this.#watch = setInterval(() => this.#checkBeat(), options.watchMs ?? WATCH_MS);
+    this.#watch = setInterval(() => this.#checkHeartbeat(), options.watchMs ?? WATCH_MS);
     this.#watch.unref();
   }
 
@@ -138,7 +138,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     Atomics.store(this.words, WORKER_THREAD_ID_WORD, 0);
     Atomics.store(this.words, WORKER_LOADED_WORD, 0);
     Atomics.store(this.words, WORKER_READY_WORD, 0);
-    const data = { ...this.#options.birthData(), ownerEpoch: this.epoch, control: port2 };
+    const data = { ...this.#options.startupData(), ownerEpoch: this.epoch, control: port2 };
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => reject(this.#lateStart()), this.#options.startTimeoutMs);
       const settle = (error?: unknown): void => {
@@ -291,11 +291,11 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
   }
 
   /** Warns about a thread whose event loop has stalled, and later terminates it. */
-  #checkBeat(): void {
+  #checkHeartbeat(): void {
     const { name, silentBeatsMax, onWarning, watchMs = WATCH_MS } = this.#options;
-    const beat = Atomics.load(this.words, WORKER_BEAT_WORD);
-    this.#silentBeats = this.isUp && beat === this.#beat ? this.#silentBeats + 1 : 0;
-    this.#beat = beat;
+    const heartbeat = Atomics.load(this.words, WORKER_HEARTBEAT_WORD);
+    this.#silentBeats = this.isUp && heartbeat === this.#heartbeat ? this.#silentBeats + 1 : 0;
+    this.#heartbeat = heartbeat;
     if (this.#silentBeats === SILENT_BEATS_WARN) {
       onWarning(`${name} has made no progress for ${(SILENT_BEATS_WARN * watchMs) / 1000} s`);
     }

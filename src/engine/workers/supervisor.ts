@@ -39,7 +39,7 @@ export class WorkerSlot extends SupervisedTask<WorkerData, WorkerMessage> {
   }
 
   /** Terminates the worker's thread, so that the restarted worker reads the data directory again. */
-  beginAnew(): Promise<void> {
+  restart(): Promise<void> {
     this.#outdated = this.epoch;
     return this.terminate();
   }
@@ -48,7 +48,7 @@ export class WorkerSlot extends SupervisedTask<WorkerData, WorkerMessage> {
 export interface SupervisorOptions {
   entry: URL;
   /** Returns a worker's startup data without the epoch and the port. */
-  birthData(replica: number, worker: number): Omit<WorkerData, 'ownerEpoch' | 'control'>;
+  startupData(replica: number, worker: number): Omit<WorkerData, 'ownerEpoch' | 'control'>;
   wakerOf(block: SharedArrayBuffer): Waker;
   startTimeoutMs: number;
   /** Closes a dead worker's WALs. None of the worker's writes may still be in flight when this returns (rule S22). */
@@ -74,7 +74,7 @@ export class Supervisor {
           startTimeoutMs: options.startTimeoutMs,
           suspect: 'its log directory',
           silentBeatsMax: WORKER_SILENT_BEATS,
-          birthData: () => options.birthData(replica, worker),
+          startupData: () => options.startupData(replica, worker),
           cleanUp: () => options.closeLog(replica, worker),
           onMessage: (message) => options.onMessage(slot, message),
           onUp: () => options.onUp(slot),
@@ -107,7 +107,7 @@ export class Supervisor {
 export interface TransportHostOptions
   extends Pick<
     TaskOptions<TransportData, TransportMessage>,
-    'entry' | 'block' | 'startTimeoutMs' | 'birthData' | 'onMessage' | 'onWarning' | 'watchMs'
+    'entry' | 'block' | 'startTimeoutMs' | 'startupData' | 'onMessage' | 'onWarning' | 'watchMs'
   > {
   linkStatus: SharedArrayBuffer;
   members: number;

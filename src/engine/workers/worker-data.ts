@@ -17,7 +17,7 @@ import { groupsOfLog, isWhole, type Topology, workerOfGroup } from './topology.t
 export interface WorkerDirectories extends ReplicaDirectories {
   /** The node ids of the first epoch's members, if membership has changed since. Empty if the replica joined later. */
   firstMembers?: readonly number[];
-  standing?(): WorkerData['standing'];
+  epochStatus?(): WorkerData['epochStatus'];
 }
 
 /** Returns the lanes that are currently open. */
@@ -26,15 +26,15 @@ type LanesOf = (replica: number, group: number) => LaneData[];
 export class WorkerDataFactory {
   readonly config: CommonConfig;
   readonly topology: Topology;
-  readonly homes: WorkerDirectories;
+  readonly directories: WorkerDirectories;
   readonly memory: SharedMemory;
   readonly leading: LeaderBalancer;
   machine: MachineDeployment | undefined;
 
-  constructor(config: CommonConfig, topology: Topology, homes: WorkerDirectories) {
+  constructor(config: CommonConfig, topology: Topology, directories: WorkerDirectories) {
     this.config = config;
     this.topology = topology;
-    this.homes = homes;
+    this.directories = directories;
     this.memory = new SharedMemory(config, topology);
     this.leading = new LeaderBalancer(config, topology, this.memory.status);
   }
@@ -47,15 +47,15 @@ export class WorkerDataFactory {
       memberIndex: hosted[replica],
       laneReplica: replica,
       forwards: !isWhole(this.topology),
-      memberNodeIds: [...(this.homes.firstMembers ?? nodeIds)],
+      memberNodeIds: [...(this.directories.firstMembers ?? nodeIds)],
       memberCount: voters.length,
-      standing: this.homes.standing?.(),
+      epochStatus: this.directories.epochStatus?.(),
       shards: config.shards,
       block,
       clientDoorbell: this.memory.clientDoorbell,
       logs: logs.map((memory) => this.#log(replica, memory, lanesOf)),
       snapshots: {
-        directory: this.homes.snapshotDirectory(replica),
+        directory: this.directories.snapshotDirectory(replica),
         everyBytes: config.snapshotLogBytes,
         everyMs: config.snapshotIntervalMs,
         kept: config.snapshotsKept,
@@ -63,7 +63,7 @@ export class WorkerDataFactory {
         turn: { block: this.memory.snapshotTurn, worker: replica * workers + worker },
       },
       peers: this.memory.peersOf(replica, worker),
-      lock: this.homes.lock,
+      lock: this.directories.lock,
       votePayload: this.leading.payload,
       machine: config.machine,
       machineSetup: this.machine?.setup,
@@ -110,14 +110,14 @@ export class WorkerDataFactory {
       log: {
         ...memory,
         logNumber,
-        directory: this.homes.logDirectory(replica, logNumber),
+        directory: this.directories.logDirectory(replica, logNumber),
         durability: this.config.durability,
-        clusterId: this.homes.clusterId,
+        clusterId: this.directories.clusterId,
         nodeId: nodeIds[hosted[replica]],
-        hasLostState: this.homes.hasLostState(replica),
-        isUnverified: this.homes.isUnverified(replica),
-        isRolledBack: this.homes.isRolledBack?.(replica) === true,
-        end: this.homes.endOf(replica, logNumber),
+        hasLostState: this.directories.hasLostState(replica),
+        isUnverified: this.directories.isUnverified(replica),
+        isRolledBack: this.directories.isRolledBack?.(replica) === true,
+        end: this.directories.endOf(replica, logNumber),
       },
       groups: groupsOfLog(logNumber, logs, this.config.shards).map((groupId) => ({
         groupId,

@@ -40,9 +40,9 @@ export function* bumpRevisions(machine: string, chunks: Iterable<Uint8Array>, le
   if (machine === 'audit') for (let i = 0; i < AUDIT_CHUNKS; i++) yield present(next());
   if (machine !== 'kv' && machine !== 'audit') {
     const first = next();
-    const isBeside = first !== undefined && isMark(first);
+    const isSidecar = first !== undefined && isMark(first);
     if (first !== undefined) yield first;
-    if (!isBeside) {
+    if (!isSidecar) {
       for (let chunk = next(); chunk !== undefined; chunk = next()) yield chunk;
       return;
     }

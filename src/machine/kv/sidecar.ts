@@ -13,7 +13,7 @@
 import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
 import { createMachine as createKv } from './builtin.ts';
 import { kvImageChunks } from './image-chunks.ts';
-import { BESIDE_MARK_BYTES, besideMark } from './protocol/layout.ts';
+import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from './protocol/layout.ts';
 import { isMarked, KV_OPCODES_END, skipMark } from './protocol/sidecar-mark.ts';
 
 /** A store-backed machine keeps its state in the kv machine. */
@@ -24,7 +24,7 @@ let emptyKv: StateMachine | undefined;
 
 export class KvSidecar implements StateMachine {
   readonly own: StateMachine;
-  readonly mark = besideMark();
+  readonly mark = sidecarPrefix();
   readonly usesCalendar: boolean;
   readonly declared: StateMachine['declared'];
   readonly #options: MachineOptions;
@@ -138,7 +138,7 @@ export class KvSidecar implements StateMachine {
   #prefetchOwn(words: Int32Array, payloads: Int32Array, count: number): void {
     let own = 0;
     for (let i = 0; i < count; i++) {
-      if (isMarked(words, payloads[i], BESIDE_MARK_BYTES)) continue;
+      if (isMarked(words, payloads[i], SIDECAR_PREFIX_BYTES)) continue;
       payloads[own] = payloads[i];
       own += 1;
     }
@@ -225,7 +225,7 @@ function supportsTimers(own: StateMachine): boolean {
 
 /** True for the first chunk of an image that includes a kv machine. */
 export function isMark(chunk: Uint8Array): boolean {
-  return chunk.length === BESIDE_MARK_BYTES && isMarked(new Int32Array(chunk.slice().buffer), 0, chunk.length);
+  return chunk.length === SIDECAR_PREFIX_BYTES && isMarked(new Int32Array(chunk.slice().buffer), 0, chunk.length);
 }
 
 /**
@@ -236,7 +236,7 @@ function* bothImages(kv: StateMachine, own: Pick<StateMachine, 'snapshot'>): Gen
   const images = [kv, own].map((machine) => machine.snapshot()[Symbol.iterator]());
   try {
     const firsts = images.map((image) => image.next());
-    yield besideMark();
+    yield sidecarPrefix();
     for (let i = 0; i < images.length; i++) {
       for (let next = firsts[i]; next?.done === false; next = images[i]?.next()) yield next.value;
     }

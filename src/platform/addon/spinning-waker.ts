@@ -13,7 +13,7 @@ import type { NativeBinding } from './binding.ts';
 import { NativeWaker } from './memory.ts';
 
 /** The results of the addon's `spin`. */
-export const SPIN_RUNG = 0;
+export const SPIN_SIGNALED = 0;
 export const SPIN_IN_VAIN = 1;
 export const SPIN_DISPLACED = 2;
 
@@ -56,7 +56,7 @@ export class Spinner {
       return false;
     }
     const result = this.#binding.spin(this.#id, word, expected, this.spinUs);
-    if (result === SPIN_RUNG) {
+    if (result === SPIN_SIGNALED) {
       this.#inVainSkips >>= 1;
       this.#displacedSkips -= Math.ceil(this.#displacedSkips / DISPLACED_GROWTH);
     } else if (result === SPIN_IN_VAIN) {
@@ -66,7 +66,7 @@ export class Spinner {
       this.#skips = this.#displacedSkips;
       this.#displacedSkips = Math.min(DISPLACED_GROWTH * (this.#displacedSkips + 1), DISPLACED_SKIPS_MAX);
     }
-    return result === SPIN_RUNG;
+    return result === SPIN_SIGNALED;
   }
 }
 

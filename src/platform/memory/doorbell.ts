@@ -108,7 +108,7 @@ export class Sleeper {
   }
 
   /** Ends an asynchronous wait from the sleeper's own thread. */
-  rouse(): void {
+  cancelWait(): void {
     if (Atomics.load(this.words, this.word) !== DOORBELL_ASLEEP) return;
     this.cancel();
     this.waker.wake(this.word);

@@ -191,7 +191,7 @@ export const DOORBELL_WORDS = LINE_WORDS;
  * The index of a change counter that is stored after the application thread's doorbell word. A worker increments it
  * whenever it changes a field of a group's status block other than the statistics.
  */
-export const CLIENT_NEWS_WORD = 1;
+export const CLIENT_CHANGE_COUNTER_WORD = 1;
 export const DOORBELL_AWAKE = 0;
 export const DOORBELL_ASLEEP = 1;
 
@@ -203,7 +203,7 @@ export const DOORBELL_ASLEEP = 1;
  *   8  BEHIND   a worker increments it while its WAL outruns its snapshots
  */
 export const SNAPSHOT_TURN_HOLDER_WORD = 0;
-export const SNAPSHOT_TURN_BEAT_WORD = 1;
+export const SNAPSHOT_PERMIT_PROGRESS_WORD = 1;
 export const SNAPSHOT_TURN_BEHIND_WORD = 2;
 export const SNAPSHOT_TURN_BYTES = 12;
 
@@ -255,7 +255,7 @@ export const STATUS_CHANGE_WORD = 21;
 export const STATUS_LOG_STATE_WORD = 22;
 export const STATUS_FLUSH_US_WORD = 23;
 export const STATUS_LOG_KEPT_WORD = 24;
-export const STATUS_CROWDED_WORD = 26;
+export const STATUS_STATE_FULL_WORD = 26;
 /**
  * This word is 1 while a client's watch waits for the next slot to be applied. The watch sets it, and the worker clears
  * it and wakes the waiters.
@@ -303,7 +303,7 @@ export const GROUP_ERROR_MACHINE = 1;
 export const GROUP_ERROR_NONDETERMINISTIC = 2;
 export const GROUP_ERROR_INVARIANT = 3;
 export const GROUP_ERROR_LOG = 4;
-export const LOG_SOUND = 0;
+export const LOG_HEALTHY = 0;
 /** The WAL has no space for values. Hard state, such as promises, can still be written. */
 export const LOG_FULL = 1;
 /** This replica's WAL is much slower than those of the other members. */
@@ -334,7 +334,7 @@ export const LOG_FAILED = 3;
 export const WORKER_DOORBELL_WORD = 0;
 export const WORKER_STOP_WORD = LINE_WORDS;
 export const WORKER_CONTROL_WORD = LINE_WORDS + 1;
-export const WORKER_BEAT_WORD = 2 * LINE_WORDS;
+export const WORKER_HEARTBEAT_WORD = 2 * LINE_WORDS;
 export const WORKER_THREAD_ID_WORD = 2 * LINE_WORDS + 1;
 export const WORKER_OWNER_WORD = 2 * LINE_WORDS + 2;
 export const WORKER_READY_WORD = 2 * LINE_WORDS + 3;

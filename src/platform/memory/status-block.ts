@@ -8,7 +8,7 @@ import { assert } from '../../base/assert.ts';
 import { loadNumber, storeNumber } from './counters.ts';
 import {
   LOG_FAILED,
-  LOG_SOUND,
+  LOG_HEALTHY,
   ROLE_REMOVED,
   ROLE_STARTING,
   ROLE_STOPPED,
@@ -18,7 +18,6 @@ import {
   STATUS_CHANGE_WORD,
   STATUS_COMMANDS_WORD,
   STATUS_COMMIT_WORD,
-  STATUS_CROWDED_WORD,
   STATUS_DIGEST_WORD,
   STATUS_ELECTIONS_WORD,
   STATUS_ERROR_MEMBER_WORD,
@@ -38,6 +37,7 @@ import {
   STATUS_REASON_WORD,
   STATUS_ROLE_WORD,
   STATUS_SNAPSHOT_WORD,
+  STATUS_STATE_FULL_WORD,
   STATUS_WATCHED_WORD,
   STATUS_WINDOW_WORD,
   STATUS_WORDS,
@@ -123,14 +123,14 @@ export class StatusWriter {
 
   /** Sets the state of the worker's log, one of LOG_*. */
   setLogState(state: number): void {
-    assert(state >= LOG_SOUND && state <= LOG_FAILED, 'no such state of a log');
+    assert(state >= LOG_HEALTHY && state <= LOG_FAILED, 'no such state of a log');
     Atomics.store(this.words, STATUS_LOG_STATE_WORD, state);
   }
 
   /** Sets whether the machine is almost out of memory. Returns true if the value changed. */
   setStateFull(isStateFull: boolean): boolean {
     const word = isStateFull ? 1 : 0;
-    return Atomics.exchange(this.words, STATUS_CROWDED_WORD, word) !== word;
+    return Atomics.exchange(this.words, STATUS_STATE_FULL_WORD, word) !== word;
   }
 
   setFlushUs(us: number): void {
@@ -179,7 +179,7 @@ export class StatusWriter {
 
   /** Resets the error, leader and role for a replacement worker. Counters and serials are kept. */
   clear(): void {
-    Atomics.store(this.words, STATUS_LOG_STATE_WORD, LOG_SOUND);
+    Atomics.store(this.words, STATUS_LOG_STATE_WORD, LOG_HEALTHY);
     Atomics.store(this.words, STATUS_ERROR_WORD, 0);
     Atomics.store(this.words, STATUS_LEADER_HINT_WORD, 0);
     Atomics.store(this.words, STATUS_ROLE_WORD, ROLE_STARTING);
@@ -202,7 +202,7 @@ export class StatusReader {
   }
 
   get isStateFull(): boolean {
-    return Atomics.load(this.words, STATUS_CROWDED_WORD) === 1;
+    return Atomics.load(this.words, STATUS_STATE_FULL_WORD) === 1;
   }
 
   get leadership(): number {

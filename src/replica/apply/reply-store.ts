@@ -42,7 +42,7 @@ const CURSOR_NUMBER = 2;
 const WANTED = 3;
 
 /** The lane server that delivers a session's replies, or that may have to if this replica becomes the leader. */
-export interface ReplyKeeper {
+export interface ReplyOwner {
   /** The lowest request number whose reply the client has not received. */
   readonly wantedNumber: number;
   /** Called before the oldest reply is evicted, if the client has not received it. */
@@ -51,7 +51,7 @@ export interface ReplyKeeper {
 
 export class ReplyStore {
   /** The lane server that saves undelivered replies before they are evicted. This field is not replicated. */
-  keeper: ReplyKeeper | undefined;
+  owner: ReplyOwner | undefined;
   bytes = new Uint8Array(CAPACITY_MIN);
   words = new Int32Array(this.bytes.buffer);
   readonly #numbers = new Float64Array(4);
@@ -64,7 +64,7 @@ export class ReplyStore {
 
   /** Empties the store for a new session whose first number is 1. */
   reset(): void {
-    this.keeper = undefined;
+    this.owner = undefined;
     // Shrink the ring to its initial size. Eviction depends on the capacity, which must match that of a replica that
     // restored a snapshot and therefore allocates a new store for this session.
     this.bytes = new Uint8Array(CAPACITY_MIN);
@@ -181,16 +181,16 @@ export class ReplyStore {
 
   /** True if the client has not received all replies below `end`. */
   #isWanted(end: number): boolean {
-    const { keeper } = this;
-    if (keeper === undefined || this.#numbers[WANTED] >= end) return false;
-    this.#numbers[WANTED] = keeper.wantedNumber;
+    const { owner } = this;
+    if (owner === undefined || this.#numbers[WANTED] >= end) return false;
+    this.#numbers[WANTED] = owner.wantedNumber;
     return this.#numbers[WANTED] < end;
   }
 
   #evict(): void {
     assert(this.#numbers[OLDEST] < this.#numbers[NEXT], 'there is a reply to evict');
     const oldest = this.#numbers[OLDEST];
-    if (this.#isWanted(oldest + 1)) this.keeper?.keep(this);
+    if (this.#isWanted(oldest + 1)) this.owner?.keep(this);
     const size = this.#sizeAt(this.#head);
     this.#head = this.#after(this.#head);
     this.#used -= size;

@@ -102,7 +102,7 @@ export class SessionTable {
       this.#refused.add(nonceLow, nonceHigh);
       return -1;
     }
-    this.#nameAnew(index);
+    this.#assignNewId(index);
     this.#attempts.fill(0, ATTEMPT_WORDS * index, ATTEMPT_WORDS * (index + 1));
     this.#setAttempt(index, nonceLow, nonceHigh);
     this.#nonceLow[index] = nonceLow;
@@ -125,7 +125,7 @@ export class SessionTable {
     return index < 0 ? 0 : (serial << SESSION_INDEX_BITS) | index;
   }
 
-  #nameAnew(index: number): void {
+  #assignNewId(index: number): void {
     let id = 0;
     do {
       this.#serial = this.#serial === SERIAL_MAX ? 1 : this.#serial + 1;
@@ -167,10 +167,10 @@ export class SessionTable {
       return this.ids[index];
     const before = this.ids[index];
     this.noteUnknown(before);
-    this.#nameAnew(index);
+    this.#assignNewId(index);
     // Detach the lane of the session's previous owner. Request numbers continue after a resume, so that lane would
     // mistake later replies for its own.
-    this.replies(index).keeper = undefined;
+    this.replies(index).owner = undefined;
     this.#setAttempt(index, attemptLow, attemptHigh);
     this.#usedMs[index] = logTimeMs;
     if (CONTRACTS) ensures(this.lookup(before) < 0, 'E4: the id of before is unknown');

@@ -157,7 +157,7 @@ export class GroupDriver {
     decodeFrame(words, offset >> 2, this.#self, message);
     const kind = message[M_KIND];
     if ((kind >= SNAPSHOT_OFFER && kind < READ_INDEX) || kind === CHANGE) {
-      this.replica.rest.recordActivity();
+      this.replica.quiescence.recordActivity();
       if (kind === FORWARD) this.onForward(message, bytes, offset + FRAME_HEADER_BYTES);
       else if (kind === CHANGE) this.onChange(message, bytes, offset + FRAME_HEADER_BYTES);
       else this.onSnapshotFrame(message, bytes, offset + FRAME_HEADER_BYTES);
@@ -200,8 +200,8 @@ export class GroupDriver {
   }
 
   /** Requests a read index from the leader for the waiting reads. Returns the request's serial number. */
-  askReadIndex(mode: number): number {
-    const serial = this.replica.askReadIndex(mode);
+  requestReadIndex(mode: number): number {
+    const serial = this.replica.requestReadIndex(mode);
     this.#drain();
     return serial;
   }

@@ -147,7 +147,7 @@ export class FrameSender {
     else if (kind === HEARTBEAT_REPLY) this.#compareDigest(message, isLeader ? observer : undefined);
     if (kind !== ACCEPTED && kind !== HEARTBEAT_REPLY) return true;
     if (((this.#diverged >>> message[M_FROM]) & 1) === 1) return false;
-    if (isLeader && kind === ACCEPTED) this.#quorumWakeup.hear(message, this.#applied.replica.state);
+    if (isLeader && kind === ACCEPTED) this.#quorumWakeup.recordVote(message, this.#applied.replica.state);
     return true;
   }
 

@@ -32,7 +32,7 @@ export class QuorumWakeup {
    * Notes the sender of an ACCEPTED message if its vote is for a slot that is not chosen yet. Call this before the
    * Paxos core handles the message.
    */
-  hear(accepted: Float64Array, state: QuorumWakeupState): void {
+  recordVote(accepted: Float64Array, state: QuorumWakeupState): void {
     if (accepted[ACCEPTED_END] > state.commitWatermark) this.#needed |= 1 << accepted[M_FROM];
   }
 
@@ -42,9 +42,10 @@ export class QuorumWakeup {
   spare(accept: Float64Array, state: QuorumWakeupState): number {
     const { configuration, tick } = state;
     const needed = this.#needed;
-    const isLone = accept[M_SLOT] === state.commitWatermark && bytesOfValue(accept[M_VALUE_LENGTH]) <= SPARED_BYTES_MAX;
+    const isOnlyInFlight =
+      accept[M_SLOT] === state.commitWatermark && bytesOfValue(accept[M_VALUE_LENGTH]) <= SPARED_BYTES_MAX;
     const isRecent = tick === this.#tick && this.#slots < SPARED_SLOTS_MAX;
-    const maySpare = isLone && isRecent && configuration.quorums.isAcceptQuorum(needed | state.selfBit);
+    const maySpare = isOnlyInFlight && isRecent && configuration.quorums.isAcceptQuorum(needed | state.selfBit);
     this.#needed = 0;
     this.#tick = tick;
     this.#slots = maySpare ? this.#slots + 1 : 0;

@@ -47,7 +47,7 @@ export class ReconfigurationRequest {
    * forwarded to that leader.
    */
   want(set: MemberSet, isAsking: boolean): void {
-    this.#driver.replica.rest.recordActivity();
+    this.#driver.replica.quiescence.recordActivity();
     this.#wanted = set;
     this.#value = encodeMembers(set);
     this.#isAsking = isAsking;
@@ -76,7 +76,7 @@ export class ReconfigurationRequest {
       return 0;
     }
     if (state.configuration.epoch !== set.epoch - 1) return 0;
-    if (!isLeader) return this.#isAsking ? this.#ask() : 0;
+    if (!isLeader) return this.#isAsking ? this.#request() : 0;
     return this.#isDue(set) && this.#driver.border.propose(this.#value) ? 1 : 0;
   }
 
@@ -89,9 +89,9 @@ export class ReconfigurationRequest {
     const { state, catchUp, epochs } = this.#driver.replica;
     const { quorums } = state.configuration;
     const voters = members.filter(({ isVoter }) => isVoter);
-    const isNear = (place: number): boolean =>
-      ((quorums.voters >>> place) & 1) === 1 ||
-      (epochs.isFit(place) && catchUp.commitOf(place) + ACCEPTOR_WINDOW_SLOTS / 2 >= state.commitWatermark);
+    const isNear = (memberIndex: number): boolean =>
+      ((quorums.voters >>> memberIndex) & 1) === 1 ||
+      (epochs.isFit(memberIndex) && catchUp.commitOf(memberIndex) + ACCEPTOR_WINDOW_SLOTS / 2 >= state.commitWatermark);
     const near = voters.filter(({ place }) => isNear(place));
     const ready = near.filter(({ place }) => epochs.isFit(place));
     const isFollowing = this.#driver.groupId > 0;
@@ -99,9 +99,9 @@ export class ReconfigurationRequest {
     return ready.length >= majority(voters.length) && awaited.every(({ place }) => isNear(place));
   }
 
-  #ask(): number {
+  #request(): number {
     const { state } = this.#driver.replica;
-    const leader = state.wayToLeader;
+    const leader = state.nextHopToLeader;
     if (leader < 0 || state.tick - this.#askTick < ASK_TICKS) return 0;
     this.#askTick = state.tick;
     const value = this.#value;

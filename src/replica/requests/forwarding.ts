@@ -97,7 +97,7 @@ export class Forwarding {
    */
   attend(taps: readonly LaneServer[]): void {
     const { state, isLeader } = this.#driver.replica;
-    const leader = isLeader ? -1 : state.wayToLeader;
+    const leader = isLeader ? -1 : state.nextHopToLeader;
     if (isLeader === this.#wasLeader && leader === this.#leader && state.promisedBallot === this.#served[BALLOT])
       return;
     if (isLeader) for (let i = 0; i < this.sources.length; i++) (this.sources[i] as ForwardQueue).clear();

@@ -35,7 +35,7 @@ import {
   TYPE_ROUTE,
 } from '../../platform/memory/layout.ts';
 import { RingProducer } from '../../platform/memory/ring.ts';
-import type { ReplyKeeper, ReplyStore } from '../apply/reply-store.ts';
+import type { ReplyOwner, ReplyStore } from '../apply/reply-store.ts';
 import type { SessionTable } from '../apply/session-table.ts';
 import { ReplyOverflow } from './reply-overflow.ts';
 
@@ -46,7 +46,7 @@ const RUN_BYTES_MAX = 1 << 16;
 /** The size of the reply that opens a session: its id, a zero word and the last applied number. */
 const OPENED_BYTES = 16;
 
-export class LaneServer implements ReplyKeeper {
+export class LaneServer implements ReplyOwner {
   readonly laneId: number;
   readonly reader: LaneReader;
   readonly completions: RingProducer;
@@ -173,7 +173,7 @@ export class LaneServer implements ReplyKeeper {
   attend(sessions: SessionTable): void {
     if (this.#held.end !== 0) this.#held.settle(this.wantedNumber);
     const index = sessions.lookup(this.reader.session);
-    if (index >= 0) sessions.replies(index).keeper = this;
+    if (index >= 0) sessions.replies(index).owner = this;
   }
 
   /**
@@ -183,7 +183,7 @@ export class LaneServer implements ReplyKeeper {
   leave(sessions: SessionTable): void {
     this.#held.clear();
     const index = sessions.lookup(this.reader.session);
-    if (index >= 0 && sessions.replies(index).keeper === this) sessions.replies(index).keeper = undefined;
+    if (index >= 0 && sessions.replies(index).owner === this) sessions.replies(index).owner = undefined;
   }
 
   /**

@@ -196,7 +196,7 @@ export class ReadQueue {
       this.#index[0] = this.tap.reader.floor;
       this.#waits = FOR_NOTHING;
     } else if (!replica.isLeader) {
-      this.#serial[0] = driver.askReadIndex(this.#mode);
+      this.#serial[0] = driver.requestReadIndex(this.#mode);
       this.#waits = FOR_ANSWER;
     } else {
       this.#index[0] = replica.readIndex;

@@ -3,7 +3,7 @@
  * peers.
  *
  *   start:   newest usable snapshot ──▶ machine, sessions ──▶ replay of the later log
- *   running: WAL growth since the last one ──▶ taker;   SNAPSHOT_* frames ──▶ sender, receiver
+ *   running: WAL growth since the last one ──▶ writer;   SNAPSHOT_* frames ──▶ sender, receiver
  */
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -58,7 +58,7 @@ const HELD_SNAPSHOTS = 2;
 
 export interface GroupSnapshotsOptions {
   driver: GroupDriver;
-  medium: SnapshotStore;
+  store: SnapshotStore;
   /** Receives the outcome of publishing a snapshot. */
   settle?(id: number, failure: string): void;
   clusterId: number;
@@ -78,7 +78,7 @@ export interface GroupSnapshotsOptions {
    * Once the WAL reaches this size, truncation is no longer deferred for lagging members. The other limits measure
    * growth, so a WAL that is full and has stopped growing would never reach them.
    */
-  crowdedBytes?: number;
+  forceTruncationBytes?: number;
   /** Reports the progress of restoring the machine at startup. */
   onRestoring?(bytes: number, total: number): void;
   everyMs: number;
@@ -98,7 +98,7 @@ export interface GroupSnapshotsOptions {
 
 export class SnapshotManager {
   readonly driver: GroupDriver;
-  readonly taker: SnapshotWriter;
+  readonly writer: SnapshotWriter;
   readonly receiver: SnapshotReceiver;
   readonly sender: SnapshotSender;
   /**
@@ -121,7 +121,7 @@ export class SnapshotManager {
   #soughtMember = -1;
 
   constructor(options: GroupSnapshotsOptions) {
-    const { driver, medium, clusterId, crc, transport, bulk, turn, everyMs, prng } = options;
+    const { driver, store, clusterId, crc, transport, bulk, turn, everyMs, prng } = options;
     this.#options = options;
     this.driver = driver;
     this.#schedule = new SnapshotSchedule({
@@ -130,21 +130,21 @@ export class SnapshotManager {
       self: driver.replica.state.configuration.self,
       prng,
     });
-    this.taker = new SnapshotWriter(driver, medium, clusterId, crc, options.kept);
+    this.writer = new SnapshotWriter(driver, store, clusterId, crc, options.kept);
     const onDamaged = (): void => {
-      this.taker.withdraw();
-      this.ask();
+      this.writer.withdraw();
+      this.request();
     };
     const { partBytes } = options;
-    this.sender = new SnapshotSender({ driver, medium, transport, bulk, turn, partBytes, onDamaged });
+    this.sender = new SnapshotSender({ driver, store, transport, bulk, turn, partBytes, onDamaged });
     this.receiver = new SnapshotReceiver({
       driver,
-      medium,
+      store,
       clusterId,
       crc,
-      ask: (to, watermark, offset, wish) => this.sender.ask(to, watermark, offset, wish),
-      onInstall: () => this.taker.abandon(),
-      onDamaged: () => this.taker.withdraw(),
+      sendFetch: (to, watermark, offset, wish) => this.sender.sendFetch(to, watermark, offset, wish),
+      onInstall: () => this.writer.abandon(),
+      onDamaged: () => this.writer.withdraw(),
     });
     driver.onSnapshotFrame = (message, bytes, offset) => this.#onFrame(message, bytes, offset);
   }
@@ -156,9 +156,9 @@ export class SnapshotManager {
    * @throws {SynodError} `ERR_SYNOD_SNAPSHOT_DAMAGED` if a snapshot is needed and there is no peer.
    */
   start(): void {
-    const { driver, medium, warn } = this.#options;
+    const { driver, store, warn } = this.#options;
     const isWhole = driver.continuesFrom(0);
-    const found = medium.list();
+    const found = store.list();
     const blank = isWhole && found.length > 0 ? copyOf(driver.applier.image()) : [];
     for (const watermark of found.reverse()) {
       if (!driver.continuesFrom(watermark)) continue;
@@ -168,7 +168,7 @@ export class SnapshotManager {
       } catch (error) {
         if (!isDamage(error)) throw error;
         warn(error.message);
-        medium.setAside(watermark);
+        store.setAside(watermark);
       }
     }
     if (isWhole) {
@@ -184,7 +184,7 @@ export class SnapshotManager {
   }
 
   #restore(watermark: Slot): void {
-    const { driver, medium, clusterId, crc, onRestoring } = this.#options;
+    const { driver, store, clusterId, crc, onRestoring } = this.#options;
     let size = 0;
     let members: MemberSet | undefined;
     const onBytes = (bytes: number, total: number): void => {
@@ -194,14 +194,14 @@ export class SnapshotManager {
     const onMembers = (found: MemberSet | undefined): void => {
       members = found;
     };
-    for (const _step of restoreSnapshot(medium, clusterId, watermark, driver, crc, onBytes, onMembers));
+    for (const _step of restoreSnapshot(store, clusterId, watermark, driver, crc, onBytes, onMembers));
     driver.startFrom(watermark, size, members);
     driver.restored(watermark);
     this.#describe();
   }
 
   /** Requests a snapshot as soon as no other is in progress. */
-  ask(): void {
+  request(): void {
     this.#isAsked = true;
   }
 
@@ -214,7 +214,7 @@ export class SnapshotManager {
    * received.
    */
   get isBusy(): boolean {
-    return this.#isAsked || this.#awaitsPermit || this.taker.isBusy || this.receiver.isBusy;
+    return this.#isAsked || this.#awaitsPermit || this.writer.isBusy || this.receiver.isBusy;
   }
 
   /** True if leaders must slow down, because a WAL of this process grows faster than its snapshots are written. */
@@ -226,10 +226,10 @@ export class SnapshotManager {
    * True if this group is delaying WAL truncation, and calling `work` would help by taking a due snapshot or advancing
    * the truncation point.
    */
-  isInTheWay(position: LogPosition, first: LogPosition): boolean {
+  isBlockingTruncation(position: LogPosition, first: LogPosition): boolean {
     const { state, isLeader } = this.driver.replica;
     if (state.truncationPoint >= this.driver.appliedWatermark) return false;
-    const isHeld = this.taker.releasable > state.truncationPoint;
+    const isHeld = this.writer.releasable > state.truncationPoint;
     return isHeld || this.#schedule.isDue(first, position, this.#options.turn.nowMs, isLeader);
   }
 
@@ -241,7 +241,7 @@ export class SnapshotManager {
     this.#options.turn.release(this.driver.groupId);
     this.sender.close();
     try {
-      this.taker.abandon();
+      this.writer.abandon();
     } catch {
       // Ignore the error. A machine that has thrown once may throw again when its snapshot iterator is closed.
     }
@@ -251,11 +251,11 @@ export class SnapshotManager {
   work(position: LogPosition, first: LogPosition = 0): number {
     this.#maybeBegin(first, position);
     if (this.driver.replica.state.lacksImage) this.#seek();
-    if (this.taker.isTaking) this.#options.turn.use();
+    if (this.writer.isTaking) this.#options.turn.use();
     if (this.#isOutrun(position)) this.#options.turn.reportBehind();
-    const logBlocks = this.taker.isTaking ? Math.floor((position - this.#begunAtPosition) / SNAPSHOT_BLOCK_BYTES) : 0;
-    const work = this.taker.work(logBlocks) + this.receiver.work() + this.#send();
-    if (this.taker.releasable > this.driver.replica.state.truncationPoint) this.#release(position, first);
+    const logBlocks = this.writer.isTaking ? Math.floor((position - this.#begunAtPosition) / SNAPSHOT_BLOCK_BYTES) : 0;
+    const work = this.writer.work(logBlocks) + this.receiver.work() + this.#send();
+    if (this.writer.releasable > this.driver.replica.state.truncationPoint) this.#release(position, first);
     if (work > 0) this.#look();
     return work;
   }
@@ -286,22 +286,22 @@ export class SnapshotManager {
     this.#awaitsPermit = false;
     if (!isDue && !this.#isAsked) return;
     const isReceiving = this.receiver.isBusy && !this.receiver.isSilent;
-    if (this.taker.isBusy || isReceiving || replica.state.lacksImage) return;
+    if (this.writer.isBusy || isReceiving || replica.state.lacksImage) return;
     // At startup, the log after the last snapshot has not been applied yet. Wait until it is, instead of skipping the
     // new snapshot as unnecessary.
     const isBehind = appliedWatermark < replica.commitWatermark && appliedWatermark <= replica.state.snapshotWatermark;
-    const isPatient = !isDue && replica.isLeader && replica.state.configuration.peers > 0;
+    const canWait = !isDue && replica.isLeader && replica.state.configuration.peers > 0;
     const isNew = appliedWatermark > replica.state.snapshotWatermark;
     const isQueued = isNew && isDue && !turn.isNext(groupId, this.#begunAtPosition);
     this.#awaitsPermit =
-      isQueued || (isNew && !(this.#isOverdue(position) ? turn.takeOverdue(groupId) : turn.take(groupId, isPatient)));
+      isQueued || (isNew && !(this.#isOverdue(position) ? turn.takeOverdue(groupId) : turn.take(groupId, canWait)));
     if (isBehind || this.#awaitsPermit) return;
     this.#isAsked = false;
     this.#begunAtMs = turn.nowMs;
     this.#begunAtPosition = position;
     this.#schedule.begun(position, turn.nowMs);
-    if (!this.taker.begin()) turn.release(groupId);
-    if (this.taker.failed > this.#reportedFailures) this.#look();
+    if (!this.writer.begin()) turn.release(groupId);
+    if (this.writer.failed > this.#reportedFailures) this.#look();
   }
 
   /** True if the group has waited so long for other workers' snapshots that its WAL would exceed the documented size. */
@@ -316,8 +316,8 @@ export class SnapshotManager {
    */
   #isOutrun(position: LogPosition): boolean {
     const schedule = this.#schedule;
-    if (schedule.everyBytes === 0 || !(this.taker.isBusy || this.#awaitsPermit)) return false;
-    const grown = this.taker.isBusy ? schedule.grownBytes(position) : schedule.overdueBytes(position);
+    if (schedule.everyBytes === 0 || !(this.writer.isBusy || this.#awaitsPermit)) return false;
+    const grown = this.writer.isBusy ? schedule.grownBytes(position) : schedule.overdueBytes(position);
     return grown > Math.max(schedule.everyBytes / 2, LOG_SEGMENT_BYTES) + 2 * this.#options.turn.stateBytes;
   }
 
@@ -330,40 +330,40 @@ export class SnapshotManager {
     const { replica } = this.driver;
     const { snapshotWatermark, snapshotBytes, timing, truncationPoint } = replica.state;
     if (this.#heldFrom < 0) this.#heldFrom = position;
-    const { heldBytesMax = Number.POSITIVE_INFINITY, crowdedBytes = Number.POSITIVE_INFINITY } = this.#options;
+    const { heldBytesMax = Number.POSITIVE_INFINITY, forceTruncationBytes = Number.POSITIVE_INFINITY } = this.#options;
     const interval = intervalOf(this.#options);
     const bound = Math.max(HELD_INTERVALS * interval, HELD_SNAPSHOTS * snapshotBytes, LOG_SEGMENT_BYTES);
-    const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax) && position - first < crowdedBytes;
+    const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax) && position - first < forceTruncationBytes;
     // Ignore reports of lagging members while the group is quiesced: ticks barely advance then, so an old report would
     // look current. A leader quiesces only if no member lags.
     const lacked = replica.state.isQuiesced
       ? replica.commitWatermark
       : replica.catchUp.neededBy(ALIVE_TIMEOUTS * timing.electionTimeoutTicks);
     const needed = Math.min(lacked, this.sender.servedFrom);
-    const point = isHeld ? Math.min(this.taker.releasable, needed) : this.taker.releasable;
+    const point = isHeld ? Math.min(this.writer.releasable, needed) : this.writer.releasable;
     if (point > truncationPoint) replica.snapshotPublished(snapshotWatermark, snapshotBytes, point);
-    if (point === this.taker.releasable) this.#heldFrom = -1;
+    if (point === this.writer.releasable) this.#heldFrom = -1;
   }
 
   /** Releases the snapshot permit if the snapshot has been written, reports new failures and updates the statistics. */
   #look(): void {
-    const { taker, receiver } = this;
+    const { writer, receiver } = this;
     const { turn } = this.#options;
-    if (!taker.isTaking) turn.release(this.driver.groupId);
-    if (taker.failed > this.#reportedFailures) {
-      this.#reportedFailures = taker.failed;
-      this.#schedule.failed(taker.failedInRow, turn.nowMs);
-      this.#reportFailure('A snapshot', taker.failure, 'The log is kept, and the snapshot will be retried');
+    if (!writer.isTaking) turn.release(this.driver.groupId);
+    if (writer.failed > this.#reportedFailures) {
+      this.#reportedFailures = writer.failed;
+      this.#schedule.failed(writer.failedInRow, turn.nowMs);
+      this.#reportFailure('A snapshot', writer.failure, 'The log is kept, and the snapshot will be retried');
     }
     if (receiver.failed > this.#reportedReceiveFailures) {
       this.#reportedReceiveFailures = receiver.failed;
       this.#reportFailure("Receiving a peer's snapshot", receiver.failure, 'The transfer will be restarted');
     }
-    this.figures[SNAPSHOT_FAILURES] = taker.failed + receiver.failed;
+    this.figures[SNAPSHOT_FAILURES] = writer.failed + receiver.failed;
     this.figures[SNAPSHOT_SENT_BYTES] = this.sender.sentBytes;
-    this.figures[SNAPSHOT_KEPT_BYTES] = taker.bytesKeptMost;
-    if (taker.published > this.#reportedPublished) {
-      this.#reportedPublished = taker.published;
+    this.figures[SNAPSHOT_KEPT_BYTES] = writer.bytesKeptMost;
+    if (writer.published > this.#reportedPublished) {
+      this.#reportedPublished = writer.published;
       this.figures[SNAPSHOT_DURATION_MS] = turn.nowMs - this.#begunAtMs;
       this.#options.onFailure('');
       this.#describe();
@@ -379,17 +379,17 @@ export class SnapshotManager {
    * are ignored, because the next real read or write will report them.
    */
   #describe(): void {
-    const { medium } = this.#options;
+    const { store } = this.#options;
     const { snapshotWatermark, snapshotBytes } = this.driver.replica.state;
     this.#schedule.everyBytes = intervalOf(this.#options);
     this.figures[SNAPSHOT_WATERMARK] = snapshotWatermark;
     this.#options.turn.stateBytes += snapshotBytes - this.figures[SNAPSHOT_BYTES];
     this.figures[SNAPSHOT_BYTES] = snapshotBytes;
-    this.figures[SNAPSHOT_PUBLISHED_COUNT] = this.taker.published;
+    this.figures[SNAPSHOT_PUBLISHED_COUNT] = this.writer.published;
     this.figures[SNAPSHOT_INSTALLED_COUNT] = this.receiver.installed;
     try {
-      this.figures[SNAPSHOT_AT_MS] = medium.publishedAt(snapshotWatermark);
-      this.figures[SNAPSHOT_DISK_BYTES] = medium.bytes();
+      this.figures[SNAPSHOT_AT_MS] = store.publishedAt(snapshotWatermark);
+      this.figures[SNAPSHOT_DISK_BYTES] = store.bytes();
     } catch {
       this.figures[SNAPSHOT_AT_MS] = 0;
     }
@@ -404,7 +404,7 @@ export class SnapshotManager {
     if (peers === 0) return;
     do this.#soughtMember = (this.#soughtMember + 1) % MEMBERS_MAX;
     while (((peers >>> this.#soughtMember) & 1) === 0);
-    this.sender.ask(this.#soughtMember, 0, truncationPoint, FETCH_FROM);
+    this.sender.sendFetch(this.#soughtMember, 0, truncationPoint, FETCH_FROM);
   }
 
   /**
@@ -416,7 +416,7 @@ export class SnapshotManager {
     if (lacksImage) return;
     if (snapshotWatermark > 0 && snapshotWatermark >= message[SNAPSHOT_FETCH_OFFSET]) {
       this.sender.offer(message[M_FROM] as MemberIndex, false);
-    } else this.ask();
+    } else this.request();
   }
 
   #reportFailure(what: string, reason: string, consequence: string): void {

@@ -49,7 +49,7 @@ const SILENT_TICKS = 100;
 const GIVE_UP_TICKS = 30_000;
 
 /** Sends a SNAPSHOT_FETCH request to member `from`, for the bytes of its snapshot from `offset` on. */
-export type Ask = (from: MemberIndex, watermark: Slot, offset: number, wish: number) => void;
+export type SendFetch = (from: MemberIndex, watermark: Slot, offset: number, wish: number) => void;
 
 interface Receiving {
   from: MemberIndex;
@@ -78,10 +78,10 @@ interface Restoring {
 
 export interface SnapshotReceiverOptions {
   driver: GroupDriver;
-  medium: SnapshotStore;
+  store: SnapshotStore;
   clusterId: number;
   crc: Crc;
-  ask: Ask;
+  sendFetch: SendFetch;
   /** Called before a snapshot is installed, which makes any local snapshot in progress obsolete. */
   onInstall(): void;
   /** Called if the installed snapshot is lost, so that the log no longer continues any snapshot. */
@@ -176,14 +176,14 @@ export class SnapshotReceiver {
   #begin(from: MemberIndex, watermark: Slot, size: number): void {
     const tick = this.#tick;
     try {
-      const target = this.#options.medium.create(watermark);
+      const target = this.#options.store.create(watermark);
       const asked = { heardTick: tick, askedTick: tick, timedOffset: 0, timedTick: tick };
       this.#receiving = { from, target, size, isPublishing: false, parts: 0, ...asked };
     } catch (error) {
       this.#fail(error);
       return;
     }
-    this.#options.ask(from, watermark, 0, this.#doubted === watermark ? FETCH_DOUBTED : FETCH_FROM);
+    this.#options.sendFetch(from, watermark, 0, this.#doubted === watermark ? FETCH_DOUBTED : FETCH_FROM);
     this.#doubted = -1;
   }
 
@@ -192,7 +192,7 @@ export class SnapshotReceiver {
     this.resumed += 1;
     receiving.from = from;
     receiving.heardTick = this.#tick;
-    this.#askNext(receiving, FETCH_FROM);
+    this.#requestNext(receiving, FETCH_FROM);
   }
 
   /**
@@ -242,31 +242,31 @@ export class SnapshotReceiver {
       receiving.heardTick = this.#tick;
       return 0;
     }
-    if (receiving.parts >= SNAPSHOT_REPORT_PARTS) this.#askNext(receiving, FETCH_ON);
+    if (receiving.parts >= SNAPSHOT_REPORT_PARTS) this.#requestNext(receiving, FETCH_ON);
     else if (this.#tick - Math.max(receiving.heardTick, receiving.askedTick) >= this.#wait.time) {
       this.#wait.lost();
-      this.#askNext(receiving, FETCH_FROM);
+      this.#requestNext(receiving, FETCH_FROM);
     } else return 0;
     return 1;
   }
 
   /** Requests the bytes after those received so far. */
-  #askNext(receiving: Receiving, wish: number): void {
+  #requestNext(receiving: Receiving, wish: number): void {
     receiving.askedTick = this.#tick;
     receiving.parts = 0;
     if (wish === FETCH_FROM && receiving.timedOffset !== receiving.target.size) {
       receiving.timedOffset = receiving.target.size;
       receiving.timedTick = this.#tick;
     }
-    this.#options.ask(receiving.from, receiving.target.watermark, receiving.target.size, wish);
+    this.#options.sendFetch(receiving.from, receiving.target.watermark, receiving.target.size, wish);
   }
 
   #watch(receiving: Receiving): number {
-    const { driver, medium } = this.#options;
+    const { driver, store } = this.#options;
     if (receiving.target.state() !== SNAPSHOT_PUBLISHED || !driver.canMark) return 0;
     let members: MemberSet | undefined;
     try {
-      members = membersBehind(medium, receiving.target.watermark);
+      members = membersBehind(store, receiving.target.watermark);
     } catch (error) {
       if (isLost(error)) {
         this.#receiving = undefined;
@@ -302,9 +302,9 @@ export class SnapshotReceiver {
    * because the log lacks the slots between them and this snapshot.
    */
   #open(watermark: Slot): Iterator<void> {
-    const { medium, driver, clusterId, crc } = this.#options;
-    for (const older of medium.list()) if (older < watermark) medium.remove(older);
-    return restoreSnapshot(medium, clusterId, watermark, driver, crc);
+    const { store, driver, clusterId, crc } = this.#options;
+    for (const older of store.list()) if (older < watermark) store.remove(older);
+    return restoreSnapshot(store, clusterId, watermark, driver, crc);
   }
 
   /**
@@ -324,7 +324,7 @@ export class SnapshotReceiver {
     } catch (error) {
       if (isLost(error)) this.#lose(watermark, error);
       else if (!isRefusal(error)) throw error;
-      else if (refusedTick < 0) this.#tell(error);
+      else if (refusedTick < 0) this.#reportError(error);
       restoring.steps = undefined;
       restoring.refusedTick = this.#tick;
     }
@@ -355,9 +355,9 @@ export class SnapshotReceiver {
   }
 
   #setAside(watermark: Slot, error: unknown): void {
-    this.#tell(error);
+    this.#reportError(error);
     try {
-      this.#options.medium.setAside(watermark);
+      this.#options.store.setAside(watermark);
     } catch {
       // The damaged file may stay. The next snapshot replaces or removes it, and a restart before then detects the
       // damage again.
@@ -366,11 +366,11 @@ export class SnapshotReceiver {
 
   /** Discards the transfer. It starts over at the next offer. */
   #fail(error: unknown): void {
-    this.#tell(error);
+    this.#reportError(error);
     this.#abandon();
   }
 
-  #tell(error: unknown): void {
+  #reportError(error: unknown): void {
     this.failed += 1;
     this.failure = error instanceof Error ? error.message : String(error);
   }

@@ -77,7 +77,7 @@ interface Opened {
 
 export interface SnapshotSenderOptions {
   driver: GroupDriver;
-  medium: SnapshotStore;
+  store: SnapshotStore;
   transport: Transport;
   bulk: BulkCopy;
   turn: SnapshotThrottle;
@@ -111,7 +111,7 @@ export class SnapshotSender {
   }
 
   /** Requests a peer's snapshot from `offset` on. `wish` is one of FETCH_*. */
-  ask(to: MemberIndex, watermark: Slot, offset: number, wish: number): void {
+  sendFetch(to: MemberIndex, watermark: Slot, offset: number, wish: number): void {
     this.#fill(SNAPSHOT_FETCH, watermark, offset)[SNAPSHOT_FETCH_WISH] = wish;
     this.#send(to, 0);
   }
@@ -220,9 +220,9 @@ export class SnapshotSender {
    * during the check, nor afterwards if the check fails.
    */
   #check(watermark: Slot): void {
-    const { medium } = this.#options;
-    if (this.#checks.has(watermark) || !medium.list().includes(watermark)) return;
-    this.#checks.set(watermark, medium.verify(watermark));
+    const { store } = this.#options;
+    if (this.#checks.has(watermark) || !store.list().includes(watermark)) return;
+    this.#checks.set(watermark, store.verify(watermark));
   }
 
   #watchChecks(): number {
@@ -241,20 +241,20 @@ export class SnapshotSender {
   }
 
   #setAside(watermark: Slot): void {
-    const { medium, driver, onDamaged } = this.#options;
+    const { store, driver, onDamaged } = this.#options;
     this.#close(watermark);
-    if (medium.list().includes(watermark)) medium.setAside(watermark);
+    if (store.list().includes(watermark)) store.setAside(watermark);
     const { catchUp, state } = driver.replica;
     // Skip snapshots on disk that are newer than the one the Paxos core knows. The writer announces those itself once
     // it sees that they are published.
-    const newest = medium.list().findLast((one) => one <= state.snapshotWatermark) ?? 0;
+    const newest = store.list().findLast((one) => one <= state.snapshotWatermark) ?? 0;
     catchUp.withdrawn(newest, 0);
     onDamaged();
     if (newest > 0) catchUp.withdrawn(newest, this.#sizeOf(newest));
   }
 
   #sizeOf(watermark: Slot): number {
-    const source = this.#options.medium.open(watermark);
+    const source = this.#options.store.open(watermark);
     const { size } = source;
     source.close();
     return size;
@@ -263,9 +263,9 @@ export class SnapshotSender {
   #source(watermark: Slot): Opened | undefined {
     const known = this.#open.get(watermark);
     if (known !== undefined) return known;
-    const { medium } = this.#options;
-    if (!medium.list().includes(watermark)) return undefined;
-    const opened = { source: medium.open(watermark), usedTick: this.#tick };
+    const { store } = this.#options;
+    if (!store.list().includes(watermark)) return undefined;
+    const opened = { source: store.open(watermark), usedTick: this.#tick };
     this.#open.set(watermark, opened);
     return opened;
   }

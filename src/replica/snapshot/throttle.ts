@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../base/limits.ts';
 import type { GroupId, LogPosition } from '../../base/types.ts';
 import {
-  SNAPSHOT_TURN_BEAT_WORD,
+  SNAPSHOT_PERMIT_PROGRESS_WORD,
   SNAPSHOT_TURN_BEHIND_WORD,
   SNAPSHOT_TURN_BYTES,
   SNAPSHOT_TURN_HOLDER_WORD,
@@ -17,7 +17,7 @@ import {
 
 /** The burst size of the rate limit, in milliseconds of the rate. */
 const SAVED_MS = 100;
-/** A low-priority (`isPatient`) group takes the snapshot permit only after the permit has been free for this long. */
+/** A low-priority (`canWait`) group takes the snapshot permit only after the permit has been free for this long. */
 const LOW_PRIORITY_WAIT_MS = 50;
 /**
  * If the holder of the snapshot permit shows no progress for this long, its worker is presumed dead and the permit may
@@ -33,7 +33,7 @@ const QUEUED_MS = 1000;
  * cannot slow the others down.
  */
 const BEHIND_MS = 100;
-const NOBODY = -1;
+const NO_HOLDER = -1;
 
 /** The memory that the workers of a process share, and this worker's index. */
 export interface SharedTurn {
@@ -44,7 +44,7 @@ export interface SharedTurn {
 export class SnapshotThrottle {
   /** Total size of the newest snapshots of this worker's groups. Each group adds its own. */
   stateBytes = 0;
-  #holder: GroupId = NOBODY;
+  #holder: GroupId = NO_HOLDER;
   readonly #clockMs: Float64Array;
   /** Bytes per millisecond; 0 means unlimited. */
   readonly #rate: number;
@@ -54,17 +54,17 @@ export class SnapshotThrottle {
   readonly #words: Int32Array;
   readonly #self: number;
   /**
-   * `#beat` is the last value seen of the permit holder's progress counter, and `#beatAtMs` is when it changed.
+   * `#progress` is the last value seen of the permit holder's progress counter, and `#progressAtMs` is when it changed.
    * `#freeSinceMs` is when the snapshot permit was first seen free, or -1 while it is held.
    */
-  #beat = 0;
-  #beatAtMs = 0;
+  #progress = 0;
+  #progressAtMs = 0;
   #freeSinceMs = -1;
   /**
    * The group that is next in line for the snapshot permit. `#nextFigures` holds the WAL position at which that group's
    * last snapshot began, and the time at which it last asked.
    */
-  #next: GroupId = NOBODY;
+  #next: GroupId = NO_HOLDER;
   readonly #nextFigures = new Float64Array(2);
   /**
    * The last value seen of the shared counter that `reportBehind` increments, and the time at which the latest report
@@ -104,7 +104,7 @@ export class SnapshotThrottle {
   isNext(group: GroupId, lastPosition: LogPosition): boolean {
     if (this.#holder === group) return true;
     const next = this.#nextFigures;
-    const isVacant = this.#next === NOBODY || this.#next === this.#holder || this.nowMs - next[1] >= QUEUED_MS;
+    const isVacant = this.#next === NO_HOLDER || this.#next === this.#holder || this.nowMs - next[1] >= QUEUED_MS;
     if (!isVacant && this.#next !== group && next[0] <= lastPosition) return false;
     this.#next = group;
     next[0] = lastPosition;
@@ -112,12 +112,12 @@ export class SnapshotThrottle {
     return true;
   }
 
-  /** Returns true if the group may begin a snapshot now. If `isPatient`, other waiting groups go first. */
-  take(group: GroupId, isPatient = false): boolean {
-    if (this.#holder !== NOBODY) return this.#holder === group;
+  /** Returns true if the group may begin a snapshot now. If `canWait`, other waiting groups go first. */
+  take(group: GroupId, canWait = false): boolean {
+    if (this.#holder !== NO_HOLDER) return this.#holder === group;
     const holder = Atomics.load(this.#words, SNAPSHOT_TURN_HOLDER_WORD);
     if (holder === 0) {
-      if (isPatient && !this.#hasBeenFree()) return false;
+      if (canWait && !this.#hasBeenFree()) return false;
     } else {
       this.#freeSinceMs = -1;
       if (!this.#isStale()) return false;
@@ -133,7 +133,7 @@ export class SnapshotThrottle {
    * far while the group waited.
    */
   takeOverdue(group: GroupId): boolean {
-    if (this.#holder === NOBODY) this.#holder = group;
+    if (this.#holder === NO_HOLDER) this.#holder = group;
     return this.#holder === group;
   }
 
@@ -147,18 +147,18 @@ export class SnapshotThrottle {
    * permit never releases it.
    */
   #isStale(): boolean {
-    const beat = Atomics.load(this.#words, SNAPSHOT_TURN_BEAT_WORD);
-    if (beat !== this.#beat || this.#beatAtMs === 0) {
-      this.#beat = beat;
-      this.#beatAtMs = this.nowMs;
+    const progress = Atomics.load(this.#words, SNAPSHOT_PERMIT_PROGRESS_WORD);
+    if (progress !== this.#progress || this.#progressAtMs === 0) {
+      this.#progress = progress;
+      this.#progressAtMs = this.nowMs;
     }
-    return this.nowMs - this.#beatAtMs >= STALE_MS;
+    return this.nowMs - this.#progressAtMs >= STALE_MS;
   }
 
   /** Signals to the other workers that the holder of the snapshot permit is still making progress. */
   use(): void {
     if (Atomics.load(this.#words, SNAPSHOT_TURN_HOLDER_WORD) !== this.#self) return;
-    Atomics.add(this.#words, SNAPSHOT_TURN_BEAT_WORD, 1);
+    Atomics.add(this.#words, SNAPSHOT_PERMIT_PROGRESS_WORD, 1);
   }
 
   /**
@@ -182,9 +182,9 @@ export class SnapshotThrottle {
   }
 
   release(group: GroupId): void {
-    if (this.#next === group) this.#next = NOBODY;
+    if (this.#next === group) this.#next = NO_HOLDER;
     if (this.#holder !== group) return;
-    this.#holder = NOBODY;
+    this.#holder = NO_HOLDER;
     this.#releasePermit();
   }
 

@@ -45,7 +45,7 @@ interface Taking {
 
 export class SnapshotWriter {
   readonly #driver: GroupDriver;
-  readonly #medium: SnapshotStore;
+  readonly #store: SnapshotStore;
   readonly #clusterId: number;
   readonly #crc: Crc;
   readonly #snapshotsKept: number;
@@ -64,10 +64,10 @@ export class SnapshotWriter {
   /** All retained snapshots cover the slots below this one, so the log may be truncated there. */
   releasable: Slot = 0;
 
-  constructor(driver: GroupDriver, medium: SnapshotStore, clusterId: number, crc: Crc, snapshotsKept: number) {
+  constructor(driver: GroupDriver, store: SnapshotStore, clusterId: number, crc: Crc, snapshotsKept: number) {
     assert(snapshotsKept >= 1, 'at least one snapshot must be kept');
     this.#driver = driver;
-    this.#medium = medium;
+    this.#store = store;
     this.#clusterId = clusterId;
     this.#crc = crc;
     this.#snapshotsKept = snapshotsKept;
@@ -97,7 +97,7 @@ export class SnapshotWriter {
     }
     let target: SnapshotTarget | undefined;
     try {
-      target = this.#medium.create(watermark);
+      target = this.#store.create(watermark);
       const append = target.append.bind(target);
       const name = { clusterId: this.#clusterId, group: this.#driver.groupId, watermark };
       const encoder = new SnapshotEncoder(name, this.#crc, append, this.#driver.border.applied);
@@ -209,11 +209,11 @@ export class SnapshotWriter {
     const { replica } = this.#driver;
     const { snapshotWatermark, truncationPoint } = replica.state;
     if (target.watermark <= snapshotWatermark) return;
-    const kept = this.#medium.list().slice(-this.#snapshotsKept);
+    const kept = this.#store.list().slice(-this.#snapshotsKept);
     assert(kept.includes(target.watermark), 'a published snapshot must be listed');
     replica.snapshotPublished(target.watermark, target.size, truncationPoint);
     if (kept.length === this.#snapshotsKept) this.releasable = kept[0] as Slot;
-    for (const watermark of this.#medium.list()) if (watermark < (kept[0] as Slot)) this.#medium.remove(watermark);
+    for (const watermark of this.#store.list()) if (watermark < (kept[0] as Slot)) this.#store.remove(watermark);
   }
 
   #fail(error: unknown): void {
@@ -242,8 +242,8 @@ export function isDamage(error: unknown): error is NodeJS.ErrnoException {
 }
 
 /** Returns the members as of a published snapshot, or undefined in the first epoch. Throws if the header is damaged. */
-export function membersBehind(medium: SnapshotStore, watermark: Slot): MemberSet | undefined {
-  const source = medium.open(watermark);
+export function membersBehind(store: SnapshotStore, watermark: Slot): MemberSet | undefined {
+  const source = store.open(watermark);
   try {
     return readSnapshotMembers(source);
   } finally {
@@ -259,7 +259,7 @@ export function membersBehind(medium: SnapshotStore, watermark: Slot): MemberSet
  * restore.
  */
 export function* restoreSnapshot(
-  medium: SnapshotStore,
+  store: SnapshotStore,
   clusterId: number,
   watermark: Slot,
   driver: GroupDriver,
@@ -267,7 +267,7 @@ export function* restoreSnapshot(
   onBytes: (bytes: number, size: number) => void = () => {},
   onMembers: (members: MemberSet | undefined) => void = () => {},
 ): Generator<void> {
-  const source = medium.open(watermark);
+  const source = store.open(watermark);
   try {
     onMembers(readSnapshotMembers(source));
     const chunks = readSnapshot(source, { clusterId, group: driver.groupId, watermark }, crc);

@@ -76,7 +76,7 @@ export class ActiveGroups {
       this.#byId[group.groupId] = group;
       this.#isAttended[group.groupId] = true;
       this.attended.push(group);
-      group.driver.replica.rest.onUnquiesced = () => this.activate(group);
+      group.driver.replica.quiescence.onUnquiesced = () => this.activate(group);
       if (i >= AWAKE_AT_START) group.driver.replica.state.isQuiesced = true;
     }
   }
@@ -85,7 +85,7 @@ export class ActiveGroups {
    * Makes `wake` check all groups for a missing leader again. It is called when a member is lost, because the groups
    * that it led now need an election.
    */
-  wakeAnew(): void {
+  resetWakeScan(): void {
     this.#woken = 0;
   }
 
@@ -94,7 +94,7 @@ export class ActiveGroups {
     const groups = this.#groups;
     for (let n = 0; this.#woken < groups.length && (n === 0 || this.attended.length < AWAKE_AT_START); n++) {
       const { replica } = (groups[this.#woken] as GroupRunner).driver;
-      if (isLost(replica)) replica.rest.wake();
+      if (isLost(replica)) replica.quiescence.wake();
       this.#woken += 1;
     }
   }
@@ -108,17 +108,17 @@ export class ActiveGroups {
       this.#sweptAt[0] = log.appendedPosition;
       this.#unswept = this.#groups.length;
     }
-    let room = this.#unswept > 0 ? SWEPT_BUSY_MAX - this.#countBusyAtRest() : 0;
+    let room = this.#unswept > 0 ? SWEPT_BUSY_MAX - this.#countBusyQuiesced() : 0;
     for (let n = 0; n < SWEPT_PER_TICK && this.#unswept > 0 && room > 0; n++) {
       this.#unswept -= 1;
       const group = this.#groups[this.#unswept];
-      if (!group.snapshots?.isInTheWay(log.appendedPosition, log.firstPosition)) continue;
+      if (!group.snapshots?.isBlockingTruncation(log.appendedPosition, log.firstPosition)) continue;
       this.activate(group);
       room -= 1;
     }
   }
 
-  #countBusyAtRest(): number {
+  #countBusyQuiesced(): number {
     let count = 0;
     for (let i = 0; i < this.attended.length; i++) {
       const { driver, snapshots } = this.attended[i];
@@ -162,7 +162,7 @@ export class ActiveGroups {
       const group = this.attended[i] as GroupRunner;
       if (group.isRunning && !group.isQuiet(this.#quiet !== undefined)) {
         // If the group has work but is quiesced without a leader, wake it so that it holds an election.
-        if (isLost(group.driver.replica)) group.driver.replica.rest.wake();
+        if (isLost(group.driver.replica)) group.driver.replica.quiescence.wake();
         this.#isKnown[group.groupId] = false;
         continue;
       }

@@ -10,7 +10,7 @@ import { makeNativeBulk, NativeWaker } from '../../platform/addon/memory.ts';
 import { SpinningWaker } from '../../platform/addon/spinning-waker.ts';
 import { makePortableBulk } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell, Sleeper, type Waker } from '../../platform/memory/doorbell.ts';
-import { CLIENT_NEWS_WORD, logEndIndexOf, WORKER_DOORBELL_WORD } from '../../platform/memory/layout.ts';
+import { CLIENT_CHANGE_COUNTER_WORD, logEndIndexOf, WORKER_DOORBELL_WORD } from '../../platform/memory/layout.ts';
 import { LockHeartbeat, type LockOwner } from '../../storage/datadir/lock-heartbeat.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { RingTransport } from '../../transport/ring-transport.ts';
@@ -50,8 +50,8 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
   const clientDoorbell = new Doorbell(data.clientDoorbell, 0, new AtomicsWaker(data.clientDoorbell));
   const ringClient = (): void => void clientDoorbell.ring();
   const clientWords = new Int32Array(data.clientDoorbell);
-  const tellClient = (): void => {
-    Atomics.add(clientWords, CLIENT_NEWS_WORD, 1);
+  const notifyClient = (): void => {
+    Atomics.add(clientWords, CLIENT_CHANGE_COUNTER_WORD, 1);
     ringClient();
   };
   const clock = makeClock(binding, data.block);
@@ -63,7 +63,7 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
     bulk,
     clock,
     createMachine,
-    tellClient,
+    notifyClient,
     post,
     progress: new StartProgress(post),
     checksum: snapshotChecksum(binding),
@@ -71,7 +71,7 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
   });
   const logs = data.logs.map((hosted, index) => openHostedLog(data, hosted, index, binding, builder, transport, post));
   const hosts = logs.map(({ host }) => host);
-  const doubt = new VerificationMonitor(() => post({ kind: 'sure' }));
+  const verification = new VerificationMonitor(() => post({ kind: 'sure' }));
   const [only] = hosts;
   const host: Scheduler = hosts.length === 1 && only !== undefined ? only : new MultiWalScheduler(transport, hosts);
   return {
@@ -85,7 +85,7 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
       ringClient,
       report: () => {
         builder.report(hosts);
-        doubt.look(hosts);
+        verification.look(hosts);
       },
       tickMs: data.tuning.tickMs,
       pauseMs: (data.tuning.electionTimeoutTicks * data.tuning.tickMs) / 2,
@@ -146,13 +146,13 @@ export interface WatchedLog {
  * verified but has lost the promise on which its verification relied.
  */
 export class VerificationMonitor {
-  readonly #tell: () => void;
+  readonly #notify: () => void;
   #isReported = false;
   /** The position up to which each WAL must be durable; empty while any group is unverified. */
   #ends: number[] = [];
 
-  constructor(tell: () => void) {
-    this.#tell = tell;
+  constructor(notify: () => void) {
+    this.#notify = notify;
   }
 
   /** Called once per tick. Sends the report once all groups are verified and the WALs are durable up to that point. */
@@ -164,7 +164,7 @@ export class VerificationMonitor {
     }
     if (logs.some(({ log }, index) => log.durablePosition < this.#ends[index])) return;
     this.#isReported = true;
-    this.#tell();
+    this.#notify();
   }
 }
 

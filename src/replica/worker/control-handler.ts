@@ -52,10 +52,10 @@ export class ControlHandler {
         for (const { driver } of host.groups) driver.replica.state.payload = message.payload;
         break;
       case 'stir':
-        host.group(message.groupId)?.driver.replica.rest.recordActivity();
+        host.group(message.groupId)?.driver.replica.quiescence.recordActivity();
         break;
       case 'leading':
-        this.#place(message);
+        this.#setLeaderPreference(message);
         break;
       case 'handOver':
         for (const group of host.groups) {
@@ -69,10 +69,10 @@ export class ControlHandler {
       case 'change':
         host.group(message.groupId)?.change?.want(message.set, message.isAsking);
         break;
-      case 'standing':
+      case 'epochStatus':
         for (const { groupId, driver } of host.groups) {
-          Object.assign(driver.replica.state, message.standing);
-          host.group(groupId)?.driver.replica.rest.recordActivity();
+          Object.assign(driver.replica.state, message.epochStatus);
+          host.group(groupId)?.driver.replica.quiescence.recordActivity();
         }
         break;
       case 'peer':
@@ -103,19 +103,24 @@ export class ControlHandler {
     const group = this.#worker.host.group(groupId);
     if (group === undefined) return;
     const { driver } = group;
-    const { isLeader, place } = driver.replica;
+    const { isLeader, preferredLeader } = driver.replica;
     if (last !== undefined) group.leaveWith(last, memberIndex);
-    else if (isOffer !== true || (isLeader && place.isFit(memberIndex))) driver.transfer(memberIndex, true);
+    else if (isOffer !== true || (isLeader && preferredLeader.isFit(memberIndex))) driver.transfer(memberIndex, true);
   }
 
-  #place({ groupId, preferredMember, mayLead, isUrgent }: Extract<ControlMessage, { kind: 'leading' }>): void {
+  #setLeaderPreference({
+    groupId,
+    preferredMember,
+    mayLead,
+    isUrgent,
+  }: Extract<ControlMessage, { kind: 'leading' }>): void {
     const driver = this.#worker.host.group(groupId)?.driver;
     if (driver === undefined) return;
-    const { state, rest, isLeader, place } = driver.replica;
+    const { state, quiescence, isLeader, preferredLeader } = driver.replica;
     state.preferred = preferredMember;
     state.mayLead = mayLead;
-    rest.recordActivity();
-    if (isUrgent === true && isLeader && mayLead && place.isMoving) driver.transfer(preferredMember);
+    quiescence.recordActivity();
+    if (isUrgent === true && isLeader && mayLead && preferredLeader.isMoving) driver.transfer(preferredMember);
   }
 
   /**
@@ -125,7 +130,7 @@ export class ControlHandler {
   #snapshot(groupId: number, isFinal: boolean): void {
     const group = this.#worker.host.group(groupId);
     if (isFinal) group?.driver.applier.beforeFinalSnapshot();
-    group?.snapshots?.ask();
+    group?.snapshots?.request();
   }
 
   #stop(groupId: number, slot: number): void {

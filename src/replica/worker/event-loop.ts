@@ -11,9 +11,9 @@
 import { IDLE_MS, PARK_US_MAX } from '../../base/limits.ts';
 import type { Sleeper } from '../../platform/memory/doorbell.ts';
 import {
-  WORKER_BEAT_WORD,
   WORKER_CLOCK_WORD,
   WORKER_CONTROL_WORD,
+  WORKER_HEARTBEAT_WORD,
   WORKER_STOP_WORD,
 } from '../../platform/memory/layout.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -68,7 +68,7 @@ export class WorkerLoop {
   turn(): number {
     const ports = this.#ports;
     ports.readClock();
-    this.#words[WORKER_BEAT_WORD] = (this.#words[WORKER_BEAT_WORD] + 1) | 0;
+    this.#words[WORKER_HEARTBEAT_WORD] = (this.#words[WORKER_HEARTBEAT_WORD] + 1) | 0;
     const control = Atomics.load(this.#words, WORKER_CONTROL_WORD);
     if (control !== this.#control) {
       this.#control = control;
@@ -109,14 +109,14 @@ export class WorkerLoop {
     const dueUs = (this.#nextTickMs[0] - ports.clockMs[0]) * 1000;
     const timeoutUs = dueUs < 100 ? 100 : dueUs > PARK_US_MAX ? PARK_US_MAX : dueUs;
     ports.sleeper.park(isQuiet ? IDLE_MS * 1000 : Math.floor(timeoutUs));
-    if (isQuiet) this.#passRest();
+    if (isQuiet) this.#runMissedTicks();
   }
 
   /**
    * Runs the ticks that were missed while the thread slept with all groups quiesced. It stops as soon as a group wakes,
    * because an active group must not receive a burst of missed ticks.
    */
-  #passRest(): void {
+  #runMissedTicks(): void {
     const ports = this.#ports;
     ports.readClock();
     const endMs = ports.clockMs[0];

@@ -68,7 +68,7 @@ const PUBLISH_IDS_PER_START = 2 ** 20;
 
 type SnapshotPlace = Pick<
   GroupSnapshotsOptions,
-  'medium' | 'settle' | 'interval' | 'heldBytesMax' | 'crowdedBytes' | 'kept'
+  'store' | 'settle' | 'interval' | 'heldBytesMax' | 'forceTruncationBytes' | 'kept'
 >;
 
 /**
@@ -118,7 +118,7 @@ export interface GroupBuilderOptions {
   clock: WorkerClock;
   createMachine: MachineFactory;
   /** Wakes the application thread after a status block has changed. */
-  tellClient: () => void;
+  notifyClient: () => void;
   post: Post;
   progress: StartProgress;
   /** The checksum of snapshot blocks. */
@@ -136,7 +136,7 @@ export class GroupBuilder {
   readonly #bulk: BulkCopy;
   readonly #clock: WorkerClock;
   readonly #createMachine: MachineFactory;
-  readonly #tellClient: () => void;
+  readonly #notifyClient: () => void;
   readonly #post: Post;
   readonly progress: StartProgress;
   readonly #replyMemory: ReplyMemory;
@@ -166,7 +166,7 @@ export class GroupBuilder {
     this.#transport = options.transport;
     this.#bulk = options.bulk;
     this.#createMachine = options.createMachine;
-    this.#tellClient = options.tellClient;
+    this.#notifyClient = options.notifyClient;
     this.#post = options.post;
     this.progress = options.progress;
   }
@@ -212,7 +212,7 @@ export class GroupBuilder {
     this.#sibling ??= driver;
     driver.replica.state.mayLead = group.mayLead;
     driver.replica.state.payload = data.votePayload;
-    Object.assign(driver.replica.state, data.standing);
+    Object.assign(driver.replica.state, data.epochStatus);
     return driver;
   }
 
@@ -267,7 +267,7 @@ export class GroupBuilder {
     try {
       // If changed replies are accepted, take a snapshot, so that the next start does not replay up to the mismatching
       // checkpoints again.
-      if (this.#data.machineSetup?.acceptChangedReplies === true) snapshots?.ask();
+      if (this.#data.machineSetup?.acceptChangedReplies === true) snapshots?.request();
       else verifyReplay(driver, () => this.progress.goOn());
       return undefined;
     } catch (error) {
@@ -308,17 +308,17 @@ export class GroupBuilder {
     if (memory !== undefined) {
       const logBytes = log.chunks.length * LOG_SEGMENT_BYTES;
       return this.#snapshotsOn(driver, log.clusterId, {
-        medium: new MemorySnapshotStore(memory, log.clusterId, groupId, this.#checksum),
+        store: new MemorySnapshotStore(memory, log.clusterId, groupId, this.#checksum),
         interval: () => volatileInterval(snapshots.everyBytes, logBytes, driver.replica.state.snapshotBytes),
         heldBytesMax: logBytes / 4,
-        crowdedBytes: logBytes - LOG_SEGMENT_BYTES / 4,
+        forceTruncationBytes: logBytes - LOG_SEGMENT_BYTES / 4,
         kept: 1,
       });
     }
     if (snapshots.directory === '') return undefined;
-    const medium = this.#fileSnapshots(join(snapshots.directory, `group-${groupId}`), log.clusterId, groupId);
-    const settle = (id: number, failure: string): void => void medium.settle(id, failure);
-    return this.#snapshotsOn(driver, log.clusterId, { medium, settle, kept: snapshots.kept });
+    const snapshotStore = this.#fileSnapshots(join(snapshots.directory, `group-${groupId}`), log.clusterId, groupId);
+    const settle = (id: number, failure: string): void => void snapshotStore.settle(id, failure);
+    return this.#snapshotsOn(driver, log.clusterId, { store: snapshotStore, settle, kept: snapshots.kept });
   }
 
   #fileSnapshots(directory: string, clusterId: number, groupId: GroupId): FileSnapshotStore {
@@ -345,7 +345,7 @@ export class GroupBuilder {
       turn: this.#turn,
       prng: new Prng(this.#data.seed).fork(`snapshots ${groupId} member ${memberIndex} epoch ${ownerEpoch}`),
       warn: (message) => this.#post({ kind: 'warning', message }),
-      onRestoring: (bytes, total) => this.progress.tell('snapshot', bytes, total),
+      onRestoring: (bytes, total) => this.progress.report('snapshot', bytes, total),
       onFailure: (reason) => this.#status.get(groupId)?.setSnapshotFailure(reason),
       ...where,
     });
@@ -358,7 +358,7 @@ export class GroupBuilder {
       status,
       this.#data.memberCount,
       this.#data.memberIndex,
-      this.#tellClient,
+      this.#notifyClient,
       (member, slot) => {
         if (member === this.#data.memberIndex) throw new DivergenceError(slot);
         this.#post({ kind: 'deviates', groupId, memberIndex: member, slot });
@@ -384,7 +384,7 @@ export class GroupBuilder {
       kind: 'warning',
       message: `shard ${group.groupId} stopped on replica ${this.#data.memberIndex} at slot ${slot}: ${message}`,
     });
-    this.#tellClient();
+    this.#notifyClient();
   }
 
   makeLogReporter({ log, groups }: HostedLog): LogReporter {
@@ -417,11 +417,11 @@ export class GroupBuilder {
   #reportGroup({ groupId, driver, snapshots, isRunning }: GroupRunner): void {
     const status = this.#status.get(groupId) as StatusWriter;
     if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
-    if (status.setStateFull(isStateFull(this.#machines.get(groupId) as StateMachine))) this.#tellClient();
+    if (status.setStateFull(isStateFull(this.#machines.get(groupId) as StateMachine))) this.#notifyClient();
     const { leaderHint } = driver.replica.state;
     if (status.leaderHint !== leaderHint) {
       status.setLeaderHint(leaderHint);
-      this.#tellClient();
+      this.#notifyClient();
     }
     if (driver.replica.isLeader) status.setPayloads(driver.replica.state.payloads);
     if (isRunning) this.#reportEpoch(driver, status);
@@ -430,15 +430,15 @@ export class GroupBuilder {
   /** An epoch is reported when it begins, and again once removed members may shut down. */
   #reportEpoch({ groupId, replica, border }: GroupDriver, status: StatusWriter): void {
     const { state, epochs } = replica;
-    const isNews = state.hasLeft && status.role !== ROLE_REMOVED;
+    const isNewlyRemoved = state.hasLeft && status.role !== ROLE_REMOVED;
     if (!state.configuration.isMember) status.setRole(state.hasLeft ? ROLE_REMOVED : ROLE_JOINING);
     else if (status.role === ROLE_JOINING) status.setRole(state.isRejoining ? ROLE_REJOINING : ROLE_FOLLOWER);
-    if (isNews) this.#tellClient();
+    if (isNewlyRemoved) this.#notifyClient();
     const { members } = border;
     if (members === undefined) return;
-    const told = members.epoch + (epochs.isFounded ? FOUNDED : 0);
-    if (this.#founded.get(groupId) === told) return;
-    this.#founded.set(groupId, told);
+    const epochWord = members.epoch + (epochs.isFounded ? FOUNDED : 0);
+    if (this.#founded.get(groupId) === epochWord) return;
+    this.#founded.set(groupId, epochWord);
     this.#post({ kind: 'members', groupId, set: members, isFounded: epochs.isFounded });
   }
 }

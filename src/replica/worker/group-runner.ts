@@ -166,12 +166,12 @@ export class GroupRunner {
   agreeOnMachine(agreement: Agreement): boolean {
     if (this.#switcher === undefined) return false;
     this.#switcher.agreement = agreement;
-    if (this.#switcher.isDue) this.driver.replica.rest.recordActivity();
+    if (this.#switcher.isDue) this.driver.replica.quiescence.recordActivity();
     return this.#switcher.isDue;
   }
 
   addLane(laneServer: LaneServer): void {
-    this.driver.replica.rest.recordActivity();
+    this.driver.replica.quiescence.recordActivity();
     this.#taps.push(laneServer);
     if (this.#forwarding !== undefined && laneServer.reader.kind === LANE_READS_LEASE) {
       this.#leases ??= new LeasePublisher(this.driver);
@@ -276,9 +276,9 @@ export class GroupRunner {
    * leadership or has no effect.
    */
   leaveWith(command: Uint8Array, member: MemberIndex): void {
-    const { isLeader, state, rest } = this.driver.replica;
+    const { isLeader, state, quiescence } = this.driver.replica;
     if (!isLeader || state.isLeaving) return;
-    rest.recordActivity();
+    quiescence.recordActivity();
     this.#pendingTransfer = { member, command, serial: state.leadershipSerial };
   }
 
@@ -287,9 +287,9 @@ export class GroupRunner {
    * every chosen slot first, and does not have to catch up and campaign a second time.
    */
   leave(): void {
-    const { isLeader, place, state, rest } = this.driver.replica;
+    const { isLeader, preferredLeader: place, state, quiescence } = this.driver.replica;
     if (!isLeader || place.successor < 0) return;
-    rest.recordActivity();
+    quiescence.recordActivity();
     state.lastLeadership = state.leadershipSerial;
     this.#pendingTransfer = { member: -1, command: undefined, serial: state.leadershipSerial };
     this.#announcedCommit = -1;
@@ -324,7 +324,7 @@ export class GroupRunner {
   /** Announces the commit watermark, and transfers leadership once the successor has reached it. */
   #handOver(): number {
     const { driver } = this;
-    const { catchUp, commitWatermark, place } = driver.replica;
+    const { catchUp, commitWatermark, preferredLeader: place } = driver.replica;
     const { successor } = place;
     if (successor >= 0 && catchUp.commitOf(successor) >= commitWatermark) {
       this.#pendingTransfer = undefined;
@@ -395,7 +395,7 @@ export class GroupRunner {
   #follow(desk: Forwarding): number {
     this.#followRoutes();
     const sent = desk.follow(this.#writers);
-    if (sent > 0) this.driver.replica.rest.recordActivity();
+    if (sent > 0) this.driver.replica.quiescence.recordActivity();
     return sent;
   }
 

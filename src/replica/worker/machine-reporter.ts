@@ -43,7 +43,7 @@ export class MachineReporter {
     const { active, isInstalled, switches } = this.#driver.applier.version;
     if (!isInstalled || active === this.#version) return;
     this.#version = active;
-    if (switches > 0) this.#snapshots?.ask();
+    if (switches > 0) this.#snapshots?.request();
     this.#post({ kind: 'machineVersion', groupId: this.#driver.groupId, version: active });
   }
 }

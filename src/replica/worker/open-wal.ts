@@ -113,10 +113,10 @@ function recover(
     },
     {
       onRecord: (record) => recoverRecord(drivers.get(record.group) as GroupDriver, record),
-      onForgotten: () => {
+      onStateLost: () => {
         for (const driver of drivers.values()) recoverLoss(driver);
       },
-      onProgress: (bytes, total) => builder.progress.tell('log', bytes, total),
+      onProgress: (bytes, total) => builder.progress.report('log', bytes, total),
     },
   );
 }
@@ -181,7 +181,7 @@ export interface WorkerLog {
 export interface LogListener {
   onRecord(record: RecoveredRecord): void;
   /** Reports that the records before this point may be incomplete for every group. */
-  onForgotten(): void;
+  onStateLost(): void;
   /** Reports the bytes scanned so far, and an upper bound on the total. */
   onProgress?(bytes: number, total: number): void;
 }
@@ -209,7 +209,7 @@ function openVolatile(
   listener: LogListener,
 ): WorkerLog {
   const chunks = new MemoryChunks(options.chunks, options.volatileControl);
-  if (options.hasLostState && chunks.first === 0) listener.onForgotten();
+  if (options.hasLostState && chunks.first === 0) listener.onStateLost();
   const { records, bytes } = recoverVolatileLog(chunks, visitor);
   for (const chunk of chunks.bytes) options.checksum.attach(chunk);
   const log = new MemoryWal(options.device, chunks);
@@ -234,7 +234,7 @@ function openDurable(
     checksum: options.checksum,
     identity: { clusterId: options.clusterId, nodeId: options.nodeId, logNumber: options.logNumber },
     visitor,
-    onForgotten: () => listener.onForgotten(),
+    onStateLost: () => listener.onStateLost(),
     onProgress: (bytes, total) => listener.onProgress?.(bytes, total),
     mayRejoin: options.mayRejoin,
     hasLostState: options.hasLostState,

@@ -102,7 +102,7 @@ export interface GroupData {
  * What the node knows about whether its view of the membership is outdated. See the fields of the same names in
  * `ReplicaState`.
  */
-export interface Standing {
+export interface EpochStatus {
   announcedEpoch: number;
   isHeld: boolean;
 }
@@ -146,7 +146,7 @@ export interface WorkerData {
   memberNodeIds: number[];
   /** The number of voting members. */
   memberCount: number;
-  standing?: Standing | undefined;
+  epochStatus?: EpochStatus | undefined;
   /** The number of shards in the cluster. */
   shards: number;
   block: SharedArrayBuffer;
@@ -215,7 +215,7 @@ export type ControlMessage =
    * leader.
    */
   | { kind: 'change'; groupId: number; set: MemberSet; isAsking: boolean }
-  | { kind: 'standing'; standing: Standing }
+  | { kind: 'epochStatus'; epochStatus: EpochStatus }
   /** Adds the transport links to a member that the worker did not know yet. */
   | { kind: 'peer'; peer: PeerLinkData }
   /** Advances log time at once, for application tests. */

@@ -12,7 +12,7 @@ import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import type { WakeupBitmap } from '../../platform/memory/wakeup-bitmap.ts';
-import { isTransient, startsAnew } from '../../storage/wal/device-errors.ts';
+import { canRestartInProcess, isTransient } from '../../storage/wal/device-errors.ts';
 import { reserveBytesFor, type Wal } from '../../storage/wal/wal.ts';
 import { FRAME_GROUP_WORD, isFrame } from '../../transport/frame.ts';
 import type { FrameHandler, Transport } from '../../transport/transport.ts';
@@ -100,7 +100,7 @@ export class GroupScheduler implements Scheduler {
     transport: Transport,
     groups: readonly GroupRunner[],
     onStopped: GroupStopped,
-    logObserver: LogObserver = NOBODY,
+    logObserver: LogObserver = NOOP_OBSERVER,
     quiet?: WakeupBitmap,
     shards?: number,
   ) {
@@ -252,7 +252,7 @@ export class GroupScheduler implements Scheduler {
 
   suspect(member: MemberIndex): void {
     for (let i = 0; i < this.groups.length; i++) (this.groups[i] as GroupRunner).driver.replica.suspect(member);
-    this.#activeGroups.wakeAnew();
+    this.#activeGroups.resetWakeScan();
   }
 
   /** Stops the group on this replica. Everything that it acknowledged is in the WAL and on the other replicas. */
@@ -313,11 +313,11 @@ export class GroupScheduler implements Scheduler {
     this.#watch.fail();
     this.#transport.flush();
     for (let i = 0; i < this.groups.length; i++) this.stop(this.groups[i] as GroupRunner, new LogFailure(errno));
-    if (startsAnew(this.log.device.name)) throw isTransient(errno) ? diskFull() : logFailed(errno);
+    if (canRestartInProcess(this.log.device.name)) throw isTransient(errno) ? diskFull() : logFailed(errno);
   }
 }
 
-const NOBODY: LogObserver = { onState: () => {}, onFlush: () => {} };
+const NOOP_OBSERVER: LogObserver = { onState: () => {}, onFlush: () => {} };
 
 function diskFull(): SynodError {
   return new SynodError(

@@ -10,7 +10,7 @@ import type { MemberSet } from '../../paxos/member-set.ts';
 import { CANDIDATE, LEADER } from '../../paxos/replica-state.ts';
 import { LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../platform/memory/layout.ts';
 import type { StatusWriter } from '../../platform/memory/status-block.ts';
-import { startsAnew } from '../../storage/wal/device-errors.ts';
+import { canRestartInProcess } from '../../storage/wal/device-errors.ts';
 import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import type { WorkerMessage } from './protocol.ts';
 import type { LogObserver } from './wal-health.ts';
@@ -28,33 +28,33 @@ export class StatusObserver implements GroupObserver {
   #standbys = 0;
   readonly #self: MemberIndex;
   readonly #ringClient: () => void;
-  readonly #onDeviates: (member: MemberIndex, slot: Slot) => void;
+  readonly #onDivergence: (member: MemberIndex, slot: Slot) => void;
   /**
    * For each member, the watermarks of its first divergence and last agreement during this leadership; 0 if there was
    * none.
    */
-  readonly #deviatesAt = new Float64Array(MEMBERS_MAX);
+  readonly #divergedAt = new Float64Array(MEMBERS_MAX);
   readonly #agreedAt = new Float64Array(MEMBERS_MAX);
   #blamed = 0;
   #disputes = 0;
   #elections = 0;
 
   /**
-   * `onDeviates` is called with the member whose replies have diverged. If most other members differ from this replica,
-   * it is called with this replica's own index.
+   * `onDivergence` is called with the member whose replies have diverged. If most other members differ from this
+   * replica, it is called with this replica's own index.
    */
   constructor(
     status: StatusWriter,
     memberCount: number,
     self: MemberIndex,
     ringClient: () => void,
-    onDeviates: (member: MemberIndex, slot: Slot) => void,
+    onDivergence: (member: MemberIndex, slot: Slot) => void,
   ) {
     this.#status = status;
     this.#memberCount = memberCount;
     this.#self = self;
     this.#ringClient = ringClient;
-    this.#onDeviates = onDeviates;
+    this.#onDivergence = onDivergence;
   }
 
   onMembers({ members }: MemberSet): void {
@@ -71,7 +71,7 @@ export class StatusObserver implements GroupObserver {
     status.setLeaderHint(leader);
     if (role === LEADER) status.setLeadership(leadershipSerial);
     status.setRole(role);
-    this.#deviatesAt.fill(0);
+    this.#divergedAt.fill(0);
     this.#agreedAt.fill(0);
     this.#blamed = 0;
     this.#ringClient();
@@ -93,9 +93,9 @@ export class StatusObserver implements GroupObserver {
    */
   onDigest(member: MemberIndex, watermark: Slot, isEqual: boolean): void {
     if (isEqual) this.#agreedAt[member] = watermark;
-    else if (this.#deviatesAt[member] === 0) this.#deviatesAt[member] = watermark;
+    else if (this.#divergedAt[member] === 0) this.#divergedAt[member] = watermark;
     let deviating = 0;
-    for (let m = 0; m < MEMBERS_MAX; m++) if (this.#deviatesAt[m] > 0 && this.#votes(m)) deviating += 1;
+    for (let m = 0; m < MEMBERS_MAX; m++) if (this.#divergedAt[m] > 0 && this.#votes(m)) deviating += 1;
     if (deviating * 2 >= this.#memberCount) this.#blame(this.#self, watermark);
     else for (let m = 0; m < MEMBERS_MAX; m++) this.#judge(m);
     // The count of unresolved mismatches is reset only when a member is blamed, not when leadership changes. A leader
@@ -104,11 +104,11 @@ export class StatusObserver implements GroupObserver {
     if (isEqual || ((this.#blamed >>> member) & 1) === 1) return;
     this.#disputes += 1;
     // Too few members respond to tell which replica diverged, so report the mismatch with -1 as the member.
-    if (this.#disputes === DISPUTES_MAX) this.#onDeviates(-1, this.#deviatesAt[member]);
+    if (this.#disputes === DISPUTES_MAX) this.#onDivergence(-1, this.#divergedAt[member]);
   }
 
   #judge(member: MemberIndex): void {
-    const slot = this.#deviatesAt[member];
+    const slot = this.#divergedAt[member];
     if (slot === 0) return;
     let agreeing = 1;
     for (let m = 0; m < MEMBERS_MAX; m++) if (this.#agreedAt[m] >= slot && this.#votes(m)) agreeing += 1;
@@ -123,7 +123,7 @@ export class StatusObserver implements GroupObserver {
     const bit = 1 << member;
     if ((this.#blamed & bit) !== 0) return;
     this.#blamed |= bit;
-    this.#onDeviates(member, slot);
+    this.#onDivergence(member, slot);
   }
 }
 
@@ -170,7 +170,7 @@ function textOf(state: number, device: string): string {
   if (state === LOG_SLOW)
     return 'is much slower than those of the other members, so leadership is moving away. Check the disk.';
   if (state === LOG_FAILED)
-    return startsAnew(device)
+    return canRestartInProcess(device)
       ? 'failed. Its worker restarts and recovers from disk. Check the disk if this happens again.'
       : 'failed and accepts no more writes. Check the disk, then restart this process.';
   return 'is healthy again.';
@@ -190,16 +190,16 @@ export class StartProgress {
   readonly #post: (message: Sign) => void;
   readonly #now: () => number;
   #reportedAtMs = Number.NEGATIVE_INFINITY;
-  #wentOnMs: number;
+  #progressAtMs: number;
 
   constructor(post: (message: Sign) => void, now: () => number = () => performance.now()) {
     this.#post = post;
     this.#now = now;
-    this.#wentOnMs = now();
+    this.#progressAtMs = now();
   }
 
   /** Reports that `bytes` of at most `total` have been read. */
-  tell(what: Progress['what'], bytes: number, total: number): void {
+  report(what: Progress['what'], bytes: number, total: number): void {
     assert(bytes >= 0 && bytes <= total, 'nothing is read twice');
     const now = this.#now();
     if (now - this.#reportedAtMs < PROGRESS_INTERVAL_MS) return;
@@ -210,8 +210,8 @@ export class StartProgress {
   /** Signals that startup is progressing although no file is being read. Creating thousands of groups takes a while. */
   goOn(): void {
     const now = this.#now();
-    if (now - this.#wentOnMs < PROGRESS_INTERVAL_MS) return;
-    this.#wentOnMs = now;
+    if (now - this.#progressAtMs < PROGRESS_INTERVAL_MS) return;
+    this.#progressAtMs = now;
     this.#post({ kind: 'starting' });
   }
 }

@@ -7,7 +7,7 @@
  */
 import { align, highWord } from '../../base/bits.ts';
 import { encodeInfo, encodeUpgrade, upgradeVersion } from '../../machine/kv/protocol/encode.ts';
-import { BESIDE_MARK_BYTES, KV_UPGRADE, KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
+import { KV_UPGRADE, KV_VERSION_LATEST, SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import {
   BATCH_HEADER_BYTES,
@@ -77,7 +77,7 @@ export class VersionSwitcher {
       at += align(stagedWords[at >> 2], RECORD_ALIGNMENT)
     ) {
       const markBytes = stagedWords[at >> 2] - COMMAND_HEADER_BYTES - UPGRADE_BYTES;
-      if (markBytes !== 0 && markBytes !== BESIDE_MARK_BYTES) continue;
+      if (markBytes !== 0 && markBytes !== SIDECAR_PREFIX_BYTES) continue;
       if (stagedWords[(at >> 2) + RECORD_TYPE_WORD] >>> RECORD_TYPE_SHIFT !== TYPE_COMMAND) continue;
       const payload = at + COMMAND_HEADER_BYTES;
       if (stagedBytes[payload + markBytes] !== KV_UPGRADE) continue;

@@ -15,7 +15,7 @@
 import { assert } from '../../base/assert.ts';
 import { HEARTBEAT_TICKS, SLOW_LOG_PAUSE_TICKS, SLOW_LOG_TICKS } from '../../base/limits.ts';
 import type { MemberIndex } from '../../base/types.ts';
-import { LOG_FAILED, LOG_FULL, LOG_SLOW, LOG_SOUND } from '../../platform/memory/layout.ts';
+import { LOG_FAILED, LOG_FULL, LOG_HEALTHY, LOG_SLOW } from '../../platform/memory/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupRunner } from './group-runner.ts';
 
@@ -49,7 +49,7 @@ export function handOver(groups: readonly GroupRunner[], isUrgent: boolean): voi
   for (const group of groups) {
     const { replica } = group.driver;
     if (!group.isRunning || !replica.isLeader || (replica.state.isQuiesced && !isUrgent)) continue;
-    const successor: MemberIndex = replica.place.successor;
+    const successor: MemberIndex = replica.preferredLeader.successor;
     assert(successor !== replica.state.configuration.self, 'a leader must transfer to another member');
     if (successor >= 0) group.driver.transfer(successor);
   }
@@ -59,7 +59,7 @@ export class WalHealthMonitor {
   readonly #log: Wal;
   readonly #groups: readonly GroupRunner[];
   readonly #observer: LogObserver;
-  #state = LOG_SOUND;
+  #state = LOG_HEALTHY;
   #tick = 0;
   /**
    * The tick at which the monitor began to wait for a sampled WAL position to become durable, or -1 if no sample is in
@@ -118,8 +118,8 @@ export class WalHealthMonitor {
     this.#takeSample();
     if (this.#state === LOG_FAILED) return;
     const isSlow = this.#tick <= this.#slowUntil;
-    this.#become(this.#log.isFull ? LOG_FULL : isSlow ? LOG_SLOW : LOG_SOUND);
-    this.#bear(this.#state !== LOG_SOUND || this.#tick <= this.#haltingUntil);
+    this.#become(this.#log.isFull ? LOG_FULL : isSlow ? LOG_SLOW : LOG_HEALTHY);
+    this.#bear(this.#state !== LOG_HEALTHY || this.#tick <= this.#haltingUntil);
     if (this.#isBurdened && this.#tick >= this.#handOverTick) this.handOver();
   }
 

@@ -108,8 +108,8 @@ function explainMap(now: Overview, selected: number | undefined): void {
   const missing = `${whole.format(without)} ${without === 1 ? 'shard' : 'shards'} without a leader`;
   fill('legend', without > 0 ? missing : legend);
   const leader = selected === undefined ? undefined : now.nodes[leaders[selected] ?? -1];
-  const says = leader === undefined ? 'has no leader' : `is led by ${leader.name}`;
-  fill('shard-says', selected === undefined ? '' : says);
+  const leaderText = leader === undefined ? 'has no leader' : `is led by ${leader.name}`;
+  fill('shard-says', selected === undefined ? '' : leaderText);
 }
 
 /** Labels each fault injection button with its exact effect, so that a click needs no confirmation. */

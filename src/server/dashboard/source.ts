@@ -1,18 +1,18 @@
 /** The page's data source: server-sent events from the node that served it. */
 import type { Order, Overview, PastOverview } from '../monitor/overview.ts';
 
-export interface News {
+export interface SourceListener {
   history(past: PastOverview): void;
   overview(now: Overview): void;
   /** Called when the connection is lost. The browser reconnects automatically, and `history` is then called again. */
   gone(): void;
 }
 
-export function open(news: News): void {
+export function open(listener: SourceListener): void {
   const events = new EventSource('events');
-  events.addEventListener('history', ({ data }) => news.history(JSON.parse(data)));
-  events.onmessage = ({ data }) => news.overview(JSON.parse(data));
-  events.onerror = () => news.gone();
+  events.addEventListener('history', ({ data }) => listener.history(JSON.parse(data)));
+  events.onmessage = ({ data }) => listener.overview(JSON.parse(data));
+  events.onerror = () => listener.gone();
 }
 
 export async function act(order: Order): Promise<void> {

@@ -28,7 +28,7 @@ import { HttpError, type HttpExchange } from './exchange.ts';
 import { KV_PATH, knownRouting, serveKey } from './kv-routes.ts';
 import { OPENAPI } from './openapi.ts';
 import { closeSession, openSession, proposeInSession } from './session-routes.ts';
-import { tellNews, watchKeys } from './watch-routes.ts';
+import { respondWithRevisions, watchKeys } from './watch-routes.ts';
 
 export { unreadyShards };
 
@@ -67,7 +67,7 @@ export const ROUTES: Routes = new Map([
     { method: 'GET', role: 'read', run: async (exchange, { target }) => exchange.json(200, knownRouting(target)) },
   ],
   ['/watch', { method: 'GET', role: 'read', run: watchKeys, isStream: true }],
-  ['/news', { method: 'GET', role: 'read', run: tellNews, isStream: true }],
+  ['/news', { method: 'GET', role: 'read', run: respondWithRevisions, isStream: true }],
   ['/openapi.json', { method: 'GET', role: 'read', run: (exchange) => exchange.json(200, OPENAPI) }],
   ['/propose', { method: 'POST', role: 'write', run: propose }],
   ['/session', { method: 'POST', role: 'write', run: openSession }],

@@ -39,7 +39,7 @@ const LIMITS = {
    * The maximum number of cached sessions. Each occupies a lane (a channel for submitting commands to a shard), and
    * half of a shard's lanes are left to the application.
    */
-  seats: LANES_PER_GROUP_MAX / 2,
+  sessionsMax: LANES_PER_GROUP_MAX / 2,
   /**
    * The maximum number of sessions that were opened at this node and have been neither closed here nor expired. Without
    * this limit, clients that abandon sessions would fill the replicated session table, which every other proposer also
@@ -197,15 +197,15 @@ export class HttpSessions {
       throw new SynodError('ERR_SYNOD_FULL', 'The session has another request in progress. Try again.');
     this.#cache.delete(name);
     for (const [other, one] of this.#cache) {
-      if (this.#cache.size < this.#limits.seats) break;
+      if (this.#cache.size < this.#limits.sessionsMax) break;
       if (one.isBusy) continue;
       detachSession(one);
       this.#cache.delete(other);
     }
-    if (this.#cache.size >= this.#limits.seats)
+    if (this.#cache.size >= this.#limits.sessionsMax)
       throw new SynodError(
         'ERR_SYNOD_FULL',
-        `${this.#limits.seats} sessions have requests in progress at this node. Try again.`,
+        `${this.#limits.sessionsMax} sessions have requests in progress at this node. Try again.`,
       );
     cacheEntry.isBusy = true;
     this.#cache.set(name, cacheEntry);

@@ -27,7 +27,7 @@ const CHECK_MS = 1000;
  */
 const LEADERLESS_CHECKS_MAX = 3;
 
-export async function tellNews(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
+export async function respondWithRevisions(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   const keys = keysOfShards(knownRouting(target));
   const positions = exchange
     .text('after')

@@ -61,8 +61,8 @@ export function assessHealth(cluster: HealthInput): Verdict {
   }
   const spare = nodes.length === 1 ? `It is the only ${kind}.` : describeFaultTolerance(kind, voting - needed, nodes);
   if (missing.length > 0) return say('warn', title, `Every shard has a leader. ${spare}`);
-  const trouble = describeWorstProblem(nodes, at);
-  if (trouble !== undefined) return say('warn', `Serving, ${trouble[0]}`, `${trouble[1]} ${spare}`);
+  const problem = describeWorstProblem(nodes, at);
+  if (problem !== undefined) return say('warn', `Serving, ${problem[0]}`, `${problem[1]} ${spare}`);
   return say('ok', title, `Every shard has a leader, every ${kind} is up. ${spare}`);
 }
 
@@ -72,8 +72,8 @@ export function assessHealth(cluster: HealthInput): Verdict {
  */
 function describeWorstProblem(nodes: readonly MemberOverview[], at: number): [string, string] | undefined {
   const led = 'Every shard has a leader.';
-  const sick = nodes.find(({ log }) => log !== 'sound');
-  if (sick !== undefined) return [`${sick.name} has ${LOG_WORDS[sick.log]}`, led];
+  const unhealthy = nodes.find(({ log }) => log !== 'sound');
+  if (unhealthy !== undefined) return [`${unhealthy.name} has ${LOG_WORDS[unhealthy.log]}`, led];
   const learning = nodes.find(({ votes }) => !votes);
   if (learning !== undefined)
     return [`${learning.name} is catching up`, 'It will vote again once it has caught up with the others.'];

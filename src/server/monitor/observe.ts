@@ -74,13 +74,13 @@ export interface PeerStatus {
 /**
  * Combines a node's own status with its peers' reports.
  *
- * @param told The reports in the order of `ids`; undefined for a peer without a recent one.
+ * @param reports The reports in the order of `ids`; undefined for a peer without a recent one.
  * @param isSeen True for a node that this one cannot reach but others can.
  */
 export function observeNode(
   status: NodeStatus,
   ids: readonly number[],
-  told: readonly (PeerStatus | undefined)[],
+  reports: readonly (PeerStatus | undefined)[],
   own: Partial<Member>,
   extras: Extras,
   isSeen: (id: number) => boolean = () => false,
@@ -95,7 +95,7 @@ export function observeNode(
     const identity = { name: `node ${id}`, ...(isNonVoting && { isNonVoting }) };
     if (id === status.id)
       return { ...describeMember(status.workers, status.shards), free, ...own, ...identity, unlinked: indexesOf(away) };
-    const { member = {}, unlinked = [] } = told[index] ?? {};
+    const { member = {}, unlinked = [] } = reports[index] ?? {};
     const isUp = !away.includes(id) || isSeen(id);
     const link = status.links.find(({ node }) => node === id);
     const refusal = isUp ? undefined : REFUSALS.find((reason) => reason === link?.reason);

@@ -64,14 +64,14 @@ export class PeerStatusExchange {
   }
 
   /** Requests a report from every other node. The responses are compared with this node's state at this moment. */
-  ask(own: Pick<NodeStatus, 'shards' | 'links'>): void {
+  requestReports(own: Pick<NodeStatus, 'shards' | 'links'>): void {
     this.#asked = slotsOf(own);
     const apart = unlinkedIds(own);
     for (const id of this.#linkLostMs.keys()) if (!apart.includes(id)) this.#linkLostMs.delete(id);
     for (const id of apart) if (!this.#linkLostMs.has(id)) this.#linkLostMs.set(id, this.#ports.now());
-    const question = encode({ ask: true });
+    const request = encode({ ask: true });
     for (let member = 0; member < this.#ports.members; member++)
-      if (member !== this.#ports.self) this.#ports.send(member, question);
+      if (member !== this.#ports.self) this.#ports.send(member, request);
   }
 
   /** Handles a member's request or report. */
@@ -93,19 +93,19 @@ export class PeerStatusExchange {
   }
 
   /** Returns each member's status report by member index, or undefined for a member without a recent one. */
-  told(): (PeerReport | undefined)[] {
+  reports(): (PeerReport | undefined)[] {
     return Array.from({ length: this.#ports.members }, (_, member) => this.#recentReport(member));
   }
 
   /** The slots that other nodes know to be chosen and this node has not applied. */
   get behind(): number {
-    return Math.max(0, ...this.told().map((received) => received?.ahead ?? 0));
+    return Math.max(0, ...this.reports().map((received) => received?.ahead ?? 0));
   }
 
   /** True if a peer reports a link to node `id`, although this node has lost its own link to it. */
   isSeen(id: number): boolean {
     const linkLostMs = this.#linkLostMs.get(id) ?? Number.POSITIVE_INFINITY;
-    return this.told().some(
+    return this.reports().some(
       (other) => other !== undefined && other.atMs - linkLostMs > NOTICED_MS && !other.unlinked.includes(id),
     );
   }

@@ -29,7 +29,7 @@ export interface MonitorServerOptions {
 
 const POLL_MS = 1000;
 /** The delay before a change is reported, which merges bursts of changes. */
-const HURRY_MS = 250;
+const EARLY_UPDATE_MS = 250;
 const DISK_MS = 10_000;
 const TIMEOUT_MS = 5000;
 
@@ -66,19 +66,19 @@ export class MonitorServer {
     this.#timer = setInterval(() => monitor.look(Date.now()), POLL_MS).unref();
   }
 
-  /** An overview that is at most HURRY_MS old. */
+  /** An overview that is at most EARLY_UPDATE_MS old. */
   get overview(): Overview | undefined {
     const { overview } = this.monitor;
     const now = Date.now();
-    return overview !== undefined && Math.abs(now - overview.at) < HURRY_MS ? overview : this.monitor.look(now);
+    return overview !== undefined && Math.abs(now - overview.at) < EARLY_UPDATE_MS ? overview : this.monitor.look(now);
   }
 
   /** Schedules an early update after a change. */
-  hurry(): void {
+  scheduleEarlyUpdate(): void {
     this.#hurried ??= setTimeout(() => {
       this.#hurried = undefined;
       this.monitor.look(Date.now());
-    }, HURRY_MS).unref();
+    }, EARLY_UPDATE_MS).unref();
   }
 
   async close(withinMs: number): Promise<void> {

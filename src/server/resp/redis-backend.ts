@@ -10,9 +10,9 @@ import { KvCalls } from '../../client/store/kv-calls.ts';
 import { encodeAtomic, encodeUpgrade } from '../../machine/kv/protocol/encode.ts';
 import {
   ATOMIC_HEADER_BYTES,
-  BESIDE_MARK_BYTES,
-  besideMark,
   ITEM_HEADER_BYTES,
+  SIDECAR_PREFIX_BYTES,
+  sidecarPrefix,
 } from '../../machine/kv/protocol/layout.ts';
 import { KV_HEADER_BYTES, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { checkKey, type Plan } from './command.ts';
@@ -80,7 +80,7 @@ export class RedisBackend {
     const { routing } = this.#context.target;
     if (routing instanceof Promise) reject(LOADING);
     this.#routes = keysOfShards(routing);
-    this.#markBytes = routing.isKvBeside === true ? BESIDE_MARK_BYTES : 0;
+    this.#markBytes = routing.isKvBeside === true ? SIDECAR_PREFIX_BYTES : 0;
     this.#routing = routing;
     return routing;
   }
@@ -205,7 +205,7 @@ export class RedisBackend {
   }
 }
 
-const MARK = besideMark();
+const MARK = sidecarPrefix();
 const NO_MARK = new Uint8Array(0);
 
 /**

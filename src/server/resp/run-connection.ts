@@ -21,7 +21,7 @@ import { SynodError } from '../../base/errors.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { ChangeFeeds } from '../../client/store/change-feed.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
-import { BESIDE_MARK_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { KV_GET } from '../../machine/kv/protocol/single-key.ts';
 import { AccessDenied } from '../http/rejections.ts';
 import { Connection, replyDropped } from './connection.ts';
@@ -112,7 +112,7 @@ export class RunConnection extends Connection {
     const run = new RunReplies(tag, mode === 'write', records.length, request.size);
     const receiver = this.#receiverFor(run);
     const route = keysOfShards(routing)[shard];
-    const opAt = routing.isKvBeside === true ? BESIDE_MARK_BYTES : 0;
+    const opAt = routing.isKvBeside === true ? SIDECAR_PREFIX_BYTES : 0;
     this.#pendingRecords += run.count;
     this.requestBytes += run.requestBytes;
     records.forEach((record, index) => {

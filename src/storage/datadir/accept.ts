@@ -30,17 +30,17 @@ export interface Accepted {
  */
 export function acceptDirectory(path: string): Accepted[] {
   const directory = resolve(path);
-  const homes = findDataDirectories(directory);
-  if (homes.length === 0)
+  const dataDirs = findDataDirectories(directory);
+  if (dataDirs.length === 0)
     throw mismatch(
       `${directory} is not the directory of a node or cluster that this version has started. Check the path.`,
     );
   const { release } = lockDirectory(directory);
   try {
     checkArrived(directory);
-    return homes.map((home) => {
-      const accepted = { home, ...acceptStamp(home, (hasForgotten) => awaitPeers(home, hasForgotten)) };
-      if (accepted.wasInDoubt) appendAuditLine(home, 'accepted', 'accepted');
+    return dataDirs.map((dataDir) => {
+      const accepted = { home: dataDir, ...acceptStamp(dataDir, (hasLostState) => awaitPeers(dataDir, hasLostState)) };
+      if (accepted.wasInDoubt) appendAuditLine(dataDir, 'accepted', 'accepted');
       return accepted;
     });
   } finally {
@@ -52,11 +52,11 @@ export function acceptDirectory(path: string): Accepted[] {
  * Records that the accepted node must wait for its peers, and exclude those that stay absent. It does nothing for a
  * replica of an in-process cluster, which has no `node.json` and whose peers are never absent.
  */
-function awaitPeers(home: string, hasForgotten: boolean): void {
-  const path = join(home, 'node.json');
+function awaitPeers(dataDir: string, hasLostState: boolean): void {
+  const path = join(dataDir, 'node.json');
   if (!existsSync(path)) return;
   const node = readJson<NodeFile>(path);
-  new ExcludedMembers(home, node.incarnation).awaitPeers(node, hasForgotten);
+  new ExcludedMembers(dataDir, node.incarnation).awaitPeers(node, hasLostState);
 }
 
 function findDataDirectories(directory: string): string[] {

@@ -116,7 +116,8 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
       boot(config.directory, cluster, replica, boots, losses.get(replica) === 'lost'),
     );
     const stamps = identities.map(
-      (_, replica) => new StampStore(homeOf(config.directory, replica), boots, originOf(cluster, losses.get(replica))),
+      (_, replica) =>
+        new StampStore(replicaDirectoryOf(config.directory, replica), boots, originOf(cluster, losses.get(replica))),
     );
     const warnings = copyWarnings(stamps);
     return {
@@ -151,7 +152,7 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
   }
 }
 
-export function homeOf(directory: string, replica: number): string {
+export function replicaDirectoryOf(directory: string, replica: number): string {
   return join(directory, `replica-${replica}`);
 }
 
@@ -198,7 +199,7 @@ function readCluster(directory: string): ClusterFile | undefined {
     throw mismatch(`${path} has format ${cluster.format}, this version reads ${FORMAT}: use the version that made it.`);
   try {
     if (cluster.format === FORMAT_SWITCHING) return completeSwitch(directory, cluster);
-    for (let replica = 0; replica < cluster.replicas; replica++) removeStages(homeOf(directory, replica));
+    for (let replica = 0; replica < cluster.replicas; replica++) removeStages(replicaDirectoryOf(directory, replica));
     return cluster;
   } catch (error) {
     throw error instanceof SynodError ? error : unwritable(directory, error);
@@ -232,14 +233,14 @@ function completeSwitch(directory: string, switching: ClusterFile): ClusterFile 
   const cluster = { ...switching, format: FORMAT };
   syncDirectory(directory);
   for (let replica = 0; replica < cluster.replicas; replica++) {
-    const home = homeOf(directory, replica);
-    const path = join(home, 'identity.json');
+    const dataDir = replicaDirectoryOf(directory, replica);
+    const path = join(dataDir, 'identity.json');
     // A replica without an identity file or staged data is left unchanged. Startup later reports it as lost or as
     // belonging to another cluster.
     if (!existsSync(path)) continue;
-    if (readJson<IdentityFile>(path).clusterId === cluster.clusterId) syncDirectory(home);
-    else if (installStage(home, cluster.clusterId, cluster.logs)) writeFirstIdentity(home, cluster, replica);
-    removeStages(home);
+    if (readJson<IdentityFile>(path).clusterId === cluster.clusterId) syncDirectory(dataDir);
+    else if (installStage(dataDir, cluster.clusterId, cluster.logs)) writeFirstIdentity(dataDir, cluster, replica);
+    removeStages(dataDir);
   }
   writeDurably(directory, join(directory, 'cluster.json'), cluster);
   return cluster;
@@ -278,7 +279,7 @@ function makeCluster(config: StoredConfig, path: string): ClusterFile {
   };
   for (let replica = 0; replica < cluster.replicas; replica++) {
     makeReplica(config.directory, cluster, replica);
-    if (restored !== undefined) shareState(config.directory, homeOf(config.directory, replica));
+    if (restored !== undefined) shareState(config.directory, replicaDirectoryOf(config.directory, replica));
   }
   writeDurably(config.directory, path, cluster);
   forgetRestored(config.directory, false);
@@ -286,16 +287,16 @@ function makeCluster(config: StoredConfig, path: string): ClusterFile {
 }
 
 function makeReplica(directory: string, cluster: ClusterFile, replica: number): void {
-  const home = join(directory, `replica-${replica}`);
-  if (wasUsed(home)) {
-    throw mismatch(`${home} holds data, but cluster.json is missing. Restore that file, or use another directory.`);
+  const dataDir = join(directory, `replica-${replica}`);
+  if (wasUsed(dataDir)) {
+    throw mismatch(`${dataDir} holds data, but cluster.json is missing. Restore that file, or use another directory.`);
   }
-  for (let log = 0; log < cluster.logs; log++) makeDirectory(join(home, `log-${log}`));
-  writeFirstIdentity(home, cluster, replica);
+  for (let log = 0; log < cluster.logs; log++) makeDirectory(join(dataDir, `log-${log}`));
+  writeFirstIdentity(dataDir, cluster, replica);
   syncDirectory(directory);
 }
 
-function writeFirstIdentity(home: string, cluster: ClusterFile, replica: number): void {
+function writeFirstIdentity(dataDir: string, cluster: ClusterFile, replica: number): void {
   const identity: IdentityFile = {
     clusterId: cluster.clusterId,
     nodeId: replica + 1,
@@ -303,15 +304,15 @@ function writeFirstIdentity(home: string, cluster: ClusterFile, replica: number)
     boots: 0,
     isForgotten: false,
   };
-  writeDurably(home, join(home, 'identity.json'), identity);
+  writeDurably(dataDir, join(dataDir, 'identity.json'), identity);
 }
 
 /** False if the replica's directory is absent or has never been started. Only then may it be created again. */
-function wasUsed(home: string): boolean {
-  if (!existsSync(home)) return false;
-  const path = join(home, 'identity.json');
+function wasUsed(dataDir: string): boolean {
+  if (!existsSync(dataDir)) return false;
+  const path = join(dataDir, 'identity.json');
   if (existsSync(path) && readJson<IdentityFile>(path).boots > 0) return true;
-  return readdirSync(home).some((name) => name.startsWith('log-') && hasSegments(join(home, name)));
+  return readdirSync(dataDir).some((name) => name.startsWith('log-') && hasSegments(join(dataDir, name)));
 }
 
 /**
@@ -328,10 +329,10 @@ function findLosses(config: StoredConfig, cluster: ClusterFile): Map<number, Los
   const reasons: string[] = [];
   const losses = new Map<number, Loss>();
   for (let replica = 0; replica < cluster.replicas; replica++) {
-    const home = homeOf(config.directory, replica);
-    checkIsReplica(home);
-    const lost = whyLost(home, cluster);
-    const reason = lost ?? whyOld(home, cluster);
+    const dataDir = replicaDirectoryOf(config.directory, replica);
+    checkIsReplica(dataDir);
+    const lost = whyLost(dataDir, cluster);
+    const reason = lost ?? whyOld(dataDir, cluster);
     if (reason === undefined) continue;
     losses.set(replica, lost === undefined ? 'old' : 'lost');
     reasons.push(reason);
@@ -346,42 +347,42 @@ function findLosses(config: StoredConfig, cluster: ClusterFile): Map<number, Los
   );
 }
 
-function whyLost(home: string, cluster: ClusterFile): string | undefined {
-  const path = join(home, 'identity.json');
+function whyLost(dataDir: string, cluster: ClusterFile): string | undefined {
+  const path = join(dataDir, 'identity.json');
   if (!existsSync(path)) return `${path} is missing`;
   for (let log = 0; log < cluster.logs; log++) {
-    const directory = join(home, `log-${log}`);
+    const directory = join(dataDir, `log-${log}`);
     if (!existsSync(directory)) return `${directory} is missing`;
     if (cluster.settledBoots > 0 && !hasSegments(directory)) return `${directory} is empty`;
   }
   return undefined;
 }
 
-function whyOld(home: string, cluster: ClusterFile): string | undefined {
-  const { boots } = readJson<IdentityFile>(join(home, 'identity.json'));
+function whyOld(dataDir: string, cluster: ClusterFile): string | undefined {
+  const { boots } = readJson<IdentityFile>(join(dataDir, 'identity.json'));
   if (boots >= cluster.settledBoots) return undefined;
-  return `${home} is an old copy (start ${boots} of ${cluster.settledBoots})`;
+  return `${dataDir} is an old copy (start ${boots} of ${cluster.settledBoots})`;
 }
 
 /** Checks that a replica's directory belongs to this cluster, and records the start in it. */
 function boot(directory: string, cluster: ClusterFile, replica: number, boots: number, isLost: boolean): IdentityFile {
-  const home = join(directory, `replica-${replica}`);
-  const path = join(home, 'identity.json');
+  const dataDir = join(directory, `replica-${replica}`);
+  const path = join(dataDir, 'identity.json');
   const fresh = { clusterId: cluster.clusterId, nodeId: replica + 1, incarnation: mintId(), boots, isForgotten: true };
   const identity = existsSync(path) ? readJson<IdentityFile>(path) : fresh;
   if (identity.clusterId !== cluster.clusterId) {
     const orOlder = `, or is a copy from before the shard count changed: put back the right directory, or delete it and open with lostReplicas: 'rejoin'.`;
     throw mismatch(
-      `${home} belongs to another cluster${cluster.generation === undefined ? ': put back the right directory.' : orOlder}`,
+      `${dataDir} belongs to another cluster${cluster.generation === undefined ? ': put back the right directory.' : orOlder}`,
     );
   }
   if (identity.nodeId !== replica + 1)
-    throw mismatch(`${home} belongs to node ${identity.nodeId}: put the replica directories back in order.`);
-  if (isLost) for (let log = 0; log < cluster.logs; log++) makeDirectory(join(home, `log-${log}`));
+    throw mismatch(`${dataDir} belongs to node ${identity.nodeId}: put the replica directories back in order.`);
+  if (isLost) for (let log = 0; log < cluster.logs; log++) makeDirectory(join(dataDir, `log-${log}`));
   const { replicas, shards, routesByTag = false } = cluster;
   const shape = { replicas, shards, routesByTag };
   const booted = { ...identity, boots, isForgotten: isLost || identity.isForgotten, shape };
-  writeDurably(home, path, booted);
+  writeDurably(dataDir, path, booted);
   return booted;
 }
 
@@ -389,8 +390,8 @@ function settle(directory: string, cluster: ClusterFile, identities: IdentityFil
   for (const [replica, identity] of identities.entries()) {
     if (!identity.isForgotten) continue;
     identity.isForgotten = false;
-    const home = join(directory, `replica-${replica}`);
-    writeDurably(home, join(home, 'identity.json'), identity);
+    const dataDir = join(directory, `replica-${replica}`);
+    writeDurably(dataDir, join(dataDir, 'identity.json'), identity);
   }
   writeDurably(directory, join(directory, 'cluster.json'), cluster);
 }

@@ -60,7 +60,7 @@ export function readReplica(
   const path = join(directory, IDENTITY);
   if (!existsSync(path)) return undefined;
   const identity = readJson<ReplicaIdentity>(path);
-  const shape = identity.shape ?? shapeBeside(directory);
+  const shape = identity.shape ?? readParentShape(directory);
   checkClosed(directory);
   const name = movedName(identity, shape);
   if (cluster !== name) {
@@ -81,10 +81,10 @@ export function readReplica(
 }
 
 /** Throws if a replica's folder has been converted into a node's directory. */
-export function checkIsReplica(home: string): void {
-  if (!existsSync(join(home, 'node.json'))) return;
+export function checkIsReplica(dataDir: string): void {
+  if (!existsSync(join(dataDir, 'node.json'))) return;
   throw mismatch(
-    `${home} is now the directory of a node. Open it with openNode, or restore all replicas to their original ` +
+    `${dataDir} is now the directory of a node. Open it with openNode, or restore all replicas to their original ` +
       'state.',
   );
 }
@@ -104,7 +104,7 @@ function checkClosed(directory: string): void {
  * Folders from earlier versions do not store their cluster's settings, so they are read from `cluster.json` in the
  * parent directory.
  */
-function shapeBeside(directory: string): ClusterShape {
+function readParentShape(directory: string): ClusterShape {
   const path = join(dirname(directory), 'cluster.json');
   if (existsSync(path)) return readJson<ClusterShape>(path);
   throw mismatch(

@@ -70,12 +70,17 @@ interface AbsentFile {
 }
 
 export class ExcludedMembers {
-  readonly #home: string;
+  readonly #dataDir: string;
   #file: AbsentFile;
 
-  constructor(home: string, incarnation: number) {
-    this.#home = home;
-    this.#file = readOwn<AbsentFile>(home, ABSENT, incarnation) ?? { incarnation, needed: 0, awaited: [], givenUp: [] };
+  constructor(dataDir: string, incarnation: number) {
+    this.#dataDir = dataDir;
+    this.#file = readOwn<AbsentFile>(dataDir, ABSENT, incarnation) ?? {
+      incarnation,
+      needed: 0,
+      awaited: [],
+      givenUp: [],
+    };
   }
 
   /** The members that this node has excluded. */
@@ -112,13 +117,13 @@ export class ExcludedMembers {
   }
 
   /** Merges the exclusions that another member reported into the stored ones. Returns true if anything changed. */
-  merge(told: readonly Exclusion[]): boolean {
-    const shared = merged(this.shared, told);
+  merge(reported: readonly Exclusion[]): boolean {
+    const shared = merged(this.shared, reported);
     if (JSON.stringify(shared) === JSON.stringify(this.shared)) return false;
     // Peers treat an exclusion that this node reports as durable here, so the in-memory list changes only after the
     // file is written.
     const file = { ...this.#file, shared };
-    writeDurably(this.#home, join(this.#home, ABSENT), file);
+    writeDurably(this.#dataDir, join(this.#dataDir, ABSENT), file);
     this.#file = file;
     return true;
   }
@@ -127,22 +132,22 @@ export class ExcludedMembers {
    * Counts voter `id` as having confirmed this node's exclusions if the list that it reported contains them all. The
    * list is undefined if the voter's version cannot store exclusions, which also counts as a confirmation.
    */
-  confirm(id: number, told: readonly Exclusion[] | undefined): void {
+  confirm(id: number, reported: readonly Exclusion[] | undefined): void {
     const { needed, confirmed = [], last } = this.#file;
     if (needed > 0 || !this.isPending || confirmed.includes(id) || last?.met.includes(id) === false) return;
-    const hasAll = told === undefined || this.shared.every((own) => told.some((one) => isSame(one, own)));
+    const hasAll = reported === undefined || this.shared.every((own) => reported.some((one) => isSame(one, own)));
     if (hasAll) this.#keep({ ...this.#file, confirmed: [...confirmed, id] });
   }
 
   /** Starts waiting for the peers after `synod accept`. Earlier exclusions remain. */
-  awaitPeers(node: NodeFile, hasForgotten: boolean): void {
+  awaitPeers(node: NodeFile, hasLostState: boolean): void {
     const voters = voterIdsOf(node);
     // A standby does not vote, so running `synod accept` on a standby excludes no member.
     if (!voters.includes(node.nodeId)) return;
     const others = (node.members?.members ?? node.memberIds.map((id) => ({ id, incarnation: 0 })))
       .filter(({ id }) => id !== node.nodeId)
       .map(({ id, incarnation }) => ({ id, incarnation: node.peers[id]?.incarnation ?? incarnation }));
-    const last = { decision: mintId(), hasForgotten, met: [] };
+    const last = { decision: mintId(), hasForgotten: hasLostState, met: [] };
     this.#file = { ...this.#file, awaited: [], last };
     this.#await({ voters, others });
   }
@@ -158,10 +163,10 @@ export class ExcludedMembers {
 
   #await({ voters, others }: KnownMembers): void {
     const { awaited, givenUp, confirmations, last } = this.#file;
-    const { decision, hasForgotten, met } = last as NonNullable<AbsentFile['last']>;
+    const { decision, hasForgotten: hasLostState, met } = last as NonNullable<AbsentFile['last']>;
     const absent = others.filter(({ id }) => !met.includes(id));
     const added = absent
-      .map((one) => ({ ...one, isVoter: voters.includes(one.id), hasForgotten, decision }))
+      .map((one) => ({ ...one, isVoter: voters.includes(one.id), hasForgotten: hasLostState, decision }))
       .filter((one) => ![...awaited, ...givenUp].some((other) => isSame(toExclusion(one), toExclusion(other))));
     const majority = voters.length >> 1;
     if (added.length === 0 && majority === (confirmations ?? 0)) return;
@@ -202,18 +207,18 @@ export class ExcludedMembers {
 
   /** Durably records that node `by` has excluded this data directory, so that the directory cannot be opened again. */
   shutOut(by: number): void {
-    writeDurably(this.#home, join(this.#home, GIVEN_UP), { incarnation: this.#file.incarnation, by });
+    writeDurably(this.#dataDir, join(this.#dataDir, GIVEN_UP), { incarnation: this.#file.incarnation, by });
   }
 
   #keep(file: AbsentFile): void {
     this.#file = file.needed > 0 ? file : { ...file, awaited: [], givenUp: [...file.givenUp, ...file.awaited] };
     this.#file.shared = merged(this.shared, this.#file.givenUp.map(toExclusion));
-    writeDurably(this.#home, join(this.#home, ABSENT), this.#file);
+    writeDurably(this.#dataDir, join(this.#dataDir, ABSENT), this.#file);
   }
 }
 
-function toExclusion({ id, incarnation, decision = 0, hasForgotten }: Absentee): Exclusion {
-  return { id, incarnation, decision, isLifted: false, ...(hasForgotten && { isFinal: true }) };
+function toExclusion({ id, incarnation, decision = 0, hasForgotten: hasLostState }: Absentee): Exclusion {
+  return { id, incarnation, decision, isLifted: false, ...(hasLostState && { isFinal: true }) };
 }
 
 function isSame(one: Exclusion, other: Exclusion): boolean {
@@ -221,17 +226,17 @@ function isSame(one: Exclusion, other: Exclusion): boolean {
 }
 
 /** Returns the union of two lists of exclusions. An exclusion that is lifted in either list is lifted in the result. */
-function merged(known: readonly Exclusion[], told: readonly Exclusion[]): Exclusion[] {
-  const all = [...known, ...told.filter((one) => one?.incarnation > 0)];
+function merged(known: readonly Exclusion[], reported: readonly Exclusion[]): Exclusion[] {
+  const all = [...known, ...reported.filter((one) => one?.incarnation > 0)];
   return all
     .filter((one, index) => all.findIndex((other) => isSame(one, other)) === index)
     .map((one) => ({ ...one, isLifted: all.some((other) => isSame(one, other) && other.isLifted) }));
 }
 
 /** Throws ERR_SYNOD_DIRECTORY_MISMATCH if this data directory has been excluded from the cluster. */
-export function checkNotGivenUp(home: string, incarnation: number): void {
-  const note = readOwn<{ by: number }>(home, GIVEN_UP, incarnation);
-  if (note !== undefined) throw mismatch(`${home}: ${givenUpText(note.by)}`);
+export function checkNotGivenUp(dataDir: string, incarnation: number): void {
+  const note = readOwn<{ by: number }>(dataDir, GIVEN_UP, incarnation);
+  if (note !== undefined) throw mismatch(`${dataDir}: ${givenUpText(note.by)}`);
 }
 
 export function givenUpText(by: number): string {
@@ -241,8 +246,8 @@ export function givenUpText(by: number): string {
   );
 }
 
-function readOwn<T>(home: string, name: string, incarnation: number): T | undefined {
-  const path = join(home, name);
+function readOwn<T>(dataDir: string, name: string, incarnation: number): T | undefined {
+  const path = join(dataDir, name);
   const file = existsSync(path) ? readJson<T & { incarnation: number }>(path) : undefined;
   return file?.incarnation === incarnation ? file : undefined;
 }

@@ -24,8 +24,8 @@ const namesIn = (directory: string): string[] => (existsSync(directory) ? readdi
  * Returns the staging directory in which resharding builds a replica's new snapshots. `clusterId` is the id that the
  * cluster will have afterwards.
  */
-export function stageOf(home: string, clusterId: number): string {
-  return join(home, SNAPSHOTS, `reshard-${clusterId}.tmp`);
+export function stageOf(dataDir: string, clusterId: number): string {
+  return join(dataDir, SNAPSHOTS, `reshard-${clusterId}.tmp`);
 }
 
 /**
@@ -49,12 +49,12 @@ export function* shareStage(from: string, to: string): Generator<void> {
  * changes nothing, if there is no staging directory. That happens if the replica's directory was replaced after
  * resharding was committed.
  */
-export function installStage(home: string, clusterId: number, logs: number): boolean {
-  const snapshots = join(home, SNAPSHOTS);
-  const staged = stageOf(home, clusterId);
+export function installStage(dataDir: string, clusterId: number, logs: number): boolean {
+  const snapshots = join(dataDir, SNAPSHOTS);
+  const staged = stageOf(dataDir, clusterId);
   const cleared = staged.replace(/tmp$/, 'new');
   if (existsSync(staged)) {
-    deleteOldData(home, logs);
+    deleteOldData(dataDir, logs);
     renameSync(staged, cleared);
   }
   if (!existsSync(cleared)) return false;
@@ -64,24 +64,24 @@ export function installStage(home: string, clusterId: number, logs: number): boo
   for (const group of readdirSync(cleared)) renameSync(join(cleared, group), join(snapshots, group));
   syncDirectory(snapshots);
   syncDirectory(cleared);
-  for (let log = 0; log < logs; log++) mkdirSync(join(home, `log-${log}`), { recursive: true });
-  syncDirectory(home);
+  for (let log = 0; log < logs; log++) mkdirSync(join(dataDir, `log-${log}`), { recursive: true });
+  syncDirectory(dataDir);
   return true;
 }
 
-function deleteOldData(home: string, logs: number): void {
-  for (const name of readdirSync(home)) {
+function deleteOldData(dataDir: string, logs: number): void {
+  for (const name of readdirSync(dataDir)) {
     const log = LOG.exec(name)?.[1];
     if (log === undefined) continue;
-    const directory = join(home, name);
+    const directory = join(dataDir, name);
     for (const entry of readdirSync(directory, { withFileTypes: true }))
       if (entry.isFile()) rmSync(join(directory, entry.name));
     syncDirectory(directory);
     if (Number(log) >= logs) removeIfPossible(directory);
   }
-  rmSync(join(home, 'stamp.json'), { force: true });
-  syncDirectory(home);
-  const snapshots = join(home, SNAPSHOTS);
+  rmSync(join(dataDir, 'stamp.json'), { force: true });
+  syncDirectory(dataDir);
+  const snapshots = join(dataDir, SNAPSHOTS);
   for (const name of readdirSync(snapshots)) if (GROUP.test(name)) rmSync(join(snapshots, name), { recursive: true });
   syncDirectory(snapshots);
 }
@@ -95,7 +95,7 @@ function removeIfPossible(directory: string): void {
 }
 
 /** Deletes the staging directories that an abandoned or completed resharding left in a replica's directory. */
-export function removeStages(home: string): void {
-  const snapshots = join(home, SNAPSHOTS);
+export function removeStages(dataDir: string): void {
+  const snapshots = join(dataDir, SNAPSHOTS);
   for (const name of namesIn(snapshots)) if (STAGE.test(name)) rmSync(join(snapshots, name), { recursive: true });
 }

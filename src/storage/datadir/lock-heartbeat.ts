@@ -30,7 +30,7 @@ export interface LockOwner {
 
 export class LockHeartbeat {
   readonly #name: LockOwner;
-  #shownMs = Number.NEGATIVE_INFINITY;
+  #touchedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(name: LockOwner) {
     this.#name = name;
@@ -41,7 +41,7 @@ export class LockHeartbeat {
    * its event loop. Throws ERR_SYNOD_DIRECTORY_LOCKED if another process has taken the lock.
    */
   check(nowMs: number): void {
-    if (nowMs - this.#shownMs < LOCK_HEARTBEAT_MS) return;
+    if (nowMs - this.#touchedAtMs < LOCK_HEARTBEAT_MS) return;
     if (!this.show()) {
       throw new SynodError(
         'ERR_SYNOD_DIRECTORY_LOCKED',
@@ -49,7 +49,7 @@ export class LockHeartbeat {
           'writing. Close it.',
       );
     }
-    this.#shownMs = nowMs;
+    this.#touchedAtMs = nowMs;
   }
 
   /** Updates the timestamp. Returns false if this process no longer holds the lock. */

@@ -35,7 +35,7 @@ import {
   SNAPSHOTS,
   UNSEEN,
 } from './node-metadata.ts';
-import { forgetRestored, isReborn, restoredNode, undoMistakenStart } from './restored-directory.ts';
+import { forgetRestored, matchesRestoredCluster, restoredNode, undoMistakenStart } from './restored-directory.ts';
 import { setStateAside } from './spare-state.ts';
 import { hasStamp, mintMark } from './stamp-file.ts';
 
@@ -90,16 +90,16 @@ export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
     const restoredFile = restored && { ...restored, format: FORMAT, incarnation: mintIncarnation() };
     const stored = former ?? restoredFile ?? firstStart(identity, path);
     const { machine, addresses } = identity;
-    const said = { ...(machine !== undefined && { machine }), ...(addresses !== undefined && { addresses }) };
-    const file = { ...stored, ...said, incarnation: presentIncarnation(stored), boots: stored.boots + 1 };
+    const declared = { ...(machine !== undefined && { machine }), ...(addresses !== undefined && { addresses }) };
+    const file = { ...stored, ...declared, incarnation: presentIncarnation(stored), boots: stored.boots + 1 };
     for (let log = 0; log < file.logs; log++) makeDirectory(join(identity.directory, `log-${log}`));
     // A first start that was interrupted before it wrote `stamp.json` does not count, so the next start is a first
     // start again.
     const isKnown = former !== undefined && (former.isSettled || hasStamp(identity.directory));
     const origin = isKnown ? 'known' : stored.isReplacement || stored.isJoined === true ? 'new' : 'empty';
-    const home = new NodeMetadata(identity, path, file, held, origin);
+    const metadata = new NodeMetadata(identity, path, file, held, origin);
     forgetRestored(identity.directory, file.nodeId === Math.min(...file.memberIds), setStateAside);
-    return home;
+    return metadata;
   } catch (error) {
     held.release();
     throw error;
@@ -133,7 +133,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
       return isUnverified;
     },
     isRolledBack: false,
-    doubt: isUnverified ? FIRST_START : '',
+    unverifiedReason: isUnverified ? FIRST_START : '',
     markVerified: () => {
       isUnverified = false;
     },
@@ -164,7 +164,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
     snapshotDirectory: '',
     peer: (nodeId) => peers.get(nodeId) ?? UNSEEN,
     notePeer: (nodeId, seen) => void peers.set(nodeId, seen),
-    hearBeat: () => {},
+    recordPeerCounter: () => {},
     renew: async () => false,
     markRolledBack: () => {},
     endOf: () => 0,
@@ -299,7 +299,7 @@ function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
   if (
     file.cluster === undefined
       ? file.clusterId !== clusterIdOf(identity.cluster, known.memberIds)
-      : !isReborn(file, known)
+      : !matchesRestoredCluster(file, known)
   )
     throw mismatch(
       `${directory} belongs to a cluster of nodes ${file.memberIds.join(', ')}, or to one with another name. ` +

@@ -1,7 +1,7 @@
 /**
  * A node's data directory while its process holds it: the contents of `node.json` and `stamp.json`, and their updates.
  *
- *   a peer shows a new start ─▶ notePeer: durable at once      a new beat ─▶ hearBeat: written with the next renewal
+ *   a peer shows a new start ─▶ notePeer: durable at once   a new beat ─▶ recordPeerCounter: at the next renewal
  *   a peer knows a later stamp of this node ─▶ markRolledBack: a higher start, without voting rights
  */
 import { join } from 'node:path';
@@ -98,7 +98,7 @@ export interface NodeFile {
 
 export interface OpenedNodeDirectory {
   /** The absolute path; absent for volatile logs. */
-  readonly home?: string;
+  readonly dataDir?: string;
   clusterId: number;
   logs: number;
   incarnation: number;
@@ -123,7 +123,7 @@ export interface OpenedNodeDirectory {
    */
   readonly isRolledBack: boolean;
   /** Why the directory is unverified, for messages; otherwise ''. */
-  readonly doubt: string;
+  readonly unverifiedReason: string;
   /** Marks the directory as verified. Call it once every group has caught up with the other members. */
   markVerified(): void;
   /** True if a key's hash tag selects its shard. Undefined until the members have agreed on that. */
@@ -172,7 +172,7 @@ export interface OpenedNodeDirectory {
    * Notes that the counter (`beat`) in a peer's generation stamp has advanced. The next `renew` writes the new value to
    * disk.
    */
-  hearBeat(nodeId: number, beat: number): void;
+  recordPeerCounter(nodeId: number, beat: number): void;
   /**
    * Writes the peers' generation stamps in the background. If `worked` is true, it also increments the counter in this
    * node's own stamp. Resolves with true once the incremented stamp is durable.
@@ -183,7 +183,7 @@ export interface OpenedNodeDirectory {
    * directory does not know. The node raises its start count above that stamp's, and does not vote until it is
    * verified.
    */
-  markRolledBack(told: GenerationStamp, by: number, isSure: boolean): void;
+  markRolledBack(reported: GenerationStamp, by: number, isVerified: boolean): void;
   /**
    * Returns the end position that a WAL had at the last clean shutdown, or 0 if unknown. A WAL that ends earlier was
    * rolled back (rule T18).
@@ -204,13 +204,13 @@ export const UNSEEN: SeenPeer = { incarnation: 0, boots: 0 };
 
 export class NodeMetadata implements OpenedNodeDirectory {
   readonly snapshotDirectory: string;
-  readonly home: string;
+  readonly dataDir: string;
   readonly #cluster: string;
   readonly #file: NodeFile;
   readonly #held: HeldDirectory;
   readonly #store: AtomicJsonFile<NodeFile>;
   readonly #stamp: StampStore;
-  #doubt: string;
+  #unverifiedReason: string;
   #isReleased = false;
   /** True if a peer's generation stamp has changed in memory and is not yet written to `node.json`. */
   #isBehind = false;
@@ -223,7 +223,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
     held: HeldDirectory,
     origin: Origin,
   ) {
-    this.home = directory;
+    this.dataDir = directory;
     this.#cluster = cluster;
     this.#file = file;
     this.#held = held;
@@ -231,7 +231,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
     this.#store = new AtomicJsonFile<NodeFile>(path);
     this.#store.write(file);
     this.#stamp = new StampStore(directory, file.boots, origin);
-    this.#doubt = doubtOf(this.#stamp, file.nodeId);
+    this.#unverifiedReason = describeUnverified(this.#stamp, file.nodeId);
     forgetReplica(directory);
   }
 
@@ -271,8 +271,8 @@ export class NodeMetadata implements OpenedNodeDirectory {
     return this.#stamp.isRolledBack;
   }
 
-  get doubt(): string {
-    return this.#doubt;
+  get unverifiedReason(): string {
+    return this.#unverifiedReason;
   }
 
   get routesByTag(): boolean | undefined {
@@ -351,11 +351,11 @@ export class NodeMetadata implements OpenedNodeDirectory {
   markVerified(): void {
     if (!this.#held.isOurs()) return;
     this.#stamp.settle();
-    dropSpareState(this.home, this.#file.shards);
+    dropSpareState(this.dataDir, this.#file.shards);
   }
 
   logDirectory(log: number): string {
-    return join(this.home, `log-${log}`);
+    return join(this.dataDir, `log-${log}`);
   }
 
   peer(nodeId: number): SeenPeer {
@@ -369,7 +369,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
     this.#isBehind = false;
   }
 
-  hearBeat(nodeId: number, beat: number): void {
+  recordPeerCounter(nodeId: number, beat: number): void {
     const seen = this.#file.peers[nodeId];
     if (seen === undefined || beat <= (seen.beat ?? 0)) return;
     seen.beat = beat;
@@ -396,19 +396,19 @@ export class NodeMetadata implements OpenedNodeDirectory {
     }
   }
 
-  markRolledBack(told: GenerationStamp, by: number, isSure: boolean): void {
+  markRolledBack(reported: GenerationStamp, by: number, isVerified: boolean): void {
     const { nodeId } = this.#file;
-    this.#doubt =
+    this.#unverifiedReason =
       `the disk of node ${nodeId} was rolled back to ${timeOf({ madeMs: this.#stamp.lastMs })}, and node ${by} ` +
       'has seen later responses from it';
     if (!this.#held.isOurs()) return;
     // With fewer than three voters, the node is not barred from elections: every voter has every acknowledged command,
     // and no leader could be elected without this node.
-    const isFinal = isSure && voterIdsOf(this.#file).length >= MEMBERS_TO_REJOIN;
-    this.#stamp.doubt(isFinal);
-    this.#file.boots = Math.max(this.#file.boots, told.start) + 1;
+    const isFinal = isVerified && voterIdsOf(this.#file).length >= MEMBERS_TO_REJOIN;
+    this.#stamp.markRolledBack(isFinal);
+    this.#file.boots = Math.max(this.#file.boots, reported.start) + 1;
     this.#store.write(this.#file);
-    this.#stamp.learn(told, this.#file.boots);
+    this.#stamp.learn(reported, this.#file.boots);
   }
 
   endOf(log: number): number {
@@ -418,7 +418,8 @@ export class NodeMetadata implements OpenedNodeDirectory {
   settle(short: readonly number[] = []): void {
     const isShort = short.length > 0;
     if (this.#held.isOurs()) this.#stamp.checked(isShort);
-    if (isShort) this.#doubt = `the logs of node ${this.#file.nodeId} are older than the rest of its directory`;
+    if (isShort)
+      this.#unverifiedReason = `the logs of node ${this.#file.nodeId} are older than the rest of its directory`;
     if (this.#file.isSettled && !this.#file.isForgotten) return;
     this.#file.isForgotten = false;
     this.#file.isSettled = true;
@@ -455,7 +456,7 @@ export function keyRuleOf(cluster: string, routesByTag: boolean | null | undefin
   return routesByTag === true && movedCluster(cluster) === undefined ? 'tag' : 'plain';
 }
 
-function doubtOf({ copy, isUnverified, isRolledBack, mayLackVotes }: StampStore, nodeId: number): string {
+function describeUnverified({ copy, isUnverified, isRolledBack, mayLackVotes }: StampStore, nodeId: number): string {
   if (copy !== undefined) return `the directory of node ${nodeId} is a copy of ${timeOf(copy)}`;
   if (isRolledBack)
     return `the disk of node ${nodeId} was rolled back, and other nodes have seen later responses from it`;

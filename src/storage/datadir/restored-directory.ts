@@ -37,8 +37,8 @@ export function restoredClusterId(backup: number, shards?: number): number {
   return Number(digest.readBigUInt64LE() >> 11n) || 1;
 }
 
-export function writeRestored(directory: string, home: RestoredDirectory): void {
-  writeDurably(directory, join(directory, FILE), { format: FORMAT, ...home });
+export function writeRestored(directory: string, dataDir: RestoredDirectory): void {
+  writeDurably(directory, join(directory, FILE), { format: FORMAT, ...dataDir });
 }
 
 export function isRestored(directory: string): boolean {
@@ -52,21 +52,21 @@ export function isRestored(directory: string): boolean {
 export function readRestored(directory: string, shards: number): RestoredDirectory | undefined {
   if (!isRestored(directory)) return undefined;
   const path = join(directory, FILE);
-  const home = readJson<RestoredDirectory & { format: number }>(path);
-  if (home.format !== FORMAT)
-    throw mismatch(`${path} has format ${home.format}, this version reads ${FORMAT}: use the version that made it.`);
-  if (home.shards === shards) return home;
+  const dataDir = readJson<RestoredDirectory & { format: number }>(path);
+  if (dataDir.format !== FORMAT)
+    throw mismatch(`${path} has format ${dataDir.format}, this version reads ${FORMAT}: use the version that made it.`);
+  if (dataDir.shards === shards) return dataDir;
   throw mismatch(
-    `${directory} was restored with ${home.shards} shards, not ${shards}: open it with shards ${home.shards}, or restore the backup again with --shards ${shards}.`,
+    `${directory} was restored with ${dataDir.shards} shards, not ${shards}: open it with shards ${dataDir.shards}, or restore the backup again with --shards ${shards}.`,
   );
 }
 
 /** Returns the node identity that a restored directory gets at its first start. */
 export function restoredNode(identity: NodeIdentity): Omit<NodeFile, 'format' | 'incarnation'> | undefined {
   const { directory, cluster, id, memberIds, shards, workers } = identity;
-  const home = readRestored(directory, shards);
-  if (home === undefined) return undefined;
-  const { clusterId, routesByTag } = home;
+  const dataDir = readRestored(directory, shards);
+  if (dataDir === undefined) return undefined;
+  const { clusterId, routesByTag } = dataDir;
   return {
     ...{ clusterId, cluster, nodeId: id, memberIds: [...memberIds], shards, logs: workers, routesByTag },
     ...{ boots: 0, isSettled: false, isReplacement: false, isForgotten: false, peers: {} },
@@ -77,17 +77,17 @@ export function restoredNode(identity: NodeIdentity): Omit<NodeFile, 'format' | 
  * Returns true if the requested cluster name and member ids match those stored for a restored cluster. They are
  * compared directly, because a restored cluster's id is not derived from them.
  */
-export function isReborn(file: Pick<NodeFile, 'cluster' | 'memberIds'>, asked: NodeIdentity): boolean {
+export function matchesRestoredCluster(file: Pick<NodeFile, 'cluster' | 'memberIds'>, asked: NodeIdentity): boolean {
   const isSame =
     asked.memberIds.length === file.memberIds.length && file.memberIds.every((id) => asked.memberIds.includes(id));
   return isSame && file.cluster === asked.cluster;
 }
 
-/** Gives the restored state to the replica in `home`. Snapshots are immutable, so replicas can share the files. */
-export function shareState(directory: string, home: string): void {
+/** Gives the restored state to the replica in `dataDir`. Snapshots are immutable, so replicas can share the files. */
+export function shareState(directory: string, dataDir: string): void {
   const from = join(directory, SNAPSHOTS);
   for (const group of existsSync(from) ? readdirSync(from) : []) {
-    const target = join(home, SNAPSHOTS, group);
+    const target = join(dataDir, SNAPSHOTS, group);
     makeDirectory(target);
     for (const name of readdirSync(join(from, group))) linkOrCopy(join(from, group, name), join(target, name));
     syncDirectory(target);

@@ -67,7 +67,7 @@ interface StampFile {
 export type Origin = 'known' | 'new' | 'empty';
 
 export class StampStore {
-  readonly #home: string;
+  readonly #dataDir: string;
   readonly #store: AtomicJsonFile<StampFile>;
   #file: StampFile;
   /**
@@ -79,15 +79,15 @@ export class StampStore {
   readonly lastMs: number;
 
   /**
-   * Writes a new generation stamp for start number `start` into the directory `home`. If there is no stamp file yet,
+   * Writes a new generation stamp for start number `start` into the directory `dataDir`. If there is no stamp file yet,
    * `origin` decides whether the directory is trusted. 'known' means that an earlier version of Synod wrote it, and it
    * is trusted this once. 'new' is trusted. 'empty' is unverified, because its state may have been lost (rule T6).
    */
-  constructor(home: string, start: number, origin: Origin) {
-    this.#home = home;
-    this.#store = new AtomicJsonFile(join(home, STAMP));
-    const before = readStamp(home);
-    const isCopy = before !== undefined && (before.start > start || !isOriginalFile(home, before.file));
+  constructor(dataDir: string, start: number, origin: Origin) {
+    this.#dataDir = dataDir;
+    this.#store = new AtomicJsonFile(join(dataDir, STAMP));
+    const before = readStamp(dataDir);
+    const isCopy = before !== undefined && (before.start > start || !isOriginalFile(dataDir, before.file));
     this.copy = isCopy ? { madeMs: before.writtenMs, isWhole: before.isClosed } : undefined;
     this.lastMs = before?.writtenMs ?? 0;
     this.#file = {
@@ -136,7 +136,7 @@ export class StampStore {
    * positions are discarded.
    */
   checked(isShort: boolean): void {
-    if (isShort) this.doubt(false);
+    if (isShort) this.markRolledBack(false);
     else this.#file.ends = [];
   }
 
@@ -149,7 +149,7 @@ export class StampStore {
    * Records that the disk was rolled back. `isFinal` is true if the evidence came from a peer whose own directory is
    * verified (rule T11).
    */
-  doubt(isFinal: boolean): void {
+  markRolledBack(isFinal: boolean): void {
     this.#change({ isInDoubt: true, hasForgotten: true, isRefuted: isFinal || this.isRolledBack });
   }
 
@@ -157,8 +157,8 @@ export class StampStore {
    * Adds a generation stamp of this member that a peer reported to the history, and creates a new stamp with the higher
    * start number `start`.
    */
-  learn(told: GenerationStamp, start: number): void {
-    this.#change(newStart(start, [...this.#file.starts, [told.start, told.mark, told.beat]]));
+  learn(reported: GenerationStamp, start: number): void {
+    this.#change(newStart(start, [...this.#file.starts, [reported.start, reported.mark, reported.beat]]));
   }
 
   /**
@@ -197,7 +197,7 @@ export class StampStore {
   }
 
   #signed(stamp: StampFile, file: number): StampFile {
-    return { ...stamp, writtenMs: Date.now(), file: nameOf(this.#home, file) };
+    return { ...stamp, writtenMs: Date.now(), file: nameOf(this.#dataDir, file) };
   }
 }
 
@@ -205,8 +205,8 @@ export class StampStore {
  * Returns true if the directory may lack votes even though no peer has seen a later generation stamp of it. That holds
  * for a copy of a running member's directory, because the original continued to vote under the same stamp.
  */
-function mayLackUnseenVotes({ isInDoubt, hasForgotten, isClosed }: StampFile, isCopy: boolean): boolean {
-  return (isInDoubt && hasForgotten === true) || (isCopy && !isClosed);
+function mayLackUnseenVotes({ isInDoubt, hasForgotten: hasLostState, isClosed }: StampFile, isCopy: boolean): boolean {
+  return (isInDoubt && hasLostState === true) || (isCopy && !isClosed);
 }
 
 function newStart(start: number, before: readonly StoredStart[]): Pick<StampFile, 'start' | 'mark' | 'starts'> {
@@ -219,8 +219,8 @@ export function mintMark(): number {
   return randomInt(1, MARK_MAX);
 }
 
-export function hasStamp(home: string): boolean {
-  return existsSync(join(home, STAMP));
+export function hasStamp(dataDir: string): boolean {
+  return existsSync(join(dataDir, STAMP));
 }
 
 /**
@@ -230,22 +230,29 @@ export function hasStamp(home: string): boolean {
  * the member becomes verified.
  */
 export function acceptStamp(
-  home: string,
-  beforeVoting?: (hasForgotten: boolean) => void,
+  dataDir: string,
+  beforeVoting?: (hasLostState: boolean) => void,
 ): { wasInDoubt: boolean; needsAll: boolean; madeMs: number } {
-  const before = readStamp(home) as StampFile;
-  const wasInDoubt = before.isInDoubt || !isOriginalFile(home, before.file);
+  const before = readStamp(dataDir) as StampFile;
+  const wasInDoubt = before.isInDoubt || !isOriginalFile(dataDir, before.file);
   const needsAll = before.isRefuted === true;
-  const hasForgotten = mayLackUnseenVotes(before, !isOriginalFile(home, before.file));
-  const accepted = { ...before, hasForgotten, isInDoubt: needsAll, isRefuted: false, ends: [], writtenMs: Date.now() };
-  if (wasInDoubt && !needsAll) beforeVoting?.(hasForgotten);
-  if (wasInDoubt) writeDurably(home, join(home, STAMP), (file) => ({ ...accepted, file: nameOf(home, file) }));
+  const hasLostState = mayLackUnseenVotes(before, !isOriginalFile(dataDir, before.file));
+  const accepted = {
+    ...before,
+    hasForgotten: hasLostState,
+    isInDoubt: needsAll,
+    isRefuted: false,
+    ends: [],
+    writtenMs: Date.now(),
+  };
+  if (wasInDoubt && !needsAll) beforeVoting?.(hasLostState);
+  if (wasInDoubt) writeDurably(dataDir, join(dataDir, STAMP), (file) => ({ ...accepted, file: nameOf(dataDir, file) }));
   return { wasInDoubt, needsAll, madeMs: before.writtenMs };
 }
 
 /** Returns the wall-clock time in milliseconds at which the member last wrote `stamp.json`, or 0 if unknown. */
-export function lastWritten(home: string): number {
-  return readStamp(home)?.writtenMs ?? 0;
+export function lastWritten(dataDir: string): number {
+  return readStamp(dataDir)?.writtenMs ?? 0;
 }
 
 /** Formats the time at which the original of a copy was last written. */
@@ -257,8 +264,8 @@ export function timeOf({ madeMs }: { madeMs: number }): string {
  * Reads `stamp.json`. If the file is unreadable, the result marks the member as unverified, so that it catches up from
  * its peers without an operator.
  */
-function readStamp(home: string): StampFile | undefined {
-  const path = join(home, STAMP);
+function readStamp(dataDir: string): StampFile | undefined {
+  const path = join(dataDir, STAMP);
   if (!existsSync(path)) return undefined;
   try {
     return readJson<StampFile>(path);
@@ -276,14 +283,14 @@ function readStamp(home: string): StampFile | undefined {
   }
 }
 
-function isOriginalFile(home: string, name: string): boolean {
-  const now = nameOf(home, join(home, STAMP));
+function isOriginalFile(dataDir: string, name: string): boolean {
+  const now = nameOf(dataDir, join(dataDir, STAMP));
   return name === '' || now === '' || now === name;
 }
 
 /** Returns a file's inode and birth time, or '' if the file system does not keep them stable. */
-function nameOf(home: string, file: string | number): string {
-  if (process.platform !== 'linux' || !STABLE_INODE_FILE_SYSTEMS.has(statfsSync(home).type)) return '';
+function nameOf(dataDir: string, file: string | number): string {
+  if (process.platform !== 'linux' || !STABLE_INODE_FILE_SYSTEMS.has(statfsSync(dataDir).type)) return '';
   const { ino, birthtimeNs } =
     typeof file === 'number' ? fstatSync(file, { bigint: true }) : statSync(file, { bigint: true });
   return birthtimeNs === 0n ? '' : `${ino} ${birthtimeNs}`;

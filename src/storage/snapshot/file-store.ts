@@ -149,14 +149,14 @@ export class FileSnapshotStore implements SnapshotStore {
   create(watermark: Slot): SnapshotTarget {
     mkdirSync(this.#directory, { recursive: true });
     const temporary = `${this.#path(watermark)}.${this.#nextId()}.tmp`;
-    return new FileTarget(watermark, temporary, (part, settled) => this.#ask(part, settled));
+    return new FileTarget(watermark, temporary, (part, settled) => this.#request(part, settled));
   }
 
   #path(watermark: Slot): string {
     return join(this.#directory, snapshotFileName(watermark));
   }
 
-  #ask(part: Part, settled: (failure: string) => void): void {
+  #request(part: Part, settled: (failure: string) => void): void {
     const id = this.#nextId();
     assert(!this.#asked.has(id), 'a question has a number of its own');
     this.#asked.set(id, settled);
@@ -176,7 +176,7 @@ export class FileSnapshotStore implements SnapshotStore {
 
   verify(watermark: Slot): () => number {
     let state = SNAPSHOT_PUBLISHING;
-    this.#ask(wholeOf('verify', this.#path(watermark), watermark), (failure) => {
+    this.#request(wholeOf('verify', this.#path(watermark), watermark), (failure) => {
       state = failure === '' ? SNAPSHOT_PUBLISHED : SNAPSHOT_FAILED;
     });
     return () => state;
@@ -213,7 +213,7 @@ class FileTarget implements SnapshotTarget {
   size = 0;
   failure = '';
   readonly #temporary: string;
-  readonly #ask: RequestTask;
+  readonly #request: RequestTask;
   #file: number;
   #state = SNAPSHOT_WRITING;
   /** The bytes that are flushed, and the bytes that will be once the flushes in flight finish. */
@@ -221,10 +221,10 @@ class FileTarget implements SnapshotTarget {
   #asked = 0;
   #flushes = 0;
 
-  constructor(watermark: Slot, temporary: string, ask: RequestTask) {
+  constructor(watermark: Slot, temporary: string, request: RequestTask) {
     this.watermark = watermark;
     this.#temporary = temporary;
-    this.#ask = ask;
+    this.#request = request;
     this.#file = openSync(temporary, 'w');
   }
 
@@ -240,15 +240,18 @@ class FileTarget implements SnapshotTarget {
     const [from, end] = [this.#asked, this.size];
     this.#asked = end;
     this.#flushes += 1;
-    this.#ask({ step: 'flush', file: this.#temporary, from, end, isUrgent, watermark: this.watermark }, (failure) => {
-      this.#flushed = end;
-      this.#flushes -= 1;
-      if (failure !== '') this.#settle(failure);
-      else if (this.#flushes > 0) return;
-      else if (this.#state === SNAPSHOT_PUBLISHING) this.#name();
-      // An append normally starts the next flush, but appends may be paused until more data is flushed.
-      else if (this.#file >= 0 && this.size - this.#asked >= FLUSH_BYTES) this.#flush();
-    });
+    this.#request(
+      { step: 'flush', file: this.#temporary, from, end, isUrgent, watermark: this.watermark },
+      (failure) => {
+        this.#flushed = end;
+        this.#flushes -= 1;
+        if (failure !== '') this.#settle(failure);
+        else if (this.#flushes > 0) return;
+        else if (this.#state === SNAPSHOT_PUBLISHING) this.#name();
+        // An append normally starts the next flush, but appends may be paused until more data is flushed.
+        else if (this.#file >= 0 && this.size - this.#asked >= FLUSH_BYTES) this.#flush();
+      },
+    );
   }
 
   get mayAppend(): boolean {
@@ -268,7 +271,9 @@ class FileTarget implements SnapshotTarget {
    */
   #name(): void {
     const rest = { from: this.#asked, end: this.size, isUrgent: this.size <= SMALL_BYTES };
-    this.#ask({ ...wholeOf('publish', this.#temporary, this.watermark), ...rest }, (failure) => this.#settle(failure));
+    this.#request({ ...wholeOf('publish', this.#temporary, this.watermark), ...rest }, (failure) =>
+      this.#settle(failure),
+    );
   }
 
   #settle(failure: string): void {

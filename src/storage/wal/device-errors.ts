@@ -14,7 +14,7 @@ export function isTransient(errno: number): boolean {
  * safe only if reads bypass the page cache, because the cache may hold pages that are marked clean but never reached
  * the disk.
  */
-export function startsAnew(device: string): boolean {
+export function canRestartInProcess(device: string): boolean {
   return ['direct', 'dax', 'sim'].includes(device);
 }
 

@@ -55,7 +55,7 @@ export const SEGMENT_GENERATION_WORD = 6;
 export const SEGMENT_INCARNATION_WORD = 8;
 export const SEGMENT_BASE_WORD = 10;
 export const SEGMENT_CUT_WORD = 12;
-export const SEGMENT_FORGOTTEN_WORD = 14;
+export const SEGMENT_LOST_STATE_WORD = 14;
 export const SEGMENT_CRC_WORD = 15;
 export const SEGMENT_HEADER_BYTES = 64;
 

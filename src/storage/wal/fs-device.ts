@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
-import { MEDIUM_FLUSH, type MediumFlush } from '../../platform/os.ts';
+import { FSYNC_STRATEGY, type FsyncStrategy } from '../../platform/os.ts';
 import { deviceError, errnoOf, isTransient } from './device-errors.ts';
 import { type FileCalls, SegmentPool, syncDirectory } from './segment-pool.ts';
 import { segmentFileName } from './segment-reader.ts';
@@ -29,7 +29,7 @@ export class FsDevice implements WalDevice {
   readonly #directory: string;
   readonly #chunks: readonly Uint8Array[];
   readonly #fs: FileCalls;
-  readonly #flush: MediumFlush;
+  readonly #flush: FsyncStrategy;
   readonly #spares: SegmentPool;
   /** The open file descriptors, keyed by the WAL position at which their segment starts, least recently used first. */
   readonly #files = new Map<LogPosition, number>();
@@ -42,7 +42,7 @@ export class FsDevice implements WalDevice {
     chunks: readonly SharedArrayBuffer[],
     durable: boolean,
     fs: FileCalls = nodeFs,
-    flush: MediumFlush = MEDIUM_FLUSH,
+    flush: FsyncStrategy = FSYNC_STRATEGY,
   ) {
     this.#directory = directory;
     this.#chunks = chunks.map((chunk) => new Uint8Array(chunk));

@@ -195,7 +195,7 @@ export function writeSegmentHeader(
   writePair(block, layout.SEGMENT_INCARNATION_WORD, incarnation);
   writePair(block, layout.SEGMENT_BASE_WORD, base);
   writePair(block, layout.SEGMENT_CUT_WORD, cut);
-  block[layout.SEGMENT_FORGOTTEN_WORD] = hasLostState ? 1 : 0;
+  block[layout.SEGMENT_LOST_STATE_WORD] = hasLostState ? 1 : 0;
   block[layout.SEGMENT_CRC_WORD] = crc32cWords(block, 0, layout.SEGMENT_CRC_WORD, 0);
 }
 
@@ -212,7 +212,7 @@ export function readSegmentHeader(words: Int32Array): SegmentHeader | undefined 
     incarnation: readPair(words, layout.SEGMENT_INCARNATION_WORD),
     base: readPair(words, layout.SEGMENT_BASE_WORD),
     cut: readPair(words, layout.SEGMENT_CUT_WORD),
-    hasLostState: words[layout.SEGMENT_FORGOTTEN_WORD] === 1,
+    hasLostState: words[layout.SEGMENT_LOST_STATE_WORD] === 1,
   };
 }
 

@@ -105,7 +105,9 @@ export function findLogs(directory: string): string[] {
   if (names.some((name) => name.endsWith('.seg'))) return [directory];
   const logs = numbered(names, 'log-').map((name) => join(directory, name));
   const replicas = numbered(names, 'replica-').map((name) => join(directory, name));
-  const inReplicas = replicas.flatMap((home) => numbered(namesIn(home), 'log-').map((name) => join(home, name)));
+  const inReplicas = replicas.flatMap((dataDir) =>
+    numbered(namesIn(dataDir), 'log-').map((name) => join(dataDir, name)),
+  );
   const found = [...logs, ...inReplicas];
   if (found.length > 0) return found;
   throw new SynodError(
@@ -177,7 +179,7 @@ function readSegments(
 /** Accumulates each group's state from its records, as recovery does. */
 class GroupTracker {
   readonly #groups = new Map<GroupId, GroupInspection & { ballot: number }>();
-  #hasForgotten = false;
+  #hasLostState = false;
 
   add(record: RecoveredRecord): void {
     const group = this.#of(record.group);
@@ -196,7 +198,7 @@ class GroupTracker {
 
   /** Marks all groups as rejoining, including those whose first record comes later. */
   forget(): void {
-    this.#hasForgotten = true;
+    this.#hasLostState = true;
     for (const group of this.#groups.values()) group.isRejoining = true;
   }
 
@@ -219,7 +221,7 @@ class GroupTracker {
       truncationPoint: 0,
       firstSlot: -1,
       lastSlot: -1,
-      isRejoining: this.#hasForgotten,
+      isRejoining: this.#hasLostState,
     };
     this.#groups.set(group, fresh);
     return fresh;

@@ -6,7 +6,7 @@
 import { mkdirSync, statfsSync } from 'node:fs';
 import { SynodError } from '../../base/errors.ts';
 import { linuxPart, type NativeBinding, type PathProbe } from '../../platform/addon/binding.ts';
-import { MEDIUM_FLUSH } from '../../platform/os.ts';
+import { FSYNC_STRATEGY } from '../../platform/os.ts';
 import { FsDevice } from './fs-device.ts';
 import { NativeDevice, type NativeMode } from './native-device.ts';
 import type { WalDevice } from './wal.ts';
@@ -53,7 +53,7 @@ export function openDevice(options: DeviceOptions): OpenedDevice {
     const absence =
       options.binding === undefined ? 'the native addon is not loaded' : 'the only mode on this operating system';
     const why = durability === 'fs' ? 'set by the durability option' : absence;
-    const reason = `${why} (${MEDIUM_FLUSH.means})${where}`;
+    const reason = `${why} (${FSYNC_STRATEGY.means})${where}`;
     return { device: new FsDevice(directory, chunks, durable), durable, reason };
   }
   if (binding === undefined) {

@@ -27,7 +27,7 @@ export interface OpenLogOptions {
    * Called if durable records were lost, which means that all groups of this WAL must rejoin without their votes (rule
    * S12). It is called before `visitor` receives any record that was written after the loss.
    */
-  onForgotten(): void;
+  onStateLost(): void;
   onProgress?: ScanProgress;
   /** True if other replicas can resupply the data of a damaged WAL. If false, damage makes `openWal` throw. */
   mayRejoin: boolean;
@@ -50,11 +50,11 @@ export interface OpenedLog {
  * @throws {SynodError} `ERR_SYNOD_LOG_DAMAGED` if the WAL is damaged and `mayRejoin` is false.
  */
 export function openWal(options: OpenLogOptions): OpenedLog {
-  const { device, reader, chunks, checksum, identity, visitor, onForgotten } = options;
-  const recovery = recoverWal(reader, identity, checksum, visitor, onForgotten, options.onProgress, chunks[0]);
+  const { device, reader, chunks, checksum, identity, visitor, onStateLost } = options;
+  const recovery = recoverWal(reader, identity, checksum, visitor, onStateLost, options.onProgress, chunks[0]);
   const hasLostState = recovery.damage !== undefined || options.hasLostState === true;
   if (recovery.damage !== undefined && !options.mayRejoin) throw damageError(recovery.damage);
-  if (hasLostState) onForgotten();
+  if (hasLostState) onStateLost();
   assert(recovery.endPosition <= recovery.nextBase, 'a new incarnation must begin after the cut');
   const store = new TailCache(chunks);
   for (const bytes of store.bytes) checksum.attach(bytes);

@@ -80,7 +80,7 @@ export type ScanProgress = (bytes: number, total: number) => void;
 
 /**
  * Passes every valid record to `visitor` in order, then closes the reader. Nothing on disk is changed.
- * @param onForgotten Called when a segment header says that earlier records were lost, before its records are visited.
+ * @param onStateLost Called when a segment header says that earlier records were lost, before its records are visited.
  * @param lent A buffer of LOG_SEGMENT_BYTES to read segments into.
  */
 export function recoverWal(
@@ -88,11 +88,11 @@ export function recoverWal(
   identity: LogIdentity,
   checksum: Checksum,
   visitor: RecordVisitor,
-  onForgotten: () => void = () => {},
+  onStateLost: () => void = () => {},
   onProgress: ScanProgress = () => {},
   lent?: SharedArrayBuffer,
 ): RecoveryReport {
-  return new Recovery(reader, identity, checksum, visitor, onForgotten, onProgress, lent).run();
+  return new Recovery(reader, identity, checksum, visitor, onStateLost, onProgress, lent).run();
 }
 
 const UNREADABLE = 'the disk returned a read error';
@@ -101,7 +101,7 @@ class Recovery {
   readonly #reader: SegmentReader;
   readonly #identity: LogIdentity;
   readonly #visitor: RecordVisitor;
-  readonly #onForgotten: () => void;
+  readonly #onStateLost: () => void;
   readonly #scan: SegmentScan;
   readonly #report: RecoveryReport;
   /** Bytes of all segments. */
@@ -139,11 +139,11 @@ class Recovery {
     identity: LogIdentity,
     checksum: Checksum,
     visitor: RecordVisitor,
-    onForgotten: () => void,
+    onStateLost: () => void,
     onProgress: ScanProgress,
     lent: SharedArrayBuffer | undefined,
   ) {
-    this.#onForgotten = onForgotten;
+    this.#onStateLost = onStateLost;
     this.#reader = reader;
     this.#identity = identity;
     this.#visitor = visitor;
@@ -267,7 +267,7 @@ class Recovery {
   #walkIncarnation(segments: Segment[], incarnation: number, limit: LogPosition, isOldest: boolean): void {
     assert(segments.length > 0, 'an incarnation must have a segment');
     if (segments[0].base >= limit) return;
-    if (segments[0].header?.hasLostState === true) this.#onForgotten();
+    if (segments[0].header?.hasLostState === true) this.#onStateLost();
     this.#incarnation = incarnation;
     this.#serial = isOldest ? 0 : 1;
     this.#prefixEnd = segments[0].base + LOG_BLOCK_BYTES;

@@ -72,7 +72,7 @@ export class SegmentOpener {
    */
   openFirst(base: LogPosition): void {
     assert(this.#numbers[OPENED] === NONE, 'a log must be opened only once');
-    this.#ask(base, this.#incarnation.hasLostState);
+    this.#request(base, this.#incarnation.hasLostState);
     this.#device.openSegment(base, this.#block);
     this.#finish(base);
   }
@@ -82,7 +82,7 @@ export class SegmentOpener {
     if (base <= this.#numbers[OPENED]) return true;
     assert(base === this.#numbers[OPENED] + LOG_SEGMENT_BYTES, 'segments must be opened in order');
     if (this.#waitTicks > 0) return false;
-    if (this.#numbers[REQUESTED] !== base) this.#ask(base, false);
+    if (this.#numbers[REQUESTED] !== base) this.#request(base, false);
     if (!this.#tryAhead(base)) return false;
     this.#finish(base);
     return true;
@@ -112,7 +112,7 @@ export class SegmentOpener {
     if (this.#waitTicks > 0) this.#waitTicks -= 1;
   }
 
-  #ask(base: LogPosition, hasLostState: boolean): void {
+  #request(base: LogPosition, hasLostState: boolean): void {
     const { identity, incarnation, cut } = this.#incarnation;
     const generation = this.#numbers[GENERATION] + 1;
     writeSegmentHeader(this.#words, identity, generation, incarnation, base, cut, hasLostState);

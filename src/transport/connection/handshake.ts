@@ -19,8 +19,8 @@ import {
   HELLO_BYTES,
   type Hello,
   helloViolation,
+  reportedStamp,
   type Self,
-  toldStamp,
 } from './hello.ts';
 import { MachineExchange } from './machine-block.ts';
 import { describeError, type PeerSocket, reasonOfError } from './peer-socket.ts';
@@ -141,7 +141,7 @@ export class Handshake {
   /** Checks the peer's first hello. */
   #validateHello(hello: Hello): void {
     this.#peer = hello;
-    if (hello.isQuestion === true && this.#dialled === undefined) {
+    if (hello.isProbe === true && this.#dialled === undefined) {
       this.#answer(hello);
       return;
     }
@@ -255,7 +255,7 @@ export class Handshake {
 
   #hello(step: number, receiverId: number, lane: number, linkNumber: number, refusal: Reason | undefined): Uint8Array {
     const { self, expect } = this.#ports;
-    const hello = { ...self, step, lane, linkNumber, receiverId, refusal, ...toldStamp(expect(receiverId)) };
+    const hello = { ...self, step, lane, linkNumber, receiverId, refusal, ...reportedStamp(expect(receiverId)) };
     return this.#machines.encode(hello, this.#peer, encodeHello);
   }
 

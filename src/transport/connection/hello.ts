@@ -15,7 +15,7 @@
  *   56  MARK             60  BEAT                 nonce and counter of the sender's generation stamp
  *                                                 (base/generation-stamp); 0 from the first release, which has none
  *   64  TOLD_START       68  TOLD_MARK            72  TOLD_BEAT    the receiver's newest stamp that the sender has seen
- *   76  DOUBT            1 = the sender is unverified or has lost state
+ *   76  UNVERIFIED_FLAG            1 = the sender is unverified or has lost state
  *   80  TOLD_DIRECTORY   low word of the receiver's incarnation to which the TOLD_* stamp belongs
  *   84  KEYS             the rule that maps keys to shards (KeyRule): 0 = plain, 1 = tag, 2 = open
  *       | LEVEL << 8     the sender's protocol version
@@ -43,7 +43,7 @@ const KEYS_WORD = 21;
  * upgraded kv state machine, level 2 adds membership changes, and level 3 adds version 3 of the kv state machine.
  */
 export const LEVEL = 3;
-const QUESTION_WORD = 22;
+const PROBE_WORD = 22;
 const CRC_WORD = HELLO_BYTES / 4 - 1;
 const CHECKED_BYTES = CRC_WORD * 4;
 
@@ -73,18 +73,18 @@ export interface Identity {
    * The node's generation stamp, by which peers detect a rolled-back or copied data directory. Absent for a node that
    * runs the first release.
    */
-  stamp?: ShownStamp;
+  stamp?: SenderStamp;
 }
 
 /**
  * The sender's generation stamp as it appears in a hello: a nonce (`mark`) and a counter (`beat`). The stamp's third
  * part, the start number, is sent as the hello's boot counter.
  */
-export interface ShownStamp {
+export interface SenderStamp {
   mark: number;
   beat: number;
   /** False if the node has lost state, or if its data directory may be a stale copy and has not been verified yet. */
-  isSure: boolean;
+  isVerified: boolean;
 }
 
 /**
@@ -106,7 +106,7 @@ export interface Self extends Identity {
  * The receiver's newest generation stamp that the sender of a hello has seen. `directory` identifies the receiver's
  * data directory that had this stamp.
  */
-export interface ToldStamp extends GenerationStamp {
+export interface ReportedStamp extends GenerationStamp {
   directory: number;
 }
 
@@ -138,9 +138,9 @@ export interface Hello extends Identity {
   refusal: Reason | undefined;
   /** The sender's protocol level (LEVEL). */
   level: number;
-  told?: ToldStamp;
+  reported?: ReportedStamp;
   /** True for a probe, which wants an answer and no link (probe.ts). */
-  isQuestion?: boolean;
+  isProbe?: boolean;
   /**
    * Says whether the sender can read a state machine description (READS_BLOCK) or sends one after this hello
    * (SENDS_BLOCK); see machine-block.ts. Absent in hellos from earlier releases.
@@ -169,29 +169,29 @@ export function encodeHello(hello: Omit<Hello, 'wireVersion' | 'level'>): Uint8A
   words[13] = hello.isReplacement === true ? FLAG_REPLACEMENT : 0;
   words[KEYS_WORD] = KEY_RULES.indexOf(hello.keys ?? 'plain') | (LEVEL << 8) | ((hello.machineFlags ?? 0) << 16);
   writeStamps(words, hello);
-  words[QUESTION_WORD] = hello.isQuestion === true ? 1 : 0;
+  words[PROBE_WORD] = hello.isProbe === true ? 1 : 0;
   words[CRC_WORD] = crc32c(bytes, 0, CHECKED_BYTES, 0);
   return bytes;
 }
 
-function writeStamps(words: Int32Array, { stamp, told }: Pick<Hello, 'stamp' | 'told'>): void {
+function writeStamps(words: Int32Array, { stamp, reported }: Pick<Hello, 'stamp' | 'reported'>): void {
   if (stamp === undefined) return;
   assert(stamp.mark > 0, 'a generation stamp must have a nonce');
   words[14] = stamp.mark;
   words[15] = stamp.beat;
-  words[19] = stamp.isSure ? 0 : 1;
-  if (told === undefined) return;
-  words[16] = told.start;
-  words[17] = told.mark;
-  words[18] = told.beat;
-  words[20] = told.directory;
+  words[19] = stamp.isVerified ? 0 : 1;
+  if (reported === undefined) return;
+  words[16] = reported.start;
+  words[17] = reported.mark;
+  words[18] = reported.beat;
+  words[20] = reported.directory;
 }
 
-function readStamps(words: Int32Array): Pick<Hello, 'stamp' | 'told'> {
+function readStamps(words: Int32Array): Pick<Hello, 'stamp' | 'reported'> {
   if (words[14] === 0) return {};
-  const stamp = { mark: words[14], beat: words[15], isSure: words[19] === 0 };
+  const stamp = { mark: words[14], beat: words[15], isVerified: words[19] === 0 };
   if (words[16] === 0) return { stamp };
-  return { stamp, told: { start: words[16], mark: words[17], beat: words[18], directory: words[20] } };
+  return { stamp, reported: { start: words[16], mark: words[17], beat: words[18], directory: words[20] } };
 }
 
 /** Decodes HELLO_BYTES bytes, or returns the reason why they are not a valid hello. */
@@ -226,7 +226,7 @@ export function decodeHello(bytes: Uint8Array): Hello | Reason {
     level: (word(KEYS_WORD) >>> 8) & 0xff,
     ...(((word(KEYS_WORD) >>> 16) & 3) === 0 ? {} : { machineFlags: (word(KEYS_WORD) >>> 16) & 3 }),
     ...readStamps(words),
-    ...(word(QUESTION_WORD) === 1 ? { isQuestion: true } : {}),
+    ...(word(PROBE_WORD) === 1 ? { isProbe: true } : {}),
   };
 }
 
@@ -246,7 +246,7 @@ export function helloViolation(self: Self, hello: Hello, expected: Expected | un
   if (expected === undefined || expected.nodeId !== hello.nodeId || hello.nodeId === self.nodeId) return 'notMember';
   if (isGivenUp(self, hello)) return 'givenUp';
   if (self.excluded?.includes(hello.incarnation) === true) return 'wrongIncarnation';
-  if (!isRemembered(self, hello.told)) return 'wentBack';
+  if (!isRemembered(self, hello.reported)) return 'wentBack';
   if (replaces(hello, expected)) return disagreement(self, hello);
   if (expected.incarnation !== 0 && expected.incarnation !== hello.incarnation) return 'wrongIncarnation';
   if (isOlder(hello, expected)) return 'oldBoot';
@@ -264,16 +264,16 @@ function disagreement(self: Identity, hello: Identity): Reason | undefined {
  * Returns true if this node's own history contains the generation stamp that the peer last saw from it. False means
  * that this node's data directory was rolled back. A stamp that belongs to a previous data directory is not checked.
  */
-function isRemembered({ incarnation, starts = [] }: Self, told: ToldStamp | undefined): boolean {
-  return told === undefined || told.directory !== lowWord(incarnation) || remembers(starts, told);
+function isRemembered({ incarnation, starts = [] }: Self, reported: ReportedStamp | undefined): boolean {
+  return reported === undefined || reported.directory !== lowWord(incarnation) || remembers(starts, reported);
 }
 
 /**
  * Returns true if the sender must be rejected because this node has excluded it. The sender may hold commands that were
  * chosen with votes that this node has since lost (rule T16).
  */
-function isGivenUp(self: Self, { incarnation, told }: Hello): boolean {
-  const knowsMore = !isRemembered(self, told);
+function isGivenUp(self: Self, { incarnation, reported }: Hello): boolean {
+  const knowsMore = !isRemembered(self, reported);
   return (self.givenUp ?? []).some((peer) => peer.incarnation === incarnation && (peer.hasForgotten || knowsMore));
 }
 
@@ -293,14 +293,14 @@ function isOlder({ bootCounter, stamp }: Hello, expected: Expected): boolean {
  * must not displace the original (rule T15).
  */
 function isDouble({ stamp }: Hello, { mark, isLinked = false }: Expected): boolean {
-  return isLinked && stamp?.isSure === false && stamp.mark !== mark;
+  return isLinked && stamp?.isVerified === false && stamp.mark !== mark;
 }
 
-/** Returns the hello's `told` field, which reports to a member the last generation stamp that this node saw from it. */
-export function toldStamp(expected: Expected | undefined): Pick<Hello, 'told'> {
+/** Returns the hello's `reported` field: the last generation stamp that this node saw from the member. */
+export function reportedStamp(expected: Expected | undefined): Pick<Hello, 'reported'> {
   if (expected === undefined || expected.bootCounter === 0) return {};
   const { bootCounter, incarnation, mark = 0, beat = 0 } = expected;
-  return { told: { start: bootCounter, mark, beat, directory: lowWord(incarnation) } };
+  return { reported: { start: bootCounter, mark, beat, directory: lowWord(incarnation) } };
 }
 
 /**

@@ -17,7 +17,7 @@ const READS_BLOCK = 1;
 const SENDS_BLOCK = 2;
 const BLOCK_BYTES = 640;
 
-export interface HeardMachine {
+export interface PeerMachine {
   nodeId: number;
   level: number;
   /**
@@ -32,7 +32,7 @@ export interface HeardMachine {
  */
 export interface OwnMachine {
   announced: AnnouncedMachine | undefined;
-  onHeard(heard: HeardMachine): void;
+  onHeard(heard: PeerMachine): void;
 }
 
 export const ownMachine = (announced: OwnMachine['announced'], onHeard: OwnMachine['onHeard']): OwnMachine => ({
@@ -95,7 +95,7 @@ export class MachineExchange {
    * Passes an authenticated peer's state machine description to `onHeard`, and checks it against this node's. Returns
    * the reason to reject the peer, or undefined if the two are compatible.
    */
-  judge({ nodeId, level }: Omit<HeardMachine, 'machine'>): string | undefined {
+  judge({ nodeId, level }: Omit<PeerMachine, 'machine'>): string | undefined {
     const own = this.#own?.announced;
     if (own === undefined) return undefined;
     const theirs = this.#theirs;

@@ -55,7 +55,7 @@ export async function serveProbes(
 }
 
 /** Returns a function that probes other nodes with the given certificates. */
-export function makeAsk(
+export function createProber(
   material: TlsCertificates | undefined,
   isInsecure: boolean,
   self: Identity,
@@ -107,9 +107,9 @@ export function probeNode(
           clearTimeout(timer);
           resolve({ hello, about: bytes.subarray(HELLO_BYTES).toString() });
         });
-        const question = { ...self, step: 1, lane: 0, linkNumber: 0, receiverId: target.nodeId, refusal: undefined };
+        const request = { ...self, step: 1, lane: 0, linkNumber: 0, receiverId: target.nodeId, refusal: undefined };
         const body = Buffer.from(announcement);
-        stream.write(Buffer.concat([encodeHello({ ...question, linkNumber: body.length, isQuestion: true }), body]));
+        stream.write(Buffer.concat([encodeHello({ ...request, linkNumber: body.length, isProbe: true }), body]));
       },
     });
   });

@@ -20,7 +20,14 @@ import { Backoff } from '../connection/backoff.ts';
 import { DialAttempt } from '../connection/dial-attempt.ts';
 import { type Dial, type Elsewhere, turnElsewhere } from '../connection/dialer.ts';
 import { Handshake, type HandshakeFailure } from '../connection/handshake.ts';
-import { type Expected, type Hello, type KeyRule, noteHello, type Self, type ToldStamp } from '../connection/hello.ts';
+import {
+  type Expected,
+  type Hello,
+  type KeyRule,
+  noteHello,
+  type ReportedStamp,
+  type Self,
+} from '../connection/hello.ts';
 import type { PeerSocket } from '../connection/peer-socket.ts';
 import { PeerRejections } from '../connection/rejections.ts';
 import { SocketPair } from '../connection/socket-pair.ts';
@@ -50,7 +57,7 @@ export interface LinkManagerPorts {
   upgraders: readonly ChannelUpgrader[];
   seed: number;
   /** A number that increases each time the transport worker is restarted while the node keeps running. */
-  life: number;
+  workerRun: number;
   reports: LinkReports;
   now(): number;
   /** Schedules an iteration of the event loop. */
@@ -94,7 +101,7 @@ export class LinkManager {
     );
     // Derive a separate random sequence for each run of the worker. The seed is the same in every run, and link numbers
     // of an earlier run must not recur (rule S24).
-    this.#prng = new Prng(ports.seed).fork(`boot ${ports.self.bootCounter} life ${ports.life}`);
+    this.#prng = new Prng(ports.seed).fork(`boot ${ports.self.bootCounter} life ${ports.workerRun}`);
     this.#linkNumber = this.#prng.next32();
     for (const member of ports.peers) this.#peers.push(this.#makePeer(member));
     const strangers = new LinkStatusWriter(ports.linkStatus, STRANGERS_LINE);
@@ -190,7 +197,7 @@ export class LinkManager {
   }
 
   /** Reports a connection that was refused before its handshake began. */
-  refuseStranger(reason: Reason, detail: string, address: string): void {
+  rejectBeforeHandshake(reason: Reason, detail: string, address: string): void {
     this.#refusals.add({ memberIndex: -1, isByPeer: false, address, reason, detail });
   }
 
@@ -223,27 +230,27 @@ export class LinkManager {
 
   /**
    * Updates the generation stamps and excluded members that this node uses in handshakes, and sends the stamp's new
-   * counter to peers that support stamps. `isAnew` is true when the node resumes after a detected rollback, and allows
-   * links to be established again.
+   * counter to peers that support stamps. `isAfterRollback` is true when the node resumes after a detected rollback,
+   * and allows links to be established again.
    */
-  renewStamp({ starts, isSure, givenUp, excluded, isPaused = false }: OwnStamps, isAnew = false): void {
+  renewStamp({ starts, isVerified, givenUp, excluded, isPaused = false }: OwnStamps, isAfterRollback = false): void {
     const { start, mark, beat } = starts[starts.length - 1];
-    this.#self.stamp = { mark, beat, isSure };
+    this.#self.stamp = { mark, beat, isVerified };
     this.#self.starts = starts;
     this.#self.givenUp = givenUp;
     this.#self.excluded = excluded;
     for (const peer of this.#peers)
       if (excluded?.includes(peer.member.incarnation) === true) this.#end(peer, 'stopping');
     this.admission.pause(isPaused);
-    for (const { member, link } of this.#peers) if ((member.mark ?? 0) !== 0) link.tellBeat(beat);
-    if (!isAnew) return;
+    for (const { member, link } of this.#peers) if ((member.mark ?? 0) !== 0) link.sendStampCounter(beat);
+    if (!isAfterRollback) return;
     this.#self.bootCounter = start;
     this.admission.release();
     for (const { backOff } of this.#peers) backOff.reset();
   }
 
-  sendNews(memberIndex: number, bytes: Uint8Array): void {
-    this.#peerOf(memberIndex)?.link.sendNews(bytes);
+  sendAppMessage(memberIndex: number, bytes: Uint8Array): void {
+    this.#peerOf(memberIndex)?.link.sendAppMessage(bytes);
   }
 
   /** Closes every link after a change of certificates, so that all peers authenticate again. */
@@ -285,9 +292,9 @@ export class LinkManager {
         peer.backOff.connected(now());
         this.#ports.reports.onLink(member.memberIndex, true, kind, '');
       },
-      onNews: (bytes) => this.#ports.reports.onNews?.(member.memberIndex, bytes),
+      onPeerMessage: (bytes) => this.#ports.reports.onPeerMessage?.(member.memberIndex, bytes),
       onDown: (reason, detail, isViolation, address) => this.#onDown(peer, reason, detail, isViolation, address),
-      onBeat: (beat) => this.#onBeat(peer, beat),
+      onStampCounter: (beat) => this.#onStampCounter(peer, beat),
     });
     const backOff = new Backoff(this.#prng.fork(`peer ${member.nodeId}`));
     const peer: Peer = {
@@ -347,7 +354,8 @@ export class LinkManager {
 
   #refuseHandshake(failure: HandshakeFailure, dialled = -1): void {
     const { line, reason, detail, nodeId, isByPeer, hello } = failure;
-    if (reason === 'wentBack' && !isByPeer && hello?.told !== undefined) this.#onWentBack(hello, hello.told);
+    if (reason === 'wentBack' && !isByPeer && hello?.reported !== undefined)
+      this.#onRollbackDetected(hello, hello.reported);
     // These are ordinary ends of a connection, and are not reported as refusals.
     if (['closed', 'stopping', 'wentBack'].includes(reason)) return;
     const memberIndex = this.#peers.find(({ member }) => member.nodeId === nodeId)?.member.memberIndex ?? dialled;
@@ -377,14 +385,14 @@ export class LinkManager {
    * Handles a peer that knows a newer generation stamp of this node than the node's own disk holds, which means that
    * the disk was rolled back. All links stay closed until the node has recorded the rollback.
    */
-  #onWentBack({ nodeId, stamp }: Hello, told: ToldStamp): void {
+  #onRollbackDetected({ nodeId, stamp }: Hello, reported: ReportedStamp): void {
     const peer = this.#peers.find(({ member }) => member.nodeId === nodeId);
     if (peer === undefined || this.admission.isHeld) return;
     this.#hangUp('wentBack');
-    this.#ports.reports.onWentBack(peer.member.memberIndex, told, stamp?.isSure === true);
+    this.#ports.reports.onRollbackDetected(peer.member.memberIndex, reported, stamp?.isVerified === true);
   }
 
-  #onBeat({ member }: Peer, beat: number): void {
+  #onStampCounter({ member }: Peer, beat: number): void {
     if (beat <= (member.beat ?? 0)) return;
     member.beat = beat;
     this.#reportSeen(member);
@@ -396,7 +404,7 @@ export class LinkManager {
 
   #onHello({ member }: Peer, hello: Hello): void {
     const newMark = hello.stamp?.mark === member.mark ? undefined : hello.stamp?.mark;
-    this.#ports.reports.onTold(member.memberIndex, hello.keys, hello.level, hello.incarnation);
+    this.#ports.reports.onPeerHello(member.memberIndex, hello.keys, hello.level, hello.incarnation);
     if (noteHello(member, hello)) this.#reportSeen(member);
     this.admission.heard(member.memberIndex, newMark);
   }

@@ -24,12 +24,12 @@ import { StreamSender } from './stream-sender.ts';
  * The first byte of a note (a small control message) that is meant for the peer's application thread. Notes for channel
  * upgraders start with codes from 0 upward. Older releases ignore notes with this code.
  */
-const NEWS_CODE = 255;
+const APP_MESSAGE_NOTE = 255;
 /**
  * The largest message that can be sent to a peer's application thread. It travels in a note, whose first byte is used
- * for NEWS_CODE.
+ * for APP_MESSAGE_NOTE.
  */
-export const NEWS_BYTES_MAX = NOTE_BYTES_MAX - 1;
+export const APP_MESSAGE_BYTES_MAX = NOTE_BYTES_MAX - 1;
 
 /** A group worker's rings towards and from this peer. */
 export interface LinkWorker extends RouterWorker {
@@ -50,11 +50,11 @@ export interface PeerLinkPorts {
   wake(): void;
   onUp(kind: 'tcp' | 'tls'): void;
   /** Receives a message for the application thread. */
-  onNews?(bytes: Uint8Array): void;
+  onPeerMessage?(bytes: Uint8Array): void;
   /** The connection has ended. `isViolation` is true if this node closed it because of invalid data. */
   onDown(reason: Reason, detail: string, isViolation: boolean, address: string): void;
   /** Called when the peer has advanced the counter (`beat`) of its generation stamp. */
-  onBeat(beat: number): void;
+  onStampCounter(beat: number): void;
 }
 
 /** Both sockets of a connection, after their handshakes. */
@@ -82,7 +82,7 @@ interface Upgrade {
  * The first byte of a note (a small control message) that carries the counter of the sender's generation stamp. The
  * value is far above the codes of the channel upgraders.
  */
-const BEAT_NOTE = 254;
+const STAMP_COUNTER_NOTE = 254;
 
 export class PeerLink {
   readonly #ports: PeerLinkPorts;
@@ -179,9 +179,9 @@ export class PeerLink {
   }
 
   /** Sends a message to the peer's application thread. It is dropped if the link is down. */
-  sendNews(bytes: Uint8Array): void {
-    if (this.#connection !== undefined && bytes.length <= NEWS_BYTES_MAX)
-      this.#sendNote(this.#connection, NEWS_CODE, bytes);
+  sendAppMessage(bytes: Uint8Array): void {
+    if (this.#connection !== undefined && bytes.length <= APP_MESSAGE_BYTES_MAX)
+      this.#sendNote(this.#connection, APP_MESSAGE_NOTE, bytes);
   }
 
   /** Pings both streams. */
@@ -323,20 +323,20 @@ export class PeerLink {
    * Sends the new counter of this node's generation stamp to the peer. Call it only for peers that support generation
    * stamps.
    */
-  tellBeat(beat: number): void {
+  sendStampCounter(beat: number): void {
     const note = new DataView(new ArrayBuffer(5));
-    note.setUint8(0, BEAT_NOTE);
+    note.setUint8(0, STAMP_COUNTER_NOTE);
     note.setUint32(1, beat, true);
     this.#connection?.sockets[STREAM_CONTROL].sendNote(new Uint8Array(note.buffer));
   }
 
   #onNote(bytes: Uint8Array): void {
-    if (bytes[0] === BEAT_NOTE && bytes.length === 5) {
-      this.#ports.onBeat(new DataView(bytes.buffer, bytes.byteOffset).getUint32(1, true));
+    if (bytes[0] === STAMP_COUNTER_NOTE && bytes.length === 5) {
+      this.#ports.onStampCounter(new DataView(bytes.buffer, bytes.byteOffset).getUint32(1, true));
       return;
     }
-    if (bytes[0] === NEWS_CODE) {
-      this.#ports.onNews?.(bytes.subarray(1));
+    if (bytes[0] === APP_MESSAGE_NOTE) {
+      this.#ports.onPeerMessage?.(bytes.subarray(1));
       return;
     }
     const upgrade = this.#upgrades.find(({ kindCode }) => kindCode === bytes[0]);

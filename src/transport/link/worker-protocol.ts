@@ -4,7 +4,7 @@ import type { Reason } from '../../api/link-reasons.ts';
 import type { AnnouncedMachine } from '../../api/machine-identity.ts';
 import type { ExcludedMember, GenerationStamp } from '../../base/generation-stamp.ts';
 import type { Elsewhere } from '../connection/dialer.ts';
-import type { KeyRule, ToldStamp } from '../connection/hello.ts';
+import type { KeyRule, ReportedStamp } from '../connection/hello.ts';
 import type { PeerRejection } from '../connection/rejections.ts';
 import type { TlsFiles } from '../tls/checks.ts';
 
@@ -60,7 +60,7 @@ export interface OwnStamps {
   /** The generation stamps of this node's starts, oldest first. The last stamp belongs to the current start. */
   starts: readonly GenerationStamp[];
   /** False if the node has lost state, or if its data directory may be a stale copy and has not been verified yet. */
-  isSure: boolean;
+  isVerified: boolean;
   /** The peers that this node has excluded. */
   givenUp?: readonly ExcludedMember[];
   /** The incarnations (data directory ids) that other members have excluded from the cluster. */
@@ -149,8 +149,8 @@ export type TransportControl =
   /** Replaces the description of this node's state machine that later handshakes announce. */
   | { kind: 'machine'; machine: AnnouncedMachine }
   /**
-   * Sends up to NEWS_BYTES_MAX bytes to the application thread of the member `memberIndex`. They are dropped if the
-   * link is down.
+   * Sends up to APP_MESSAGE_BYTES_MAX bytes to the application thread of the member `memberIndex`. They are dropped if
+   * the link is down.
    */
   | { kind: 'news'; memberIndex: number; bytes: Uint8Array }
   /**
@@ -159,10 +159,10 @@ export type TransportControl =
    */
   | { kind: 'kept'; memberIndex: number; mark: number }
   /**
-   * This node's generation stamps or its list of excluded members have changed. `isAnew` is true when the node resumes
-   * after a detected rollback.
+   * This node's generation stamps or its list of excluded members have changed. `isAfterRollback` is true when the node
+   * resumes after a detected rollback.
    */
-  | { kind: 'stamps'; stamps: OwnStamps; isAnew: boolean }
+  | { kind: 'stamps'; stamps: OwnStamps; isAfterRollback: boolean }
   /**
    * A new member was added at an unused or vacated member index. `links` holds each group worker's rings for that
    * member.
@@ -199,9 +199,9 @@ export type TransportMessage =
   | { kind: 'seen'; memberIndex: number; incarnation: number; bootCounter: number; mark: number; beat: number }
   /**
    * A member has seen a generation stamp of this node that the node itself no longer has, so this node's disk was
-   * rolled back. No link is established until a 'stamps' message arrives with `isAnew`.
+   * rolled back. No link is established until a 'stamps' message arrives with `isAfterRollback`.
    */
-  | { kind: 'wentBack'; memberIndex: number; told: GenerationStamp; isSure: boolean }
+  | { kind: 'wentBack'; memberIndex: number; reported: GenerationStamp; isVerified: boolean }
   /** Another node of this cluster sent a probe that carries its description of the cluster. */
   | { kind: 'announced'; nodeId: number; text: string }
   /** A member has excluded this node's directory. All links are closed permanently. */
@@ -212,9 +212,9 @@ export interface LinkReports {
   onLink(memberIndex: number, isUp: boolean, kind: 'tcp' | 'tls', reason: Reason | ''): void;
   onRefusal(refusal: PeerRejection, message: string): void;
   /** Called for each hello from a member, with the member's key-to-shard rule and protocol version. */
-  onTold(memberIndex: number, keys: KeyRule | undefined, level: number, incarnation: number): void;
+  onPeerHello(memberIndex: number, keys: KeyRule | undefined, level: number, incarnation: number): void;
   /** A message from a member's application thread. */
-  onNews?(memberIndex: number, bytes: Uint8Array): void;
+  onPeerMessage?(memberIndex: number, bytes: Uint8Array): void;
   /**
    * Called when a member presents a higher boot counter, a newer generation stamp, or an incarnation that this node did
    * not know.
@@ -222,9 +222,9 @@ export interface LinkReports {
   onSeen(memberIndex: number, incarnation: number, bootCounter: number, mark: number, beat: number): void;
   /**
    * Called when a member has seen a generation stamp of this node that the node itself no longer has, which reveals a
-   * rollback. No link is established until `renewStamp` is called with `isAnew`.
+   * rollback. No link is established until `renewStamp` is called with `isAfterRollback`.
    */
-  onWentBack(memberIndex: number, told: ToldStamp, isSure: boolean): void;
+  onRollbackDetected(memberIndex: number, reported: ReportedStamp, isVerified: boolean): void;
   onAnnouncement?(nodeId: number, text: string): void;
   onGivenUp(memberIndex: number): void;
 }

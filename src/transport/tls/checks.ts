@@ -5,7 +5,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
-import { nodeName, saysName } from './identity.ts';
+import { hasDnsName, nodeName } from './identity.ts';
 
 export interface TlsContents {
   ca: Uint8Array;
@@ -42,7 +42,7 @@ export function checkForms(files: TlsFiles, contents: TlsContents): void {
 export function checkNode(files: TlsFiles, contents: TlsContents, nodeId: number): void {
   const [own, ...chain] = certificatesOf(files.certificate, contents.certificate) as [X509Certificate];
   const wanted = nodeName(nodeId, files.clusterName);
-  if (!saysName(own.subjectAltName, wanted)) {
+  if (!hasDnsName(own.subjectAltName, wanted)) {
     const names = own.subjectAltName ?? 'no DNS name';
     fail(
       files.certificate,

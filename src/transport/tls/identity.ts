@@ -19,11 +19,11 @@ export function namesNode(
 ): boolean {
   if (certificate?.subjectaltname === undefined) return false;
   if (!(Date.parse(certificate.valid_from) <= nowMs && nowMs <= Date.parse(certificate.valid_to))) return false;
-  return saysName(certificate.subjectaltname, nodeName(nodeId, clusterName));
+  return hasDnsName(certificate.subjectaltname, nodeName(nodeId, clusterName));
 }
 
 /** Returns true if `subjectAltName`, as Node.js prints it, contains this DNS name. Case is ignored. */
-export function saysName(subjectAltName: string | undefined, name: string): boolean {
+export function hasDnsName(subjectAltName: string | undefined, name: string): boolean {
   return dnsNamesOf(subjectAltName).includes(name.toLowerCase());
 }
 

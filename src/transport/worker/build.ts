@@ -78,7 +78,7 @@ export async function buildTransport(
     dial: makeDial(material, data.insecureTransport),
     upgraders: makeUpgraders(data, linuxPart(binding), now, post),
     seed: data.seed,
-    life: data.ownerEpoch,
+    workerRun: data.ownerEpoch,
     reports: makeReports(post),
     now,
     wake: () => late.agent?.wake(),
@@ -88,7 +88,7 @@ export async function buildTransport(
   if (data.stamps?.isShutOut === true) links.close();
   const listener = new Listener(material, data.insecureTransport, {
     onLine: (line, release) => links.accept(line, release),
-    onRefused: (reason, detail, address) => links.refuseStranger(reason, detail, address),
+    onRefused: (reason, detail, address) => links.rejectBeforeHandshake(reason, detail, address),
   });
   const bound = await listener.listen(data.listen.host, data.listen.port);
   const tls = new TlsWatch(material, listener, links, post);
@@ -106,7 +106,7 @@ export async function buildTransport(
     reloadTls: () => tls.reload(),
     control(message) {
       if (message.kind === 'reloadTls') void tls.reload();
-      else if (message.kind === 'news') links.sendNews(message.memberIndex, message.bytes);
+      else if (message.kind === 'news') links.sendAppMessage(message.memberIndex, message.bytes);
       else if (message.kind === 'keys') links.decideKeys(message.keys);
       else if (message.kind === 'machine') machine.announced = message.machine;
       else if (message.kind === 'address') links.readdress(message.memberIndex, message.host, message.port);
@@ -114,7 +114,7 @@ export async function buildTransport(
       else if (message.kind === 'about') about = message.text;
       else if (message.kind === 'leave') links.close();
       else if (message.kind === 'member') links.add(peerOf(message.member, data.workers, message.links, binding));
-      else links.renewStamp(message.stamps, message.isAnew);
+      else links.renewStamp(message.stamps, message.isAfterRollback);
     },
     close: () => {
       links.close();
@@ -168,7 +168,7 @@ function selfOf(data: TransportData): Self {
   const { mark, beat } = stamps.starts[stamps.starts.length - 1];
   return {
     ...self,
-    stamp: { mark, beat, isSure: stamps.isSure },
+    stamp: { mark, beat, isVerified: stamps.isVerified },
     starts: stamps.starts,
     givenUp: stamps.givenUp,
     excluded: stamps.excluded,
@@ -222,13 +222,13 @@ function makeReports(post: Post): LinkReports {
     onLink: (memberIndex, isUp, transport, reason) => post({ kind: 'link', memberIndex, isUp, transport, reason }),
     onRefusal: ({ memberIndex, isByPeer, address, reason }, message) =>
       post({ kind: 'refused', memberIndex, isByPeer, address, reason, message }),
-    onTold: (memberIndex, keys = 'plain', level, incarnation) =>
+    onPeerHello: (memberIndex, keys = 'plain', level, incarnation) =>
       post({ kind: 'told', memberIndex, keys, level, incarnation }),
-    onNews: (memberIndex, bytes) => post({ kind: 'news', memberIndex, bytes }),
+    onPeerMessage: (memberIndex, bytes) => post({ kind: 'news', memberIndex, bytes }),
     onSeen: (memberIndex, incarnation, bootCounter, mark, beat) =>
       post({ kind: 'seen', memberIndex, incarnation, bootCounter, mark, beat }),
-    onWentBack: (memberIndex, { start, mark, beat }, isSure) =>
-      post({ kind: 'wentBack', memberIndex, told: { start, mark, beat }, isSure }),
+    onRollbackDetected: (memberIndex, { start, mark, beat }, isVerified) =>
+      post({ kind: 'wentBack', memberIndex, reported: { start, mark, beat }, isVerified }),
     onAnnouncement: (nodeId, text) => post({ kind: 'announced', nodeId, text }),
     onGivenUp: (memberIndex) => post({ kind: 'givenUp', memberIndex }),
   };

@@ -8,7 +8,7 @@
  */
 import { HOUSEKEEPING_MS, HOUSEKEEPING_MS_MAX } from '../../base/limits.ts';
 import type { Sleeper } from '../../platform/memory/doorbell.ts';
-import { WORKER_BEAT_WORD, WORKER_STOP_WORD } from '../../platform/memory/layout.ts';
+import { WORKER_HEARTBEAT_WORD, WORKER_STOP_WORD } from '../../platform/memory/layout.ts';
 
 /**
  * Delivery to a full inbound ring is retried after this many milliseconds, because the ring's consumer does not signal
@@ -86,7 +86,7 @@ export class TransportLoop {
     this.#isScheduled = false;
     if (this.#isStopped) return;
     const { words } = this.#ports;
-    words[WORKER_BEAT_WORD] = (words[WORKER_BEAT_WORD] + 1) | 0;
+    words[WORKER_HEARTBEAT_WORD] = (words[WORKER_HEARTBEAT_WORD] + 1) | 0;
     if (Atomics.load(words, WORKER_STOP_WORD) !== 0) {
       this.#stop();
       return;
@@ -125,10 +125,10 @@ export class TransportLoop {
       return;
     }
     this.#isWaiting = true;
-    void wait.then(this.#onRung);
+    void wait.then(this.#onDoorbell);
   }
 
-  readonly #onRung = (): void => {
+  readonly #onDoorbell = (): void => {
     this.#isWaiting = false;
     this.#ports.sleeper.cancel();
     this.#iterate();

@@ -234,7 +234,7 @@ export class DirectoryRig {
         records.push({ ...record, value });
         if (record.kind === KIND_PROMISE) forgetful.delete(record.group);
       },
-      onForgotten: () => {
+      onStateLost: () => {
         for (const { id } of groups) forgetful.add(id);
       },
       mayRejoin: true,

@@ -9,7 +9,6 @@ import {
   COUNTED,
   cellOf,
   DISK,
-  DOUBT,
   type Emit,
   endOf,
   FLOOR,
@@ -43,6 +42,7 @@ import {
   scene,
   slotOf,
   stateOf,
+  UNVERIFIED_FLAG,
   valueName,
   wentBack,
 } from './world.ts';
@@ -122,7 +122,7 @@ export function propose(s: State, ballot: number, emit: Emit) {
 export function vote(s: State, ballot: number, n: number, emit: Emit) {
   const leader = leaderOf(s, ballot);
   if (!isReady(s, n) || promiseOf(s, n) > ballot) return;
-  const isMember = stateOf(s, n) === SOUND || (stateOf(s, n) === DOUBT && isFree(s, n, ballot)) || !has('T8');
+  const isMember = stateOf(s, n) === SOUND || (stateOf(s, n) === UNVERIFIED_FLAG && isFree(s, n, ballot)) || !has('T8');
   if (!isMember) return;
   for (let slot = 0; slot < scene.slots; slot++) {
     const value = proposalOf(s, ballot, slot);

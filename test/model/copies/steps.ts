@@ -12,7 +12,6 @@ import {
   CRASHES,
   cellOf,
   DISK,
-  DOUBT,
   type Emit,
   FLOOR,
   FORGOT,
@@ -47,6 +46,7 @@ import {
   shownOf,
   stamp,
   stateOf,
+  UNVERIFIED_FLAG,
   UNWRITTEN,
   UP,
 } from './world.ts';
@@ -109,7 +109,7 @@ export function start(s: State, n: number, emit: Emit) {
       : s[LIFE + n] & IS_COPY && has('T1')
         ? 'sees that its directory is a copy'
         : '';
-  if (why !== '') put(next, DISK + n, STATE, 2, Math.max(DOUBT, stateOf(s, n)));
+  if (why !== '') put(next, DISK + n, STATE, 2, Math.max(UNVERIFIED_FLAG, stateOf(s, n)));
   next[LIFE + n] &= ~IS_COPY;
   next[LIFE + n] |= UP | (has('T4') ? 0 : READY);
   if (isWatched(n)) stamp(next, n);
@@ -153,7 +153,7 @@ export function judge(s: State, next: State, n: number, witness: number) {
   if (remembers(s, n, known)) return '';
   next[DISK + n] |= 1 << (STAMPS + known);
   const isFinal = stateOf(s, witness) === SOUND || !has('T11');
-  put(next, DISK + n, STATE, 2, Math.max(stateOf(next, n), isFinal ? FORGOT : DOUBT));
+  put(next, DISK + n, STATE, 2, Math.max(stateOf(next, n), isFinal ? FORGOT : UNVERIFIED_FLAG));
   stepDown(next, n);
   if (isReady(s, n)) next[LIFE + n] &= ~(READY | (ALL << ASKED) | (3 << FLOOR));
   return `${nodeName(witness)} knows a later stamp of ${nodeName(n)}, which ${isFinal ? 'has forgotten' : 'is in doubt'}`;

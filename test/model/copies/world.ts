@@ -19,7 +19,7 @@ export const WORDS = 13;
 
 // Disk: 3 bits per slot (0 nothing, 1-3 vote in that ballot, 5-7 chosen value), then promise, stamps, known stamps of others, state, age.
 export const [PROMISE, STAMPS, KNOWN, STATE, AGE] = [6, 8, 12, 18, 20];
-export const [SOUND, DOUBT, FORGOT] = [0, 1, 2];
+export const [SOUND, UNVERIFIED_FLAG, FORGOT] = [0, 1, 2];
 export const HAS_COPY = 1 << 30;
 // The LIFE word holds volatile state: the member is up; it has queried its peers; the peers that it queried while
 // rejoining (3 bits); their highest promise (2 bits); its directory is a copy; its stamp is not written yet.

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { FILE_BYTES, RawMedium } from '../../../bench/raw-medium.ts';
+import { FILE_BYTES, RawDisk } from '../../../bench/raw-medium.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'synod-bench-test-'));
 const BLOCK = 4096;
@@ -22,14 +22,14 @@ function writtenBlocks(name: string): number[] {
 }
 
 test('each append writes the next block of every file', async () => {
-  const medium = await RawMedium.open({ directory, files: 3, threadsPerFile: 1, writeBytes: BLOCK });
+  const medium = await RawDisk.open({ directory, files: 3, threadsPerFile: 1, writeBytes: BLOCK });
   for (let round = 0; round < 4; round++) assert.ok(medium.append(2) > 0);
   await medium.close();
   for (const name of ['raw-0', 'raw-1', 'raw-2']) assert.equal(writtenBlocks(name), [0, BLOCK, 2 * BLOCK, 3 * BLOCK]);
 });
 
 test('threads that share a file write separate regions, and their writes are counted', async () => {
-  const medium = await RawMedium.open({ directory, files: 1, threadsPerFile: 2, writeBytes: BLOCK });
+  const medium = await RawDisk.open({ directory, files: 1, threadsPerFile: 2, writeBytes: BLOCK });
   const writes = medium.write(20);
   await medium.close();
   const blocks = writtenBlocks('raw-0');
@@ -39,13 +39,13 @@ test('threads that share a file write separate regions, and their writes are cou
 });
 
 test('threads without files respond without writing', async () => {
-  const medium = await RawMedium.open({ directory: undefined, files: 2, threadsPerFile: 1, writeBytes: 0 });
+  const medium = await RawDisk.open({ directory: undefined, files: 2, threadsPerFile: 1, writeBytes: 0 });
   assert.ok(medium.append(2) > 0);
   await medium.close();
 });
 
 test('a quorum larger than the number of threads is rejected', async () => {
-  const medium = await RawMedium.open({ directory: undefined, files: 1, threadsPerFile: 1, writeBytes: 0 });
+  const medium = await RawDisk.open({ directory: undefined, files: 1, threadsPerFile: 1, writeBytes: 0 });
   assert.throws(() => medium.append(2), /quorum/);
   await medium.close();
 });

@@ -10,7 +10,7 @@ import { LocalLinks } from '../../../src/engine/workers/local-links.ts';
 import type { Supervisor, WorkerSlot } from '../../../src/engine/workers/supervisor.ts';
 import { AtomicsWaker, Doorbell } from '../../../src/platform/memory/doorbell.ts';
 import {
-  CLIENT_NEWS_WORD,
+  CLIENT_CHANGE_COUNTER_WORD,
   DOORBELL_WORDS,
   WORKER_OWNER_WORD,
   WORKER_READY_WORD,
@@ -95,7 +95,7 @@ export class FakeCluster {
   async #drive(): Promise<void> {
     for (; this.#isDriving; this.#idle++) {
       for (const group of this.groups) group.work();
-      Atomics.add(this.#clientWords, CLIENT_NEWS_WORD, 1);
+      Atomics.add(this.#clientWords, CLIENT_CHANGE_COUNTER_WORD, 1);
       this.#clientDoorbell.ring();
       await (this.#idle < IDLE_TURNS ? turn() : pause(1));
     }

@@ -7,7 +7,7 @@ import { Node } from '../../../src/engine/node.ts';
 import { SharedMemory } from '../../../src/engine/workers/shared-memory.ts';
 import type { Supervisor, TransportSupervisor, WorkerSlot } from '../../../src/engine/workers/supervisor.ts';
 import type { Doorbell } from '../../../src/platform/memory/doorbell.ts';
-import { CLIENT_NEWS_WORD } from '../../../src/platform/memory/layout.ts';
+import { CLIENT_CHANGE_COUNTER_WORD } from '../../../src/platform/memory/layout.ts';
 import { StageTimes } from '../../../src/platform/memory/stage-times.ts';
 import { StatusWriter } from '../../../src/platform/memory/status-block.ts';
 import type { ControlMessage } from '../../../src/replica/worker/protocol.ts';
@@ -70,7 +70,7 @@ export class FakeNode {
       config,
       topology,
       routing: { shards: config.shards, byTag: false },
-      accord: new FeatureNegotiation({ shards: config.shards, byTag: false }, [10, 30], this.keys),
+      features: new FeatureNegotiation({ shards: config.shards, byTag: false }, [10, 30], this.keys),
       memory: this.memory,
       clusterId: 7,
       machine: new MachineDeployment(config, KV, true),
@@ -85,7 +85,7 @@ export class FakeNode {
     });
     // Tests write directly into the status blocks.
     const words = new Int32Array(this.memory.clientDoorbell);
-    setInterval(() => Atomics.add(words, CLIENT_NEWS_WORD, 1), 1).unref();
+    setInterval(() => Atomics.add(words, CLIENT_CHANGE_COUNTER_WORD, 1), 1).unref();
     void this.node.begin();
   }
 

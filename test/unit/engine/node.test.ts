@@ -6,7 +6,7 @@ import { SynodError } from '../../../src/base/errors.ts';
 import { describeLostMajority, listOf, shardsWithoutVote } from '../../../src/engine/availability.ts';
 import { encodeUpgrade } from '../../../src/machine/kv/protocol/encode.ts';
 import {
-  CLIENT_NEWS_WORD,
+  CLIENT_CHANGE_COUNTER_WORD,
   GROUP_ERROR_LOG,
   LANE_NONCE_WORD,
   ROLE_FOLLOWER,
@@ -89,7 +89,7 @@ test('a removed node immediately rejects calls that need the other members', () 
     const stale = node.lane('a', { reads: 'stale' });
     const lane = node.lane('a');
     for (const status of statuses) status.setRole(ROLE_REMOVED);
-    Atomics.add(new Int32Array(memory.clientDoorbell), CLIENT_NEWS_WORD, 1);
+    Atomics.add(new Int32Array(memory.clientDoorbell), CLIENT_CHANGE_COUNTER_WORD, 1);
     const codes = await Promise.all(waiting.map(codeOf));
     codes.push(await codeOf(node.propose('b', command, patient)), await codeOf(node.read('b', command, patient)));
     codes.push(codeThrown(() => lane.poll(() => {}, 1)));

@@ -40,7 +40,7 @@ const test = suite('paxos/election');
 test('a member with an unhealthy log waits one election timeout longer than the others', () => {
   const { state, election, wait } = make();
   state.isBurdened = true;
-  election.hear(1);
+  election.onLeaderMessage(1);
   assert.ok(wait() >= 80);
 });
 
@@ -88,12 +88,12 @@ test('a member that cannot hear the leader reaches it through another, and polls
   wait();
   drain(state.outbox);
   election.onStatusReply(reply(2, 1));
-  assert.equal([state.leaderHint, state.wayToLeader], [1, 2]);
+  assert.equal([state.leaderHint, state.nextHopToLeader], [1, 2]);
   assert.ok(wait() <= 2 * state.timing.heartbeatTicks);
   election.onStatusReply(reply(2, 0));
   assert.is(state.role, FOLLOWER, 'one late heartbeat there is no reason to campaign here');
-  election.hear(1);
-  assert.is(state.wayToLeader, 1);
+  election.onLeaderMessage(1);
+  assert.is(state.nextHopToLeader, 1);
   wait();
   election.onStatusReply(reply(2, 1));
   wait();
@@ -141,7 +141,7 @@ test('a lagging member catches up before it campaigns', () => {
 test('a message from the leader postpones the election timeout', () => {
   const { state, election, wait } = make();
   state.tick += 39;
-  election.hear(1);
+  election.onLeaderMessage(1);
   assert.is(state.leaderHint, 1);
   assert.ok(election.hearsLeader());
   assert.ok(wait() >= 40);
@@ -149,7 +149,7 @@ test('a message from the leader postpones the election timeout', () => {
 
 test('a suspected leader is not waited for', () => {
   const { election, wait } = make();
-  election.hear(1);
+  election.onLeaderMessage(1);
   election.suspect(1);
   assert.not(election.hearsLeader());
   assert.ok(wait() <= 3);
@@ -157,14 +157,14 @@ test('a suspected leader is not waited for', () => {
 
 test('suspecting a member other than the leader changes nothing', () => {
   const { election } = make();
-  election.hear(1);
+  election.onLeaderMessage(1);
   election.suspect(2);
   assert.ok(election.hearsLeader());
 });
 
 test('C3: a pre-vote response reports any live leader and the watermark, and promises nothing', () => {
   const { state, election } = make();
-  election.hear(2);
+  election.onLeaderMessage(2);
   election.onStatusQuery(message(STATUS_QUERY, { from: 1, ballot: 99, aux2: 1 }));
   assert.is(state.promisedBallot, 0);
   const [answer] = drain(state.outbox);
@@ -195,7 +195,7 @@ test('a deferred campaign is canceled by a leader, and starts early after a tran
   wait();
   drain(state.outbox);
   election.onStatusReply(reply(2, 0));
-  election.hear(1);
+  election.onLeaderMessage(1);
   state.clock[0] += 2 * LEASE.leaseMs;
   state.tick += 1;
   election.onTick();
@@ -288,7 +288,7 @@ test('hearing a leader, or a promptly answered round, resets the backoff', () =>
   campaign(parts);
   campaign(parts);
   proposer.stepDown();
-  election.hear(2);
+  election.onLeaderMessage(2);
   campaign(parts);
   assert.is(state.timeoutFactor, 2, 'somebody led in between: no candidacy after another');
   state.role = LEADER;

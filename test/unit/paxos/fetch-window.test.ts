@@ -33,10 +33,10 @@ test('large values are requested one at a time, up to half the capacity of a rin
   const pace = new FetchWindow();
   for (let n = 0; n < 20; n++) pace.progress(pace.window);
   pace.measure(1 << 20);
-  assert.is(pace.question, 1);
+  assert.is(pace.slotsPerRequest, 1);
   assert.is(pace.window, 1);
   for (let n = 0; n < 200; n++) pace.measure(1000);
-  assert.is(pace.question, FETCH_SLOTS_MAX);
+  assert.is(pace.slotsPerRequest, FETCH_SLOTS_MAX);
   assert.is(pace.window, FETCH_SLOTS_PER_TICK);
   pace.measure(100_000);
   assert.ok(pace.window < FETCH_SLOTS_PER_TICK && pace.window * 100_000 <= PEER_RING_BYTES / 2);

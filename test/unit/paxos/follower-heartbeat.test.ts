@@ -25,7 +25,7 @@ function make() {
   const contact = new FollowerHeartbeat(state, new Acceptor(state), {
     learner: new Learner(state),
     leasePromise: promise,
-    rest: { onHeartbeat: (words: Float64Array) => words[HEARTBEAT_QUIESCE] === 1 } as unknown as Quiescence,
+    quiescence: { onHeartbeat: (words: Float64Array) => words[HEARTBEAT_QUIESCE] === 1 } as unknown as Quiescence,
   });
   return { state, promise, contact };
 }

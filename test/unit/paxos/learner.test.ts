@@ -26,7 +26,7 @@ test('I11: a watermark marks a slot as learned only if the vote has the same bal
   const { state, vote, learner } = make();
   vote(LOW, 0);
   vote(HIGH, 1);
-  learner.hear(HIGH, 2);
+  learner.recordLeaderCommit(HIGH, 2);
   assert.is(state.commitWatermark, 0);
   learner.onLearned(learned(0));
   assert.is(state.commitWatermark, 2);
@@ -36,7 +36,7 @@ test('L2, I13: the watermark advances over contiguous learned slots, and is repo
   const { state, vote, learner } = make();
   for (const slot of [0, 1, 3]) vote(LOW, slot);
   drain(state.outbox);
-  learner.hear(LOW, 4);
+  learner.recordLeaderCommit(LOW, 4);
   assert.is(state.commitWatermark, 2);
   assert.equal(
     drain(state.outbox).map(({ op, commit }) => [op, commit]),
@@ -46,10 +46,10 @@ test('L2, I13: the watermark advances over contiguous learned slots, and is repo
 
 test('L1: an older ballot is ignored, and the watermark of one ballot only grows', () => {
   const { state, learner } = make();
-  learner.hear(HIGH, 7);
-  learner.hear(HIGH, 5);
+  learner.recordLeaderCommit(HIGH, 7);
+  learner.recordLeaderCommit(HIGH, 5);
   assert.is(state.heardCommit, 7);
-  learner.hear(HIGH + 2 ** 20, 3);
+  learner.recordLeaderCommit(HIGH + 2 ** 20, 3);
   assert.is(state.heardCommit, 3);
 });
 

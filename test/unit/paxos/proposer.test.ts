@@ -8,11 +8,11 @@ import { Learner } from '../../../src/paxos/learner.ts';
 import {
   ACCEPT,
   ACCEPTED,
-  DOUBT,
   PROMISE,
   PROMISE_VOTE,
   REJECT,
   STOP_SIGN,
+  UNVERIFIED_FLAG,
   VOTE_VALUE,
 } from '../../../src/paxos/message.ts';
 import { VALUE_NOOP, VALUE_RECORDED } from '../../../src/paxos/outbox.ts';
@@ -68,13 +68,13 @@ test('P18, I24: a promise that may lack votes counts only if all members promise
   };
   proposer.campaign();
   persist();
-  promise(1, DOUBT);
+  promise(1, UNVERIFIED_FLAG);
   assert.is(state.role, CANDIDATE);
-  promise(2, DOUBT);
+  promise(2, UNVERIFIED_FLAG);
   assert.is(state.role, LEADER);
   proposer.campaign();
   persist();
-  promise(1, DOUBT);
+  promise(1, UNVERIFIED_FLAG);
   assert.is(state.role, CANDIDATE, 'counted anew in every candidacy');
   promise(2, 0);
   assert.is(state.role, LEADER);

@@ -16,7 +16,7 @@ function make(role = LEADER, members = 3) {
   const alive = new Set([1, 2]);
   const roles = {
     catchUp: { isAlive: (member: number) => alive.has(member) },
-    place: { isMoving: false },
+    preferredLeader: { isMoving: false },
     reads: { isAsking: false },
   };
   const rest = new Quiescence(state, roles as unknown as ConstructorParameters<typeof Quiescence>[1]);
@@ -34,7 +34,7 @@ const test = suite('paxos/quiescence');
 test('Z4: a leader quiesces only after all live members have', () => {
   const { state, rest, answer } = make();
   rest.onTick(7);
-  assert.is(state.restRound, 7);
+  assert.is(state.quiesceRound, 7);
   assert.not(answer(1), 'member 2 lives');
   assert.not(answer(2, 6), 'an answer to an earlier heartbeat');
   assert.not(answer(2, 7, 0));
@@ -63,13 +63,13 @@ test('a leader does not request quiescence while work or a transfer is pending',
     ({ state }) => state.window.occupy(state.commitWatermark),
     ({ state }) => void (state.isUnverified = true),
     ({ state }) => void (state.isRestoring = true),
-    ({ roles }) => void (roles.place.isMoving = true),
+    ({ roles }) => void (roles.preferredLeader.isMoving = true),
   ];
   for (const [index, begin] of busy.entries()) {
     const made = make();
     begin(made);
     made.rest.onTick(7);
-    assert.is(made.state.restRound, 0, `case ${index}`);
+    assert.is(made.state.quiesceRound, 0, `case ${index}`);
   }
 });
 
@@ -94,13 +94,13 @@ test('Z1: any input ends quiescence, notifies the worker, and restarts the idle 
   answer(2);
   rest.recordActivity();
   rest.recordActivity();
-  assert.equal([state.isQuiesced, state.restRound, told], [false, 0, ['stirred']]);
+  assert.equal([state.isQuiesced, state.quiesceRound, told], [false, 0, ['stirred']]);
   state.tick += REST_TICKS - 1;
   rest.onTick(9);
-  assert.is(state.restRound, 0);
+  assert.is(state.quiesceRound, 0);
   state.tick += 1;
   rest.onTick(9);
-  assert.is(state.restRound, 9);
+  assert.is(state.quiesceRound, 9);
 });
 
 test('a single member quiesces without messages', () => {

@@ -29,7 +29,7 @@ function leader() {
   state.role = LEADER;
   const reads = new ReadIndex(state, drawing(NONCE));
   const ask = (from: number, serial: number, index: number, round: number, mode = READ_BY_ROUND): void =>
-    reads.onQuestion(message(READ_INDEX, { from, slot: mode, aux: serial, aux2: 5 }), index, round);
+    reads.onRequest(message(READ_INDEX, { from, slot: mode, aux: serial, aux2: 5 }), index, round);
   const answers = (): number[][] =>
     drain(state.outbox).map(({ kind, to, aux, commit, slot }) => {
       assert.is(kind, 'READ_INDEX_REPLY');
@@ -42,7 +42,7 @@ const test = suite('paxos/read-index');
 
 test('a request is answered with its read index', () => {
   const { reads, asked, reply } = make();
-  const serial = reads.ask(READ_BY_ROUND);
+  const serial = reads.request(READ_BY_ROUND);
   assert.equal(asked(), [serial]);
   assert.ok(reads.answered(READ_BY_ROUND) < serial);
   reply(serial, 40);
@@ -52,9 +52,9 @@ test('a request is answered with its read index', () => {
 
 test('reads that arrive while a request is pending share the next one (S20)', () => {
   const { reads, asked, reply } = make();
-  const first = reads.ask(READ_BY_ROUND);
-  const second = reads.ask(READ_BY_ROUND);
-  assert.is(reads.ask(READ_BY_ROUND), second);
+  const first = reads.request(READ_BY_ROUND);
+  const second = reads.request(READ_BY_ROUND);
+  assert.is(reads.request(READ_BY_ROUND), second);
   assert.ok(second > first);
   assert.equal(asked(), [first], 'the second waits');
   reply(first, 40);
@@ -66,10 +66,10 @@ test('reads that arrive while a request is pending share the next one (S20)', ()
 
 test('R2: each request of this run is answered once, for the reads that were waiting when it was sent', () => {
   const { state, reads, asked, reply } = make();
-  const first = reads.ask(READ_BY_ROUND);
+  const first = reads.request(READ_BY_ROUND);
   reply(first, 9, READ_BY_ROUND, NONCE + 1);
   assert.ok(reads.answered(READ_BY_ROUND) < first, 'another life');
-  const later = reads.ask(READ_BY_ROUND);
+  const later = reads.request(READ_BY_ROUND);
   state.tick += state.timing.retryTicks;
   reads.onTick();
   const [, second] = asked() as [number, number];
@@ -90,7 +90,7 @@ test('at any distance from the leader, reads take one round trip, and later read
   const way = 5 * state.timing.retryTicks + 3;
   const under: { serial: number; due: number }[] = [];
   const questions = [0, 0].map(() => {
-    const serial = reads.ask(READ_BY_ROUND);
+    const serial = reads.request(READ_BY_ROUND);
     const start = state.tick;
     const before = under.length;
     while (reads.answered(READ_BY_ROUND) < serial && state.tick < start + 2 * way) {
@@ -107,7 +107,7 @@ test('at any distance from the leader, reads take one round trip, and later read
 
 test('a lost request is retried as a new one, also after a leader change', () => {
   const { state, reads, asked } = make();
-  const first = reads.ask(READ_BY_ROUND);
+  const first = reads.request(READ_BY_ROUND);
   asked();
   state.tick += state.timing.retryTicks - 1;
   reads.onTick();
@@ -125,7 +125,7 @@ test('a lost request is retried as a new one, also after a leader change', () =>
 test('no request is sent until a leader is known', () => {
   const { state, reads, asked } = make();
   state.leaderHint = -1;
-  const serial = reads.ask(READ_BY_ROUND);
+  const serial = reads.request(READ_BY_ROUND);
   assert.equal(asked(), []);
   state.leaderHint = 2;
   state.tick += 1;
@@ -135,8 +135,8 @@ test('no request is sent until a leader is known', () => {
 
 test('lease requests and round requests do not wait for each other', () => {
   const { reads, asked, reply } = make();
-  const round = reads.ask(READ_BY_ROUND);
-  const lease = reads.ask(READ_BY_LEASE);
+  const round = reads.request(READ_BY_ROUND);
+  const lease = reads.request(READ_BY_LEASE);
   assert.is(asked().length, 2);
   reply(lease, 12, READ_BY_LEASE);
   assert.ok(reads.answered(READ_BY_LEASE) >= lease);
@@ -146,10 +146,10 @@ test('lease requests and round requests do not wait for each other', () => {
 test('serials after a restart are higher than those before it', () => {
   const { state, reads } = make();
   state.clock[0] = 1000;
-  const last = reads.ask(READ_BY_ROUND);
+  const last = reads.request(READ_BY_ROUND);
   const next = new ReadIndex(state, drawing(NONCE + 1));
   state.clock[0] = 1001;
-  assert.ok(next.ask(READ_BY_ROUND) > last);
+  assert.ok(next.request(READ_BY_ROUND) > last);
 });
 
 test('I23, R4, R5: a leader responds with the index of a round that began after the request, once it is confirmed', () => {
@@ -190,7 +190,7 @@ test('a retried request does not prevent the response to the first', () => {
 test('R6: a relaying member requests an index for both, and passes on the response', () => {
   const { state, reads, reply } = make();
   const questions = () => drain(state.outbox).map(({ kind, to, aux, commit }) => [kind, to, aux, commit]);
-  const own = reads.ask(READ_BY_ROUND);
+  const own = reads.request(READ_BY_ROUND);
   reads.passOn(message(READ_INDEX, { from: 2, slot: READ_BY_ROUND, aux: 5, aux2: 6 }));
   questions();
   reply(own, 30);
@@ -214,11 +214,11 @@ test('a new leadership does not answer requests made to an earlier one', () => {
 test('S20: a late response from an earlier leader does not answer newer requests', () => {
   const { state, reads, reply } = make();
   state.clock[0] = 1000;
-  const own = reads.ask(READ_BY_ROUND);
+  const own = reads.request(READ_BY_ROUND);
   state.role = LEADER;
   state.leadershipSerial = 1;
   reads.clear();
-  reads.onQuestion(message(READ_INDEX, { from: 2, slot: READ_BY_ROUND, aux: 5, aux2: 6 }), 60, 8);
+  reads.onRequest(message(READ_INDEX, { from: 2, slot: READ_BY_ROUND, aux: 5, aux2: 6 }), 60, 8);
   drain(state.outbox);
   const answers = (): number[][] => drain(state.outbox).map(({ to, aux, commit }) => [to, aux, commit]);
   reply(own, 50);
@@ -233,7 +233,7 @@ test('pending requests of a leadership are freed once another member leads', () 
   state.role = LEADER;
   state.leadershipSerial = 1;
   for (const round of [8, 9])
-    reads.onQuestion(message(READ_INDEX, { from: 2, slot: READ_BY_ROUND, aux: round, aux2: 6 }), 60, round);
+    reads.onRequest(message(READ_INDEX, { from: 2, slot: READ_BY_ROUND, aux: round, aux2: 6 }), 60, round);
   state.role = FOLLOWER;
   reads.passOn(message(READ_INDEX, { from: 2, slot: READ_BY_ROUND, aux: 10, aux2: 6 }));
   const own = drain(state.outbox).find(({ kind }) => kind === 'READ_INDEX')?.aux ?? 0;

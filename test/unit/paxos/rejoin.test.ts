@@ -8,7 +8,6 @@ import { makeBallot } from '../../../src/paxos/ballot.ts';
 import { Configuration } from '../../../src/paxos/configuration.ts';
 import {
   ACCEPT,
-  DOUBT,
   HEARTBEAT,
   LEARNED,
   M_EPOCH,
@@ -19,6 +18,7 @@ import {
   STATUS_REPLY,
   STOP_SIGN,
   TRANSFER,
+  UNVERIFIED_FLAG,
 } from '../../../src/paxos/message.ts';
 import { recoverLostState, recoverPromise, recoverUnverified, recoverValue } from '../../../src/paxos/recovery.ts';
 import { Rejoin } from '../../../src/paxos/rejoin.ts';
@@ -176,7 +176,7 @@ const kindsAfter = (replica: Replica, words: Float64Array): string[] => {
 
 test('I24: an unverified member reports its promise, and nothing else until all others reported theirs', () => {
   const { replica, nonce } = doubtful();
-  assert.equal(kindsAfter(replica, message(PREPARE, { ballot: NEW, length: DOUBT })), []);
+  assert.equal(kindsAfter(replica, message(PREPARE, { ballot: NEW, length: UNVERIFIED_FLAG })), []);
   assert.equal(kindsAfter(replica, message(ACCEPT, { ballot: NEW, length: 8, crc: 1 })), []);
   assert.equal(kindsAfter(replica, message(STATUS_QUERY, { from: 2, aux: 5 })), ['STATUS_REPLY']);
   replica.step(told(nonce, 1, OLD));
@@ -191,16 +191,16 @@ test('J4: an unverified member then takes part only above every ballot that it m
   assert.ok(replica.state.promisedBallot > OLD);
   assert.equal(kindsAfter(replica, message(ACCEPT, { ballot: OLD, length: 8, crc: 1 })), [], 'no refusal: it may lead');
   assert.equal(kindsAfter(replica, message(HEARTBEAT, { ballot: OLD })), []);
-  assert.equal(kindsAfter(replica, message(PREPARE, { ballot: OLD, aux2: 1, length: DOUBT })), ['REJECT']);
+  assert.equal(kindsAfter(replica, message(PREPARE, { ballot: OLD, aux2: 1, length: UNVERIFIED_FLAG })), ['REJECT']);
   assert.equal(kindsAfter(replica, message(ACCEPT, { ballot: NEW, length: 8, crc: 1 })), ['ACCEPTED']);
 });
 
 test('I24: an unverified member flags its promise as incomplete, for candidates that support the flag', () => {
   const { replica } = doubtful(OLD);
   assert.equal(kindsAfter(replica, message(PREPARE, { ballot: NEW, aux2: 1 })), []);
-  replica.step(message(PREPARE, { ballot: NEW, aux2: 1, length: DOUBT }));
+  replica.step(message(PREPARE, { ballot: NEW, aux2: 1, length: UNVERIFIED_FLAG }));
   const promise = drain(replica.outbox).find(({ kind }) => kind === 'PROMISE');
-  assert.is(promise?.length, DOUBT);
+  assert.is(promise?.length, UNVERIFIED_FLAG);
 });
 
 test('J3: a member is verified under a leader above the floor, after every recovered slot is learned', () => {
@@ -264,8 +264,8 @@ test('T10: a rolled-back member promises only while it is one of two voters, and
     drain(replica.outbox);
     assert.is.not(state.role, CANDIDATE);
   }
-  replica.step(inEpoch(message(PREPARE, { from: 1, ballot: makeBallot(9, 1), aux2: 1, length: DOUBT })));
-  assert.is(drain(replica.outbox).find(({ kind }) => kind === 'PROMISE')?.length, DOUBT);
+  replica.step(inEpoch(message(PREPARE, { from: 1, ballot: makeBallot(9, 1), aux2: 1, length: UNVERIFIED_FLAG })));
+  assert.is(drain(replica.outbox).find(({ kind }) => kind === 'PROMISE')?.length, UNVERIFIED_FLAG);
   enter(4, [1, 2, 3]);
   assert.equal([state.isRejoining, state.isUnverified], [true, false]);
 });

@@ -124,7 +124,7 @@ test('a reply reports an unhealthy log, and the leader does not transfer to that
   const round = replica.beginReadRound();
   drain(replica.outbox);
   replica.step(message(HEARTBEAT_REPLY, { from: 1, ballot, aux: round, aux2: REPLY_BURDENED }));
-  assert.is(replica.place.successor, 2);
+  assert.is(replica.preferredLeader.successor, 2);
 });
 
 test('a leader that hears a higher ballot follows', () => {

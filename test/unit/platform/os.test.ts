@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { moduleUrl, moduleUrlFrom } from '../../../src/platform/module-url.ts';
-import { addonName, holdFlagsOf, mediumFlushOf, renameOver } from '../../../src/platform/os.ts';
+import { addonName, fsyncStrategyFor, holdFlagsOf, renameOver } from '../../../src/platform/os.ts';
 import { makeThreadPool } from '../../../src/platform/thread-pool.ts';
 
 const test = suite('platform');
@@ -16,10 +16,10 @@ test('Windows and macOS lock a file for its process, and Linux does not', () => 
 });
 
 test('only Linux has an open flag for durable writes, and other systems use a named flush call', () => {
-  assert.equal(mediumFlushOf('linux'), { openFlag: constants.O_DSYNC, means: 'O_DSYNC' });
-  assert.equal(mediumFlushOf('darwin'), { openFlag: 0, means: 'F_FULLFSYNC' });
-  assert.equal(mediumFlushOf('win32'), { openFlag: 0, means: 'FlushFileBuffers' });
-  assert.equal(mediumFlushOf('freebsd'), { openFlag: 0, means: 'fdatasync' });
+  assert.equal(fsyncStrategyFor('linux'), { openFlag: constants.O_DSYNC, means: 'O_DSYNC' });
+  assert.equal(fsyncStrategyFor('darwin'), { openFlag: 0, means: 'F_FULLFSYNC' });
+  assert.equal(fsyncStrategyFor('win32'), { openFlag: 0, means: 'FlushFileBuffers' });
+  assert.equal(fsyncStrategyFor('freebsd'), { openFlag: 0, means: 'fdatasync' });
 });
 
 test('an operation on a file that another process has open is retried on systems where that helps', () => {
@@ -73,7 +73,7 @@ const threadPoolTest = suite('platform/thread-pool');
 
 threadPoolTest('a function of a module runs on a thread of its own', async () => {
   const pool = makeThreadPool({ filename: moduleUrl('src/platform/os').href, maxThreads: 1 });
-  const flush = (await pool.run('win32', { name: 'mediumFlushOf' })) as object;
+  const flush = (await pool.run('win32', { name: 'fsyncStrategyFor' })) as object;
   assert.equal(flush, { openFlag: 0, means: 'FlushFileBuffers' });
   await pool.close();
 });

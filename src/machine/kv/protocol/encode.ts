@@ -7,7 +7,6 @@ import { highWord, wordAt } from '../../../base/bits.ts';
 import { CommandWriter } from './command-writer.ts';
 import {
   ATOMIC_HEADER_BYTES,
-  BESIDE_MARK_BYTES,
   CALENDAR_BASE,
   CHECK_EMPTY,
   CHECK_EQUALS,
@@ -53,6 +52,7 @@ import {
   ONCE_HEADER_BYTES,
   RANGE_KEYS,
   RUN_HEADER_BYTES,
+  SIDECAR_PREFIX_BYTES,
   SPLICE_BYTES_MAX,
   TTL_KEPT,
 } from './layout.ts';
@@ -177,9 +177,9 @@ const UPGRADE = encodeUpgrade();
  */
 export function upgradeVersion(command: Uint8Array): number {
   if (!ArrayBuffer.isView(command)) return 0;
-  const isBeside = command.length === BESIDE_MARK_BYTES + UPGRADE.length;
-  if (!isBeside && command.length !== UPGRADE.length) return 0;
-  const inner = isBeside ? command.subarray(BESIDE_MARK_BYTES) : command;
+  const isSidecar = command.length === SIDECAR_PREFIX_BYTES + UPGRADE.length;
+  if (!isSidecar && command.length !== UPGRADE.length) return 0;
+  const inner = isSidecar ? command.subarray(SIDECAR_PREFIX_BYTES) : command;
   if (!UPGRADE.every((byte, at) => inner[at] === byte || (at > 0 && at <= 4))) return 0;
   return inner[4] === KV_VERSION || inner[4] === KV_VERSION_LATEST ? inner[4] : 0;
 }

@@ -169,9 +169,9 @@ export const IMAGE_RECORD_BYTES = 24;
 export const IMAGE_CHUNK_BYTES = 1 << 16;
 
 /** The size of the mark that addresses a payload to the kv sidecar of a user machine (machine/kv/sidecar). */
-export const BESIDE_MARK_BYTES = 16;
+export const SIDECAR_PREFIX_BYTES = 16;
 
-export function besideMark(): Uint8Array {
+export function sidecarPrefix(): Uint8Array {
   return new TextEncoder().encode('synod.kv.beside\0');
 }
 

@@ -2,8 +2,6 @@
 
 import {
   ATOMIC_HEADER_BYTES,
-  BESIDE_MARK_BYTES,
-  besideMark,
   IDEMPOTENT_HEADER_BYTES,
   ITEM_CLEAR,
   ITEM_DELETE,
@@ -21,6 +19,8 @@ import {
   KV_RANGE,
   KV_UPGRADE,
   ONCE_HEADER_BYTES,
+  SIDECAR_PREFIX_BYTES,
+  sidecarPrefix,
 } from './layout.ts';
 import { KV_DELETE, KV_GET, KV_INCREMENT, KV_PUT, KV_SWAP } from './single-key.ts';
 
@@ -46,13 +46,13 @@ const ITEM_NAMES = new Map([
 ]);
 
 /**
- * Returns the name of a kv call for traces, or undefined if the payload is not a kv call. If `isBeside` is set, kv runs
- * as a sidecar and only payloads with the sidecar prefix are kv calls.
+ * Returns the name of a kv call for traces, or undefined if the payload is not a kv call. If `isSidecar` is set, kv
+ * runs as a sidecar and only payloads with the sidecar prefix are kv calls.
  */
-export function nameOfKvCall(payload: Uint8Array, isBeside: boolean): string | undefined {
-  if (!isBeside) return nameOf(payload);
-  const isMarked = besideMark().every((byte, at) => payload[at] === byte);
-  return isMarked ? nameOf(payload.subarray(BESIDE_MARK_BYTES)) : undefined;
+export function nameOfKvCall(payload: Uint8Array, isSidecar: boolean): string | undefined {
+  if (!isSidecar) return nameOf(payload);
+  const isMarked = sidecarPrefix().every((byte, at) => payload[at] === byte);
+  return isMarked ? nameOf(payload.subarray(SIDECAR_PREFIX_BYTES)) : undefined;
 }
 
 function nameOf(payload: Uint8Array): string | undefined {

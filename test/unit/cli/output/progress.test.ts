@@ -16,12 +16,12 @@ const test = suite('cli/output/progress');
 
 test('short work prints nothing, and long work prints a line that is updated and then erased', () => {
   const { world, progress } = make(true);
-  progress.tell(() => 'reading');
+  progress.update(() => 'reading');
   progress.end();
   assert.equal(world.written, []);
   for (const after of [2000, 10, 240]) {
     world.ms += after;
-    progress.tell(() => `record ${world.ms} of very many`);
+    progress.update(() => `record ${world.ms} of very many`);
   }
   progress.end();
   assert.equal(world.written, [`${CLEARED}2 s: record 7000 of ver`, `${CLEARED}2 s: record 7250 of ver`, CLEARED]);
@@ -30,7 +30,7 @@ test('short work prints nothing, and long work prints a line that is updated and
 test('nothing is printed unless the stream is a terminal', () => {
   const { world, progress } = make(false);
   world.ms += 9000;
-  progress.tell(() => 'reading');
+  progress.update(() => 'reading');
   progress.end();
   assert.equal(world.written, []);
 });

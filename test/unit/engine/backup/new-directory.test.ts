@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
-import { NewDirectory, rebornImage, takeBackMove } from '../../../../src/engine/backup/new-directory.ts';
+import { NewDirectory, rewriteImageForRestore, takeBackMove } from '../../../../src/engine/backup/new-directory.ts';
 import { readRestored } from '../../../../src/storage/datadir/restored-directory.ts';
 import { CLUSTER, KvShard, SLOT, snapshotOf } from '../../../support/backup-kit.ts';
 
@@ -84,12 +84,12 @@ test('a restored image keeps its keys, drops its sessions and raises its revisio
   const old = new KvShard({ a: '1', b: '2' });
   const [first, second] = [old.sessions.open(3, 4, 0), old.sessions.open(5, 6, 0)];
   old.sessions.close(first);
-  const reborn = new KvShard().restore(rebornImage(old.applier.image(), 'kv', 10 ** 15));
+  const reborn = new KvShard().restore(rewriteImageForRestore(old.applier.image(), 'kv', 10 ** 15));
   assert.equal([reborn.get('a'), reborn.get('b'), reborn.sessions.count], ['1', '2', 0]);
   assert.is(reborn.sessions.lookup(second), -1);
   assert.ok(reborn.sessions.open(7, 8, 0) > second, 'no id comes twice');
   assert.ok(reborn.put('a', '3') > 10 ** 15);
-  assert.throws(() => [...rebornImage(old.applier.image(), 'kv', 0)], /fencing tokens could repeat/);
+  assert.throws(() => [...rewriteImageForRestore(old.applier.image(), 'kv', 0)], /fencing tokens could repeat/);
 });
 
 test.run();

@@ -21,7 +21,7 @@ test('all read barriers pass before any snapshot is requested, and an older snap
         calls.push(`settle ${shard} ${timeout}`);
         return SLOT;
       },
-      ask: (shard) => void calls.push(`ask ${shard}`),
+      requestSnapshot: (shard) => void calls.push(`ask ${shard}`),
       image: async (shard, from) => {
         assert.is(from, SLOT);
         looks += 1;

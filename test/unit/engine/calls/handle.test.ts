@@ -11,7 +11,7 @@ import {
   LANE_READS_STALE,
   LANE_WRITES,
   LOG_FULL,
-  LOG_SOUND,
+  LOG_HEALTHY,
 } from '../../../../src/platform/memory/layout.ts';
 import { codeOf } from '../../../support/error-codes.ts';
 import { FakeCluster } from '../fake-cluster.ts';
@@ -146,7 +146,7 @@ test('on a full disk, commands are rejected and reads are answered, and commands
     assert.is(await codeOf(cluster.propose('a', bytes(2, 0, 0, 0))), 'ERR_SYNOD_DISK_FULL');
     assert.is(await codeOf(cluster.tryPropose('a', bytes(2, 0, 0, 0))), 'ERR_SYNOD_DISK_FULL');
     assert.equal(await cluster.read('a', bytes(0)), bytes(1, 0, 0, 0));
-    status.setLogState(LOG_SOUND);
+    status.setLogState(LOG_HEALTHY);
     await cluster.propose('a', bytes(3, 0, 0, 0));
     assert.equal(await cluster.read('a', bytes(0)), bytes(2, 0, 0, 0));
   }));

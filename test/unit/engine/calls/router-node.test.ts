@@ -7,7 +7,7 @@ import type { WorkerSlot } from '../../../../src/engine/workers/supervisor.ts';
 import {
   GROUP_ERROR_MACHINE,
   LOG_FULL,
-  LOG_SOUND,
+  LOG_HEALTHY,
   ROLE_FOLLOWER,
   ROLE_LEADER,
 } from '../../../../src/platform/memory/layout.ts';
@@ -110,7 +110,7 @@ test('a node with a full disk rejects commands, and says that other nodes may ac
   assert.is(router.refusalOf(0)?.code, 'ERR_SYNOD_DISK_FULL');
   assert.match(router.refusalOf(0)!.message, /other nodes.*had no effect/);
   assert.is(router.failureOf(0), undefined, 'reads go on');
-  status.setLogState(LOG_SOUND);
+  status.setLogState(LOG_HEALTHY);
   assert.is(router.refusalOf(0), undefined);
 });
 

@@ -13,7 +13,7 @@ import {
   LANE_ROUTE_CHANGE_WORD,
   LANE_WRITES,
   LOG_FULL,
-  LOG_SOUND,
+  LOG_HEALTHY,
   ROLE_FOLLOWER,
   ROLE_LEADER,
 } from '../../../../src/platform/memory/layout.ts';
@@ -94,7 +94,7 @@ test('commands are refused while the leader is out of space, and only then', () 
   assert.is(refusal(), 'ERR_SYNOD_DISK_FULL');
   assert.ok(watched.router.refusalOf(0)?.retryable);
   assert.is(watched.failure, undefined);
-  watched.status(0).setLogState(LOG_SOUND);
+  watched.status(0).setLogState(LOG_HEALTHY);
   assert.is(refusal(), undefined);
 });
 

@@ -28,7 +28,7 @@ function notice(links: Link[], path?: string, isRolledBack = false, isUnverified
       },
     };
     const doubt = 'its directory is a copy';
-    const end = warnWhileRejoining(node, { isUnverified, isRolledBack, doubt }, path, 1);
+    const end = warnWhileRejoining(node, { isUnverified, isRolledBack, unverifiedReason: doubt }, path, 1);
   });
 }
 
@@ -77,7 +77,7 @@ test('shards are not inspected while all members are up', async () => {
         status: () => assert.unreachable('nothing is asked of the shards') as never,
         warn: () => assert.unreachable('nothing is amiss'),
       },
-      { isUnverified: false, isRolledBack: false, doubt: '' },
+      { isUnverified: false, isRolledBack: false, unverifiedReason: '' },
       undefined,
       1,
     );

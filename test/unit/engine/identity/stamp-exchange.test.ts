@@ -20,22 +20,22 @@ function setUp(failure = '') {
     starts: [{ start: 2, mark: 4, beat: 1 }],
     isUnverified: false,
     hasLostState: false,
-    doubt: 'the disk went back',
+    unverifiedReason: 'the disk went back',
     peer: () => peer,
     notePeer: (id: number, seen: SeenPeer) => {
       note(`note ${id}`);
       peer = seen;
     },
-    hearBeat: (id: number, beat: number) => note(`beat ${id} ${beat}`),
-    markRolledBack: (_told: unknown, by: number, isSure: boolean) =>
-      note(`refuted by ${by}${isSure ? '' : ', in doubt'}`),
+    recordPeerCounter: (id: number, beat: number) => note(`beat ${id} ${beat}`),
+    markRolledBack: (_told: unknown, by: number, isVerified: boolean) =>
+      note(`refuted by ${by}${isVerified ? '' : ', in doubt'}`),
   } as unknown as OpenedNodeDirectory;
   const node = {
     links: [],
     status: () => ({ shards: [] }),
     warn: (text: string) => void calls.push(`warn ${text}`),
     tellTransport: (message: TransportControl) =>
-      void calls.push(message.kind === 'stamps' ? `stamps${message.isAnew ? ' anew' : ''}` : message.kind),
+      void calls.push(message.kind === 'stamps' ? `stamps${message.isAfterRollback ? ' anew' : ''}` : message.kind),
     beginAnew: async () => void calls.push('begin anew'),
   };
   const stamps = new StampExchange([1, 2], directory, node, []);
@@ -58,14 +58,24 @@ test('a failure to store a stamp is logged, and does not block the link', () => 
 
 test('a rollback is recorded, then all workers restart, and then links are allowed again', async () => {
   const { stamps, calls } = setUp();
-  await stamps.onWentBack({ kind: 'wentBack', memberIndex: 0, told: { start: 3, mark: 1, beat: 0 }, isSure: true });
+  await stamps.onRollbackDetected({
+    kind: 'wentBack',
+    memberIndex: 0,
+    reported: { start: 3, mark: 1, beat: 0 },
+    isVerified: true,
+  });
   const warning = 'warn the disk went back. This node will catch up from the others before it votes.';
   assert.equal(calls, ['refuted by 1', warning, 'begin anew', 'stamps anew']);
 });
 
 test('the node stays disconnected if the rollback cannot be recorded', async () => {
   const { stamps, calls } = setUp('no space');
-  await stamps.onWentBack({ kind: 'wentBack', memberIndex: 0, told: { start: 3, mark: 1, beat: 0 }, isSure: true });
+  await stamps.onRollbackDetected({
+    kind: 'wentBack',
+    memberIndex: 0,
+    reported: { start: 3, mark: 1, beat: 0 },
+    isVerified: true,
+  });
   assert.is(calls.length, 2);
   assert.match(calls[1], /stays disconnected/);
 });

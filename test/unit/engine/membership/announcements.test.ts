@@ -1,7 +1,7 @@
 /** Which descriptions of other nodes are believed, and which nodes start on hold. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Announcements, initialStanding } from '../../../../src/engine/membership/announcements.ts';
+import { Announcements, initialEpochStatus } from '../../../../src/engine/membership/announcements.ts';
 import type { MemberSet } from '../../../../src/paxos/member-set.ts';
 import { until } from '../../../support/until.ts';
 
@@ -16,10 +16,10 @@ const setOf = (epoch: number, voters: number[], standbys: number[] = []): Member
 /** Node 2, which has no link. */
 function make(set: MemberSet) {
   const directory = { clusterId: 7, isUnverified: false, boots: 1, hasLedUnconfirmed: false };
-  const standing = initialStanding(set, directory);
+  const standing = initialEpochStatus(set, directory);
   const probed = new Set<number>();
   const announcements = new Announcements({
-    ...{ id: 2, directory, standing, set: () => set, isUp: () => false, exclusions: () => [] },
+    ...{ id: 2, directory, epochStatus: standing, set: () => set, isUp: () => false, exclusions: () => [] },
     ...{ onDescription: () => {}, onAnswer: () => {}, publish: () => {} },
     probe: async ({ id }) => {
       probed.add(id);
@@ -46,7 +46,7 @@ test('only a later member set of the same cluster and history is believed', () =
 });
 
 test('a node is held if it could be a quorum with an outdated directory', () => {
-  const isHeld = (set: MemberSet, isUnverified: boolean): boolean => initialStanding(set, { isUnverified }).isHeld;
+  const isHeld = (set: MemberSet, isUnverified: boolean): boolean => initialEpochStatus(set, { isUnverified }).isHeld;
   const sets = [setOf(1, [1]), setOf(2, [1], [2]), setOf(1, [1, 2]), setOf(1, [1, 2, 3])];
   assert.equal(
     sets.map((set) => isHeld(set, true)),

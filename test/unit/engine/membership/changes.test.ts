@@ -35,13 +35,13 @@ function make(there: Record<number, { nodeId: number; clusterId: number; incarna
     {
       ...{ id: 1, shards: 1, timeoutMs: 60_000, present: FIRST, workers: 1 },
       directory: directory as unknown as OpenedNodeDirectory,
-      roster: new MemberTable(FIRST, 1, 0, { logs: 1, workers: 1 }),
-      accord: { follow: () => {}, before: () => old },
+      memberTable: new MemberTable(FIRST, 1, 0, { logs: 1, workers: 1 }),
+      features: { follow: () => {}, before: () => old },
       memory: { linkTo: () => ({ peer: link, transport: link }) },
-      ask: async ({ nodeId }) => {
+      probe: async ({ nodeId }) => {
         const hello = there[nodeId];
         if (hello === undefined) throw new NoAnswer('unreachable', '');
-        return { hello, about: '' } as unknown as Awaited<ReturnType<NodeMembersParts['ask']>>;
+        return { hello, about: '' } as unknown as Awaited<ReturnType<NodeMembersParts['probe']>>;
       },
     },
     {

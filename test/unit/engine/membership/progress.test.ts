@@ -1,7 +1,7 @@
 /** What a node knows of the others while the members change. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ChangeProgress, type Told } from '../../../../src/engine/membership/progress.ts';
+import { ChangeProgress, type ReportedProgress } from '../../../../src/engine/membership/progress.ts';
 import { firstMembers } from '../../../../src/paxos/member-set.ts';
 
 const { members } = firstMembers([1, 2, 3].map((id) => ({ id, host: 'h', port: id })));
@@ -9,17 +9,17 @@ const { members } = firstMembers([1, 2, 3].map((id) => ({ id, host: 'h', port: i
 const test = suite('engine/change-progress');
 
 test('members are polled during a change, and one that does not answer has no progress', async () => {
-  const there = new Map<number, Told>([[2, { shards: 2, slots: 90 }]]);
+  const there = new Map<number, ReportedProgress>([[2, { shards: 2, slots: 90 }]]);
   const state = { isChanging: false, told: 0 };
   const progress = new ChangeProgress({
     id: 1,
     isChanging: () => state.isChanging,
     members: () => members,
     own: () => ({ shards: 1, slots: 40 }),
-    tell: () => {
+    publish: () => {
       state.told += 1;
     },
-    ask: async ({ id }) => there.get(id),
+    probe: async ({ id }) => there.get(id),
   });
   await progress.look();
   assert.equal([state.told, progress.of(2)], [0, undefined]);

@@ -1,6 +1,6 @@
 /** A fake transport worker without sockets, for supervisor tests. The seed selects its behavior. */
 import { receiveMessageOnPort } from 'node:worker_threads';
-import { WORKER_BEAT_WORD, WORKER_STOP_WORD } from '../../../../src/platform/memory/layout.ts';
+import { WORKER_HEARTBEAT_WORD, WORKER_STOP_WORD } from '../../../../src/platform/memory/layout.ts';
 import { beginTask, noteLoaded } from '../../../../src/platform/memory/task-startup.ts';
 import type { TransportData, TransportMessage } from '../../../../src/transport/link/worker-protocol.ts';
 
@@ -27,7 +27,7 @@ export async function run(data: TransportData): Promise<void> {
   if (data.seed === DIES_ONCE && data.ownerEpoch === 1) throw new Error('once');
   if (data.seed === STANDS_STILL && data.ownerEpoch === 1) Atomics.wait(words, WORKER_STOP_WORD, 0);
   while (Atomics.load(words, WORKER_STOP_WORD) === 0) {
-    Atomics.add(words, WORKER_BEAT_WORD, 1);
+    Atomics.add(words, WORKER_HEARTBEAT_WORD, 1);
     const control = receiveMessageOnPort(data.control)?.message;
     if (control !== undefined) post({ kind: 'warning', message: `got ${control.kind}` });
     Atomics.wait(words, WORKER_STOP_WORD, 0, TURN_MS);

@@ -3,7 +3,7 @@
  * own shared word, so a test can see whether the thread of an earlier run is still alive.
  */
 import { receiveMessageOnPort } from 'node:worker_threads';
-import { WORKER_BEAT_WORD, WORKER_CLOCK_WORD, WORKER_STOP_WORD } from '../../../../src/platform/memory/layout.ts';
+import { WORKER_CLOCK_WORD, WORKER_HEARTBEAT_WORD, WORKER_STOP_WORD } from '../../../../src/platform/memory/layout.ts';
 import { beginTask, noteLoaded } from '../../../../src/platform/memory/task-startup.ts';
 import type { WorkerData, WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
 
@@ -63,7 +63,7 @@ export async function run(data: WorkerData): Promise<void> {
 /** Updates the heartbeat, and echoes suspicions as warnings, until it receives STOP. */
 function turnUntilStop(data: WorkerData, words: Int32Array, post: (message: WorkerMessage) => void): void {
   while (Atomics.load(words, WORKER_STOP_WORD) === 0) {
-    Atomics.add(words, WORKER_BEAT_WORD, 1);
+    Atomics.add(words, WORKER_HEARTBEAT_WORD, 1);
     Atomics.add(words, lifeWord(data.ownerEpoch), 1);
     const control = receiveMessageOnPort(data.control)?.message;
     if (control?.kind === 'suspect') post({ kind: 'warning', message: `suspects ${control.memberIndex}` });

@@ -19,7 +19,7 @@ const test = suite('inspections');
 test('responses are matched to their requests in any order', async () => {
   const inspections = new Inspections();
   const asked: number[] = [];
-  const answers = [0, 1, 2].map((replica) => inspections.ask(slot(replica), (requestId) => asked.push(requestId)));
+  const answers = [0, 1, 2].map((replica) => inspections.request(slot(replica), (requestId) => asked.push(requestId)));
   for (const at of [2, 0, 1]) {
     const requestId = asked[at];
     inspections.settle({ kind: 'inspected', requestId, status: REPLY_OK, applied: at, reply: Uint8Array.of(at) });
@@ -33,7 +33,7 @@ test('responses are matched to their requests in any order', async () => {
 test('a query that threw rejects with the message of the machine', async () => {
   const inspections = new Inspections();
   let asked = 0;
-  const answer = inspections.ask(slot(0), (requestId) => {
+  const answer = inspections.request(slot(0), (requestId) => {
     asked = requestId;
   });
   const reply = new TextEncoder().encode('no such key');
@@ -50,9 +50,9 @@ test('the death of a worker rejects only the inspections sent to it', async () =
   const inspections = new Inspections();
   const [dead, alive] = [slot(0), slot(1)];
   let asked = 0;
-  const lost = codeOf(inspections.ask(dead, () => {}));
+  const lost = codeOf(inspections.request(dead, () => {}));
   const kept = codeOf(
-    inspections.ask(alive, (requestId) => {
+    inspections.request(alive, (requestId) => {
       asked = requestId;
     }),
   );
@@ -65,14 +65,14 @@ test('the death of a worker rejects only the inspections sent to it', async () =
 test('inspections that are pending when the handle closes are rejected', async () => {
   const inspections = new Inspections();
   const asked = slot(0);
-  const answer = codeOf(inspections.ask(asked, () => {}));
+  const answer = codeOf(inspections.request(asked, () => {}));
   inspections.fail(asked, closed());
   assert.is(await answer, 'ERR_SYNOD_CLOSED');
 });
 
 test('a worker that is down gets no request, and an unexpected response is ignored', async () => {
   const inspections = new Inspections();
-  assert.is(await codeOf(inspections.ask(slot(0, false), () => assert.unreachable())), 'ERR_SYNOD_WORKER_START');
+  assert.is(await codeOf(inspections.request(slot(0, false), () => assert.unreachable())), 'ERR_SYNOD_WORKER_START');
   inspections.settle({ kind: 'inspected', requestId: 99, status: REPLY_OK, applied: 0, reply: new Uint8Array(0) });
 });
 

@@ -26,7 +26,7 @@ function makeTask(machine: string, told: (text: string) => void, startTimeoutMs 
     suspect: 'nothing',
     silentBeatsMax: 10,
     watchMs: WATCH_MS,
-    birthData: () => ({ block, machine }) as unknown as WorkerData,
+    startupData: () => ({ block, machine }) as unknown as WorkerData,
     cleanUp: () => told('clean'),
     onMessage: () => {},
     onUp: () => told('up'),

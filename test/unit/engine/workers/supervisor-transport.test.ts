@@ -26,7 +26,7 @@ function make(seed: number, startTimeoutMs = START_MS) {
     linkStatus,
     members: 3,
     startTimeoutMs,
-    birthData: () => ({ block, seed }) as unknown as Omit<TransportData, 'ownerEpoch' | 'control'>,
+    startupData: () => ({ block, seed }) as unknown as Omit<TransportData, 'ownerEpoch' | 'control'>,
     onMessage: (message: TransportMessage) =>
       tell(message.kind === 'warning' ? message.message : message.kind === 'ready' ? `ready ${message.port}` : ''),
     onWarning: tell,

@@ -29,7 +29,7 @@ class Watched {
     const blocks = Array.from({ length: replicas }, () => [new SharedArrayBuffer(WORKER_WORDS * 4)]);
     this.supervisor = new Supervisor(blocks, {
       entry: ENTRY,
-      birthData: (replica) => ({ block: blocks[replica][0], machine }) as unknown as WorkerData,
+      startupData: (replica) => ({ block: blocks[replica][0], machine }) as unknown as WorkerData,
       wakerOf: (block) => new AtomicsWaker(block),
       startTimeoutMs: START_MS,
       closeLog: (replica) => {

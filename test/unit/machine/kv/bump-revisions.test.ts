@@ -11,7 +11,7 @@ import { bumpRevisions } from '../../../../src/machine/kv/bump-revisions.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { readHistory } from '../../../../src/machine/kv/protocol/decode.ts';
 import { encodeHistory, encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
-import { besideMark } from '../../../../src/machine/kv/protocol/layout.ts';
+import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { KV_NOT_FOUND, KV_OK, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { KvSidecar } from '../../../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
@@ -24,7 +24,7 @@ const imageOf = (machine: StateMachine): Uint8Array[] => Array.from(machine.snap
 const MACHINES: [name: string, make: () => StateMachine, before: Uint8Array, beforeQuery: Uint8Array][] = [
   ['kv', () => new KvMachine(), new Uint8Array(), new Uint8Array()],
   ['audit', () => new AuditMachine(), new Uint8Array(AUDIT_HEADER_BYTES), new Uint8Array()],
-  ['./own.js', () => new KvSidecar(new CounterMachine()), besideMark(), besideMark()],
+  ['./own.js', () => new KvSidecar(new CounterMachine()), sidecarPrefix(), sidecarPrefix()],
 ];
 
 const test = suite('machine/kv/bump-revisions');

@@ -8,7 +8,7 @@ import type { StateMachine } from '../../../../src/api/state-machine.ts';
 import { ReplyRun } from '../../../../src/machine/command-batch.ts';
 import { CounterMachine } from '../../../../src/machine/counter.ts';
 import { encodeAtomic, encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.ts';
-import { besideMark } from '../../../../src/machine/kv/protocol/layout.ts';
+import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { KvSidecar } from '../../../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
@@ -16,7 +16,7 @@ import { runSteps } from '../../../support/run-steps.ts';
 import { bytes } from '../../../support/upgraded-kv.ts';
 
 const one = new Uint8Array(Int32Array.of(1, 0).buffer);
-const marked = (payload: Uint8Array): Uint8Array => Uint8Array.of(...besideMark(), ...payload);
+const marked = (payload: Uint8Array): Uint8Array => Uint8Array.of(...sidecarPrefix(), ...payload);
 const imageOf = (machine: StateMachine): Uint8Array[] => Array.from(machine.snapshot(), (chunk) => chunk.slice());
 
 const test = suite('machine/kv/sidecar');

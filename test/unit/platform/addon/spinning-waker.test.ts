@@ -8,7 +8,7 @@ import { loadNative, type NativeBinding } from '../../../../src/platform/addon/b
 import {
   SPIN_DISPLACED,
   SPIN_IN_VAIN,
-  SPIN_RUNG,
+  SPIN_SIGNALED,
   SpinningWaker,
 } from '../../../../src/platform/addon/spinning-waker.ts';
 
@@ -17,7 +17,7 @@ const PARK_US = 10_000;
 
 /** A fake addon that counts the waker's calls, and ends each spin with `result`. */
 class Counted {
-  result = SPIN_RUNG;
+  result = SPIN_SIGNALED;
   spins = 0;
   sleeps = 0;
   readonly #waker: SpinningWaker;
@@ -43,18 +43,18 @@ const test = suite('platform/addon/spinning-waker');
 
 test('a thread that is woken in time never sleeps, and one miss does not change that', () => {
   const counted = new Counted();
-  assert.equal(counted.parks(100, SPIN_RUNG), [100, 0]);
+  assert.equal(counted.parks(100, SPIN_SIGNALED), [100, 0]);
   assert.equal(counted.parks(1, SPIN_IN_VAIN), [1, 1]);
   assert.equal(counted.parks(1, SPIN_DISPLACED), [1, 1]);
-  assert.equal(counted.parks(100, SPIN_RUNG), [100, 0]);
+  assert.equal(counted.parks(100, SPIN_SIGNALED), [100, 0]);
 });
 
 test('an idle thread rarely spins, and spins again once it has work', () => {
   const counted = new Counted();
   counted.parks(1000, SPIN_IN_VAIN);
   assert.equal(counted.parks(1290, SPIN_IN_VAIN), [10, 1290]);
-  counted.parks(128, SPIN_RUNG);
-  assert.equal(counted.parks(100, SPIN_RUNG), [100, 0]);
+  counted.parks(128, SPIN_SIGNALED);
+  assert.equal(counted.parks(100, SPIN_SIGNALED), [100, 0]);
 });
 
 test('a thread that shares its CPU stops spinning for a long time', () => {
@@ -64,18 +64,21 @@ test('a thread that shares its CPU stops spinning for a long time', () => {
 });
 
 test('a park that is shorter than a spin only sleeps', () => {
-  assert.equal(new Counted().parks(3, SPIN_RUNG, SPIN_US), [0, 3]);
+  assert.equal(new Counted().parks(3, SPIN_SIGNALED, SPIN_US), [0, 3]);
 });
 
 test('a park always sleeps unless a spin saw the doorbell ring', () => {
   fc.assert(
-    fc.property(fc.array(fc.constantFrom(SPIN_RUNG, SPIN_IN_VAIN, SPIN_DISPLACED), { maxLength: 300 }), (results) => {
-      const counted = new Counted();
-      for (const result of results) {
-        const [spins, sleeps] = counted.parks(1, result);
-        assert.is(sleeps, spins === 1 && result === SPIN_RUNG ? 0 : 1);
-      }
-    }),
+    fc.property(
+      fc.array(fc.constantFrom(SPIN_SIGNALED, SPIN_IN_VAIN, SPIN_DISPLACED), { maxLength: 300 }),
+      (results) => {
+        const counted = new Counted();
+        for (const result of results) {
+          const [spins, sleeps] = counted.parks(1, result);
+          assert.is(sleeps, spins === 1 && result === SPIN_SIGNALED ? 0 : 1);
+        }
+      },
+    ),
   );
 });
 
@@ -86,11 +89,11 @@ onLinux('the addon ends a spin when another thread changes the word, and otherwi
   const addon = binding as NativeBinding;
   const block = new SharedArrayBuffer(4);
   const id = addon.attach(new Uint8Array(block));
-  assert.is.not(addon.spin(id, 0, 0, 1), SPIN_RUNG);
+  assert.is.not(addon.spin(id, 0, 0, 1), SPIN_SIGNALED);
   const program = 'Atomics.store(new Int32Array(require("node:worker_threads").workerData), 0, 1)';
   const ringer = new Worker(program, { eval: true, workerData: block });
   await once(ringer, 'online');
-  assert.is(addon.spin(id, 0, 0, 60_000_000), SPIN_RUNG);
+  assert.is(addon.spin(id, 0, 0, 60_000_000), SPIN_SIGNALED);
   assert.ok(addon.spin(id, 1, 0, 1) < 0, 'a word outside of the block');
   addon.detach(id);
 });

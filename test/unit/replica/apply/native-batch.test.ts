@@ -6,7 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
-import { besideMark } from '../../../../src/machine/kv/protocol/layout.ts';
+import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { KvSidecar } from '../../../../src/machine/kv/sidecar.ts';
 import { nativeOpener } from '../../../../src/machine/native-machine.ts';
@@ -79,7 +79,7 @@ run('commands of several sessions, with padding between them, are applied and re
 run(
   'a machine with another one beside it gets its own commands at once, and the other one the rest, in their order',
   () => {
-    const marked = (payload: Uint8Array): Uint8Array => Uint8Array.of(...besideMark(), ...payload);
+    const marked = (payload: Uint8Array): Uint8Array => Uint8Array.of(...sidecarPrefix(), ...payload);
     for (const each of [1, 2, 7, 1000]) {
       const applied = compare(
         (value, [id]) => {
@@ -97,7 +97,7 @@ run(
 );
 
 run('a command that has only a part of the mark is for the machine inside', () => {
-  const mark = besideMark();
+  const mark = sidecarPrefix();
   const payloads = [...mark.keys()].flatMap((at) => [
     mark.slice(0, at),
     Uint8Array.of(...mark.map((byte, i) => (i === at ? byte ^ 1 : byte)), ...put('a')),

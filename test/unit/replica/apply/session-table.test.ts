@@ -287,13 +287,13 @@ test('if a restore puts another session at an index, its replies are not deliver
   const [table, other] = [new SessionTable(), new SessionTable()];
   const keeper = { wantedNumber: 1, keep: () => {} };
   const ids = [table.open(1, 2, 0), table.open(3, 4, 0)];
-  for (const id of ids) table.replies(table.lookup(id)).keeper = keeper;
+  for (const id of ids) table.replies(table.lookup(id)).owner = keeper;
   assert.is(other.open(1, 2, 0), ids[0]);
   other.open(5, 6, 0);
   other.resume(5, 6, 7, 8, 0);
   runSteps(table.restore(other.image()));
-  assert.is(table.replies(0).keeper, keeper, 'the same session goes on');
-  assert.is(table.replies(1).keeper, undefined);
+  assert.is(table.replies(0).owner, keeper, 'the same session goes on');
+  assert.is(table.replies(1).owner, undefined);
 });
 
 test.run();

@@ -117,7 +117,7 @@ test('a follower requests a read index and receives it', () => {
   kit.receive(HEARTBEAT, { from: 1, ballot: BALLOT, aux: 1 });
   kit.flush();
   kit.transport.take();
-  const serial = kit.driver.askReadIndex(READ_BY_ROUND);
+  const serial = kit.driver.requestReadIndex(READ_BY_ROUND);
   const [question] = kit.transport.take();
   assert.equal([question?.kind, question?.to, question?.aux], ['READ_INDEX', 1, serial]);
 });

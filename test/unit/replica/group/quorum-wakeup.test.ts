@@ -17,7 +17,7 @@ function leaderOf(nodeIds = [1, 2, 3]) {
   const send = (slot = state.commitWatermark, length = 100): number =>
     thrift.spare(message(ACCEPT, { slot, length }), state);
   const answer = (from: number, slot: number): void =>
-    thrift.hear(message(ACCEPTED, { from, slot, aux: slot + 1 }), state);
+    thrift.recordVote(message(ACCEPTED, { from, slot, aux: slot + 1 }), state);
   const choose = (...voters: number[]): void => {
     for (const from of voters) answer(from, state.commitWatermark);
     state.commitWatermark += 1;

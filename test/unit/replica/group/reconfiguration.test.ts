@@ -137,7 +137,7 @@ test('M18: later shards wait for a new member while it is alive, and continue wi
     state: { tick: 0, configuration, commitWatermark: 100_000 },
     catchUp: { commitOf: (place: number) => commits[place] },
     epochs: { isFit: (place: number) => !gone.has(place), isGone: (place: number) => gone.has(place) },
-    rest: { recordActivity: () => undefined },
+    quiescence: { recordActivity: () => undefined },
   };
   const driver = { groupId: 5, replica, border: { propose: () => true } } as unknown as GroupDriver;
   const change = new ReconfigurationRequest(driver, {} as Transport);

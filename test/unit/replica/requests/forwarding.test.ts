@@ -8,7 +8,7 @@ import type { Transport } from '../../../../src/transport/transport.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 
 function make() {
-  const state = { leaderHint: -1, relay: -1, wayToLeader: -1, promisedBallot: 5, window: { nextSlot: 0 } };
+  const state = { leaderHint: -1, relay: -1, nextHopToLeader: -1, promisedBallot: 5, window: { nextSlot: 0 } };
   const replica = { isLeader: false, state, commitWatermark: 0 };
   const driver = { replica, onForward: () => {}, rounds: 0, beginReadRound: () => ++driver.rounds };
   const desk = new Forwarding({

@@ -62,7 +62,7 @@ class FakeDriver {
   checkLease(): boolean {
     return this.lasts;
   }
-  askReadIndex(mode: number): number {
+  requestReadIndex(mode: number): number {
     this.questions[mode] += 1;
     return this.questions[mode];
   }

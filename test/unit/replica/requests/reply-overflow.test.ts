@@ -50,16 +50,16 @@ test('no replies are held for a closed lane, even if its session continues', () 
   group.work();
   const { sessions, taps } = group.replicas[0];
   const replies = sessions.replies(sessions.lookup(taps[0].reader.session));
-  assert.is(replies.keeper, taps[0]);
+  assert.is(replies.owner, taps[0]);
   taps[0].leave(sessions);
-  assert.is(replies.keeper, undefined);
+  assert.is(replies.owner, undefined);
 });
 
 test('held replies are bounded, and their space is reclaimed', () => {
   const store = storeOf(0);
   const held = new ReplyOverflow();
   const reply = new Int32Array(LENGTH / 4);
-  store.keeper = { wantedNumber: 1, keep: () => held.take(store, 1) };
+  store.owner = { wantedNumber: 1, keep: () => held.take(store, 1) };
   for (let n = 0; n < 1500; n++) store.append(reply, LENGTH, REPLY_OK);
   const { end } = held;
   assert.ok(end > 1000 && end < 1200, `${end - 1} replies`);

@@ -32,7 +32,7 @@ function make(kit: DriverKit, medium = new MemorySnapshots(), options: Partial<G
   const turn = new SnapshotThrottle(clockMs, 0);
   const snapshots = new SnapshotManager({
     driver: kit.driver,
-    medium,
+    store: medium,
     clusterId: 7,
     crc: crc32c,
     transport: kit.transport,
@@ -57,7 +57,7 @@ function apply(kit: DriverKit, count: number): void {
 
 /** Takes a complete snapshot. Publishing fails with `failure` unless that is empty. */
 function take({ snapshots, medium }: Pick<ReturnType<typeof make>, 'snapshots' | 'medium'>, failure = ''): void {
-  snapshots.ask();
+  snapshots.request();
   while (snapshots.work(0) > 0);
   medium.settle(failure);
   snapshots.work(0);
@@ -248,7 +248,7 @@ test('a group waits while another group of the worker takes a snapshot', () => {
   kit.lead();
   const { snapshots, medium } = make(kit, new MemorySnapshots(), { turn });
   apply(kit, 2);
-  snapshots.ask();
+  snapshots.request();
   snapshots.work(0);
   assert.is(medium.targets.length, 0);
   turn.release(99);
@@ -258,7 +258,7 @@ test('a group waits while another group of the worker takes a snapshot', () => {
   assert.ok(turn.take(99));
   medium.settle();
   snapshots.work(0);
-  assert.is(snapshots.taker.published, 1);
+  assert.is(snapshots.writer.published, 1);
 });
 
 test('a stopping group releases its permit and discards its partial snapshot, even if the machine throws', () => {
@@ -273,12 +273,12 @@ test('a stopping group releases its permit and discards its partial snapshot, ev
       throw new Error('the machine is broken');
     },
   });
-  snapshots.ask();
+  snapshots.request();
   snapshots.work(0);
   assert.not(turn.take(99));
   snapshots.stop();
   assert.ok(turn.take(99));
-  assert.equal([medium.targets[0]?.isAbandoned, snapshots.taker.isBusy], [true, false]);
+  assert.equal([medium.targets[0]?.isAbandoned, snapshots.writer.isBusy], [true, false]);
 });
 
 test('a disk read error is reported and does not stop the group', () => {
@@ -295,7 +295,7 @@ test('a disk read error is reported and does not stop the group', () => {
   medium.list = fail;
   kit.receive(SNAPSHOT_FETCH, { from: 2, slot: 5, aux2: 1 });
   assert.is(warnings.length, 2);
-  snapshots.ask();
+  snapshots.request();
   while (snapshots.work(0) > 0);
   medium.settle();
   snapshots.work(0);
@@ -318,7 +318,7 @@ test('S16: the log is kept for a responsive lagging member, but not for a silent
     [{ tick: 10_000 }, 0, 3],
     [{ isQuiesced: true }, 0, 3],
     [{}, 2 ** 25, 6],
-    [{}, 100, 3, { crowdedBytes: 100 }],
+    [{}, 100, 3, { forceTruncationBytes: 100 }],
   ] as const) {
     const kit = new DriverKit(0, 1);
     kit.lead();
@@ -331,7 +331,7 @@ test('S16: the log is kept for a responsive lagging member, but not for a silent
     kit.receive(FETCH, { from: 2, slot: 1, aux: 1, commit: 1 });
     Object.assign(replica.state, state);
     take({ snapshots, medium });
-    assert.is(snapshots.taker.releasable, 3);
+    assert.is(snapshots.writer.releasable, 3);
     snapshots.work(position, 0);
     assert.is(replica.state.truncationPoint, expected, `${JSON.stringify(state)} ${position}`);
   }
@@ -350,11 +350,11 @@ test('a damaged snapshot cancels the pending truncation until snapshotsKept inta
   Object.defineProperty(replica.state.configuration, 'nodeIds', { value: [1, 2, 3] });
   kit.receive(FETCH, { from: 2, slot: 5, aux: 6, commit: 5 });
   take({ snapshots, medium });
-  assert.equal([snapshots.taker.releasable, replica.state.truncationPoint], [6, 5]);
+  assert.equal([snapshots.writer.releasable, replica.state.truncationPoint], [6, 5]);
   medium.soundness = SNAPSHOT_FAILED;
   kit.receive(SNAPSHOT_FETCH, { from: 2, slot: 6, aux: 0, aux2: FETCH_DOUBTED });
   snapshots.work(0);
-  assert.equal([snapshots.taker.releasable, replica.state.snapshotWatermark], [0, 3]);
+  assert.equal([snapshots.writer.releasable, replica.state.snapshotWatermark], [0, 3]);
   replica.state.tick += 1000;
   snapshots.work(Number.MAX_SAFE_INTEGER);
   assert.is(replica.state.truncationPoint, 5);

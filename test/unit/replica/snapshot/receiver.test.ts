@@ -33,10 +33,10 @@ function make() {
   const { clusterId } = NAME;
   const receiver = new SnapshotReceiver({
     driver: kit.driver,
-    medium,
+    store: medium,
     clusterId,
     crc: crc32c,
-    ask,
+    sendFetch: ask,
     onInstall,
     onDamaged() {},
   });

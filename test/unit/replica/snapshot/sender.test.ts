@@ -25,7 +25,7 @@ function make(bytesPerSecond = 0) {
   const damaged: number[] = [];
   const sender = new SnapshotSender({
     driver: kit.driver,
-    medium,
+    store: medium,
     transport: kit.transport,
     bulk: portableBulk,
     turn: new SnapshotThrottle(clockMs, bytesPerSecond),
@@ -45,7 +45,7 @@ const test = suite('replica/snapshot/sender');
 
 test('a request carries the snapshot, the offset and the amount, and uses the control stream', () => {
   const { kit, sender } = make();
-  sender.ask(2, 5, 1234, FETCH_DOUBTED);
+  sender.sendFetch(2, 5, 1234, FETCH_DOUBTED);
   assert.equal(
     kit.transport.take().map(({ to, kind, slot, aux, bulk }) => [to, kind, slot, aux, bulk]),
     [[2, 'SNAPSHOT_FETCH', 5, 1234, false]],

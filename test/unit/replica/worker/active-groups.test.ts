@@ -18,7 +18,7 @@ function make() {
       return this.quiet.length > 1 ? (this.quiet.shift() as boolean) : this.quiet[0];
     },
     driver: {
-      replica: { rest: { onUnquiesced: () => {} }, state: { isQuiesced: false, leaderHint: 1 }, isLeader: false },
+      replica: { quiescence: { onUnquiesced: () => {} }, state: { isQuiesced: false, leaderHint: 1 }, isLeader: false },
     },
   }));
   const attention = new ActiveGroups(groups as unknown as GroupRunner[], new WakeupBitmap(block));
@@ -39,7 +39,7 @@ test('a quiesced group is skipped until it is activated, records activity, or a 
   release();
   assert.equal(attended(), []);
   attention.activate(groups[0] as unknown as GroupRunner);
-  groups[1]?.driver.replica.rest.onUnquiesced();
+  groups[1]?.driver.replica.quiescence.onUnquiesced();
   new GroupDoorbell(new Int32Array(block), 2, { ring: () => true }).ring();
   assert.equal(attended(), [0, 1]);
   attention.poll();
@@ -76,12 +76,15 @@ test('a stopped group is no longer active', () => {
 test('groups start quiesced and wake a few at a time, as do those that lose their leader', () => {
   const woken: number[] = [];
   const groups = Array.from({ length: 2 * AWAKE_AT_START }, (_, groupId) => {
-    const replica = { rest: { onUnquiesced: () => {}, wake: () => {} }, state: { isQuiesced: false, leaderHint: -1 } };
-    replica.rest.wake = () => {
+    const replica = {
+      quiescence: { onUnquiesced: () => {}, wake: () => {} },
+      state: { isQuiesced: false, leaderHint: -1 },
+    };
+    replica.quiescence.wake = () => {
       woken.push(groupId);
       replica.state.isQuiesced = false;
       replica.state.leaderHint = 0;
-      replica.rest.onUnquiesced();
+      replica.quiescence.onUnquiesced();
     };
     return { groupId, isRunning: true, isQuiet: () => replica.state.isQuiesced, driver: { replica } };
   });
@@ -109,7 +112,7 @@ test('groups start quiesced and wake a few at a time, as do those that lose thei
   (groups[7] as (typeof groups)[0]).driver.replica.state.leaderHint = -1;
   attention.wake();
   assert.is(woken.length, AWAKE_AT_START, 'once');
-  attention.wakeAnew();
+  attention.resetWakeScan();
   attention.wake();
   assert.is(woken.at(-1), 7);
 });
@@ -126,8 +129,8 @@ test('every quiesced group is visited once in REST_FACTOR ticks', () => {
 test('a quiesced group that blocks truncation is activated when the log has grown or is full', () => {
   const { groups, attention, attended, release } = make();
   for (const group of groups) group.quiet = [true];
-  Object.assign(groups[1], { snapshots: { isInTheWay: () => true } });
-  Object.assign(groups[2], { snapshots: { isInTheWay: () => false } });
+  Object.assign(groups[1], { snapshots: { isBlockingTruncation: () => true } });
+  Object.assign(groups[2], { snapshots: { isBlockingTruncation: () => false } });
   const swept = (appendedPosition: number, isFull = false): number[] => {
     release();
     attention.sweep({ appendedPosition, firstPosition: 0, isFull });

@@ -38,8 +38,8 @@ function make() {
     driver: {
       replica: {
         isLeader: groupId === 8,
-        place: { successor: 2, isFit: (member: number) => member === 1 },
-        rest: { recordActivity: () => calls.push(['stir', groupId]) },
+        preferredLeader: { successor: 2, isFit: (member: number) => member === 1 },
+        quiescence: { recordActivity: () => calls.push(['stir', groupId]) },
         state: { isBurdened: false, mayLead: true, preferred: 0, configuration: { self: 0 } },
       },
       appliedWatermark: 40 + groupId,

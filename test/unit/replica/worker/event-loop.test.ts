@@ -4,9 +4,9 @@ import * as assert from 'uvu/assert';
 import { IDLE_MS, PARK_US_MAX } from '../../../../src/base/limits.ts';
 import type { Sleeper } from '../../../../src/platform/memory/doorbell.ts';
 import {
-  WORKER_BEAT_WORD,
   WORKER_CLOCK_WORD,
   WORKER_CONTROL_WORD,
+  WORKER_HEARTBEAT_WORD,
   WORKER_STOP_WORD,
   WORKER_WORDS,
 } from '../../../../src/platform/memory/layout.ts';
@@ -102,10 +102,10 @@ test('STOP ends the loop before the next iteration', () => {
 
 test('each iteration updates the heartbeat', () => {
   const { words, turnAt } = started();
-  const before = words[WORKER_BEAT_WORD];
+  const before = words[WORKER_HEARTBEAT_WORD];
   turnAt(0);
   turnAt(0);
-  assert.is(words[WORKER_BEAT_WORD], before + 2);
+  assert.is(words[WORKER_HEARTBEAT_WORD], before + 2);
 });
 
 test('control messages are checked in the first iteration, then once per notification', () => {

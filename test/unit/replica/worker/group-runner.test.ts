@@ -137,7 +137,7 @@ test('every replica keeps the replies that a client lacks, because any of them m
   const lane = openLane(cluster);
   put(lane.writer, 1);
   cluster.settle();
-  const keepers = () => cluster.members.map(({ sessions }) => sessions.replies(0).keeper?.wantedNumber);
+  const keepers = () => cluster.members.map(({ sessions }) => sessions.replies(0).owner?.wantedNumber);
   assert.equal(keepers(), [1, 1, 1]);
   cluster.members[0].driver.transfer(1);
   cluster.ticks(20);
@@ -269,7 +269,7 @@ function recovering() {
       isLeader: true,
       state: { leadershipSerial: 3, hasState: true },
       recoveryEnd: 5,
-      rest: { recordActivity: () => {} },
+      quiescence: { recordActivity: () => {} },
     },
     appliedWatermark: 4,
     applyChosen: () => 0,

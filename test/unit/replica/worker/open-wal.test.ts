@@ -139,7 +139,7 @@ function open(place: Place, device: WalDevice, groups = [GROUP], nodeId = 1) {
       mayRejoin: false,
       hasLostState: false,
     },
-    { onRecord: (record) => records.push({ ...record }), onForgotten: () => {} },
+    { onRecord: (record) => records.push({ ...record }), onStateLost: () => {} },
   );
   return { ...opened, records };
 }

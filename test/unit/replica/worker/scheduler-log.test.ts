@@ -37,7 +37,7 @@ function make() {
       checksum: softwareChecksum,
       identity: { clusterId: 7, nodeId: member + 1, logNumber: 0 },
       visitor: () => {},
-      onForgotten: () => {},
+      onStateLost: () => {},
       mayRejoin: true,
       aheadOffset: 8 * LOG_BLOCK_BYTES,
     });

@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { firstMembers } from '../../../../src/paxos/member-set.ts';
 import { CANDIDATE, LEADER } from '../../../../src/paxos/replica-state.ts';
-import { LOG_FAILED, LOG_FULL, LOG_SLOW, LOG_SOUND } from '../../../../src/platform/memory/layout.ts';
+import { LOG_FAILED, LOG_FULL, LOG_HEALTHY, LOG_SLOW } from '../../../../src/platform/memory/layout.ts';
 import { createStatusBlock, StatusReader, StatusWriter } from '../../../../src/platform/memory/status-block.ts';
 import { LogReporter, StartProgress, StatusObserver } from '../../../../src/replica/worker/status-reporter.ts';
 
@@ -90,7 +90,7 @@ test('every log state appears in the status of each group, and is reported once 
     clock,
     (text) => said.push(text),
   );
-  for (const state of [LOG_FULL, LOG_SLOW, LOG_FAILED, LOG_SOUND]) {
+  for (const state of [LOG_FULL, LOG_SLOW, LOG_FAILED, LOG_HEALTHY]) {
     reporter.onState(state, 'buffered');
     for (const block of blocks) assert.is(new StatusReader(block).logState, state);
   }
@@ -102,7 +102,7 @@ test('every log state appears in the status of each group, and is reported once 
   for (const [index, word] of ['no space', 'slower', 'failed', 'healthy again'].entries())
     assert.match(said[index], word);
   new StatusWriter(blocks[0]).clear();
-  assert.is(new StatusReader(blocks[0]).logState, LOG_SOUND);
+  assert.is(new StatusReader(blocks[0]).logState, LOG_HEALTHY);
 });
 
 // Signs of life of a starting worker: regular, not many.
@@ -115,7 +115,7 @@ test('the first progress figure is reported at once, and later ones at intervals
     () => now,
   );
   for (let step = 0; step <= 100; step++) {
-    progress.tell('log', step, 100);
+    progress.report('log', step, 100);
     now += 10;
   }
   assert.equal(told.length, 6, 'one second, every 200 ms');
@@ -139,7 +139,7 @@ test('a slow start that reads nothing still reports progress', () => {
 
 test('reported progress never exceeds the total', () => {
   const progress = new StartProgress(() => {});
-  assert.throws(() => progress.tell('snapshot', 2, 1), /twice/);
+  assert.throws(() => progress.report('snapshot', 2, 1), /twice/);
 });
 
 test('the report of a failed log says who must act', () => {

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HEARTBEAT_TICKS, SLOW_LOG_PAUSE_TICKS, SLOW_LOG_TICKS } from '../../../../src/base/limits.ts';
-import { LOG_FAILED, LOG_FULL, LOG_SLOW, LOG_SOUND } from '../../../../src/platform/memory/layout.ts';
+import { LOG_FAILED, LOG_FULL, LOG_HEALTHY, LOG_SLOW } from '../../../../src/platform/memory/layout.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import { WalHealthMonitor } from '../../../../src/replica/worker/wal-health.ts';
 import type { Wal } from '../../../../src/storage/wal/wal.ts';
@@ -15,7 +15,7 @@ function make() {
   const log = { device, isFull: false, appendedPosition: 100, durablePosition: 100 };
   const groups = [true, false].map((isLeader) => {
     const state = { configuration: { self: 0 }, isBurdened: false, isQuiesced: false, window: { nextSlot: 10 } };
-    const replica = { isLeader, place: { successor: 2 }, commitWatermark: 10, state };
+    const replica = { isLeader, preferredLeader: { successor: 2 }, commitWatermark: 10, state };
     const transfers: number[] = [];
     return { isRunning: true, transfers, driver: { replica, transfer: (to: number) => transfers.push(to) } };
   });
@@ -49,7 +49,7 @@ test('a full log marks every group as unfit and transfers its leaderships, until
   assert.is(led.transfers.length, 2, 'a lost TRANSFER is repeated');
   log.isFull = false;
   ticks(1);
-  assert.equal(states, [LOG_FULL, LOG_SOUND]);
+  assert.equal(states, [LOG_FULL, LOG_HEALTHY]);
   assert.not(led.driver.replica.state.isBurdened);
 });
 
@@ -88,9 +88,9 @@ test('a quiesced group keeps its leader until it wakes, unless the log rejects w
 test('no transfer happens if no other member is fit, or if the group has stopped', () => {
   const { log, led, ticks } = make();
   log.isFull = true;
-  led.driver.replica.place.successor = -1;
+  led.driver.replica.preferredLeader.successor = -1;
   ticks(SLOW_LOG_TICKS + 1);
-  led.driver.replica.place.successor = 2;
+  led.driver.replica.preferredLeader.successor = 2;
   led.isRunning = false;
   ticks(SLOW_LOG_TICKS + 1);
   assert.equal(led.transfers, []);
@@ -137,7 +137,7 @@ test('a leader whose log lags the others for too long is marked slow, and stays 
   ticks(SLOW_LOG_PAUSE_TICKS - 2);
   assert.equal(states, [LOG_SLOW]);
   ticks(3);
-  assert.equal(states, [LOG_SLOW, LOG_SOUND]);
+  assert.equal(states, [LOG_SLOW, LOG_HEALTHY]);
 });
 
 test('slots proposed before the sample, and groups that only follow, do not mark a log as slow', () => {

@@ -90,7 +90,7 @@ test('a resume that other nodes overtook is retried', async () => {
 });
 
 test('the numbers of cached and of unclosed sessions are limited', async () => {
-  const node = new HttpSessions(open, { seats: 1, unclosed: 2 });
+  const node = new HttpSessions(open, { sessionsMax: 1, unclosed: 2 });
   const [a, b] = [(await node.begin('sum', MS)).token, (await node.begin('sum', MS)).token];
   assert.is(await codeOf(node.begin('sum', MS)), 'ERR_SYNOD_SESSIONS_FULL');
   assert.equal(await Promise.all([add(node, a, 1), codeOf(add(node, b, 1))]), [1, 'ERR_SYNOD_FULL']);
@@ -99,7 +99,7 @@ test('the numbers of cached and of unclosed sessions are limited', async () => {
   await node.end(a, MS);
   await node.begin('sum', MS);
   // This is more sessions than a shard has lanes.
-  const forgetful = new HttpSessions(open, { seats: 1, unclosed: 1, unclosedMs: 0 });
+  const forgetful = new HttpSessions(open, { sessionsMax: 1, unclosed: 1, unclosedMs: 0 });
   for (let i = 0; i < effort(2, 70); i++) await forgetful.begin('sum', MS);
 });
 

@@ -44,7 +44,7 @@ function trio(applied: readonly number[]) {
         },
       }),
   );
-  const ask = (self: number): void => nodes[self]?.ask(status(self));
+  const ask = (self: number): void => nodes[self]?.requestReports(status(self));
   return { clock, nodes, ask, down, sent: () => sent };
 }
 
@@ -53,7 +53,7 @@ test('a requesting node gets the row and the progress of every peer', () => {
   assert.is(sent(), 0);
   ask(0);
   assert.is(sent(), 4);
-  const [own, second, third] = nodes[0]?.told() ?? [];
+  const [own, second, third] = nodes[0]?.reports() ?? [];
   assert.is(own, undefined);
   const { log, flushMs, free, behind, url, isHeard, restarts } = second?.member ?? {};
   assert.equal(
@@ -61,16 +61,16 @@ test('a requesting node gets the row and the progress of every peer', () => {
     ['slow', 3, 9, 61, 'http://10.0.0.1:7301/', true, 1],
   );
   assert.equal([third?.member.behind, third?.member.url, nodes[0]?.behind], [0, null, 31]);
-  assert.equal(nodes[1]?.told(), [undefined, undefined, undefined]);
+  assert.equal(nodes[1]?.reports(), [undefined, undefined, undefined]);
 });
 
 test('an old report is ignored', () => {
   const { clock, nodes, ask } = trio([1, 1, 1]);
   ask(0);
   clock.ms = 3500;
-  assert.ok(nodes[0]?.told()[1]);
+  assert.ok(nodes[0]?.reports()[1]);
   clock.ms = 3501;
-  assert.is(nodes[0]?.told()[1], undefined);
+  assert.is(nodes[0]?.reports()[1], undefined);
   assert.is(nodes[0]?.behind, 0);
 });
 
@@ -100,7 +100,7 @@ test('malformed reports and reports from other versions are read as far as possi
   ];
   for (const words of odd) {
     nodes[0]?.take(1, new TextEncoder().encode(words));
-    const { member, unlinked } = nodes[0]?.told()[1] ?? { member: {}, unlinked: [] };
+    const { member, unlinked } = nodes[0]?.reports()[1] ?? { member: {}, unlinked: [] };
     assert.equal([member.log, member.restarts, member.flushMs, member.url], ['sound', 0, null, null], words);
     assert.ok(unlinked.every((id) => id === 0));
   }

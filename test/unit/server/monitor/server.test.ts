@@ -24,8 +24,8 @@ test('a change triggers an early update, and a burst of changes triggers only on
     const looked = new Promise<number>((resolve) => {
       server.monitor.listen(({ acknowledged }) => resolve(acknowledged));
     });
-    server.hurry();
-    server.hurry();
+    server.scheduleEarlyUpdate();
+    server.scheduleEarlyUpdate();
     assert.is(await looked, 2);
     assert.is(server.overview?.acknowledged, 2);
   } finally {

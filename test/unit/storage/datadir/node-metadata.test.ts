@@ -40,7 +40,7 @@ test.after.each(() => {
 test('a renewed stamp is durable once reported, and an idle node writes only the stamps of its peers', async () => {
   const directory = open();
   directory.notePeer(3, { incarnation: 77, boots: 4, mark: 5, beat: 0 });
-  directory.hearBeat(3, 2);
+  directory.recordPeerCounter(3, 2);
   assert.not(await directory.renew(false));
   assert.ok(await directory.renew(true));
   const { starts } = JSON.parse(readFileSync(join(root, 'data', 'stamp.json'), 'utf8'));
@@ -66,7 +66,7 @@ test('a rolled-back node starts above the stamp that peers reported, and stays m
   const told = { start: 9, mark: 123, beat: 4 };
   directory.markRolledBack(told, 3, true);
   assert.equal([directory.boots, directory.isUnverified, directory.isRolledBack], [10, true, true]);
-  assert.match(directory.doubt, /node 2 was rolled back to 20.*, and node 3 has seen later responses/);
+  assert.match(directory.unverifiedReason, /node 2 was rolled back to 20.*, and node 3 has seen later responses/);
   directory.release();
   const again = open();
   assert.equal([again.boots, again.isRolledBack, remembers(again.starts, told)], [11, true, true]);
@@ -87,7 +87,7 @@ test('logs that end before the position recorded at close make the directory unv
   assert.equal([directory.endOf(0), directory.endOf(1), directory.isUnverified], [8192, 4096, false]);
   directory.settle([0]);
   assert.ok(directory.isUnverified);
-  assert.match(directory.doubt, /logs of node 2 are older/);
+  assert.match(directory.unverifiedReason, /logs of node 2 are older/);
   directory.release();
   const again = open();
   assert.ok(again.isUnverified);

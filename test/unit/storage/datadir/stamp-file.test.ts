@@ -102,7 +102,7 @@ test('the shutdown of a process is recorded once', () => {
 });
 
 test('a rolled-back member becomes a copy after one accept, and verified only after a second', () => {
-  new StampStore(home, 1, 'new').doubt(true);
+  new StampStore(home, 1, 'new').markRolledBack(true);
   const proofs: boolean[] = [];
   const accept = () => acceptStamp(home, (hasForgotten) => proofs.push(hasForgotten));
   assert.ok(accept().needsAll);

@@ -2,7 +2,7 @@
 import { constants } from 'node:os';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { deviceError, errnoOf, isTransient, startsAnew } from '../../../../src/storage/wal/device-errors.ts';
+import { canRestartInProcess, deviceError, errnoOf, isTransient } from '../../../../src/storage/wal/device-errors.ts';
 
 const { EBUSY, EDQUOT, EIO, EMFILE, ENFILE, ENOMEM, ENOSPC } = constants.errno;
 
@@ -35,7 +35,7 @@ test('running out of file descriptors points to the limit, not to the disk', () 
 });
 
 test('a worker restarts after a log failure only if recovery would read the disk and not a cache', () => {
-  assert.equal(['direct', 'dax', 'buffered', 'fs'].map(startsAnew), [true, true, false, false]);
+  assert.equal(['direct', 'dax', 'buffered', 'fs'].map(canRestartInProcess), [true, true, false, false]);
 });
 
 test.run();

@@ -8,7 +8,7 @@ import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import { loadNative, type NativeBinding } from '../../../../src/platform/addon/binding.ts';
 import { alignedMemory } from '../../../../src/platform/memory/aligned-memory.ts';
 import { WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
-import { MEDIUM_FLUSH } from '../../../../src/platform/os.ts';
+import { FSYNC_STRATEGY } from '../../../../src/platform/os.ts';
 import { NativeDevice, type NativeMode } from '../../../../src/storage/wal/native-device.ts';
 import {
   type DeviceOptions,
@@ -70,7 +70,7 @@ test('fs needs no addon, and auto without one is fs', ({ directory }) => {
     assert.is(durable, device.durable);
     assert.ok(existsSync(directory));
   }
-  assert.is(opened(directory, 'fs').reason.split(';')[0], `set by the durability option (${MEDIUM_FLUSH.means})`);
+  assert.is(opened(directory, 'fs').reason.split(';')[0], `set by the durability option (${FSYNC_STRATEGY.means})`);
 });
 
 test('modes that need the addon are rejected without it, with a remedy', ({ directory }) => {

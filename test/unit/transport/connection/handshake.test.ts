@@ -106,7 +106,7 @@ for (const [reason, options, by] of REFUSED) {
   });
 }
 
-const STAMPED = { stamp: { mark: 3, beat: 0, isSure: true }, starts: [{ start: 5, mark: 3, beat: 0 }] };
+const STAMPED = { stamp: { mark: 3, beat: 0, isVerified: true }, starts: [{ start: 5, mark: 3, beat: 0 }] };
 /** Has seen a later start of node 1. */
 const knowsBetter = (nodeId: number): Expected | undefined =>
   nodeId === 1 ? { nodeId, incarnation: 101, bootCounter: 6, mark: 9 } : known(nodeId);
@@ -115,7 +115,7 @@ test('a dialer whose disk was rolled back gets a response, learns of the rollbac
   const both = shake({ dialler: identity(1, STAMPED), acceptor: identity(2, STAMPED), expect: knowsBetter });
   await settled(both);
   assert.equal([both.dialling.failure?.reason, both.dialling.failure?.isByPeer], ['wentBack', false]);
-  assert.equal(both.dialling.failure?.hello?.told, { start: 6, mark: 9, beat: 0, directory: 101 });
+  assert.equal(both.dialling.failure?.hello?.reported, { start: 6, mark: 9, beat: 0, directory: 101 });
 });
 
 test('an unauthenticated peer cannot make a node believe that it was rolled back', async () => {

@@ -12,7 +12,7 @@ import {
   type Identity,
   type KeyRule,
   LEVEL,
-  toldStamp,
+  reportedStamp,
 } from '../../../../src/transport/connection/hello.ts';
 
 const test = suite('transport/connection/hello');
@@ -130,12 +130,12 @@ test('a replacement directory is accepted, and the lost one is rejected if it re
   );
 });
 
-const SHOWN = { ...HELLO, stamp: { mark: 7, beat: 2, isSure: true } };
+const SHOWN = { ...HELLO, stamp: { mark: 7, beat: 2, isVerified: true } };
 const told = (start: number, mark: number, beat: number, of = SELF.incarnation) =>
-  toldStamp({ nodeId: 2, incarnation: of, bootCounter: start, mark, beat });
+  reportedStamp({ nodeId: 2, incarnation: of, bootCounter: start, mark, beat });
 
 test('stamps round-trip in the bytes that the first release fills with zeros', () => {
-  const hello = { ...SHOWN, stamp: { ...SHOWN.stamp, isSure: false }, ...told(9, 90, 4) };
+  const hello = { ...SHOWN, stamp: { ...SHOWN.stamp, isVerified: false }, ...told(9, 90, 4) };
   assert.equal(decodeHello(encodeHello(hello)), { ...hello, wireVersion: 1, level: LEVEL });
   const old = encodeHello({ ...HELLO, ...told(9, 90, 4) });
   assert.ok(old.subarray(56, 84).every((byte) => byte === 0));
@@ -154,13 +154,13 @@ test('a node that does not recognize its own reported stamp was rolled back, unl
 test('an older stamp than the one seen last is refused, and so is a copy beside its original', () => {
   const hello = decodeHello(encodeHello(SHOWN)) as Hello;
   const known = { ...EXPECTED, mark: 7, beat: 2, isLinked: true };
-  const doubtful = { ...hello, bootCounter: 13, stamp: { mark: 8, beat: 0, isSure: false } };
+  const doubtful = { ...hello, bootCounter: 13, stamp: { mark: 8, beat: 0, isVerified: false } };
   assert.is(helloViolation(SELF, hello, known), undefined);
   assert.is(helloViolation(SELF, hello, { ...known, beat: 3 }), 'oldBoot');
   assert.is(helloViolation(SELF, hello, { ...known, mark: 9 }), 'oldBoot', 'another process had this start');
   assert.is(helloViolation(SELF, doubtful, known), 'runsElsewhere');
   assert.is(helloViolation(SELF, doubtful, { ...known, isLinked: false }), undefined);
-  assert.is(helloViolation(SELF, { ...doubtful, stamp: { mark: 8, beat: 0, isSure: true } }, known), undefined);
+  assert.is(helloViolation(SELF, { ...doubtful, stamp: { mark: 8, beat: 0, isVerified: true } }, known), undefined);
 });
 
 test('an excluded directory is rejected only if it may have newer data', () => {

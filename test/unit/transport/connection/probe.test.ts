@@ -2,12 +2,12 @@
 import { createServer } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { makeAsk, NoAnswer, serveProbes } from '../../../../src/transport/connection/probe.ts';
+import { createProber, NoAnswer, serveProbes } from '../../../../src/transport/connection/probe.ts';
 
 const SELF = { clusterId: 7, nodeId: 4, incarnation: 99, bootCounter: 1, shards: 2 };
 const ASKER = { clusterId: 0, nodeId: 1, incarnation: 5, bootCounter: 1, shards: 1 };
 const HERE = { host: '127.0.0.1', port: 0 };
-const ask = makeAsk(undefined, false, ASKER);
+const ask = createProber(undefined, false, ASKER);
 
 const test = suite('transport/connection/probe');
 

@@ -47,19 +47,19 @@ class Net {
       dial: ({ port }, events) => this.#dial(port, events),
       upgraders: [],
       seed: own,
-      life: this.life,
+      workerRun: this.life,
       now: () => this.ms,
       wake: () => {},
       reports: {
         onLink: (member, isUp, _kind, reason) => log.push(`${isUp ? 'up' : 'down'} ${member} ${reason}`.trim()),
         onRefusal: ({ memberIndex, isByPeer, reason }) =>
           log.push(`refused ${memberIndex} ${isByPeer ? 'by peer' : 'by us'} ${reason}`),
-        onTold: () => {},
+        onPeerHello: () => {},
         onSeen: (member, incarnation, boot, mark, beat) =>
           log.push(`seen ${member} ${incarnation} ${boot}${mark > 0 ? ` ${mark} ${beat}` : ''}`),
         onGivenUp: (member) => log.push(`given up by ${member}`),
-        onWentBack: (member, { start, mark, beat }, isSure) =>
-          log.push(`went back: ${member} saw ${start} ${mark} ${beat}${isSure ? '' : ', in doubt'}`),
+        onRollbackDetected: (member, { start, mark, beat }, isVerified) =>
+          log.push(`went back: ${member} saw ${start} ${mark} ${beat}${isVerified ? '' : ', in doubt'}`),
       },
     });
     this.managers.push(manager);
@@ -291,8 +291,8 @@ test('a restarted peer takes the place of its earlier connection at once', async
 });
 
 /** What a node of this release shows and remembers in start 3. */
-const stamped = (mark: number, beat = 0, isSure = true): Partial<Self> => ({
-  stamp: { mark, beat, isSure },
+const stamped = (mark: number, beat = 0, isVerified = true): Partial<Self> => ({
+  stamp: { mark, beat, isVerified },
   starts: [{ start: 3, mark, beat }],
 });
 
@@ -307,7 +307,7 @@ test("a link waits until the peer's start stamp is stored", async () => {
   net.managers[1].admission.kept(0, 10);
   await until(() => net.isUp());
   assert.is(net.dials, 2);
-  net.managers[1].renewStamp({ starts: [{ start: 3, mark: 11, beat: 5 }], isSure: true });
+  net.managers[1].renewStamp({ starts: [{ start: 3, mark: 11, beat: 5 }], isVerified: true });
   await until(() => net.log[0].includes('seen 1 51 3 11 5'));
 });
 
@@ -328,7 +328,7 @@ test('a node that learns of its own rollback stays disconnected until it restart
     { start: 3, mark: 10, beat: 0 },
     { start: 4, mark: 13, beat: 0 },
   ];
-  back.renewStamp({ starts, isSure: false }, true);
+  back.renewStamp({ starts, isVerified: false }, true);
   back.housekeep(again.ms + 100);
   await until(() => net.log[1].includes('seen 0 50 4 13 0'));
 });

@@ -15,7 +15,7 @@ import type {
   UpgradeSession,
 } from '../../../../src/transport/channel/channel.ts';
 import { FRAME_VALUE_CRC_WORD } from '../../../../src/transport/frame.ts';
-import { NEWS_BYTES_MAX, PeerLink } from '../../../../src/transport/link/peer-link.ts';
+import { APP_MESSAGE_BYTES_MAX, PeerLink } from '../../../../src/transport/link/peer-link.ts';
 import { createLinkStatus, LinkStatusWriter, readLinkStatus } from '../../../../src/transport/link-status.ts';
 import { duplexPair, lineOver, type PairEnd } from '../../../support/duplex-pair.ts';
 import { writeFrame } from '../../../support/transport-kit.ts';
@@ -57,9 +57,9 @@ function makeEnd(own: number, upgraders: ChannelUpgrader[] = []) {
     nextLinkNumber: () => 99,
     wake: () => {},
     onUp: (kind) => log.push(`up ${kind}`),
-    onNews: (bytes) => log.push(`news ${bytes.join(' ')}`),
+    onPeerMessage: (bytes) => log.push(`news ${bytes.join(' ')}`),
     onDown: (reason, _detail, isViolation) => log.push(`down ${reason}${isViolation ? ' violation' : ''}`),
-    onBeat: (beat) => log.push(`beat ${beat}`),
+    onStampCounter: (beat) => log.push(`beat ${beat}`),
   });
   const out = [new RingProducer(rings[0], 64), new RingProducer(rings[1], 64)];
   const inbound = [new RingConsumer(rings[2], 64), new RingConsumer(rings[3], 64)];
@@ -90,10 +90,10 @@ function connect(a: End, b: End, linkNumber = 5): { streams: PairEnd[] } {
 
 test('application threads exchange messages while the link is up', async () => {
   const [a, b] = [makeEnd(0), makeEnd(1)];
-  a.link.sendNews(Uint8Array.of(1));
+  a.link.sendAppMessage(Uint8Array.of(1));
   connect(a, b);
-  a.link.sendNews(new Uint8Array(NEWS_BYTES_MAX + 1));
-  a.link.sendNews(Uint8Array.of(2, 3));
+  a.link.sendAppMessage(new Uint8Array(APP_MESSAGE_BYTES_MAX + 1));
+  a.link.sendAppMessage(Uint8Array.of(2, 3));
   await until(() => b.log.includes('news 2 3'));
   assert.equal(b.log, ['up tcp', 'news 2 3']);
 });

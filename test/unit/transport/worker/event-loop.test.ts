@@ -3,8 +3,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { AtomicsWaker, Doorbell, Sleeper } from '../../../../src/platform/memory/doorbell.ts';
 import {
-  WORKER_BEAT_WORD,
   WORKER_DOORBELL_WORD,
+  WORKER_HEARTBEAT_WORD,
   WORKER_STOP_WORD,
   WORKER_WORDS,
 } from '../../../../src/platform/memory/layout.ts';
@@ -70,7 +70,7 @@ test('the doorbell starts an iteration, and iterations continue while there is w
   links.waiting = 5;
   assert.ok(doorbell.ring());
   await until(() => links.done === 5);
-  assert.ok(words[WORKER_BEAT_WORD] > 5);
+  assert.ok(words[WORKER_HEARTBEAT_WORD] > 5);
   await stop();
 });
 

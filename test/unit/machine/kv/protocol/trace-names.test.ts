@@ -9,7 +9,7 @@ import {
   encodeUpgrade,
   item,
 } from '../../../../../src/machine/kv/protocol/encode.ts';
-import { besideMark } from '../../../../../src/machine/kv/protocol/layout.ts';
+import { sidecarPrefix } from '../../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../../src/machine/kv/protocol/single-key.ts';
 import { nameOfKvCall } from '../../../../../src/machine/kv/protocol/trace-names.ts';
 import { bytes } from '../../../../support/upgraded-kv.ts';
@@ -36,7 +36,7 @@ test('commands and queries have the names of the methods that send them', () => 
   for (const [name, payload] of cases) {
     assert.is(nameOfKvCall(payload, false), name);
     assert.is(nameOfKvCall(encodeOnce(new Uint8Array(16), 1, payload), false), name);
-    assert.is(nameOfKvCall(Buffer.concat([besideMark(), payload]), true), name);
+    assert.is(nameOfKvCall(Buffer.concat([sidecarPrefix(), payload]), true), name);
     assert.is(nameOfKvCall(payload, true), undefined, "a machine of one's own has it");
   }
   assert.is(nameOfKvCall(new Uint8Array(), false), undefined);
