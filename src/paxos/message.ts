@@ -48,6 +48,8 @@ export const PREPARE_ATTEMPT = M_AUX2;
  */
 export const PREPARE_UNVERIFIED = M_VALUE_LENGTH;
 export const UNVERIFIED_FLAG = 1;
+/** 1 if the candidate's own data directory may be an old copy. Earlier releases always send 0. */
+export const PREPARE_FROM_UNVERIFIED = M_VALUE_CRC;
 
 /** Part of phase 1b. One is sent for each vote from the requested slot on. SLOT and VALUE_* describe the vote. */
 export const PROMISE_VOTE = 2;

@@ -26,6 +26,7 @@ import {
   M_VALUE_LENGTH,
   PREPARE,
   PREPARE_ATTEMPT,
+  PREPARE_FROM_UNVERIFIED,
   PREPARE_RELEASED,
   PREPARE_UNVERIFIED,
   PROMISE_ATTEMPT,
@@ -445,6 +446,7 @@ export function sendPrepare(state: ReplicaState, ballot: Ballot, attempt: number
   words[at + PREPARE_RELEASED] = state.releasedBallot;
   words[at + PREPARE_ATTEMPT] = attempt;
   words[at + PREPARE_UNVERIFIED] = UNVERIFIED_FLAG;
+  words[at + PREPARE_FROM_UNVERIFIED] = state.isUnverified ? 1 : 0;
 }
 
 /** Requests the value of the slot's highest reported vote from all other members that reported that vote. */

@@ -26,6 +26,7 @@ import {
   M_BALLOT,
   M_COMMIT,
   M_FROM,
+  PREPARE_FROM_UNVERIFIED,
   PREPARE_UNVERIFIED,
   STATUS_QUERY,
   STATUS_QUERY_ELECTS,
@@ -108,11 +109,13 @@ export class Rejoin {
 
   /**
    * Returns true if a PREPARE must be ignored. That is the case while this replica is rejoining, or if it is unverified
-   * and the candidate's software version does not understand the PROMISE_UNVERIFIED flag.
+   * and the candidate's software version does not understand the PROMISE_UNVERIFIED flag. A rolled-back replica also
+   * ignores an unverified candidate, because both may lack the same acknowledged command (rule T10).
    */
   isSilent(prepare: Float64Array): boolean {
     const state = this.#state;
-    return state.isRejoining || (state.isUnverified && prepare[PREPARE_UNVERIFIED] !== UNVERIFIED_FLAG);
+    if (state.isRejoining || !state.isUnverified) return state.isRejoining;
+    return prepare[PREPARE_UNVERIFIED] !== UNVERIFIED_FLAG || (state.isRolledBack && prepare[PREPARE_FROM_UNVERIFIED] !== 0);
   }
 
   /**
@@ -169,6 +172,8 @@ export class Rejoin {
     if (!hadFloor || !isLeader || ballot <= this.#floor || ballot < state.promisedBallot) return;
     if (state.isRejoining && ballot === state.promisedBallot) return;
     if (state.commitWatermark < (message[STATUS_REPLY_END] as Slot)) return;
+    // If this epoch is over, the replica may also have voted in the next one, and must be verified there (rule M16).
+    if (state.nextEpochSlot !== 0) return;
     state.isUnverified = false;
     if (!state.isRejoining) return;
     this.#resumeVoting();

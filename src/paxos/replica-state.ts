@@ -255,6 +255,8 @@ export class ReplicaState {
     this.selfBit = 1 << configuration.self;
     this.outbox.from = configuration.self;
     this.outbox.epoch = configuration.epoch;
+    // After a restart, the voters of an epoch may become known only here (rule T10).
+    if (this.isRolledBack && this.isRejoining) this.isUnverified = this.isOneOfTwoVoters;
   }
 
   /**

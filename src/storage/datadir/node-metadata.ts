@@ -402,9 +402,8 @@ export class NodeMetadata implements OpenedNodeDirectory {
       `the disk of node ${nodeId} was rolled back to ${timeOf({ madeMs: this.#stamp.lastMs })}, and node ${by} ` +
       'has seen later responses from it';
     if (!this.#held.isOurs()) return;
-    // With fewer than three voters, the node is not barred from elections: every voter has every acknowledged command,
-    // and no leader could be elected without this node.
-    const isFinal = isVerified && voterIdsOf(this.#file).length >= MEMBERS_TO_REJOIN;
+    // A sole voter is not barred from elections, because no other member could ever lead and verify it.
+    const isFinal = isVerified && voterIdsOf(this.#file).length > 1;
     this.#stamp.markRolledBack(isFinal);
     this.#file.boots = Math.max(this.#file.boots, reported.start) + 1;
     this.#store.write(this.#file);

@@ -25,6 +25,8 @@ function scripted(title: string, script: Script, settings?: NodeOptions): void {
   test(title, async () => void (await expectToPass(seedsFrom(1, effort(1, 2)), script, settings)));
 }
 
+const isLinked = ({ node }: Host): boolean => (node as Node).links.every(({ state }) => state === 'up');
+
 /** Node 1 starts alone, and the cluster grows to three voters. Returns node 1 with a copy from before. */
 async function grow(operator: Operator) {
   const [first] = await operator.bootstrap([1]);
@@ -115,6 +117,32 @@ scripted('one of two voters votes again after a rollback to a time with three vo
   one.start({ members: [1, 2, 3] });
   await expectVote(operator, one);
 });
+
+for (const age of ['three voters', 'two voters'])
+  scripted(`two rolled-back voters elect no leader, with one copy from a time with ${age}`, async (operator) => {
+    const [one, two, three] = await operator.bootstrap([1, 2, 3]);
+    const early = one.copy();
+    await operator.change(one, { voters: [one, two], standbys: [three] });
+    await operator.ready();
+    const copies = [age === 'three voters' ? early : one.copy(), two.copy()];
+    await operator.stop([one, two]);
+    await operator.start([one, two]);
+    await operator.ready();
+    await operator.until('all links are up', () => isLinked(three));
+    await operator.expectService(three);
+    await operator.stop([one, two]);
+    // The standby shows each voter that it was rolled back. Only the standby has the last writes, and then it stops.
+    for (const [at, host] of [one, two].entries()) {
+      host.putBack(copies[at], false);
+      host.start({ members: [1, 2, 3] });
+      await operator.around.world.sleep(3000);
+      await operator.stop([host]);
+    }
+    await operator.stop([three]);
+    for (const host of [one, two]) host.start();
+    await operator.around.world.sleep(6000);
+    assert.ok(one.node?.status().shards.every(({ leader }) => leader === 0));
+  });
 
 test('one of two voters votes again after it gets the same old copy twice', async () => {
   await expectToPass([771000982]);

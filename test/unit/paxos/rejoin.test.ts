@@ -13,6 +13,7 @@ import {
   M_EPOCH,
   M_VALUE_CRC,
   PREPARE,
+  PREPARE_FROM_UNVERIFIED,
   PROMISE,
   STATUS_QUERY,
   STATUS_REPLY,
@@ -112,6 +113,18 @@ test('J3: rejoining ends only above the floor, after every recovered slot is lea
       ['PERSIST_PROMISE', NEW],
     ],
   );
+});
+
+test('J3: rejoining does not end in an epoch that is over', () => {
+  const replica = make();
+  const { nonce } = ask(replica);
+  replica.step(told(nonce, 1, OLD));
+  replica.step(told(nonce, 2, OLD));
+  replica.step(message(LEARNED, { from: 1, slot: 0, length: STOP_SIGN + 8, crc: 1 }));
+  drain(replica.outbox);
+  assert.is(replica.state.nextEpochSlot, 1);
+  replica.step(told(nonce, 1, NEW, 1, 1));
+  assert.ok(replica.state.isRejoining);
 });
 
 test('J3: rejoining does not end at a ballot that was promised before the loss', () => {
@@ -264,10 +277,22 @@ test('T10: a rolled-back member promises only while it is one of two voters, and
     drain(replica.outbox);
     assert.is.not(state.role, CANDIDATE);
   }
-  replica.step(inEpoch(message(PREPARE, { from: 1, ballot: makeBallot(9, 1), aux2: 1, length: UNVERIFIED_FLAG })));
+  const prepare = inEpoch(message(PREPARE, { from: 1, ballot: makeBallot(9, 1), aux2: 1, length: UNVERIFIED_FLAG }));
+  replica.step(prepare.with(PREPARE_FROM_UNVERIFIED, 1));
+  assert.equal(drain(replica.outbox), [], 'an unverified candidate may lack the same commands');
+  replica.step(prepare);
   assert.is(drain(replica.outbox).find(({ kind }) => kind === 'PROMISE')?.length, UNVERIFIED_FLAG);
   enter(4, [1, 2, 3]);
   assert.equal([state.isRejoining, state.isUnverified], [true, false]);
+});
+
+test('T10: a rolled-back member that learns its voters only after recovery counts as one of two', () => {
+  const { state } = make();
+  state.isRejoining = false;
+  recoverUnverified(state, true);
+  assert.is(state.isUnverified, false);
+  state.adopt(new Configuration(2, [1, 2], 0));
+  assert.equal([state.isRejoining, state.isUnverified], [true, true]);
 });
 
 test('a sole voter does not lead while it is held, or in an epoch that is announced to be over (M26)', () => {
