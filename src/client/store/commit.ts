@@ -112,15 +112,12 @@ function sendBound<Value>(
   // Register again after the reply, because a renewal in between may have dropped a record that did not exist yet.
   register();
   const bound = { checks: command.checks, operations: bind(command.operations), others: bind(command.others) };
-  const call = calls.atomic(route, bound, options, (answer) => {
+  const onAnswer = (answer: AtomicAnswer): Value => {
     register();
     return finish(answer);
-  });
+  };
   // Register the shard after an error too, because the command may still take effect.
-  return call.catch((error) => {
-    register();
-    throw error;
-  });
+  return calls.atomic(route, bound, options, onAnswer, register);
 }
 
 /**

@@ -15,6 +15,7 @@ import {
   newPromise,
   PromiseReceiver,
   type Receiver,
+  type Resolve,
   type Sender,
   senderOf,
   takeResolve,
@@ -80,14 +81,25 @@ function notKv(): SynodError {
   );
 }
 
-function atomicReceiver<Value>(finish: (answer: AtomicAnswer) => Value): PromiseReceiver<Value> {
-  return new PromiseReceiver((bytes, offset, length) => {
-    if (bytes[offset] === KV_MALFORMED) throw notKv();
-    return finish(readAtomic(bytes, offset, length));
-  });
+/** Settles the promise of a transaction with `finish(answer)`. If the call fails, `onFailure` runs first. */
+class AtomicReceiver<Value> extends PromiseReceiver<Value> {
+  readonly #onFailure: (() => void) | undefined;
+
+  constructor(finish: (answer: AtomicAnswer) => Value, onFailure?: () => void) {
+    super((bytes, offset, length) => {
+      if (bytes[offset] === KV_MALFORMED) throw notKv();
+      return finish(readAtomic(bytes, offset, length));
+    });
+    this.#onFailure = onFailure;
+  }
+
+  override fail(resolve: Resolve<Value>, error: unknown): void {
+    this.#onFailure?.();
+    super.fail(resolve, error);
+  }
 }
 
-const ATOMIC = atomicReceiver<unknown>((answer) => answer);
+const ATOMIC = new AtomicReceiver<unknown>((answer) => answer);
 const decodePage: Decode<RangePage> = (bytes, offset, length) => new RangePage(copyBytes(bytes, offset, length));
 const decodeHistory: Decode<HistoryAnswer> = (bytes, offset, length) => readHistory(copyBytes(bytes, offset, length));
 
@@ -368,7 +380,10 @@ export class KvCalls {
     return true;
   }
 
-  /** Sends a transaction. `finish` runs as soon as the reply is decoded, and builds the result. */
+  /**
+   * Sends a transaction. `finish` runs as soon as the reply is decoded, and builds the result. If `finish` is given,
+   * `onFailure` runs before the promise is rejected.
+   */
   atomic<Value = AtomicAnswer>(
     route: string,
     {
@@ -378,8 +393,9 @@ export class KvCalls {
     }: { checks?: readonly Item[]; operations: readonly Item[]; others?: readonly Item[] },
     options?: NamedOptions,
     finish?: (answer: AtomicAnswer) => Value,
+    onFailure?: () => void,
   ): Promise<Value> {
-    const receiver = finish === undefined ? (ATOMIC as PromiseReceiver<Value>) : atomicReceiver(finish);
+    const receiver = finish === undefined ? (ATOMIC as AtomicReceiver<Value>) : new AtomicReceiver(finish, onFailure);
     const promise = newPromise<Value>();
     const resolve = takeResolve<Value>();
     try {
