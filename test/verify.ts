@@ -9,6 +9,7 @@ interface Check {
   nodeFlags?: readonly string[];
   /** Turns on the `requires` and `ensures` contracts. */
   contracts?: boolean;
+  env?: Readonly<Record<string, string>>;
 }
 
 const SWARM = 'sim/swarm-main.js';
@@ -45,6 +46,11 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: 'upgrades an earlier build node by node under load',
     command: ['integration/rolling-upgrade-main.js'],
   },
+  events: {
+    summary: 'resumes an EventSource over 16,384 shards; needs nginx and 8 GiB',
+    command: ['run.js', '--suite-ms=1800000', 'integration/remote-events'],
+    env: { SYNOD_TEST_SHARDS: '16384', MALLOC_MMAP_MAX_: '1000000' },
+  },
   installed: { summary: 'installs the package as users do', command: ['platforms/installed/main.js'] },
   git: { summary: 'installs from a git URL with npm, pnpm and Yarn', command: ['platforms/installed/from-git.js'] },
   ecosystem: {
@@ -65,7 +71,7 @@ function main([name, ...flags]: readonly string[]): number {
   }
   const { command, nodeFlags = [], contracts = false } = CHECKS[name];
   const program = fileURLToPath(new URL(command[0], import.meta.url));
-  const env = contracts ? { ...process.env, SYNOD_CONTRACTS: '1' } : process.env;
+  const env = { ...process.env, ...CHECKS[name].env, ...(contracts && { SYNOD_CONTRACTS: '1' }) };
   const args = [...nodeFlags, program, ...command.slice(1), ...flags];
   return spawnSync(process.execPath, args, { stdio: 'inherit', env }).status ?? 1;
 }

@@ -14,50 +14,53 @@ import { until } from '../support/until.ts';
 const test = suite('integration/remote-events');
 const withNginx = hasNginx() ? test : test.skip;
 
-// Beyond about 500 shards, ids refer to positions that are stored in the cluster.
-for (const shards of effort([2], [600]))
-  withNginx(`an EventSource gets every change of ${shards} shards once, across restarts (needs nginx)`, async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'synod-events-'));
-    const [peer, listen] = await freePorts(2);
-    const options = { id: 1, members: `1@127.0.0.1:${peer}`, directory, shards, workers: 1, client: { listen } };
-    const location = `location / { proxy_pass http://127.0.0.1:${listen}; }`;
-    await using nginx = await startNginx((port) => `server { listen 127.0.0.1:${port}; ${location} }`);
-    let node = await openNode({ ...options, bootstrap: true });
-    await node.ready(120_000);
-    // An EventSource gives up on the 502 of a proxy without a node, so the reconnect is held until the node is back.
-    let isBack = true;
-    const source = new EventSource(`${nginx.url}/watch?prefix=k`, {
-      fetch: (url, init) => until(() => isBack, 170_000).then(() => fetch(url, init as RequestInit)),
-    });
-    const [seen, written, ids]: string[][] = [[], [], []];
-    for (const type of ['cursor', 'put']) source.addEventListener(type, ({ lastEventId }) => ids.push(lastEventId));
-    source.addEventListener('put', ({ data }) => seen.push(JSON.parse(data).key));
-    const write = async (): Promise<void> => {
-      const keys = Array.from({ length: 150 }, (_, i) => `k${written.length + i}`);
-      written.push(...keys);
-      await Promise.all(keys.map((key) => kv(node).put(key, 'v')));
-    };
-    try {
-      await until(() => ids.length > 0);
-      // The first restart comes before the first change.
-      for (let restart = 0; restart < 2; restart++) {
-        isBack = false;
-        await node.close();
-        node = await openNode(options);
-        await node.ready(120_000);
-        await write();
-        isBack = true;
-        await write();
-        await until(() => seen.length >= written.length);
-      }
-      assert.equal(seen.toSorted(), written.toSorted());
-      assert.ok(ids.every((id) => id.length <= 4096 && id.startsWith('~') === shards > 500));
-    } finally {
-      isBack = true;
-      source.close();
-      await node.close();
-      rmSync(directory, { recursive: true });
-    }
+// Beyond about 500 shards, ids refer to positions that are stored in the cluster. `npm run verify -- events` sets the
+// largest shard count.
+const shards = Number(process.env['SYNOD_TEST_SHARDS'] ?? effort(2, 600));
+const WAIT_MS = 170_000 + 50 * shards;
+
+withNginx(`an EventSource gets every change of ${shards} shards once, across restarts (needs nginx)`, async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-events-'));
+  const [peer, listen] = await freePorts(2);
+  const options = { id: 1, members: `1@127.0.0.1:${peer}`, directory, shards, workers: 1, client: { listen } };
+  const location = `location / { proxy_pass http://127.0.0.1:${listen}; }`;
+  await using nginx = await startNginx((port) => `server { listen 127.0.0.1:${port}; ${location} }`);
+  let node = await openNode({ ...options, bootstrap: true });
+  await node.ready(WAIT_MS);
+  // An EventSource gives up on the 502 of a proxy without a node, so the reconnect is held until the node is back.
+  let isBack = true;
+  const source = new EventSource(`${nginx.url}/watch?prefix=k`, {
+    fetch: (url, init) => until(() => isBack, WAIT_MS).then(() => fetch(url, init as RequestInit)),
   });
+  const [seen, written, ids]: string[][] = [[], [], []];
+  for (const type of ['cursor', 'put']) source.addEventListener(type, ({ lastEventId }) => ids.push(lastEventId));
+  source.addEventListener('put', ({ data }) => seen.push(JSON.parse(data).key));
+  const write = async (): Promise<void> => {
+    const keys = Array.from({ length: 150 }, (_, i) => `k${written.length + i}`);
+    written.push(...keys);
+    await Promise.all(keys.map((key) => kv(node).put(key, 'v')));
+  };
+  try {
+    await until(() => ids.length > 0, WAIT_MS);
+    // The first restart comes before the first change.
+    for (let restart = 0; restart < 2; restart++) {
+      isBack = false;
+      await node.close();
+      node = await openNode(options);
+      await node.ready(WAIT_MS);
+      await write();
+      isBack = true;
+      await write();
+      await until(() => seen.length >= written.length, WAIT_MS);
+    }
+    assert.equal(seen.toSorted(), written.toSorted());
+    assert.ok(ids.every((id) => id.length <= 4096 && id.startsWith('~') === shards > 500));
+  } finally {
+    isBack = true;
+    source.close();
+    await node.close();
+    rmSync(directory, { recursive: true });
+  }
+});
 
 test.run();

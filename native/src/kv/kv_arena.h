@@ -20,7 +20,7 @@ class KvArena {
     for (int32_t& block : free_) block = 0;
     for (int32_t& extent : extents_) extent = 0;
     idle_ = top_ = 0;
-    return memory_.reserve(kWordsMax, ReservedWords::kLargePage);
+    return memory_.reserve(kWordsMax, true);
   }
 
   int32_t* at(int32_t block) const { return memory_.words() + block; }
@@ -47,7 +47,7 @@ class KvArena {
     if (end_ + size > kWordsMax) return 0;
     const int32_t block = static_cast<int32_t>(end_);
     end_ += size;
-    if (block <= kSmallWords && end_ > kSmallWords) memory_.join(ReservedWords::kLargePage);
+    if (block <= kSmallWords && end_ > kSmallWords) memory_.useHugePages();
     return block;
   }
 
@@ -72,7 +72,7 @@ class KvArena {
     if (end < 0 || end > kWordsMax || !open()) return false;
     for (int i = 0; i < kClasses; i++) free_[i] = free[i];
     end_ = end;
-    if (end_ > kSmallWords) memory_.join(ReservedWords::kLargePage);
+    if (end_ > kSmallWords) memory_.useHugePages();
     return true;
   }
 

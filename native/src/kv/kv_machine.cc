@@ -3,6 +3,7 @@
 #include "kv_machine.h"
 
 #include <algorithm>
+#include <atomic>
 #include <limits>
 #include <memory>
 #include <new>
@@ -377,6 +378,16 @@ class KvMachine {
 
 KvMachine* of(void* machine) { return static_cast<KvMachine*>(machine); }
 
+// Each machine reserves 8 GiB of address space, so this many take three quarters of the 128 TiB of a process. Opening
+// one more fails, and that replica then runs the TypeScript machine instead.
+constexpr int kOpenMachinesMax = 12288;
+std::atomic<int> openMachines{0};
+
+void closeMachine(KvMachine* machine) {
+  delete machine;
+  openMachines -= 1;
+}
+
 }  // namespace
 
 double kvMemoryShare(void* machine) { return of(machine)->memoryShare(); }
@@ -389,12 +400,12 @@ const synod_machine* kvMachine() {
   static const synod_machine kMachine = {
       SYNOD_MACHINE_VERSION,
       [](int32_t, int32_t) -> void* {
-        auto* machine = new (std::nothrow) KvMachine();
+        auto* machine = ++openMachines <= kOpenMachinesMax ? new (std::nothrow) KvMachine() : nullptr;
         if (machine != nullptr && machine->open()) return machine;
-        delete machine;
+        closeMachine(machine);
         return nullptr;
       },
-      [](void* machine) { delete of(machine); },
+      [](void* machine) { closeMachine(of(machine)); },
       [](void* machine, const synod_commands* commands, synod_replies* replies) {
         return of(machine)->apply(*commands, replies);
       },

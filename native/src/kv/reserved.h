@@ -17,9 +17,9 @@ class ReservedWords {
 
   static constexpr size_t kLargePage = size_t{1} << 21;
 
-  // Replaces the reservation; returns false if that fails. A large one uses huge pages, except for its first
-  // `smallBytes` until `join`.
-  bool reserve(size_t count, size_t smallBytes = 0) {
+  // Replaces the reservation; returns false if that fails. A large one uses huge pages. If `startsSmall` is set, it does
+  // so only after `useHugePages`, and until then the kernel can merge it with its neighbors into one mapping.
+  bool reserve(size_t count, [[maybe_unused]] bool startsSmall = false) {
     release();
 #if defined(_WIN32)
     return false;
@@ -31,19 +31,19 @@ class ReservedWords {
     words_ = static_cast<int32_t*>(memory);
     bytes_ = bytes;
 #if defined(MADV_HUGEPAGE)
-    if (isLarge) madvise(static_cast<char*>(memory) + smallBytes, bytes - smallBytes, MADV_HUGEPAGE);
+    if (isLarge && !startsSmall) madvise(memory, bytes, MADV_HUGEPAGE);
 #endif
     return true;
 #endif
   }
 
-  // Converts the first `bytes` to huge pages if the system can, which takes less than a millisecond.
-  void join(size_t bytes) {
+  // Switches to huge pages if the system can. Converting the first page takes less than a millisecond.
+  void useHugePages() {
 #if defined(MADV_HUGEPAGE)
     // MADV_COLLAPSE of Linux 6.1, which the headers of glibc before 2.37 lack.
     constexpr int kCollapse = 25;
-    madvise(words_, bytes, MADV_HUGEPAGE);
-    madvise(words_, bytes, kCollapse);
+    madvise(words_, bytes_, MADV_HUGEPAGE);
+    madvise(words_, kLargePage, kCollapse);
 #endif
   }
 

@@ -136,7 +136,13 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
   const ids = new EventIds(changes, CursorRecords.of(target), payloadBytesMax);
   const iterator = changes[Symbol.asyncIterator]();
   const leaders = checkLeaders(exchange, target, () => changes.cursor);
-  const keepAlive = setInterval(() => stream.isOpen && stream.send(ids.next(), ''), KEEP_ALIVE_MS);
+  let hasStarted = false;
+  // A watch of thousands of shards can take longer to start than a proxy waits for the headers. Until the watch has a
+  // position, the keep-alive message is a comment without an id.
+  const keepAlive = setInterval(
+    () => (hasStarted ? stream.send(ids.next(), '') : stream.open().write(':\n\n')),
+    KEEP_ALIVE_MS,
+  );
   try {
     if (after === undefined && !initial) {
       // Send an event id right away. Without one, a client that reconnects before the first change would start from
@@ -147,6 +153,7 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
     let next = iterator.next();
     if (after !== undefined && after !== BEGIN) await checkCursor(target, after, next);
     stream.open();
+    hasStarted = true;
     for (let result = await next; result.done !== true; result = await next) {
       const { type, value, ...rest } = result.value as { type: string; value?: Uint8Array };
       const data = JSON.stringify(value === undefined ? rest : { ...rest, ...encodeValue(value) });
