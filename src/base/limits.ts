@@ -6,6 +6,9 @@
 import { assert } from './assert.ts';
 import { isPowerOfTwo } from './bits.ts';
 
+/** The longest delay that a Node.js timer accepts. A timer with a longer delay fires at once. */
+export const TIMER_MS_MAX = 2 ** 31 - 1;
+
 // --- identity (FORMAT) ---
 /** A node id takes 20 bits of a ballot, which is enough never to reuse an id (rule S25). */
 export const NODE_ID_BITS = 20;

@@ -25,6 +25,7 @@ import {
   SNAPSHOT_LOG_BYTES_DEFAULT,
   SNAPSHOTS_KEPT,
   TICK_MS,
+  TIMER_MS_MAX,
   WINDOW_SLOTS_MAX,
 } from '../base/limits.ts';
 import { address, members } from './addresses.ts';
@@ -68,7 +69,6 @@ const BATCH_BYTES_MIN = 4096;
 const BATCH_BYTES_MAX = 1 << 19;
 const WORKERS_MAX = 64;
 const TIMEOUT_MS_DEFAULT = 30_000;
-const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const WAITERS_DEFAULT = 1_000_000;
 const WAITERS_MAX = 100_000_000;
 const START_TIMEOUT_MS_DEFAULT = 60_000;
@@ -251,7 +251,7 @@ export const SETTINGS: readonly Setting[] = [
   both(
     'snapshotIntervalMs',
     SNAPSHOT_INTERVAL_MS_DEFAULT,
-    integer(0, TIMEOUT_MS_MAX),
+    integer(0, TIMER_MS_MAX),
     'time after which a shard with new commands takes a snapshot; 0 turns this trigger off',
   ),
   both(
@@ -293,17 +293,17 @@ export const SETTINGS: readonly Setting[] = [
     integer(0, CLOCK_DRIFT_PPM_MAX),
     'maximum clock rate error, in parts per million, under which lease reads stay correct',
   ),
-  both('timeoutMs', TIMEOUT_MS_DEFAULT, integer(0, TIMEOUT_MS_MAX), 'default time limit of a call; 0 means no limit'),
+  both('timeoutMs', TIMEOUT_MS_DEFAULT, integer(0, TIMER_MS_MAX), 'default time limit of a call; 0 means no limit'),
   both(
     'startTimeoutMs',
     START_TIMEOUT_MS_DEFAULT,
-    integer(100, TIMEOUT_MS_MAX),
+    integer(100, TIMER_MS_MAX),
     'how long a starting worker may go without reporting progress',
   ),
   both(
     'closeTimeoutMs',
     CLOSE_TIMEOUT_MS_DEFAULT,
-    integer(0, TIMEOUT_MS_MAX),
+    integer(0, TIMER_MS_MAX),
     'how long close waits for commands in flight',
   ),
   // other

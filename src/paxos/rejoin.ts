@@ -115,7 +115,9 @@ export class Rejoin {
   isSilent(prepare: Float64Array): boolean {
     const state = this.#state;
     if (state.isRejoining || !state.isUnverified) return state.isRejoining;
-    return prepare[PREPARE_UNVERIFIED] !== UNVERIFIED_FLAG || (state.isRolledBack && prepare[PREPARE_FROM_UNVERIFIED] !== 0);
+    return (
+      prepare[PREPARE_UNVERIFIED] !== UNVERIFIED_FLAG || (state.isRolledBack && prepare[PREPARE_FROM_UNVERIFIED] !== 0)
+    );
   }
 
   /**

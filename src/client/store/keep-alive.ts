@@ -9,8 +9,10 @@
  * The holder measures the time to live from before it sends a renewal, and the kv machine from when it applies the
  * renewal. The holder therefore learns of a loss before another process can acquire the hold.
  */
+
 import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
+import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { ITEM_HEADER_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { leaseKey, newLeaseId } from '../../machine/kv/protocol/reserved-keys.ts';
@@ -39,8 +41,6 @@ const RENEWALS = 3;
  */
 const BATCH_BYTES = 16_384;
 const RETRY_MS = 200;
-/** The longest delay that a timer accepts. A longer wait fires early, which only causes an early renewal. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
 /**
  * Extra time before a lock or lease is declared lost. If the event loop was blocked, a renewal's reply may have arrived
  * but not been read yet.

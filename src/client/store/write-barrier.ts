@@ -2,15 +2,16 @@
  * Holds back a handle's writes to a shard until something has happened there: a watch has found its position, or the
  * shard's version is known. Writes that wait for the same event keep their order, and each keeps its own deadline.
  */
+
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
+import { TIMER_MS_MAX } from '../../base/limits.ts';
 
 /** Returns the promise that a write to the shard of `route` must wait for, or undefined if the write need not wait. */
 export type Hold = (route: string) => Promise<unknown> | undefined;
 
 /** The longest wait of a write that has no timeout of its own. */
 const WAIT_MS_DEFAULT = 30_000;
-const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class WriteBarrier {
   readonly #holds = new Set<Hold>();

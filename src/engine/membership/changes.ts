@@ -5,10 +5,12 @@
  *   changeMembers ─▶ validate ids and addresses ─▶ probe new nodes ─▶ check both majorities ─▶ tracker
  *   a group learns a set, or a peer announces one ─▶ tracker ─▶ directory ─▶ links of all workers
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MemberStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { remembers } from '../../base/generation-stamp.ts';
+import { TIMER_MS_MAX } from '../../base/limits.ts';
 import type { MemberIndex } from '../../base/types.ts';
 import { checkMembers, type Member } from '../../config/index.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
@@ -28,8 +30,6 @@ import { ChangeProgress, type ReportedProgress } from './progress.ts';
 import { MembershipTracker } from './tracker.ts';
 
 const ASK_AGAIN_MS = 150;
-/** The longest delay that `setTimeout` supports. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
 /** The lowest protocol version (LEVEL in the handshake) that supports membership changes. */
 const CHANGES_LEVEL = 2;
 

@@ -2,10 +2,12 @@
  * Wraps one HTTP request and its response. It reads a body of bounded size, validates query parameters, and sends
  * errors as JSON.
  */
+
 import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
+import { TIMER_MS_MAX } from '../../base/limits.ts';
 
 /** HTTP statuses by error code. Other errors get 503 if they are retryable, and otherwise 500. */
 const STATUS_OF: Partial<Record<ErrorCode, number>> = {
@@ -23,7 +25,6 @@ const STATUS_OF: Partial<Record<ErrorCode, number>> = {
   ERR_SYNOD_CLOSED: 503,
 };
 
-const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const MESSAGE_LENGTH_MAX = 1000;
 /**
  * How long the server reads and discards the remaining body of a rejected request before it closes the connection.
@@ -175,7 +176,7 @@ export class HttpExchange {
 
   /** Returns the `timeout` parameter in milliseconds. */
   timeout(preset: number): number {
-    return this.integer('timeout', 1, TIMEOUT_MS_MAX, preset);
+    return this.integer('timeout', 1, TIMER_MS_MAX, preset);
   }
 
   /** Begins a streaming response with status 200. */

@@ -18,7 +18,7 @@ import {
 } from '../../api/resp-runs.ts';
 import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
-import { GROUPS_MAX } from '../../base/limits.ts';
+import { GROUPS_MAX, TIMER_MS_MAX } from '../../base/limits.ts';
 import { ChangeFeeds } from '../../client/store/change-feed.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
 import { SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
@@ -40,7 +40,6 @@ const WATCH_BYTES = 1024;
  * that the client tries another node.
  */
 const LEADERLESS_SWEEPS_MAX = 2;
-const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const CRLF = Buffer.from('\r\n');
 /** The number of arguments of each command, including its name. */
 const ARITY = new Map([
@@ -104,7 +103,7 @@ export class RunConnection extends Connection {
     const routing = this.#routing();
     const shard = wholeArgument(request, 2, 'shard', routing.shards - 1);
     const mode = RUN_MODES[wholeArgument(request, 3, 'mode', RUN_MODES.length - 1)];
-    const timeout = wholeArgument(request, 4, 'timeout', TIMEOUT_MS_MAX);
+    const timeout = wholeArgument(request, 4, 'timeout', TIMER_MS_MAX);
     if (mode === 'write') this.authorize('SYNOD.RUN', 'write');
     const records = splitRecords(request.bytes, request.starts[5], request.ends[5]);
     const options: ReadOptions = mode === 'write' ? {} : { consistency: mode };
