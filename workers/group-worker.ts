@@ -12,7 +12,7 @@ import { ControlHandler } from '../src/replica/worker/control-handler.ts';
 import { WorkerLoop } from '../src/replica/worker/event-loop.ts';
 import type { WorkerData, WorkerMessage } from '../src/replica/worker/protocol.ts';
 
-/** The piscina task. */
+/** Runs a group worker until it is told to stop. The piscina thread pool calls this function as a single long task. */
 export async function run(data: WorkerData): Promise<void> {
   const words = new Int32Array(data.block);
   beginTask(words, data.ownerEpoch);

@@ -25,13 +25,16 @@ function lowerPriority(): void {
   try {
     setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
   } catch {
-    // If the change is not permitted, the thread keeps its normal priority.
+    // The operating system did not allow lowering the priority, so the thread keeps its normal priority.
   }
 }
 
 type Task = PublishTask & { native: 'auto' | 'required' | 'off' };
 
-/** The piscina task. It throws if the snapshot is corrupt or the disk reports an error. */
+/**
+ * Performs one step on a snapshot file: flushing a part, verifying the file, or giving it its final name. The piscina
+ * thread pool calls this function. It throws if the snapshot is corrupt or the disk reports an error.
+ */
 export function publish(task: Task): void {
   if (task.step === 'flush') flushPart(task);
   else if (task.step === 'verify') verifyRest(task);
@@ -39,8 +42,8 @@ export function publish(task: Task): void {
 }
 
 /**
- * Verifies a file part by part. The file is open only during each step, so that deleting an abandoned snapshot frees
- * its space.
+ * Reads a snapshot file back and verifies its checksums, part by part as the file grows. The file is closed between
+ * parts, because an open descriptor would keep the disk space of an abandoned, deleted snapshot in use.
  */
 class ReadBack {
   readonly #verifier: SnapshotVerifier;

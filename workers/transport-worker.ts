@@ -14,7 +14,10 @@ import { buildTransport } from '../src/transport/worker/build.ts';
 /** The connect timeout for each address of a host. Node's default of 250 ms is too short for distant hosts. */
 const ADDRESS_MS_MAX = 1500;
 
-/** The piscina task. */
+/**
+ * Runs the transport worker until it is told to stop. The piscina thread pool calls this function as a single long
+ * task.
+ */
 export async function run(data: TransportData): Promise<void> {
   const words = new Int32Array(data.block);
   beginTask(words, data.ownerEpoch);
@@ -26,7 +29,8 @@ export async function run(data: TransportData): Promise<void> {
     Atomics.store(words, WORKER_READY_WORD, 1);
     post(transport.ready);
     await transport.agent.run();
-    // Handle the remaining control messages, because the peers must still receive the last generation stamp.
+    // Handle the control messages that are still queued before closing the links. One of them may carry this node's
+    // final generation stamp, which the peers need in order to detect a later rollback of its disk.
     for (let next = receiveMessageOnPort(data.control); next !== undefined; next = receiveMessageOnPort(data.control))
       transport.control(next.message as TransportControl);
     transport.close();

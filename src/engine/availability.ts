@@ -8,10 +8,13 @@ import type { Logger } from '../config/index.ts';
 
 const ROLES_WITHOUT_VOTE: readonly string[] = ['starting', 'rejoining', 'joining', 'removed'];
 const LISTED_MAX = 16;
-/** Leader changes within this time share a log line, because a failover can move thousands of shards. */
+/**
+ * Leader changes that occur within this many milliseconds are logged together, because one failover can change the
+ * leaders of thousands of shards.
+ */
 const LEADER_BATCH_MS = 100;
 
-/** If a node has not reached a majority within this time after its start, it logs an error. */
+/** A node logs an error if it is still not connected to a majority of the voters this long after its start. */
 const FIRST_MAJORITY_MS = 10_000;
 
 /** What a node knows about the other members. */

@@ -97,7 +97,8 @@ export class Cluster extends Engine {
     const leader = this.router.leaderOf(shard);
     if (!this.#exists(shard, 0) || leader < 0) throw noSuch(shard, leader);
     this.slot(leader, shard).post({ kind: 'advance', groupId: shard, ms });
-    // A worker handles messages in order, so any answer to this query, even an error, shows that the time has advanced.
+    // Send a dummy query to wait until the leader's worker has handled the 'advance' message. A worker handles messages
+    // in order, so any answer, even an error, shows that the shard's clock has advanced.
     await this.inspectLocal(shard, leader, new Uint8Array(8)).catch((error: SynodError) => {
       if (error.code !== 'ERR_SYNOD_MACHINE_FAILED') throw error;
     });

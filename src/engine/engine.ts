@@ -1,6 +1,7 @@
 /**
- * The base class of `Cluster` and `Node`. It adds to the calls of `Handle` (calls/handle.ts) the workers of this
- * process, their reports, backups, and ports for the application's other threads.
+ * The base class of `Cluster` and `Node`. It inherits the methods for commands and queries from `Handle`
+ * (calls/handle.ts). In addition it runs the worker threads of this process, handles their messages, takes backups, and
+ * creates ports for the application's other threads.
  */
 
 import type { Writable } from 'node:stream';
@@ -33,7 +34,10 @@ import type { Topology } from './workers/topology.ts';
 
 const MONITOR_CLOSE_MS = 500;
 
-/** The type parameter is unused. It remains because programs written for the first release pass one. */
+/**
+ * The type parameter `_Router` is unused. It is kept so that code written for Synod's first release, which passes a
+ * type argument, still compiles.
+ */
 export class Engine<_Router = unknown> extends Handle {
   /** The server for the dashboard, probes and metrics, if `monitorListen` is set. */
   monitor: MonitorHandle | undefined;
@@ -81,8 +85,8 @@ export class Engine<_Router = unknown> extends Handle {
   }
 
   /**
-   * Starts the workers. Once all WALs are open, `settle` is called with the replicas whose WAL is shorter than their
-   * data directory records.
+   * Starts the workers. Once all WALs are open, `settle` is called with the replicas that have lost records, meaning
+   * that a WAL ends before the position recorded in their data directory.
    *
    * @internal
    */
@@ -146,7 +150,10 @@ export class Engine<_Router = unknown> extends Handle {
     this.#announce(this.topology.hosted.map((_, replica) => lane.dataFor(replica)));
   }
 
-  /** `lanes` describes one lane, with an entry for each replica in this process. */
+  /**
+   * Tells the workers about a new lane (a shared-memory channel to a shard). The `lanes` array describes that single
+   * lane, with one entry per replica in this process.
+   */
   #announce(lanes: readonly LaneData[]): void {
     for (const [replica, lane] of lanes.entries()) this.slot(replica, lane.groupId).post({ kind: 'lane', lane });
   }
@@ -157,7 +164,8 @@ export class Engine<_Router = unknown> extends Handle {
   }
 
   /**
-   * Returns the open lanes of a group, for the startup data of a worker of `replica`.
+   * Returns the lanes (shared-memory channels) that any thread has open to `group`. A worker of `replica` needs them
+   * when it starts.
    *
    * @internal
    */
@@ -217,7 +225,10 @@ export class Engine<_Router = unknown> extends Handle {
     this.router.check();
   }
 
-  /** Tells the other replicas that this worker is down, so that they need not wait for the election timeout. */
+  /**
+   * Tells the other replicas in this process that this worker is down, so that its groups elect new leaders without
+   * waiting for the election timeout.
+   */
   #suspect(slot: WorkerSlot): void {
     const memberIndex = this.topology.hosted[slot.replica];
     for (const other of this.workers.slots) {
@@ -248,7 +259,7 @@ export class Engine<_Router = unknown> extends Handle {
     try {
       this.#config.logger?.[level](fields, text);
     } catch {
-      // reason: there is nowhere else to report the error.
+      // reason: the logger itself has failed, so there is nowhere to report the error.
     }
   }
 
@@ -301,8 +312,9 @@ export class Engine<_Router = unknown> extends Handle {
   }
 
   /**
-   * Attaches an integer from 0 to 2^30 - 1 to all further votes of this process. A shard's leader sees it in
-   * `votePayloads` within a heartbeat, or, if the shard is quiesced, once it is used again.
+   * Attaches an application-defined integer from 0 to 2^30 - 1 to all further Paxos votes of this process. A shard's
+   * leader can read the integer with `votePayloads` within one heartbeat. If the shard is idle (quiesced), the integer
+   * arrives only once the shard is used again.
    *
    * @throws {SynodError} `ERR_SYNOD_CONFIG` if the payload is out of range.
    */
@@ -317,8 +329,8 @@ export class Engine<_Router = unknown> extends Handle {
   }
 
   /**
-   * Returns the vote payloads of the other nodes for a shard, by node id. The map is empty unless a replica in this
-   * process leads the shard.
+   * Returns the integers that the other nodes attach to their votes in this shard (see `setVotePayload`), by node id.
+   * The map is empty unless a replica in this process leads the shard.
    */
   votePayloads(shard: number): Map<number, number> {
     const leader = this.topology.hosted.indexOf(this.router.leaderOf(shard));

@@ -79,9 +79,10 @@ export class MachineDeployment {
   }
 
   /**
-   * Copies each shard's newest snapshot to all replicas of an in-process cluster, so that they replay the same slots.
-   * This is done only if changed machine code could go undetected at startup and give the replicas different states.
-   * Call it with the directory locked, before the workers start.
+   * Copies each shard's newest snapshot to all replicas of an in-process cluster, so that all of them replay the same
+   * slots. Otherwise, if the machine's code has changed since the last run, replicas that replay different slots could
+   * end up with different states. The copy is skipped if such a code change would be detected at startup. Call it with
+   * the directory locked, before the workers start.
    */
   alignReplicas(
     directory: Pick<OpenedDirectory, 'snapshotDirectory' | 'hasLostState'>,
@@ -116,8 +117,8 @@ export class MachineDeployment {
     const { beganAsKv, beganVersioned, machineOptions } = this.setup;
     return {
       kind,
-      // Keep the stored name until a shard has switched to the new version. Until then the operator may roll back to
-      // the previous code, which may have had no name.
+      // Keep the stored machine name until a shard has switched to the new version. Until then the operator may still
+      // roll back to the previous code, and that code may not declare a name.
       name: this.#stored === undefined || this.#activeVersion === version ? name : this.#stored.name,
       version: this.#activeVersion,
       ...(beganAsKv && { beganAsKv }),
@@ -135,8 +136,9 @@ export class MachineDeployment {
   }
 
   /**
-   * Records that the cluster began as a kv cluster and got its user machine later, which a node without data learns
-   * from a peer. The caller must then restart the node's workers.
+   * Records that the cluster first ran only the kv machine and added its user machine later. A node without data learns
+   * this from a peer. `isInstalled` is true if the cluster has already switched to the user machine. The caller must
+   * then restart the node's workers.
    */
   adoptKvOrigin(isInstalled: boolean): void {
     this.setup.beganAsKv = true;
@@ -150,7 +152,10 @@ const hashOptions = (options: unknown): string =>
     .update(JSON.stringify(options ?? null))
     .digest('base64');
 
-/** Returns the machine that the directory belongs to, if any. Throws if `machine` must not open it. */
+/**
+ * Returns the identity of the state machine that wrote the directory's data, or undefined if there is no data or its
+ * machine is unknown. Throws if the configured `machine` is incompatible with that data.
+ */
 function checkDirectory(
   directory: string,
   recorded: MachineFile | undefined,
@@ -160,7 +165,7 @@ function checkDirectory(
   const stored = recorded ?? inferIdentity(detect(directory), machine);
   if (stored === undefined) return undefined;
   const remedy = conflict(stored, identity);
-  // A directory that was opened but never used is free to take any machine.
+  // A directory that was opened before but holds no command or snapshot may be opened with any state machine.
   const isChange = remedy !== undefined || stored.kind !== identity.kind;
   if (isChange && detect(directory) === 'nothing') return undefined;
   if (remedy === undefined) return stored;
@@ -193,8 +198,9 @@ function detect(directory: string): Detected {
 function inferIdentity(found: Detected, machine: MachineDescription): MachineFile | undefined {
   if (typeof found === 'object') return found;
   if (found === 'kv' || (found === 'kv-like' && machine.isDistinctFromKv)) return { kind: 'kv', version: 0 };
-  // Commands in the keyed format come from a machine that keeps its state in the store, or by coincidence from a
-  // byte-level user machine.
+  // The log holds commands that carry a routing key, the format used by machines that keep their state in the built-in
+  // kv store. A user machine that works on raw bytes could produce that format by coincidence, so such a machine is
+  // accepted too.
   if (found === 'keyed') return { kind: machine.identity.kind === 'user' ? 'user' : 'store', version: 0 };
   return found === 'user' ? { kind: 'user', version: 0 } : undefined;
 }
@@ -218,8 +224,9 @@ const POLL_MS = 2;
 const SNAPSHOT_WAIT_MS = 10_000;
 
 /**
- * Snapshots everything that is chosen, so that the next start replays nothing under code that may have changed.
- * `shards` has the status of each local replica. Resolves to false if a snapshot failed or took too long.
+ * Makes every local replica snapshot all chosen slots, so that the next start need not replay the log with machine code
+ * that may have changed. `shards` holds the replicas' status, indexed by shard and then by replica. Resolves to false
+ * if a snapshot failed or took too long.
  */
 export async function snapshotBeforeClose(
   shards: readonly (readonly StatusReader[])[],

@@ -1,6 +1,7 @@
 /**
- * Tracks what each member runs, for user machines and for the kv machine alike, and tells the workers which versions
- * all members share. Leaders switch only to those (replica/worker/version-switcher).
+ * Tracks which version of the user's state machine and of the kv machine each member runs, and tells the workers which
+ * versions all members support. A leader switches its shard only to a version that all members support
+ * (replica/worker/version-switcher).
  *
  *   handshake ─▶ announcements ─▶ agreement ─▶ workers ─▶ switch applied ─▶ machine.json, status, later handshakes
  */
@@ -29,8 +30,8 @@ export interface RolloutPorts extends ComparisonPorts {
   /** Sets the description of this node's state machine that is sent in future handshakes. */
   announce(machine: AnnouncedMachine): void;
   /**
-   * True if the cluster routes keys by hash tag. In that case no member can be running Synod's first release, which
-   * cannot connect to such a cluster.
+   * Returns true if the cluster routes keys by hash tag. Synod's first release cannot connect to such a cluster, so
+   * every member is then known to run a later release.
    */
   routesByTag(): boolean;
   /** True if no shard in this process has applied a command. */
@@ -49,7 +50,10 @@ interface Member {
   machine: AnnouncedMachine | undefined;
 }
 
-/** The kv version that a protocol level supports (LEVEL in transport/connection/hello). */
+/**
+ * Returns the highest version of the kv machine that a peer supports, given the protocol version in its handshake
+ * (LEVEL in transport/connection/hello).
+ */
 const kvVersionOfLevel = (level: number): number => (level >= 3 ? KV_VERSION_LATEST : level >= 1 ? KV_VERSION : 1);
 const NOT_INSTALLED = -1;
 /** The interval at which a command that waits for a version switch checks its deadline and its abort signal. */
@@ -94,8 +98,9 @@ export class MachineRollout {
   }
 
   /**
-   * Restarts the workers of a node without data, after it has learned that the cluster's log begins with kv commands.
-   * Peers refuse links to this node until it announces the same origin.
+   * Restarts the workers of a node without data, after a peer has reported that the cluster first ran only the kv
+   * machine and added its user machine later. Peers refuse links to this node until its handshake reports the same
+   * history.
    */
   async #adoptKvOrigin(isInstalled: boolean): Promise<void> {
     this.#lowest = NOT_INSTALLED;
@@ -105,7 +110,10 @@ export class MachineRollout {
     this.#ports.announce(this.#deployment.announced);
   }
 
-  /** Handles a message from another node's handle. Returns false if the message is not a state hash. */
+  /**
+   * Handles a message from another node if it carries a hash of that node's machine state, which is used to detect
+   * divergence. Returns false for any other message.
+   */
   onPeerMessage(nodeId: number, bytes: Uint8Array): boolean {
     return this.states.onPeerMessage(nodeId, bytes);
   }
@@ -140,8 +148,8 @@ export class MachineRollout {
     try {
       this.#deployment.noteActive(version);
     } catch (error) {
-      // A warning is enough, because the log and the snapshots also reject older machine code, only later during
-      // startup.
+      // Failing to record the new machine version in the data directory only causes a warning. Older machine code would
+      // still be rejected, later during startup, when the log and the snapshots are read.
       this.#warnUnrecorded(error);
     }
     this.#ports.announce(this.#deployment.announced);
@@ -191,7 +199,7 @@ export class MachineRollout {
     return new SynodError('ERR_SYNOD_UPGRADING', text);
   }
 
-  /** Returns an error if the command needs a version that some member may lack. */
+  /** Returns an error if the command needs a version of the state machine that some member may not run yet. */
   refusalOf(command: Uint8Array): SynodError | undefined {
     const version = upgradeVersion(command);
     if (version === 0) return this.#isEarly(command) ? this.#tooEarly() : undefined;

@@ -1,6 +1,7 @@
 /**
- * Gives all replicas of an in-process cluster the newest snapshot that any of them has. Replicas snapshot at different
- * slots, so after a crash each would replay another part of the log, and changed code would make their states differ.
+ * Gives all replicas of an in-process cluster the newest snapshot that any of them has. Replicas take snapshots at
+ * different slots, so after a crash they would replay different parts of the log. If the state machine's code has
+ * changed meanwhile, they would then reach different states.
  */
 import { copyFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

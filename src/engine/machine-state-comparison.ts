@@ -1,11 +1,12 @@
 /**
- * Detects diverging replicas of a machine whose state is a plain JavaScript value, by comparing the hashes of that
- * state that the replicas compute at the same slots (replica/apply/state-scanner).
+ * Detects diverging replicas of a machine whose state is a plain JavaScript value. The replicas hash their states at
+ * the same slots (replica/apply/state-scanner), and this module compares the hashes.
  *
  *   worker ─▶ hash at a watermark ─▶ stored here and sent to the other nodes ─▶ two hashes differ ─▶ report
  *
- * A replica that differs from a majority is stopped if the machine declares a version. Otherwise the difference is only
- * reported, because the machine may predate state comparison, or its code may be being replaced without a version.
+ * If the machine declares a version, a replica whose hash differs from the majority's is stopped. Without a version the
+ * difference is only reported, because the machine may have been written before Synod compared states, or the operator
+ * may be deploying new code node by node.
  */
 
 export interface ComparisonPorts {
@@ -34,7 +35,10 @@ export class StateComparison {
   readonly #ports: ComparisonPorts;
   readonly #version: number;
   readonly #readsNotes: (nodeId: number) => boolean;
-  /** Hashes by shard, watermark and node id. */
+  /**
+   * The hashes of the replicas' machine states, keyed by shard, then by the log position at which the hash was
+   * computed, then by node id.
+   */
   readonly #hashes = new Map<number, Map<number, Map<number, number>>>();
   /** The shards whose divergence was reported. */
   readonly #reported = new Set<number>();

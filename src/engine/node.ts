@@ -40,12 +40,15 @@ export interface NodeParts extends EngineParts {
    * members take part (rule I24).
    */
   isUnverified(): boolean;
-  /** Renews and announces the generation stamp a last time, after the workers have stopped. */
+  /**
+   * Renews this node's generation stamp (by which peers detect a rolled-back disk) a last time, and sends it to the
+   * peers. It is called after the workers have stopped.
+   */
   closeStamps(): Promise<void>;
   makeMembers(host: MembersHost): MembershipChanges;
 }
 
-/** The index of this process's only replica. */
+/** A node hosts a single replica of each shard, so the index of its local replica is always 0. */
 const HERE = 0;
 
 /** One node of a cluster, as returned by `openNode`. */
@@ -217,7 +220,10 @@ export class Node extends Engine {
     return describeLostMajority(this.#memberView()) ?? super.timeoutCause(shard);
   }
 
-  /** The links to the other current members. Remaining links to removed nodes are omitted. */
+  /**
+   * The status of this node's links to the other current members. A link to a removed node is not listed, even if it is
+   * still open.
+   */
   get links(): LinkStatus[] {
     const { members } = this.#members;
     return describeLinks(this.topology, this.#linkStatus).filter(({ node }) => members.some(({ id }) => id === node));
@@ -355,8 +361,8 @@ export class Node extends Engine {
   }
 
   /**
-   * If a link goes down, the peer is suspected at once, so that its groups elect a new leader without waiting for a
-   * timeout.
+   * Reports that a link to a peer went up or down. If it went down, the workers are told to treat the peer as failed,
+   * so that the groups it led elect new leaders without waiting for the election timeout.
    */
   #onLink({ memberIndex, isUp, transport, reason }: Extract<TransportMessage, { kind: 'link' }>): void {
     const change = { node: this.topology.nodeIds[memberIndex] ?? 0, isUp, transport, reason };

@@ -18,8 +18,8 @@ import { logsOfWorker, routingOf } from './workers/topology.ts';
 import type { WorkerDataFactory } from './workers/worker-data.ts';
 
 /**
- * Builds the engine's parts. On close, `release` receives the end positions of each replica's WALs and unlocks the
- * directory.
+ * Builds the `EngineParts` from which a cluster or node creates its workers. When the engine closes, it calls `release`
+ * with the end positions of each replica's WALs; that callback must unlock the data directory.
  */
 export function openWorkers(factory: WorkerDataFactory, release: (ends: number[][]) => void): EngineParts {
   const { config, topology, directories, memory, leading } = factory;
@@ -52,7 +52,8 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
     images: (replica, group) => openSnapshotReader(factory, replica, group),
     release: async () => {
       leading.end();
-      // A snapshot must not be renamed in a directory that another process may already have opened.
+      // Finish the pending snapshot files before unlocking the data directory. Otherwise a file could be renamed after
+      // another process has opened the directory.
       await publisher.close();
       release(memory.logEnds());
     },
@@ -62,12 +63,12 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
         {
           entry: moduleUrl('workers/group-worker'),
           startupData: (replica, worker) => factory.of(replica, worker, (place, group) => engine.lanesOf(place, group)),
-          // The whole process must use one kind of waker, because a native wake-up does not end an `Atomics.wait`, or
-          // vice versa.
+          // All threads must use the same mechanism to sleep and to wake each other, either the addon's or `Atomics`. A
+          // wake-up through one mechanism does not end a sleep in the other.
           wakerOf: (block) => (binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block)),
           startTimeoutMs: config.startTimeoutMs,
-          // A dead worker's pending WAL writes still read its memory. Closing its logs waits for those writes, before
-          // the memory is reused (rule S22).
+          // WAL writes that a dead worker had submitted may still be reading its buffers. Closing its WALs waits for
+          // those writes, so that the restarted worker can safely reuse the buffers (rule S22).
           closeLog: (replica, worker) => {
             for (const log of logsOfWorker(worker, topology.logs, topology.workers)) {
               const path = directories.logDirectory(replica, log);

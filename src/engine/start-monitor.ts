@@ -48,7 +48,7 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
       return Math.max(0, at);
     },
   };
-  // Prometheus scrapes the monitor, so it must also export the client endpoint's metrics.
+  // The monitor's server also exports the metrics of the client endpoint, because Prometheus scrapes only the monitor.
   const ownMetrics = node.clientUrl === undefined ? undefined : () => node.clientMetrics();
   await watch(node, config.monitorListen, source, { ownMetrics });
 }
@@ -79,21 +79,28 @@ function startStatusExchange(
   return exchange;
 }
 
-/** Returns the monitor's port for peers, or 0 if it listens on loopback and the peers are on other machines. */
+/**
+ * Returns the port of this node's monitor, which is advertised to the other nodes. Returns 0 if there is no monitor, or
+ * if it listens only on loopback while this node's member address `host` is not a loopback address.
+ */
 function portFor(host: string, url: string | undefined): number {
   if (url === undefined) return 0;
   const { hostname, port } = new URL(url);
   return isLoopback(hostname.replace(/^\[(.*)\]$/, '$1')) && !isLoopback(host) ? 0 : Number(port);
 }
 
-/** Opens a monitor that closes with the handle. */
+/**
+ * Registers health metrics for the cluster or node, and starts the monitor's HTTP server unless `listen` is 'off'. The
+ * server closes when the cluster or node closes.
+ */
 export async function watch(
   handle: Cluster | Node,
   listen: Address | 'off',
   source: MonitorSource,
   more: Pick<MonitorServerOptions, 'obey' | 'ownMetrics'> = {},
 ): Promise<void> {
-  // Without a server, the health is assessed only when a registry is scraped.
+  // If no monitor server runs, nothing assesses health periodically. This monitor then assesses it on demand, whenever
+  // the application's metrics registry is scraped.
   const onDemand = new Monitor(source);
   healthSamples.set(handle, () => [
     ...overviewSamples(handle.monitor?.overview ?? onDemand.look(Date.now())),
@@ -106,7 +113,7 @@ export async function watch(
     handle.on(event, () => server.scheduleEarlyUpdate());
 }
 
-/** Reads the refusal counters from the Prometheus text of the client endpoint. */
+/** Extracts the counters of rejected client requests from the client endpoint's Prometheus text. */
 function refusalSamples(text: string): Sample[] {
   const lines = text.matchAll(/^(synod_endpoint_refusals_total)\{reason="(\w+)"\} (\d+)$/gm);
   return Array.from(lines, ([, name, reason, value]) => ({ name, labels: { reason }, value: Number(value) }));

@@ -132,9 +132,9 @@ function describeSnapshot(status: StatusReader): SnapshotStatus {
 }
 
 /**
- * Builds a worker's entry in `status()`. `logs` has one status reader for each of the worker's WALs; the figures of WAL
- * n are stored in the status of group n. The state and the fsync time are the worst of all WALs, and counters are
- * summed.
+ * Builds a worker's entry in `status()`. `logs` has one status reader for each of the worker's WALs (the statistics of
+ * WAL n are stored in the status of group n). The entry shows the worst health and the longest fsync time among these
+ * WALs, and the sums of their counters.
  */
 function describeWorker(slot: WorkerSlot, logs: readonly StatusReader[]): WorkerStatus {
   const sum = (figure: (status: StatusReader) => number): number =>

@@ -80,7 +80,8 @@ function detectInSnapshot(folder: string): Detected {
     const isKv = head[1] === 0 && head[2] === 0 && head[3] === 0 && KV_HEAD_BYTES[head[0]] === head.length;
     return isKv ? 'kv' : 'unknown';
   } catch {
-    // The snapshot is damaged. Recovery reports that error later, when the directory is opened.
+    // A damaged snapshot reveals no machine. The damage itself is reported later, when the directory is opened and
+    // recovered.
     return 'unknown';
   } finally {
     source.close();
@@ -109,8 +110,8 @@ function* classifyCommands(segment: string): Generator<Detected> {
       const hasKey = op >= 1 && op <= 6 && keyLength > 0 && keyLength <= KEY_BYTES_MAX && length >= 8 + keyLength;
       const isKv = hasKey || ((first === 7 || first === 10) && length >= 16);
       const payload = at + COMMAND_HEADER_BYTES;
-      // A plain kv upgrade command proves that the machine is kv. If kv ran as the sidecar of a user machine, the
-      // command would start with the sidecar's prefix.
+      // An upgrade command without a prefix proves that kv is the directory's only state machine. If kv ran alongside a
+      // user machine (as its sidecar), every kv command would start with a prefix.
       if (op === KV_UPGRADE && isUpgrade(new Uint8Array(words.buffer).subarray(payload, payload + length))) yield 'kv';
       else yield isKv ? 'kv-like' : op === KEYED ? 'keyed' : 'user';
     }

@@ -40,8 +40,8 @@ export interface RecoverOptions {
    */
   others?: readonly string[] | undefined;
   /**
-   * The new cluster issues kv revisions above this number. By default they start at the current time in microseconds,
-   * so this option is needed only if the stored revisions are higher than that.
+   * The new cluster issues kv revisions above this number. By default, new revisions start at the current time in
+   * microseconds, so this option is needed only if existing revisions already exceed that time.
    */
   minRevision?: number | undefined;
   onProgress?(progress: BackupProgress): void;
@@ -117,7 +117,8 @@ async function begin(
   const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
   try {
     for (const { shard, held, from } of shards) {
-      // Even a shard that is empty on this member may have issued revisions, so it also gets a snapshot.
+      // Every shard gets a snapshot, even if this member's log of the shard is empty. The old cluster may have issued
+      // revisions in that shard, and the snapshot makes new revisions start above those.
       const end = Math.max(1, held) as Slot;
       const steps = (replicas.find(({ home: dataDir }) => dataDir.nodeId === from) ?? member).replay(shard, end);
       let step = steps.next();
@@ -144,8 +145,8 @@ async function begin(
 }
 
 /**
- * Rejects the recovery if a majority, including this node, is alive. No data is lost then, and the node only needs to
- * be started.
+ * Rejects the forced recovery if this node and the voters that still answer form a majority. In that case the cluster
+ * has lost no data, and this node only needs to be started normally.
  */
 async function refuseQuorum(dataDir: OfflineDirectory, addresses: Readonly<Record<string, string>>): Promise<void> {
   const { nodeId, voterIds } = dataDir;

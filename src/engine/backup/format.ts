@@ -24,7 +24,7 @@ export interface BackupHead {
   synod: 'backup';
   format: number;
   id: number;
-  /** The id of the cluster that was backed up, which its snapshots also contain. */
+  /** The id of the cluster that was backed up. Each snapshot in the backup carries the same id. */
   clusterId: number;
   shards: number;
   /** True if a key's hash tag selects its shard. */
@@ -60,7 +60,10 @@ export function lineOf(content: BackupHead | BackupPart | BackupEnd): Uint8Array
   return Buffer.concat([Buffer.from(before), text, Buffer.from(` ${checksumOf(text)}\n`)]);
 }
 
-/** Parses a line without its newlines. Returns undefined if its checksum is missing or wrong. */
+/**
+ * Parses one JSON line of a backup, given without its newlines. Returns undefined if the line's checksum is missing or
+ * wrong.
+ */
 export function contentOf<T>(line: Uint8Array): T | undefined {
   const end = line.length - CRC_DIGITS - 1;
   if (end <= 0) return undefined;

@@ -23,7 +23,10 @@ const BARRIER_QUERY = new Uint8Array(8);
 export interface LiveBackupPort {
   clusterId: number;
   machine: Parameters<typeof machineInHead>[0];
-  /** The mapping of keys to shards at startup. A new node may still be negotiating whether hash tags apply. */
+  /**
+   * The mapping of keys to shards at startup. It may be provisional, because a new node still has to agree with its
+   * peers on whether a key's hash tag selects the shard.
+   */
   initialRouting: Routing;
   routing: Routing | Promise<Routing>;
   images(replica: number, shard: GroupId): SnapshotReader;
@@ -65,15 +68,17 @@ export async function awaitApplied(port: BarrierPort, shard: GroupId, key: strin
   await port.read(key, BARRIER_QUERY, options).catch(ignoreMachineError);
   const failure = port.failureOf(shard);
   if (failure !== undefined) throw failure;
-  // A shard with an empty log cannot take a snapshot, but the backup needs one because the shard may issue revisions
-  // later. Opening a session writes a first log entry.
+  // A shard with an empty log cannot take a snapshot, so open a session to write a first log entry. The backup needs a
+  // snapshot of every shard, because a restore uses it to start revisions above any that the old cluster may issue
+  // later.
   if (applied() === 0) (await port.session({ key, ...options })).close();
   return Math.max(1, applied()) as Slot;
 }
 
 /**
- * Ignores an error with which the state machine rejects the dummy query. The read has then still waited for all earlier
- * writes, which is its only purpose.
+ * Ignores the error if the state machine rejected the dummy query, and rethrows other errors. The query is a
+ * linearizable read that is sent only to wait for earlier writes, and that wait is complete even if the machine rejects
+ * the query.
  */
 function ignoreMachineError(error: unknown): void {
   const passedBarrier = ['ERR_SYNOD_MACHINE_FAILED', 'ERR_SYNOD_PAYLOAD_TOO_LARGE'];
@@ -88,7 +93,7 @@ async function openImage(port: LiveBackupPort, shard: GroupId, from: Slot): Prom
   return undefined;
 }
 
-/** The number of failed snapshots of each replica. */
+/** Returns how many snapshots of the shard have failed so far, for each replica in this process. */
 function snapshotFailures(port: LiveBackupPort, shard: GroupId): number[] {
   return port.statusesOf(shard).map((status) => status.snapshot(SNAPSHOT_FAILURES));
 }

@@ -62,7 +62,10 @@ export class NewDirectory {
     mkdirSync(this.#stage);
   }
 
-  /** Writes the snapshot of a shard, one chunk per step. It is durable after the last step. */
+  /**
+   * Writes the snapshot of a shard to the staging folder, yielding after each chunk. The file is durable once the
+   * generator has finished.
+   */
   add(group: GroupId, watermark: Slot, chunks: Iterable<Uint8Array>): Generator<void> {
     const name = { clusterId: this.#clusterId, group, watermark };
     return writeSnapshotFile(this.#stage, name, this.#crc, chunks, (bytes) => {
@@ -88,7 +91,10 @@ export class NewDirectory {
   }
 }
 
-/** Writes a snapshot into a new `group-<g>` folder of `stage`, one chunk per step, and syncs the file and the folder. */
+/**
+ * Writes a snapshot file into a new `group-<g>` folder inside the staging folder `stage`, yielding after each chunk. At
+ * the end it fsyncs the file and the folder.
+ */
 export function* writeSnapshotFile(
   stage: string,
   name: SnapshotName,
@@ -152,10 +158,12 @@ export function takeBackMove(directory: string): void {
 }
 
 /**
- * Rewrites a shard's serialized state for a new cluster. The result has the same machine state and log time, has no
- * sessions, and issues new revisions from `leastRevision` on. Sessions are dropped because a client of the old cluster
- * may have seen replies to commands that this state lacks, and would otherwise continue as if nothing were missing.
- * `chunks` come from an Applier, and `machine` is the machine name in a backup's first line.
+ * Rewrites a shard's serialized state (its image) for a new cluster. The result keeps the machine's state and the
+ * shard's replicated clock, has no sessions, and issues new revisions from `leastRevision` on.
+ *
+ * Sessions are dropped because a client of the old cluster may have seen replies to commands that this state lacks, and
+ * would otherwise continue as if nothing were missing. `machine` is the name of the built-in state machine, or '' for a
+ * user machine.
  */
 export function* rewriteImageForRestore(
   chunks: Iterator<Uint8Array>,

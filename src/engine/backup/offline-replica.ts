@@ -130,9 +130,10 @@ export class OfflineReplica {
   #recordsOf(groupId: GroupId, log: FileSegmentReader): ShardRecords {
     const { nodeId, memberIds } = this.home;
     const place = memberIds.indexOf(nodeId);
-    // A node that joined after the cluster was created has no member index in the first epoch.
+    // A node that joined after the cluster was created is not among the founding members, so it starts with a
+    // placeholder configuration for the first epoch.
     const configuration = place < 0 ? Configuration.unknown(1, 0, nodeId) : new Configuration(1, memberIds, place);
-    // Nothing is ever sent, so all shards share one outbox.
+    // An offline replica never sends a message, so all shards can share one buffer for outgoing messages.
     const state = new ReplicaState(
       configuration,
       UNUSED_TUNING,
@@ -191,7 +192,8 @@ export class OfflineReplica {
   }
 
   /**
-   * Loads a snapshot into `applier`. Returns false if the snapshot is damaged, so that the caller can try an older one.
+   * Loads a snapshot into `applier`. Returns false if the snapshot is damaged, so that the caller can try an older
+   * snapshot.
    */
   *#restore(applier: Applier, group: GroupId, watermark: Slot): Generator<void, boolean> {
     const source = openSnapshotFile(join(this.#snapshots(group), snapshotFileName(watermark)));

@@ -14,12 +14,18 @@ import { type BackupProgress, type BackupSource, takeBackup } from './take.ts';
 export interface StoppedBackupOptions {
   /** Overrides the state machine that the directory records. */
   machine?: string | undefined;
-  /** The slot before which to stop, by shard. Other shards are replayed to their end. */
+  /**
+   * Maps a shard to the slot at which its replay stops; that slot is not applied. Shards that are not listed are
+   * replayed to the end of their log.
+   */
   until?: ReadonlyMap<number, Slot>;
   onProgress?(progress: BackupProgress): void;
 }
 
-/** Throws ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG, ERR_SYNOD_LOG_DAMAGED. */
+/**
+ * Yields the bytes of a backup of the stopped node whose data directory is `path`. Throws ERR_SYNOD_DIRECTORY_MISMATCH,
+ * ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG or ERR_SYNOD_LOG_DAMAGED.
+ */
 export async function* backupStopped(path: string, options: StoppedBackupOptions = {}): AsyncGenerator<Uint8Array> {
   const dataDir = lockOfflineDirectory(path);
   try {

@@ -31,11 +31,14 @@ export class BackupReader {
   readonly #buffer = new Uint8Array(BUFFER_BYTES);
   #from = 0;
   #end = 0;
-  /** The number of bytes consumed. */
+  /** The number of bytes of the backup that have been consumed so far. */
   #position = 0;
   #nextShard = 0;
 
-  /** `path` is '-' for standard input. Throws ERR_SYNOD_BACKUP or ERR_SYNOD_DIRECTORY. */
+  /**
+   * Opens the backup at `path`, or standard input if `path` is '-'. Throws ERR_SYNOD_BACKUP if it is not a valid
+   * backup, or ERR_SYNOD_DIRECTORY if the file cannot be opened.
+   */
   constructor(path: string) {
     this.#name = path === '-' ? 'standard input' : path;
     this.#file = path === '-' ? STANDARD_INPUT : openFile(path);

@@ -35,11 +35,14 @@ export interface RestoreOptions {
   /** The `machineOptions` setting of the user machine that wrote the backup. */
   machineOptions?: object | undefined;
   /**
-   * The new cluster issues kv revisions above this number. By default they start at the current time in microseconds,
-   * so this option is needed only if the stored revisions are higher than that.
+   * The new cluster issues kv revisions above this number. By default, new revisions start at the current time in
+   * microseconds, so this option is needed only if existing revisions already exceed that time.
    */
   minRevision?: number | undefined;
-  /** Called every few milliseconds. When the shard count changes, it counts the old shards and then the new ones. */
+  /**
+   * Reports the progress of the restore every few milliseconds. If the shard count changes, the progress counts first
+   * the old shards as they are read, and then the new shards as they are written.
+   */
   onProgress?(progress: BackupProgress): void;
 }
 
@@ -170,7 +173,9 @@ function* rewritePartForRestore(
   yield* rewriteImageForRestore(chunks, machine, leastRevision);
 }
 
-/** True for the errors that a damaged backup causes. Other errors already name their cause. */
+/**
+ * True if `error` is of a kind that a damaged backup causes, so that the caller should report the backup as damaged.
+ */
 function isDamage(error: unknown): boolean {
   return (
     error instanceof SynodError &&

@@ -10,7 +10,7 @@ import { mintId } from '../../storage/datadir/files.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
 import { BACKUP_FORMAT, type BackupHead, lineOf } from './format.ts';
 
-/** The number of shards whose read barriers run concurrently. */
+/** The number of shards for which a backup waits at the same time until they have applied all acknowledged writes. */
 const SETTLED_AT_ONCE = 16;
 const POLL_MS = 10;
 /** A snapshot request is repeated at this interval, because the request is lost if the worker restarts. */
@@ -19,8 +19,8 @@ const ASK_MS = 5000;
 /** The cluster, node or stopped directory from which a backup is taken. */
 export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'shards' | 'machine'> {
   /**
-   * True if a key's hash tag selects its shard. At a new node this is a promise, which resolves no later than the first
-   * reply from a shard.
+   * True if a key's hash tag selects its shard. A new node that has not yet agreed on this with its peers supplies a
+   * promise, which resolves before any shard answers a call.
    */
   routesByTag: boolean | Promise<boolean>;
   /** Waits until every acknowledged command is applied locally. Resolves with the next slot, which is at least 1. */
@@ -28,7 +28,10 @@ export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'shards' | 
   /** Asks every local replica of the shard to take a snapshot. */
   requestSnapshot(shard: number): void;
   image(shard: number, from: Slot): Promise<OpenImage | undefined>;
-  /** Returns the error that prevents a snapshot, or undefined if one may still appear. */
+  /**
+   * Returns the error that prevents the shard from taking a snapshot, or undefined if it is still worth waiting for the
+   * snapshot.
+   */
   failure(shard: number): SynodError | undefined;
 }
 

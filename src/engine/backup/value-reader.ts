@@ -27,7 +27,8 @@ export class ValueReader {
   }
 
   /**
-   * Loads the value of the record at `position`, and returns the size of its commands. Throws ERR_SYNOD_LOG_DAMAGED.
+   * Loads the Paxos value of the WAL record at `position` into `bytes`, and returns the size in bytes of the commands
+   * in that value. Throws ERR_SYNOD_LOG_DAMAGED if a checksum is wrong.
    */
   load(log: SegmentReader, position: LogPosition): number {
     const offset = position % LOG_SEGMENT_BYTES;

@@ -1,6 +1,6 @@
 /**
- * A call with an `AbortSignal`. All calls that share a signal share one listener, because `addEventListener` takes time
- * in proportion to the listeners that the signal has and warns above ten.
+ * Cancels calls through an `AbortSignal`. All calls with the same signal share one listener, because `addEventListener`
+ * gets slower with each listener on a signal, and prints a warning if there are more than ten.
  */
 import type { Receiver } from '../../api/calls.ts';
 
@@ -28,8 +28,8 @@ function subscribe(signal: AbortSignal): Subscription {
  */
 export class AbortableCall implements Receiver<unknown> {
   /**
-   * Called when the signal is aborted, and must fail the call. The callback chooses the error, which depends on whether
-   * the command has already been sent to a worker.
+   * Called when the signal is aborted. The callback must fail the call with an error of its choice, because the right
+   * error depends on whether the command has already been sent to a worker.
    */
   readonly onAbort: (call: AbortableCall) => void;
   readonly #receiver: Receiver<unknown>;
@@ -54,7 +54,7 @@ export class AbortableCall implements Receiver<unknown> {
     if (this.#unsubscribe()) this.#receiver.fail(this.#context, error);
   }
 
-  /** Returns false if the call has already settled. */
+  /** Stops listening for an abort of this call. Returns false if the call has already settled. */
   #unsubscribe(): boolean {
     const { calls, listener } = this.#subscription;
     if (!calls.delete(this)) return false;

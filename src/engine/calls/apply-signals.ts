@@ -1,7 +1,7 @@
 /**
- * Wakes key watches when a replica in this process has applied new slots of a shard. A waiter sets the WATCHED word in
- * the shared-memory status of each replica and waits on that word; the worker clears the word and notifies the waiter.
- * A shard without a waiter costs its worker one memory load per batch, and an idle shard costs nothing.
+ * Wakes the clients that watch keys when a replica in this process has applied new slots of a shard. A waiter sets the
+ * WATCHED flag in each replica's shared-memory status and sleeps on that flag. After applying slots, the worker clears
+ * the flag and wakes the waiter. If nothing waits, the worker pays only one memory load per batch of commands.
  */
 import { STATUS_CHANGE_WORD, STATUS_WATCHED_WORD } from '../../platform/memory/layout.ts';
 
@@ -43,8 +43,8 @@ export class ApplySignals {
       waiters.add(wake);
       signal.addEventListener('abort', wake);
       for (const replica of replicas) this.#arm(replica, waiters);
-      // The change counter is read after the WATCHED words are set. Therefore either this thread sees a concurrent
-      // change, or the worker sees the word and notifies this thread.
+      // The change counter is read only after the WATCHED flags have been set, so that no wake-up is lost: either this
+      // thread sees a concurrent change in the counter, or the worker sees the flag and wakes this thread.
       if (signal.aborted || this.mark(shard) !== mark) wake();
     });
   }
@@ -60,8 +60,8 @@ export class ApplySignals {
   }
 
   /**
-   * Wakes the shard's waiters although no slot was applied. It is called when the shard's reads move to another replica
-   * or start to fail.
+   * Wakes everything that waits for changes in the shard, although no slot was applied. Call it when another replica
+   * takes over the shard's reads, or when those reads start to fail.
    */
   interrupt(shard: number): void {
     const signal = this.#shards.get(shard);

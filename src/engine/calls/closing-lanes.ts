@@ -7,7 +7,10 @@
  */
 import type { LaneClient, OnCompleted } from './lane-client.ts';
 
-/** If a session has not ended within this time, its lane is removed anyway and the session is left to expire. */
+/**
+ * If the session of a closed lane (a caller's channel to a shard) has not ended within this time, the lane is removed
+ * anyway and the session is left to expire.
+ */
 const END_TIMEOUT_MS = 2000;
 const POLL_LIMIT = 4096;
 
@@ -29,10 +32,13 @@ export class ClosingLanes {
     return this.#endings.length;
   }
 
-  /** Starts to end the lane's session. Replies to commands that are still in flight are discarded. */
+  /**
+   * Starts to end the session of `lane`, a channel to a shard that its caller has closed. Replies to commands that are
+   * still in flight are discarded.
+   */
   add(lane: LaneClient): void {
-    // A lane that is still opening may already have a session in the log. That session is ended once its id has
-    // arrived.
+    // Even if the lane is still waiting for its session to open, the log may already contain that session. The session
+    // is then ended as soon as its id arrives.
     const mayHaveSession = lane.isOpen || lane.routedTo >= 0;
     if (lane.isReads || !mayHaveSession || lane.endStatus !== 0) {
       this.#remove(lane);
@@ -44,7 +50,8 @@ export class ClosingLanes {
   }
 
   /**
-   * Polls the closing lanes and removes those that are finished. Returns the number of replies and removals handled.
+   * Polls the closed lanes for replies, and removes each lane whose session has ended or whose deadline has passed.
+   * Returns the number of replies plus the number of lanes removed.
    */
   poll(): number {
     if (this.#endings.length === 0) return 0;
@@ -61,8 +68,8 @@ export class ClosingLanes {
   }
 
   /**
-   * Sends the request that ends a lane's session, and polls for the reply. An exception is swallowed, because no caller
-   * is left to receive it: that session expires later, and the other lanes continue.
+   * Sends the request that ends a lane's session, and polls for the reply. Exceptions are ignored, because the lane's
+   * caller is gone and the other lanes must still be polled; the session then expires by itself.
    */
   #pollOne(ending: Ending): number {
     try {

@@ -1,11 +1,11 @@
 /**
- * The asynchronous loop that delivers replies on an application thread. It also updates which replica serves each
- * shard. When idle, it sleeps on the client doorbell, a shared-memory word through which workers wake it. That sleep
- * does not keep the process alive; the running workers do.
+ * The asynchronous loop that delivers replies on an application thread, and updates which replica serves each shard.
+ * When idle, the loop sleeps on the client doorbell, a shared-memory flag through which workers wake it. The sleep does
+ * not keep the process alive; the running workers do.
  *
- * Waking from the sleep adds some 40 µs to a single write. The loop therefore polls the doorbell first, but only for a
- * sequential caller, which reacts to its last reply with exactly one new call. Polling blocks the event loop, so it is
- * never done for a call that an I/O event (such as an HTTP request) or a timer started.
+ * Waking from the sleep adds about 40 µs to a single write. The loop therefore busy-waits briefly before it sleeps, but
+ * only if the caller is sequential, meaning that it reacted to the last reply with exactly one new call. Busy-waiting
+ * blocks the event loop, so it is never done for a call that an I/O event (such as an HTTP request) or a timer started.
  */
 import { IDLE_MS } from '../../base/limits.ts';
 import type { Sleeper } from '../../platform/memory/doorbell.ts';
@@ -25,7 +25,10 @@ export class CompletionLoop {
   readonly #turn: () => number;
   readonly #isAwaited: () => boolean;
   readonly #sequential: SequentialSpin | undefined;
-  /** True if the last reply was followed at once by a single call. */
+  /**
+   * True if the application reacted to the last reply by making exactly one new call, as a loop of `await propose(…)`
+   * does.
+   */
   #isSequential = false;
   readonly #checkSequential = (): void => {
     this.#isSequential = this.#sequential?.inFlight() === 1;
@@ -36,7 +39,10 @@ export class CompletionLoop {
   #isStopped = false;
   #done: Promise<void> | undefined;
 
-  /** `isAwaited` returns whether calls are pending. It is called on every timer tick. */
+  /**
+   * The `isAwaited` callback returns true while calls wait for replies. The loop's timer calls it on every tick to
+   * choose how long to sleep.
+   */
   constructor(sleeper: Sleeper, turn: () => number, isAwaited = (): boolean => true, sequential?: SequentialSpin) {
     this.#sequential = sequential;
     this.#sleeper = sleeper;
@@ -49,12 +55,18 @@ export class CompletionLoop {
     this.#done = this.#run().finally(() => clearInterval(this.#timer));
   }
 
-  /** Switches to the short timer interval, because a new call has a deadline. */
+  /**
+   * Shortens the loop's sleep from the idle interval to `SLEEP_MS`, so that the timeout of a new call is noticed
+   * promptly.
+   */
   useShortInterval(): void {
     if (this.#sleepMs === IDLE_MS) this.#pace(SLEEP_MS);
   }
 
-  /** All sleeps share one interval timer. A timer per sleep would add over 5 % to the latency of a single command. */
+  /**
+   * Sets the period of the interval timer that ends the loop's sleeps. One timer serves all sleeps, because creating a
+   * timer per sleep would add over 5 % to the latency of a single command.
+   */
   #pace(sleepMs: number): void {
     if (sleepMs === this.#sleepMs) return;
     this.#sleepMs = sleepMs;
@@ -65,7 +77,10 @@ export class CompletionLoop {
     }, sleepMs).unref();
   }
 
-  /** Resolves after the next wake-up, at the latest after SLEEP_MS, and immediately if the loop has stopped. */
+  /**
+   * Resolves the next time the loop wakes up to deliver replies, which is within `SLEEP_MS`. Resolves immediately if
+   * the loop has stopped.
+   */
   nextWake(): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
     this.useShortInterval();

@@ -22,9 +22,9 @@ export function unknown(what: string): SynodError {
 }
 
 /**
- * The error for commands that were sent to a worker but not yet answered when their shard failed in this process. Other
- * replicas may still choose these commands, so the error must not be retryable, or the HTTP client would send them
- * again.
+ * Returns the error for commands that were sent to a worker but not yet answered when their shard failed in this
+ * process. Other replicas may still choose these commands. The error is therefore not retryable, because the HTTP
+ * client would otherwise send the commands a second time.
  */
 export function publishedBefore(failure: SynodError): SynodError {
   if (!failure.retryable) return failure;
@@ -58,7 +58,10 @@ export function expired(): SynodError {
   );
 }
 
-/** Converts a reply whose status is not REPLY_OK to an error. A failed query includes the machine's message. */
+/**
+ * Converts a reply whose status is not REPLY_OK to an error. If a query threw, the error includes the message from the
+ * state machine.
+ */
 export function replyError(
   status: number,
   isRead: boolean,

@@ -1,6 +1,7 @@
 /**
- * The calls, lanes and sessions of one thread. This is the base class of the handle in the thread that opened the
- * engine (engine.ts) and of the handles in other threads (thread-handle.ts).
+ * The base class of every handle through which an application thread proposes commands and runs queries. It is extended
+ * for the thread that opened the engine (engine.ts) and for other threads (thread-handle.ts). Calls travel through
+ * lanes, which are shared-memory channels between this thread and a shard.
  *
  *   propose, read ─▶ Proposals ─▶ lane ─▶ worker (chosen by the router) ─▶ completion ring ─▶ receiver
  */
@@ -37,7 +38,10 @@ import { parseToken, Session, type SessionHost, sessionToken } from './session.t
 import { CallTracer } from './tracing.ts';
 import { laneKindOf, resolveTimeout, validatePayload } from './validate.ts';
 
-/** How long `close` waits for the log to end the sessions. Sessions that remain expire later. */
+/**
+ * How long `close` waits for the shards to apply the commands that end this handle's sessions. A session that has not
+ * ended by then expires later.
+ */
 const ENDING_MS = 500;
 /**
  * A calling thread busy-waits this many times as long as a worker does, because it waits for a whole write, whereas a
@@ -54,42 +58,48 @@ export interface HandleParts {
   /** The shared memory through which workers wake this thread when they have replies for it. */
   clientDoorbell: SharedArrayBuffer;
   /**
-   * Holds a counter that workers increment when they change `status`. If it is absent, every poll reads all of
-   * `status`.
+   * Shared memory with a counter that workers increment whenever they change a replica's status. Without this counter,
+   * every poll must read the status of all groups.
    */
   changeCounter?: SharedArrayBuffer | undefined;
   /**
-   * The last lane id and the number of open lanes per group, shared by the handles of all threads. The first handle
-   * allocates this memory.
+   * Shared memory with the last id given to a lane (a caller's channel to a shard) and the number of open lanes per
+   * group. The first handle allocates this memory, and the handles of other threads reuse it.
    */
   laneCounts?: SharedArrayBuffer;
 }
 
-/** A worker as a handle sees it. */
+/** The state of a worker thread that a handle needs in order to route calls to the worker and to wake it. */
 export interface WorkerView {
   readonly isUp: boolean;
   readonly epoch: number;
   readonly doorbell: Doorbell;
-  /** The worker's shared control block. */
+  /** The worker's shared-memory control block, viewed as 32-bit integers. */
   readonly words: Int32Array;
 }
 
-/** The type parameter is unused. It remains because programs written for the first release pass one. */
+/**
+ * The type parameter `_Router` is unused. It is kept so that code written for Synod's first release, which passes a
+ * type argument, still compiles.
+ */
 export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvents> implements LaneHost, SessionHost {
   protected readonly topology: Topology;
   protected readonly router: Router;
   protected readonly lanes: LaneRegistry;
   protected readonly pump: CompletionLoop;
-  /** @internal Wakes the watches of this handle. */
+  /** @internal Wakes this handle's key watches when a shard has applied new commands. */
   readonly applySignals: ApplySignals;
   readonly #config: EngineConfig;
   readonly #routing: Routing;
-  /** Indexed by the kind of lane, then by group. */
+  /**
+   * The pending calls of each lane (shared-memory channel to a shard), indexed by the lane's kind (writes, or reads of
+   * one consistency) and then by group.
+   */
   readonly #tables: readonly (Proposals | undefined)[][] = Array.from({ length: LANE_READS_STALE + 1 }, () => []);
   readonly #active = new Set<Proposals>();
   /**
-   * The open lanes that have been used recently. Only these are polled for replies, because there may be thousands of
-   * idle ones.
+   * The lanes (shared-memory channels to shards) that have been used recently. Only these lanes are polled for replies,
+   * because there may be thousands of idle lanes.
    */
   readonly #polled = new Set<Proposals>();
   readonly #calls: CallTracer;
@@ -140,7 +150,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   #sequentialSpin(doorbell: SharedArrayBuffer): SequentialSpin | undefined {
     const { binding } = loadNative(this.#config.spinUs === 0 ? 'off' : this.#config.native);
     if (binding === undefined) return undefined;
-    // The addon may use the doorbell's memory safely, because the completion loop's `Sleeper` holds a reference to it.
+    // The addon keeps a pointer to the doorbell's shared memory. That memory cannot be garbage collected meanwhile,
+    // because the completion loop's `Sleeper` holds a reference to it.
     const id = binding.attach(new Uint8Array(doorbell), true);
     const spinner = new Spinner(binding, id, CALLER_SPIN_FACTOR * this.#config.spinUs);
     return { inFlight: () => this.inFlight, spin: () => spinner.spin(0, DOORBELL_ASLEEP) };
@@ -148,7 +159,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   protected abstract slot(replica: number, group: GroupId): WorkerView;
 
-  /** Announces a new lane to the workers. If `isKept`, its session outlives this handle. */
+  /**
+   * Tells the workers about a new lane (a shared-memory channel to a shard). `isKept` is true if the lane's session
+   * must stay open after this handle closes.
+   */
   protected abstract announceLane(lane: LaneClient, isKept: boolean): void;
 
   protected abstract withdrawLane(laneId: number, group: GroupId): void;
@@ -192,10 +206,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   /**
-   * Like `propose`, but never waits for capacity.
+   * Like `propose`, but does not wait if the lane (the channel to the key's shard) cannot take the command now.
    *
-   * @returns A promise of the reply, or undefined if the lane is full or its session is still opening. The command has
-   * then not been sent.
+   * @returns A promise of the reply, or undefined if the lane is full or its session is still opening. In that case the
+   * command has not been sent.
    */
   tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined {
     const proposals = this.#proposalsOf(LANE_WRITES, key, command);
@@ -220,12 +234,12 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return callQuery(this, key, query, BYTES_RECEIVER, options);
   }
 
-  /** @internal `propose` without a promise; see `Sender`. */
+  /** @internal Like `propose`, but passes the outcome to `receiver` instead of creating a promise; see `Sender`. */
   sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void {
     this.#send(LANE_WRITES, key, command, receiver, context, options);
   }
 
-  /** @internal `read` without a promise; see `Sender`. */
+  /** @internal Like `read`, but passes the outcome to `receiver` instead of creating a promise; see `Sender`. */
   sendQuery<C>(key: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void {
     let kind: number;
     try {
@@ -276,7 +290,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return undefined;
   }
 
-  /** Watches keys for changes. This is `kv(cluster).watch(…)`, with values as strings. */
+  /** Watches keys for changes. It is a shorthand for `kv(cluster).watch(…)`, and reports values as strings. */
   get watch(): Store['watch'] {
     return watchOf(this);
   }
@@ -338,7 +352,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return workerOfGroup(shard, this.topology);
   }
 
-  /** Returns the lane for a call on `key`, or the error that rejects the call. */
+  /**
+   * Returns the object that sends calls of this `kind` to the shard of `key`, creating it if necessary. If the call
+   * must be rejected, returns the error instead.
+   */
   #proposalsOf(kind: number, key: string, command?: Uint8Array): Proposals | SynodError {
     if (this.#closing !== undefined) return closed();
     try {
@@ -393,7 +410,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return { duration: this.#calls.durations };
   }
 
-  /** Closes a lane and ends its session. */
+  /** Closes a lane (a shared-memory channel to a shard) and ends the lane's session. */
   closeLane(lane: LaneClient): void {
     this.lanes.end(lane);
   }
@@ -406,7 +423,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return this.router.growthRefusalOf(shard, command);
   }
 
-  /** Returns an error if a member that runs an earlier version would apply the command differently. */
+  /**
+   * Returns an error if `command` must not be proposed yet, because a member that runs an earlier version would apply
+   * it differently.
+   */
   versionRefusalOf(_command: Uint8Array): SynodError | undefined {
     return undefined;
   }
@@ -421,7 +441,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return work + this.lanes.poll();
   }
 
-  /** Stops polling idle lanes, and returns whether any lane is still polled. */
+  /**
+   * Stops polling the lanes that have no call in flight. Returns true if at least one lane still needs to be polled for
+   * replies.
+   */
   #dropIdleLanes(): boolean {
     for (const proposals of this.#polled) if (proposals.becomeIdle()) this.#polled.delete(proposals);
     return this.#polled.size > 0;
@@ -432,8 +455,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    * the restart of a worker.
    */
   protected tell<Name extends keyof EngineEvents>(event: Name, ...details: EngineEvents[Name]): void {
-    // After a leader change, a stop or a restart, another replica may serve the shard's reads, so wake the key watches
-    // to read again.
+    // Wake the key watches so that they read again. After an event such as a leader change or a worker restart, a
+    // different replica may serve the shard's reads.
     const { shard } = (details[0] ?? {}) as { shard?: number };
     if (shard === undefined) this.applySignals.interruptAll();
     else this.applySignals.interrupt(shard);

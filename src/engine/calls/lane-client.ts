@@ -1,12 +1,13 @@
 /**
- * The client side of a lane, the shared-memory channel that carries one session's commands to one group and its replies
- * back. It creates no promise per command.
+ * The client side of a lane, the shared-memory channel that carries one session's commands to one group and carries the
+ * replies back. It creates no promise per command.
  *
  *   claim ─▶ write in place ─▶ publish ─▶ … ─▶ poll: replies in request-number order, each exactly once
  *
- * Each replica returns replies in its own completion ring, in runs of consecutive request numbers. When the lane is
- * routed to a replica, that replica's worker writes a route marker to its ring. Only replies after the current marker
- * are accepted, so a request is freed only after that worker has read past it (platform/memory/lane-writer).
+ * Each replica returns replies in its own ring buffer (its completion ring), batched in records of consecutive request
+ * numbers. When a replica starts to serve the lane, its worker writes a route marker to that ring. The client accepts
+ * only the replies that follow the current marker, so it never frees a request that the serving worker has yet to read
+ * (platform/memory/lane-writer).
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -49,7 +50,10 @@ export interface Bell {
   ring(): unknown;
 }
 
-/** Indices into `#numbers`. */
+/**
+ * Indices into the `#numbers` array: the request number of the next expected reply, and the first request number in the
+ * batch of replies that is being read.
+ */
 const EXPECTED = 0;
 const FIRST = 1;
 
@@ -59,7 +63,7 @@ export class LaneClient {
   readonly lane: SharedArrayBuffer;
   readonly rings: readonly SharedArrayBuffer[];
   readonly writer: LaneWriter;
-  /** LANE_WRITES, or one of LANE_READS_*. */
+  /** What the lane carries: LANE_WRITES for commands, or a LANE_READS* constant for queries of one consistency. */
   readonly kind: number;
   readonly isReads: boolean;
   readonly payloadBytesMax: number;
@@ -67,22 +71,22 @@ export class LaneClient {
   isOpen: boolean;
   /** The last request number that was applied before the session was resumed. */
   lastApplied = 0;
-  /** The REPLY_* status with which the session ended, or 0. */
+  /** The REPLY_* status with which the lane's session ended, or 0 while the session has not ended. */
   endStatus = 0;
-  /** The replica that the lane is routed to, or -1. */
+  /** The index of the local replica that currently serves this lane's requests, or -1 if there is none. */
   routedTo: MemberIndex = -1;
   routedSerial = 0;
   readonly #consumers: RingConsumer[];
   readonly #doorbells: readonly Bell[];
   readonly #numbers = new Float64Array(2);
   /**
-   * The highest applied log position that any reply or local read has shown. Session reads must not see an older state.
-   * All lanes from one handle to one shard share this array.
+   * The highest applied log position that this handle has observed in a reply or a local read. A read with `session`
+   * consistency must not see an older state. All lanes from one handle to one shard share this one-element array.
    */
   seen = new Float64Array(1);
   /**
-   * The byte offset of the next reply in the completion record (a run of consecutive replies) that is being delivered.
-   * `#repliesLeft` is 0 if there is no such record.
+   * The byte offset of the next reply to deliver in the completion ring. Replies arrive in batches, and `#repliesLeft`
+   * counts the undelivered replies of the current batch.
    */
   #replyAt = 0;
   #repliesLeft = 0;
@@ -167,7 +171,10 @@ export class LaneClient {
     this.ring();
   }
 
-  /** `publish` without waking the worker. The caller must call `ring`. */
+  /**
+   * Makes the reserved requests visible to the worker, like `publish`, but does not wake the worker. The caller must
+   * wake it with `ring`.
+   */
   publishSilently(): void {
     if (this.kind === LANE_READS_SESSION) this.writer.setFloor(this.seen[0]);
     if (this.writer.words[LANE_STAMP_WORD] === STAMP_ASKED) this.writer.stamp(processMs());
@@ -179,7 +186,7 @@ export class LaneClient {
     this.writer.abandon();
   }
 
-  /** Wakes the worker that the lane is routed to. */
+  /** Wakes the worker that currently serves this lane, if there is one. */
   ring(): void {
     if (this.routedTo >= 0) (this.#doorbells[this.routedTo] as Bell).ring();
   }
@@ -212,7 +219,10 @@ export class LaneClient {
     this.writer.unroute();
   }
 
-  /** True if `poll` would deliver a reply. This also consumes the response that opens the session. */
+  /**
+   * Returns true if `poll` would deliver a reply. As a side effect, it processes the shard's confirmation that the
+   * session is open, if that has arrived.
+   */
   hasReply(): boolean {
     if (this.#repliesLeft > 0 || this.#nextRun()) return true;
     this.#settle();
@@ -244,8 +254,8 @@ export class LaneClient {
   }
 
   /**
-   * Advances to the next record of consecutive replies from the replica that serves the lane. Returns false if there is
-   * none.
+   * Advances to the next batch of replies from the replica that serves the lane. Returns false if no further batch has
+   * arrived.
    */
   #nextRun(): boolean {
     if (this.routedTo < 0) return false;
@@ -268,8 +278,8 @@ export class LaneClient {
   }
 
   /**
-   * Prepares the record of consecutive replies at `at` for delivery, skipping replies that were already delivered.
-   * Returns false if none remain, or if the record is the response that opens the session.
+   * Prepares to deliver the batch of replies at byte offset `at` of the completion ring, skipping replies that were
+   * delivered before. Returns false if the batch has no new reply, or only confirms that the session is open.
    */
   #takeRun(consumer: RingConsumer, at: number, high: number): boolean {
     const word = at >> 2;
@@ -318,8 +328,8 @@ export class LaneClient {
   }
 
   /**
-   * Continues the request numbers of a resumed session after `last`. Routing the lane again makes the worker read the
-   * new starting number.
+   * Makes a resumed session continue with request number `last + 1`. The lane is then assigned to its current replica
+   * again, because that makes the worker read the new starting number.
    */
   #resumeNumbering(last: number): void {
     this.lastApplied = last;
@@ -329,7 +339,8 @@ export class LaneClient {
   }
 
   /**
-   * Publishes the record that ends the session; nothing can be claimed afterwards. Returns false if the lane is full.
+   * Sends the request that ends the lane's session, after which no command can be added to the lane. Returns false if
+   * the lane has no space for that request yet.
    */
   end(): boolean {
     if (this.#isEnding || !this.isOpen || this.endStatus !== 0) return true;

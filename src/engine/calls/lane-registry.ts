@@ -1,6 +1,7 @@
 /**
- * The lanes of one handle. A lane is a request ring that the shard's worker in each local replica can read, and one
- * completion ring per local replica.
+ * Creates and tracks the lanes of one handle. A lane is a shared-memory channel to one shard. It consists of one ring
+ * buffer for requests, which the shard's worker in every local replica can read, and one ring buffer per local replica
+ * for replies.
  *
  *   make ─▶ announced to workers and router ─▶ … ─▶ end ─▶ its session ends in the log ─▶ remove
  */
@@ -22,14 +23,17 @@ import type { Router } from './router.ts';
 export interface LaneWorkers {
   /** Returns the objects that wake the workers hosting `group`, indexed by replica. */
   bellsOf(group: GroupId): readonly Bell[];
-  /** Tells the workers about a new lane. If `isKept`, the lane's session outlives this handle. */
+  /**
+   * Tells the workers about a new lane (a shared-memory channel to a shard). `isKept` is true if the lane's session
+   * must stay open after this handle closes.
+   */
   announce(lane: LaneClient, isKept: boolean): void;
   withdraw(laneId: number, group: GroupId): void;
 }
 
 /**
- * Returns the index of the word in `counts` that holds a group's number of lanes across all threads. Word 0 holds the
- * last lane id.
+ * Returns the index in the shared `counts` array at which a group's number of open lanes is stored. Index 0 is taken by
+ * the last lane id.
  */
 const countOf = (group: GroupId): number => 1 + group;
 
@@ -41,10 +45,10 @@ export class LaneRegistry {
   readonly #router: Router;
   readonly #workers: LaneWorkers;
   readonly #lanes = new Map<number, LaneClient>();
-  /** The lanes whose sessions outlive this handle. */
+  /** The lanes whose sessions stay open when this handle closes, so that they can be resumed with their tokens. */
   readonly #kept = new Set<LaneClient>();
   readonly #endings = new ClosingLanes((lane) => this.remove(lane));
-  /** The highest applied watermark that this handle has seen, by group. */
+  /** For each group, the highest applied log position that this handle has observed in a reply or a local read. */
   readonly #seen: Float64Array<ArrayBuffer>[] = [];
 
   constructor(config: EngineConfig, router: Router, workers: LaneWorkers, counts?: SharedArrayBuffer) {
@@ -61,8 +65,9 @@ export class LaneRegistry {
   }
 
   /**
-   * Creates a lane whose session outlives this handle. `nonce` identifies the session. If `attempt` equals `nonce`, the
-   * session is new; otherwise an existing session is resumed.
+   * Creates a lane whose session stays open when this handle closes. `nonce` is the random id of the session, and
+   * `attempt` is the random id of this attempt to open it. Passing the same value for both creates a new session;
+   * different values resume an existing session.
    */
   makeKept(group: GroupId, nonce: number, attempt: number): LaneClient {
     const lane = this.#make(group, LANE_WRITES, nonce, attempt, true);
@@ -107,18 +112,20 @@ export class LaneRegistry {
     Atomics.sub(this.#countWords, countOf(group), 1);
   }
 
-  /** Returns the lanes of a group for the startup data of a worker of `replica`. */
+  /**
+   * Returns the shared memory of this handle's open lanes to `group`, which a worker of `replica` needs when it starts.
+   */
   of(replica: number, group: GroupId): LaneData[] {
     return this.#router.lanesOf(group).map((lane) => lane.dataFor(replica));
   }
 
-  /** Closes a lane and ends its session. */
+  /** Closes a lane (a shared-memory channel to a shard) and ends the lane's session. */
   end(lane: LaneClient): void {
     this.#kept.delete(lane);
     this.#endings.add(lane);
   }
 
-  /** Ends every lane whose session does not outlive this handle. */
+  /** Closes all lanes and ends their sessions, except for the sessions that can be resumed with a token. */
   endAll(): void {
     for (const lane of [...this.#lanes.values()]) if (!this.#kept.has(lane)) this.end(lane);
   }
@@ -128,7 +135,10 @@ export class LaneRegistry {
     return this.#endings.count;
   }
 
-  /** Polls the lanes whose sessions are being ended. Returns the number of replies and removals handled. */
+  /**
+   * Polls the closed lanes whose sessions are still being ended. Returns the number of replies received plus the number
+   * of lanes removed.
+   */
   poll(): number {
     return this.#endings.poll();
   }

@@ -1,6 +1,7 @@
 /**
- * The public low-level interface to one shard: claim space, write the payload in place, publish, and poll for replies.
- * It creates no promise per command. A lane of commands is one session of its shard.
+ * A lane is the public low-level channel to one shard. The caller reserves space in shared memory (`claim`), writes the
+ * payload there, sends it (`publish`) and polls for replies. No promise is created per command. Each lane that carries
+ * commands has its own session in the shard.
  */
 import { SynodError } from '../../base/errors.ts';
 import { REPLY_SESSIONS_FULL } from '../../platform/memory/layout.ts';

@@ -1,4 +1,7 @@
-/** Publishes the events of all handles on one `node:diagnostics_channel`, for libraries that have no handle. */
+/**
+ * Publishes the events of every cluster and node in this thread on one `node:diagnostics_channel`, so that
+ * instrumentation libraries can observe them without a reference to the cluster or node.
+ */
 import { channel } from 'node:diagnostics_channel';
 import type { Topology } from '../workers/topology.ts';
 

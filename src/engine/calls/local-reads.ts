@@ -1,19 +1,21 @@
 /**
- * Answers single-key gets on the calling thread, from a native kv machine of this process (native/src/read_window.h).
- * If no replica is available at that instant, the get goes through the lane.
+ * Answers single-key gets on the calling thread, by reading the memory of a native kv machine in this process
+ * (native/src/read_window.h). If no replica can be read at that instant, the get is sent to a worker through the usual
+ * shared-memory channel (the lane).
  *
- * The read sees a state after a whole number of log slots, at or after both the highest position that any local replica
- * has published and the highest that this handle has seen. That is enough for `stale` and `session` reads anywhere.
- * If all replicas are in this process, it is also linearizable:
+ * A local read sees the state between two log slots. That state is at least as new as the highest applied position that
+ * any local replica has reported in shared memory, and as the highest position that this handle has seen. This is
+ * always enough for `stale` and `session` reads. If all replicas are in this process, the read is also linearizable:
  *
- * - Every reply and every answer comes from a local replica, which published its position first (W3).
- * - What was acknowledged before this process started is covered by one read through the lane, which must complete per
- *   shard and consistency before the first local one.
- * - A published slot is chosen, so a later linearizable or lease read through the lane includes it (S20, S21). A later
- *   session read includes it because a local read raises the lane's floor.
+ * - Every reply comes from a local replica, which reports its applied position before it replies (rule W3).
+ * - Writes that were acknowledged before this process started are covered too, because one read through a worker must
+ * complete, per shard and consistency, before the first local read.
+ * - A reported slot is chosen, so a later linearizable or lease read through a worker includes that slot (rules S20,
+ * S21). A later session read includes it too, because a local read raises the lowest position that session reads may
+ * see.
  *
  * At a node, a `lease` read is local while this node leads the shard, holds the lease and has applied the read index
- * (W5 in platform/memory/lane-lease). A follower has to ask the leader, which takes a round trip anyway.
+ * (rule W5 in platform/memory/lane-lease). A follower has to ask the leader, which takes a round trip anyway.
  */
 import { types } from 'node:util';
 import type { Receiver } from '../../api/calls.ts';
@@ -31,8 +33,8 @@ import { validateCallOptions } from './validate.ts';
 
 const QUERY_BYTES = KV_HEADER_BYTES + KEY_BYTES_MAX;
 /**
- * The largest answer that is read on the calling thread. Longer answers are left to the worker, because copying them
- * costs more than the switch of threads.
+ * The size in bytes of the largest answer that is read directly on the calling thread. For a larger answer the query is
+ * sent to a worker, because copying the answer on this thread would cost more than the thread switch.
  */
 const ANSWER_BYTES = 1 << 15;
 /**
@@ -50,7 +52,7 @@ export class LocalReads {
   readonly #bytes = new Uint8Array(new SharedArrayBuffer(QUERY_BYTES + ANSWER_BYTES));
   readonly #callees = new WeakMap<Proposals, Callee>();
   readonly #lease = new Float64Array(2);
-  /** The addon writes the time here, from the clock that workers use for leases. */
+  /** Receives the current time from the addon, which reads the same clock that the workers use for leader leases. */
   readonly #clock = new Float64Array(new SharedArrayBuffer(8));
   #clockId: number | undefined;
   #readsLeft = READS_PER_TURN;
@@ -76,8 +78,8 @@ export class LocalReads {
   #open(lane: Proposals): Callee {
     const { shard } = lane;
     const ids = this.#status.map((replica) => windowIdOf(replica[shard]));
-    // The native reader keeps the replicas' read windows (their views of the kv state for other threads) alive. It is
-    // therefore opened before the first read is sent to a worker.
+    // Open the native reader now, before the first read is sent to a worker. While it is open, the reader keeps alive
+    // the structures through which each replica exposes its kv state to other threads.
     const reader = this.#addon.readerOpen(this.#bytes, QUERY_BYTES, lane.lane.seen, ids);
     const needsLease = !this.#hasAllReplicas && lane.lane.kind === LANE_READS_LEASE;
     const status = new StatusReader(this.#status[0][shard]);
@@ -121,8 +123,8 @@ export class LocalReads {
 }
 
 /**
- * Returns false if the options are invalid, already aborted or leave no time. Such a call takes the normal path to the
- * worker, which handles these cases.
+ * Returns false if a read with these options must not be answered on the calling thread: the options are invalid, the
+ * signal is already aborted, or the timeout is not positive. The normal path through the worker handles those cases.
  */
 function allowsRead(options: ProposeOptions): boolean {
   return validateCallOptions(options) === undefined && options?.signal?.aborted !== true && (options?.timeout ?? 1) > 0;

@@ -1,6 +1,6 @@
 /**
- * The calls in one lane that wait for their replies, indexed by request number. A call is a receiver, its context and a
- * deadline, stored in arrays that grow with the number of calls in flight.
+ * Tracks the calls of one lane (a shared-memory channel to a shard) that wait for their replies, by request number. For
+ * each call it stores the receiver of the reply, the receiver's context and a deadline, in arrays that grow as needed.
  */
 import type { Receiver } from '../../api/calls.ts';
 
@@ -23,13 +23,16 @@ const NOOP_RECEIVER: Receiver<unknown> = { reply() {}, fail() {} };
 
 export class PendingCalls {
   #mask = INITIAL_CAPACITY - 1;
-  /** The receiver of a call is at `2 * index`, and its context follows it. */
+  /**
+   * Two array entries per pending call: the receiver of its reply at `2 * index`, and the receiver's context at `2 *
+   * index + 1`.
+   */
   #slots = new Array<unknown>(2 * INITIAL_CAPACITY).fill(undefined);
   #deadlines = new Float64Array(INITIAL_CAPACITY).fill(NEVER);
 
   /**
-   * Registers a call under its request number. `oldest` is the lowest request number that can still get a reply; its
-   * array entry stays reserved even if that call has timed out.
+   * Registers a call under its request number. `oldest` is the lowest request number whose reply has not arrived. The
+   * arrays grow to span all numbers from `oldest` on, even if the oldest call has already timed out.
    */
   add<C>(number: number, oldest: number, receiver: Receiver<C>, context: C, deadline: number): void {
     while (number - oldest > this.#mask) this.#grow(oldest);
@@ -67,7 +70,10 @@ export class PendingCalls {
     }
   }
 
-  /** Delivers a reply. It is dropped if the call has already failed. */
+  /**
+   * Passes a reply to the receiver of the call with request number `number`. The reply is dropped if that call has
+   * already failed, for example by timing out.
+   */
   reply(number: number, bytes: Uint8Array, offset: number, length: number): void {
     const index = number & this.#mask;
     const receiver = this.#slots[2 * index] as Receiver<unknown> | undefined;
@@ -97,7 +103,7 @@ export class PendingCalls {
     return expired;
   }
 
-  /** The earliest deadline, or infinity. */
+  /** The earliest deadline of any pending call, or infinity if no call has a deadline. */
   get nextDeadline(): number {
     let next = NEVER;
     for (let index = 0; index <= this.#mask; index++) next = Math.min(next, this.#deadlines[index]);

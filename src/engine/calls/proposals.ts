@@ -23,20 +23,20 @@ interface QueuedCall extends PendingCall {
 }
 
 /**
- * The maximum number of replies delivered per poll. With more, the results would leave the CPU cache before their
- * callers run.
+ * The maximum number of replies delivered per poll. With a higher limit, the first replies would be evicted from the
+ * CPU cache before the code that awaits them runs.
  */
 const POLL_LIMIT = 1024;
 /**
- * A burst of calls is sent to the worker early once it reaches this many commands or bytes. The workers and the disk
- * then process the first part of the burst while this thread encodes the remainder. Smaller parts cost more in WAL
- * writes than they gain.
+ * Calls are normally sent to the worker together, once the current synchronous code has finished. They are sent earlier
+ * when this many commands or bytes have accumulated, so that the worker and the disk can start while this thread
+ * encodes further calls. Lower limits would cause more WAL writes than the overlap is worth.
  */
 const PUBLISH_COMMANDS = 512;
 const PUBLISH_BYTES = 1 << 18;
 /**
- * The minimum pause between attempts to take unread commands back from a stalled worker. Each attempt takes time in
- * proportion to the commands in the lane, so it is not repeated at every call's deadline.
+ * The minimum pause between attempts to take back commands that a stalled worker has not read, which is done when a
+ * call times out. Each attempt scans all waiting commands, so repeating it for every timeout would be too slow.
  */
 const WITHDRAW_PAUSE_MS = 25;
 const NEVER = Number.POSITIVE_INFINITY;
@@ -45,9 +45,15 @@ const RESOLVED = Promise.resolve();
 
 export class Proposals {
   readonly lane: LaneClient;
-  /** True if the caller relies on the request numbers of its commands, so that none may be withdrawn and renumbered. */
+  /**
+   * True if the caller relies on the request numbers of its commands. Commands are then never taken back from the
+   * worker and queued again, because that could change their numbers.
+   */
   keepsNumbers = false;
-  /** True while the lane needs no polling. The next call resets it and calls `onUse`. */
+  /**
+   * True while no call is in flight, so that this lane need not be polled for replies. The next call clears this flag
+   * and invokes `onUse`.
+   */
   isIdle = false;
   /** True once the shard has answered a call of this lane. */
   hasAnswered = false;
@@ -69,8 +75,8 @@ export class Proposals {
   readonly #queueMax: number;
   readonly #refusal: () => SynodError | undefined;
   /**
-   * Makes the commands written so far visible to the worker. The worker is woken one microtask later, after the other
-   * lanes of this thread have done the same, so that all their commands share one WAL write.
+   * Makes the commands written so far visible to the worker, and wakes the worker one microtask later. The delay lets
+   * this thread hand over its commands for other shards first, so that the worker stores all of them in one WAL write.
    */
   readonly #flush = (): void => {
     this.#isFlushScheduled = false;
@@ -90,9 +96,9 @@ export class Proposals {
   };
 
   /**
-   * @param timeoutMs The timeout of calls that set none; 0 disables it.
-   * @param queueMax The number of calls that may wait for capacity.
-   * @param refusal Returns an error while the shard accepts no commands. It is checked while calls are waiting.
+   * @param timeoutMs The timeout for calls that do not set their own; 0 disables it.
+   * @param queueMax The number of calls that may wait for space in the lane.
+   * @param refusal Returns an error while the shard accepts no commands. Waiting calls then fail with that error.
    */
   constructor(
     lane: LaneClient,
@@ -226,8 +232,8 @@ export class Proposals {
   }
 
   /**
-   * Delivers replies and moves queued calls into the lane. Returns the number of calls handled. An exception ends only
-   * this lane's session.
+   * Delivers the replies that have arrived, and moves waiting calls into the lane. Returns the number of calls handled.
+   * If an exception occurs, all calls of this lane fail, and other lanes are not affected.
    */
   poll(): number {
     try {
@@ -256,7 +262,10 @@ export class Proposals {
     return refused.length;
   }
 
-  /** Moves queued calls into the lane while it has capacity; returns their number. */
+  /**
+   * Moves calls from the wait queue into the lane's shared memory for as long as they fit. Returns the number of calls
+   * moved.
+   */
   #admit(): number {
     let admitted = 0;
     for (const [key, call] of this.#queue) {
@@ -313,7 +322,10 @@ export class Proposals {
     for (const call of queued) call.receiver.fail(call.context, notTaken(this.shard, cause));
   }
 
-  /** The session has ended: the outcomes in flight are unknown, and no further call is accepted. */
+  /**
+   * Handles the end of the lane's session: fails the calls in flight, whose outcomes are unknown, and rejects all
+   * further calls.
+   */
   #end(): void {
     const error = this.lane.endStatus === REPLY_SESSIONS_FULL ? sessionsFull() : expired();
     this.fail(error, error);
@@ -335,7 +347,10 @@ function failAll(calls: readonly PendingCall[], error: SynodError): void {
   for (const { receiver, context } of calls) receiver.fail(context, error);
 }
 
-/** Copies into Node's buffer pool, which avoids a `malloc` per call. */
+/**
+ * Copies the payload of a call that has to wait. The copy is allocated from Node's buffer pool, which avoids a `malloc`
+ * per call.
+ */
 function copyForQueue(bytes: Uint8Array): Uint8Array {
   const copy = Buffer.allocUnsafe(bytes.length);
   copy.set(bytes);
@@ -346,7 +361,8 @@ function validateOptions(options: ProposeOptions | undefined): SynodError | unde
   if (options === undefined) return undefined;
   const invalid = validateCallOptions(options);
   if (invalid !== undefined || options?.signal?.aborted === true) return invalid ?? aborted();
-  // Callers pass the time that is left until their own deadline, so a negative timeout is valid.
+  // A negative timeout is reported as a timeout rather than as an invalid option, because callers often pass the time
+  // that is left until their own deadline.
   if ((options?.timeout ?? 0) >= 0) return undefined;
   return new SynodError(
     'ERR_SYNOD_TIMEOUT',

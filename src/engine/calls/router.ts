@@ -37,20 +37,20 @@ export interface RouterHost {
   onLeader(group: GroupId, member: MemberIndex): void;
   /** A replica has stopped in this group. `error` names the member and the slot. */
   onGroupError(group: GroupId, member: MemberIndex, error: SynodError): void;
-  /** The node is no longer a member of the group. */
+  /** Called when this node has been removed from the group's members. */
   onRemoved?(group: GroupId): void;
   slot(replica: number, group: GroupId): Pick<WorkerSlot, 'isUp' | 'epoch'> & Partial<Pick<WorkerSlot, 'post'>>;
 }
 
 interface GroupView {
-  /** Indexed by replica. */
+  /** The group's shared-memory status on each replica in this process, indexed by replica. */
   statuses: StatusReader[];
   lanes: LaneClient[];
   /** The member index of the presumed leader, or -1. */
   leader: MemberIndex;
   /**
-   * The local replica that serves the group's lanes, or -1. `serial` distinguishes successive assignments to the same
-   * replica.
+   * `server` is the index of the local replica that receives the group's calls, or -1 if there is none. `serial`
+   * changes when that replica becomes leader again or its worker restarts, so that the calls are routed to it afresh.
    */
   server: number;
   serial: number;
@@ -58,7 +58,7 @@ interface GroupView {
   stopped: number;
   /** True if a local replica is almost out of state memory. */
   isStateFull: boolean;
-  /** Set once the group has failed in this process. */
+  /** The error with which the group has failed in this process, or undefined while it works. */
   failure: SynodError | undefined;
   /** True once the local replica has been permanently removed from the group. */
   isRemoved: boolean;
@@ -68,15 +68,15 @@ export interface RouterMemory {
   /** The shared-memory status of each local replica, indexed by replica and then by group. */
   status: readonly (readonly SharedArrayBuffer[])[];
   /**
-   * Holds a counter that workers increment when they change `status`. If it is absent, every poll reads all of
-   * `status`.
+   * Shared memory with a counter that workers increment whenever they change a replica's status. Without this counter,
+   * every poll must read the status of all groups.
    */
   clientDoorbell?: SharedArrayBuffer | undefined;
 }
 
 /**
- * Polls to skip while the change counter is unchanged. The next poll checks a batch of groups anyway, so a missed
- * notification only delays a route change.
+ * The number of polls that the router skips while the workers signal no status change. After that many, it checks some
+ * groups anyway, so that a missed signal only delays the detection of a new leader.
  */
 const POLLS_SKIPPED = 50;
 /**
@@ -92,7 +92,10 @@ export class Router {
   readonly #isWhole: boolean;
   readonly #changeCounter: Int32Array | undefined;
   readonly #workers: number;
-  /** The value of the change counter at the last check. `#skippedPolls` counts the polls skipped since then. */
+  /**
+   * `#seen` is the value that the workers' status change counter had at the last check. `#skippedPolls` counts the
+   * polls since the router last scanned any group.
+   */
   #seen = -1;
   #skippedPolls = 0;
   #roundAt = 0;
@@ -154,8 +157,8 @@ export class Router {
   }
 
   /**
-   * Returns an error while the log of the serving replica is full. Replies come from that replica, and it cannot apply
-   * further commands without disk space, so a command would get no reply even if another member leads.
+   * Returns an error if the replica that serves the group's calls has no disk space for its WAL. That replica cannot
+   * apply further commands, and all replies come from it, so a command would get no reply even if another member leads.
    */
   refusalOf(group: GroupId): SynodError | undefined {
     const { server, statuses } = this.#groups[group];
@@ -224,7 +227,8 @@ export class Router {
     let seen = Atomics.load(this.#changeCounter, CLIENT_CHANGE_COUNTER_WORD);
     for (let replica = 0; replica < this.#hosted.length; replica++) {
       for (let worker = 0; worker < this.#workers; worker++) {
-        // The worker's index can be passed as a group id, because worker n always hosts group n.
+        // `slot` expects a group id, but the worker's index can be passed instead, because worker n always hosts group
+        // n.
         const { isUp, epoch } = this.#host.slot(replica, worker);
         seen += 2 * epoch + (isUp ? 1 : 0);
       }
@@ -277,8 +281,8 @@ export class Router {
   }
 
   /**
-   * Assigns the group's lanes to the replica `server`, or to none if it is -1. Returns 1 if the assignment changed, and
-   * otherwise 0.
+   * Directs all calls of the group to the local replica `server`, or to no replica if `server` is -1. Returns 1 if this
+   * changed the assignment, and otherwise 0.
    */
   #route(view: GroupView, server: number, serial: number): number {
     if (server === view.server && serial === view.serial) return 0;
@@ -303,7 +307,11 @@ export class Router {
     }
   }
 
-  /** A group fails as a whole if the replies of its leader diverge, or if too few local replicas are running. */
+  /**
+   * Returns true if a replica's error makes the whole group fail in this process. That is the case if the leader's
+   * replies differ from those of the other replicas, or if fewer than a majority of the local replicas are still
+   * running.
+   */
   #isFatal(view: GroupView, member: MemberIndex, status: StatusReader): boolean {
     if (status.error === GROUP_ERROR_NONDETERMINISTIC && member === view.leader) return true;
     return !this.#hasQuorum(view);

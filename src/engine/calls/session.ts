@@ -1,10 +1,10 @@
 /**
- * A session that outlives its client's process. Its commands are applied exactly once and in order across restarts
- * (S17, S18).
+ * A session that outlives its client's process. Its commands are applied exactly once and in order, even across
+ * restarts of the client (rules S17, S18).
  *
  *   open ─▶ the caller stores the token ─▶ (restart) ─▶ resume with the token ─▶ lastApplied: what took effect
  *
- * A resumed session continues the same request numbers, and commands from the earlier process are then rejected.
+ * A resumed session continues the request numbers of the earlier process, whose remaining commands are then rejected.
  */
 
 import type { ProposeOptions } from '../../api/options.ts';
@@ -22,7 +22,10 @@ export interface SessionHost {
   /** Returns an error if the shard is out of state memory and the command could add to its state. */
   growthRefusalOf(shard: number, command: Uint8Array): SynodError | undefined;
   versionRefusalOf(command: Uint8Array): SynodError | undefined;
-  /** Releases the session's lane. If `isOver`, it also ends the session in the log, so that it cannot be resumed. */
+  /**
+   * Releases the shared-memory channel that the session uses. If `isOver` is true, the session is also ended in the
+   * shard, so that it cannot be resumed.
+   */
   closeSession(proposals: Proposals, isOver: boolean): void;
 }
 
@@ -113,7 +116,8 @@ export function parseToken(token: string, shards: number): { shard: number; nonc
   const parsed = { shard: Number(shard), nonce: Number.parseInt(nonce ?? '', 16) };
   const isWellFormed = Number.isSafeInteger(parsed.nonce) && parsed.nonce > 0;
   if (isWellFormed && parsed.shard < shards) return parsed;
-  // The cluster had more shards when it issued the token, and resharding ended the session.
+  // The token names a shard that no longer exists, so it was issued before the cluster was resharded. Resharding ends
+  // all sessions.
   if (isWellFormed) throw refused(0);
   throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid session token. Pass the value of session.token from this cluster.');
 }

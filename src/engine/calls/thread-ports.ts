@@ -1,6 +1,7 @@
 /**
- * The engine thread's side of the ports of other application threads. A thread uses its port only to open and close
- * lanes. If it exits without closing them, they are withdrawn from the workers and their sessions are ended.
+ * Manages the message ports that connect the thread that opened the engine to the application's other threads. Those
+ * threads use their ports only to open and close lanes (shared-memory channels to shards). If a thread exits without
+ * closing its lanes, this module removes them from the workers and ends their sessions.
  *
  *   port() ─▶ ThreadInit ─▶ openPort ─▶ lanes, announced here ─▶ … ─▶ close ─▶ the port closes
  */
@@ -13,7 +14,9 @@ import { LANE_KIND_WORD, LANE_NONCE_WORD, LANE_WRITES } from '../../platform/mem
 import type { LaneData } from '../../replica/worker/protocol.ts';
 import type { HandleParts } from './handle.ts';
 
-/** The first message that a thread receives. */
+/**
+ * The first message on a port. It contains everything that another application thread needs to create its own handle.
+ */
 export interface ThreadInit extends Omit<HandleParts, 'config' | 'clientDoorbell' | 'laneCounts'> {
   config: Omit<EngineConfig, 'logger'>;
   laneCounts: SharedArrayBuffer;
@@ -29,7 +32,10 @@ export type ToThread =
   | { kind: 'close' };
 
 export type FromThread =
-  /** `lanes` describes one lane, once for each replica. */
+  /**
+   * A thread reports that it has opened or closed a lane (a shared-memory channel to a shard). The `lanes` array
+   * describes a single lane, with one entry per local replica.
+   */
   { kind: 'lane'; lanes: LaneData[]; isKept: boolean } | { kind: 'closeLane'; laneId: number };
 
 interface ThreadHost {
@@ -38,7 +44,7 @@ interface ThreadHost {
   endSession(group: GroupId, nonce: number): void;
 }
 
-/** The lanes of one thread, by id. */
+/** The lanes (shared-memory channels to shards) that one application thread has open, by lane id. */
 type ThreadLanes = Map<number, { lanes: readonly LaneData[]; isKept: boolean }>;
 
 const POLL_MS = 5;
@@ -53,8 +59,8 @@ export class ThreadPorts {
   }
 
   /**
-   * Creates a message channel and returns the port for the other thread. `init` is the first message, and may stay
-   * pending until the node knows how keys map to shards.
+   * Creates a message channel and returns the port for the other thread. The result of `init` is sent as the first
+   * message; that promise stays pending until this node knows how keys map to shards.
    */
   open(init: Promise<ThreadInit>): MessagePort {
     const { port1, port2 } = new MessageChannel();
@@ -86,8 +92,8 @@ export class ThreadPorts {
     this.post({ kind: 'close' });
     if (this.#threads.size === 0) return;
     const deadline = performance.now() + timeoutMs;
-    // Wait at least once, because the announcement of a lane may still be queued. Port messages are delivered after the
-    // timers and before `setImmediate`.
+    // Wait at least once, because a thread's message that it has opened a lane may not have been delivered yet. Node.js
+    // delivers port messages after timers and before `setImmediate` callbacks, so the loop awaits both.
     do {
       await pause(POLL_MS);
       await turn();

@@ -16,21 +16,30 @@ import type { SynodError } from '../../base/errors.ts';
 import { Histogram, type StageHistogram } from '../../base/histogram.ts';
 import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
 
-/** The message of the tracing channels. It contains no keys or values. */
+/**
+ * The object that subscribers of the tracing channels receive for each traced call. It contains none of the
+ * application's keys or values.
+ */
 export interface CallTrace {
-  /** 'put', 'get', 'transaction' and so on, or 'propose' or 'read' for a custom machine. */
+  /**
+   * The name of the kv operation, such as 'put', 'get' or 'transaction'. For a custom state machine it is 'propose' or
+   * 'read'.
+   */
   operation: string;
   shard: number;
-  /** The number of calls that this trace represents: this one, and the untraced ones since the previous trace. */
+  /**
+   * The number of calls that this trace stands for: the traced call itself, plus the calls that sampling skipped since
+   * the previous trace.
+   */
   calls: number;
-  /** Set once the call has settled. */
+  /** The duration of the call in milliseconds. It is set once the call has settled. */
   durationMs?: number;
   error?: SynodError;
 }
 
 type Operation = 'propose' | 'read';
 
-/** Serves the calls of one shard. */
+/** The destination to which the commands or queries for one shard are sent. */
 export interface Callee {
   readonly shard: number;
   send<C>(bytes: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void;
@@ -40,7 +49,10 @@ const CHANNELS = { propose: tracingChannel('synod:propose'), read: tracingChanne
 /** One in this many calls is timed for the monitor. It must be a power of two. */
 const TIMED_EACH = 64;
 const TRACES_PER_SECOND = 10_000;
-/** The maximum number of unused traces that can be saved up for a burst of calls. It equals one second's allowance. */
+/**
+ * Tracing is rate-limited by a token bucket with one token per traced call. This is the size of the bucket, which
+ * equals one second's worth of tokens.
+ */
 const TRACES_KEPT = TRACES_PER_SECOND;
 const REFILL_MS = 10;
 const BOUNDS_MS = [0.25, 1, 2.5, 10, 25, 100, 250, 1000, 2500, 10_000];
@@ -52,13 +64,16 @@ export class CallTracer {
   #calls = 0;
   /** The number of timed calls in flight. */
   #timed = 0;
-  /** The number of calls that may be traced now. */
+  /** The tokens left in the bucket that limits the tracing rate. Tracing a call uses one token. */
   #traces = TRACES_KEPT;
   #refill: NodeJS.Timeout | undefined;
   /** The number of calls since the last trace, by operation. */
   readonly #untraced = { propose: 0, read: 0 };
 
-  /** `isKvBeside` is true if the kv machine runs as the sidecar of a custom machine. */
+  /**
+   * `isKvBeside` is true if the built-in kv machine runs alongside a custom state machine, in which case kv commands
+   * carry a prefix.
+   */
   constructor(isKvBeside = false) {
     this.#isKvBeside = isKvBeside;
   }
@@ -81,7 +96,10 @@ export class CallTracer {
     to.send(bytes, isTimed ? this.#time(receiver) : receiver, context, options);
   }
 
-  /** Returns the median and p99 in milliseconds since the previous invocation, or nulls if no call was timed. */
+  /**
+   * Returns the median and p99 call latency in milliseconds since this method was last called, or nulls if no call was
+   * timed since then.
+   */
   latencies(): { p50: number | null; p99: number | null } {
     const latency = this.#latency;
     if (latency.count === 0) return { p50: null, p99: null };

@@ -1,6 +1,7 @@
 /**
- * Wraps a handle for a `defineMachine` machine, so that commands, queries and replies are values. The underlying handle
- * is unchanged, because endpoints, stores and recipes use bytes.
+ * Wraps a handle for a machine made by `defineMachine`, so that callers pass and receive JavaScript values instead of
+ * bytes. The underlying handle is not modified, because the client endpoints, the kv store and the recipes still call
+ * it with bytes.
  */
 
 import { proposeMany } from '../../api/batch.ts';
@@ -39,7 +40,10 @@ interface ByteCalls {
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
 }
 
-/** `definition` is the argument of `defineMachine`. If it is undefined, the handle is returned unchanged. */
+/**
+ * Returns a wrapper of `handle` that encodes commands and queries and decodes replies. `definition` is the object that
+ * was passed to `defineMachine`; if it is undefined, `handle` itself is returned.
+ */
 export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition: unknown): Handle {
   if (definition === undefined) return handle;
   const calls: Record<PropertyKey, unknown> = {

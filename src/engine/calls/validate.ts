@@ -1,6 +1,7 @@
 /**
- * Validates the arguments of a call before anything is claimed or queued, so that an invalid call fails alone and with
- * a typed error. Bytes and signals may come from another realm, such as a `vm` context, where `instanceof` fails.
+ * Validates the arguments of a call before the call is sent or queued, so that an invalid call fails with a
+ * `SynodError` and does not affect other calls. The checks avoid `instanceof`, which fails for byte arrays and signals
+ * from another realm, such as a `vm` context.
  */
 import { inspect, types } from 'node:util';
 import type { ProposeOptions } from '../../api/options.ts';
@@ -35,7 +36,10 @@ export function validateCallOptions(options: ProposeOptions | null): SynodError 
   return isSignal(signal) ? undefined : invalidOption('signal', signal, 'an AbortSignal');
 }
 
-/** Converts a timeout of 0 to infinity. Throws ERR_SYNOD_CONFIG if it is not a number. */
+/**
+ * Returns the timeout in milliseconds, with 0 (no timeout) converted to infinity. Throws ERR_SYNOD_CONFIG if `timeout`
+ * is not a number.
+ */
 export function resolveTimeout(timeout: number): number {
   if (!isTime(timeout)) throw refusedTimeout(timeout);
   return timeout === 0 ? Number.POSITIVE_INFINITY : timeout;

@@ -1,6 +1,7 @@
 /**
- * Warns periodically why a node does not vote yet, which members it waits for, and what to do. Without the repetition a
- * stalled cluster would look like one that is starting, and an untruncated log would fill the disk unnoticed.
+ * While a node cannot vote yet, logs a periodic warning that says why, which members the node waits for, and what the
+ * operator can do. The warning repeats because a stalled cluster would otherwise look as if it were still starting,
+ * while its WAL fills the disk unnoticed.
  */
 
 import type { LinkStatus, NodeShardStatus } from '../../api/status.ts';
@@ -8,8 +9,8 @@ import { FIRST_START, type OpenedNodeDirectory } from '../../storage/datadir/nod
 
 const NOTICE_MS = 10_000;
 /**
- * A slow first start is normal, so during a first start the advice to run `synod accept` appears only after this many
- * warnings.
+ * During a node's first start, the warnings recommend `synod accept` (voting without the absent members) only after
+ * this many warnings, because it is normal for the members of a new cluster to start slowly.
  */
 const FIRST_START_NOTICES = 30;
 

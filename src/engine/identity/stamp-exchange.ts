@@ -22,7 +22,7 @@ import { StampRenewal } from './stamp-renewal.ts';
 
 type TransportMessageOf<Kind> = Extract<TransportMessage, { kind: Kind }>;
 
-/** The parts of a node that the exchange uses. */
+/** The methods of a node that `StampExchange` calls. */
 export interface StampedNode extends Noticed {
   tellTransport(message: TransportControl): void;
   /** Restarts every group worker, so that it reads the directory's state again. */
@@ -39,8 +39,8 @@ export class StampExchange {
   #isShutOut = false;
 
   /**
-   * `nodeIds` is indexed by member index. The node's generation stamp is renewed periodically as long as `workers`
-   * write to their WALs.
+   * `nodeIds` holds the node id at each member index. `workers` is monitored for WAL writes: as long as those continue,
+   * the node periodically renews its generation stamp, by which peers detect a rolled-back disk.
    */
   constructor(
     nodeIds: readonly number[],
@@ -63,13 +63,19 @@ export class StampExchange {
     });
   }
 
-  /** Renews and announces the generation stamp a last time. Call it after the workers have stopped. */
+  /**
+   * Renews this node's generation stamp (by which peers detect a rolled-back disk) a last time, and sends it to the
+   * peers. Call it after the workers have stopped.
+   */
   close(): Promise<void> {
     this.#endNotice();
     return this.#renewal.close();
   }
 
-  /** This node's generation stamps and member exclusions, which the transport worker uses in handshakes. */
+  /**
+   * The data about this node that the transport worker needs for handshakes: its generation stamps (by which peers
+   * detect a rolled-back disk) and the members that it has excluded from the cluster.
+   */
   get own(): OwnStamps {
     const { starts, isUnverified, hasLostState } = this.#directory;
     const givenUp = this.#excludedMembers?.givenUp ?? [];
@@ -89,9 +95,9 @@ export class StampExchange {
   }
 
   /**
-   * Stores the member exclusions that node `id` has reported. `reported` is undefined if that node's version does not
-   * support exclusions. `known` has the newest member set that either node knows, with the incarnations that node `id`
-   * has seen.
+   * Stores the list of excluded members that node `id` has reported. `reported` is undefined if that node runs a
+   * version of Synod that cannot exclude members. `known` holds the newest member set that either node knows, and for
+   * each member the incarnation (the identity of its data directory) that node `id` has seen.
    */
   onExclusions(id: number, reported: readonly Exclusion[] | undefined, known?: KnownMembers): void {
     const before = JSON.stringify(this.own);
@@ -107,8 +113,8 @@ export class StampExchange {
   }
 
   /**
-   * Sends this node's generation stamps and exclusions to the transport worker. `isAfterRollback` is true after a disk
-   * rollback was detected.
+   * Sends this node's generation stamps and its list of excluded members to the transport worker, which uses them in
+   * handshakes. `isAfterRollback` is true if this node has just found that its disk was rolled back.
    */
   publish(isAfterRollback = false): void {
     this.#node.tellTransport({ kind: 'stamps', stamps: this.own, isAfterRollback });
@@ -130,14 +136,14 @@ export class StampExchange {
     this.#node.tellTransport({ kind: 'kept', memberIndex, mark });
   }
 
-  /** A handshake with a member has succeeded. */
+  /** Handles a successful handshake with a member, by updating this node's records of excluded members. */
   onHello({ memberIndex, level, incarnation = 0 }: TransportMessageOf<'told'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
     const before = this.#excludedMembers?.givenUp;
     this.#keep(`that node ${id} has connected`, () => this.#excludedMembers?.meet(id, incarnation));
     if (this.#excludedMembers?.givenUp !== before) this.publish();
-    // Protocol level 0 is Synod's first release, which answers no probes. Such a peer can never confirm an exclusion,
-    // so it is recorded as not supporting them.
+    // A peer with protocol version 0 runs Synod's first release, which answers no probes and so can never confirm that
+    // it has excluded a member. Record that this peer does not support exclusions.
     if (level === 0) this.onExclusions(id, undefined);
   }
 
@@ -152,8 +158,8 @@ export class StampExchange {
   }
 
   /**
-   * Disconnects this node permanently, after node `by` has shown that it served alone from an outdated directory. Its
-   * log may have diverged from the cluster's.
+   * Disconnects this node permanently, because it has served as the only voter from an outdated data directory, so its
+   * log may have diverged from the cluster's. `by` is the id of the node that revealed this.
    */
   onFork(by: number): void {
     this.#isShutOut = true;

@@ -1,6 +1,6 @@
 /**
- * Periodically renews the generation stamp in the data directory while the WALs grow, so that a disk that was rolled
- * back to an older state can be detected.
+ * Periodically renews the generation stamp in the data directory while the WALs grow. Peers remember the newest stamp
+ * that they have seen, so an older stamp tells them that this node's disk was rolled back.
  */
 import { STAMP_RENEWAL_MS } from '../../base/limits.ts';
 import { durableWordOf } from '../../platform/memory/layout.ts';
@@ -27,7 +27,7 @@ export class StampRenewal {
     this.#timer.unref();
   }
 
-  /** Performs the last renewal, after the workers have stopped. */
+  /** Stops the timer and renews the generation stamp a last time. Call it after the workers have stopped. */
   async close(): Promise<void> {
     clearInterval(this.#timer);
     this.#renew();
@@ -45,7 +45,8 @@ export class StampRenewal {
           this.#isWarned = false;
         },
         (error: unknown) => {
-          // A failed renewal only weakens rollback detection, so one warning is enough.
+          // Failing to renew the generation stamp only makes a disk rollback harder to detect, so the node keeps
+          // running and warns once per series of failures.
           if (!this.#isWarned)
             this.#ports.warn(`Could not renew the generation stamp in the data directory: ${String(error)}`);
           this.#isWarned = true;

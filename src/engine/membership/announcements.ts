@@ -1,10 +1,11 @@
 /**
- * Finds outdated members (T19). Links are dialed by the lower id only, so a node with an old member set may never be
- * contacted. Therefore every member probes each member that it has no link to, whatever the ids:
+ * Lets a node with an outdated member set learn the current set (rule T19). Only the node with the lower id dials a
+ * link, so an outdated node might never be contacted. Every member therefore sends a probe (a one-off request that
+ * describes its cluster) to each member that it has no link to, regardless of their ids:
  *
  *   probe + own description ──▶ peer adopts a later member set      peer's description ──▶ this node does the same
  *
- * A node that could be a quorum with an outdated directory waits for such probes before it leads.
+ * A node that could form a quorum from an outdated directory waits for such probes before it leads.
  */
 import { HOUSEKEEPING_MS_MAX, SILENT_MS_MAX } from '../../base/limits.ts';
 import { isMemberSet, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
@@ -15,21 +16,21 @@ import type { AboutCluster } from './description.ts';
 
 const PROBE_MS = 200;
 /**
- * If there is no membership change or exclusion to announce, disconnected members are probed only once in this many
- * timer rounds.
+ * If the cluster has never changed or excluded members, disconnected members are probed only on every n-th tick of the
+ * probe timer. This constant is n.
  */
 const QUIET_ROUNDS = 5;
-/** The timeout of a probe. */
+/** How long a node waits for a peer to answer a probe, in milliseconds. */
 export const ANSWER_MS = 800;
 /**
- * The number of probe rounds that a node with a new directory waits before it may lead, if the cluster has only one or
- * two voters.
+ * In a cluster with only one or two voters, a node with a new data directory waits this many probe intervals before it
+ * may lead. That gives its peers time to report a newer member set.
  */
 const FIRST_START_ROUNDS = 3;
 /**
- * The number of probe rounds (4 s) that a restarted node waits before it may lead, if its directory may be outdated.
- * The wait must allow a peer's probe to arrive: after a power cut, the peer first has to notice that its old link is
- * silent, and then let a probe in flight time out.
+ * A restarted node whose data directory may be outdated waits this many probe intervals (4 s) before it may lead, so
+ * that a peer can report a newer member set. After a power cut, the peer needs that long to notice that its old link is
+ * dead, let an earlier probe time out, and send a new probe.
  */
 const RESTART_ROUNDS = Math.ceil((SILENT_MS_MAX + HOUSEKEEPING_MS_MAX + ANSWER_MS) / PROBE_MS) + 3;
 
@@ -37,8 +38,8 @@ export interface AnnouncementPorts {
   id: number;
   directory: Pick<OpenedNodeDirectory, 'clusterId' | 'isUnverified' | 'boots' | 'hasLedUnconfirmed'>;
   /**
-   * The newest epoch that a peer has announced, and whether this node is barred from leading. The workers' startup data
-   * refers to the same object.
+   * The newest membership epoch that a peer has announced, and whether this node is barred from leading. Workers that
+   * start later receive their startup values from this same object.
    */
   epochStatus: EpochStatus;
   set(): MemberSet;
@@ -55,8 +56,8 @@ export interface AnnouncementPorts {
 }
 
 /**
- * Returns a starting node's `EpochStatus`. The node is barred from leading at first if it could form a quorum from an
- * outdated directory.
+ * Returns the initial `EpochStatus` of a starting node. The node is barred from leading at first if its data directory
+ * may be outdated and lists so few voters that they could form a quorum without the current members.
  */
 export function initialEpochStatus(
   set: MemberSet,
@@ -126,7 +127,8 @@ export class Announcements {
     const own = fingerprint(this.#ports.exclusions());
     const announces = epoch > 1 || own !== '';
     if (removed.includes(id) || (!announces && this.#rounds % QUIET_ROUNDS !== 0)) return;
-    // A connected member is probed too, until it reports the same member exclusions as this node.
+    // A member that is already connected is also probed, until it reports the same list of excluded members as this
+    // node has.
     const differs = (other: number): boolean =>
       own !== '' && (!this.#knownTo.has(other) || (this.#knownTo.get(other) ?? own) !== own);
     for (const member of members) {
@@ -148,8 +150,8 @@ export class Announcements {
       if (isConfirmed && set().members.length > 1) directory.hasLedUnconfirmed = false;
       else if (isReleased && !directory.isUnverified) directory.hasLedUnconfirmed = true;
     } catch {
-      // reason: a full disk must not keep the node from serving, and the next write of the node's metadata file
-      // includes `hasLedUnconfirmed`.
+      // reason: a full disk must not keep the node from serving. The flag `hasLedUnconfirmed` changes in memory, and
+      // is saved with the next write of the node's metadata file.
     }
     if (!isReleased) return;
     epochStatus.isHeld = false;

@@ -1,6 +1,6 @@
 /**
- * Membership at one node. It validates a requested change before the log sees it, and keeps the directory, the workers
- * and the links in step with the newest member set.
+ * Handles membership changes at one node. It validates a requested change before the change is proposed, and updates
+ * the data directory, the workers and the links whenever a newer member set becomes known.
  *
  *   changeMembers ─▶ validate ids and addresses ─▶ probe new nodes ─▶ check both majorities ─▶ tracker
  *   a group learns a set, or a peer announces one ─▶ tracker ─▶ directory ─▶ links of all workers
@@ -33,11 +33,14 @@ const ASK_AGAIN_MS = 150;
 /** The lowest protocol version (LEVEL in the handshake) that supports membership changes. */
 const CHANGES_LEVEL = 2;
 
-/** The target members. Entries of `status().members` are accepted; a standby among them stays a standby. */
+/**
+ * The members that the cluster should have after a change. Entries of `status().members` can be passed as they are, and
+ * those that are standbys (non-voting members) remain standbys.
+ */
 export type MembersWanted = string | readonly (string | Member | MemberStatus)[];
 
 export interface ChangeOptions {
-  /** Ids of non-voting members, in addition to entries with `votes: false`. */
+  /** The ids of the members that should not vote. Members whose entry has `votes: false` need not be listed. */
   standbys?: readonly number[] | undefined;
   /** Rejects the change unless `status().epoch` still has this value. */
   epoch?: number | undefined;
@@ -45,7 +48,7 @@ export interface ChangeOptions {
   timeout?: number | undefined;
 }
 
-/** The other parts of the node, as membership uses them. */
+/** The operations on the node's workers and links that `MembershipChanges` needs. */
 export interface MembersHost {
   post(group: number, message: ControlMessage): void;
   /** Posts a message to each group worker. The callback receives the worker's index. */
@@ -69,8 +72,8 @@ export interface NodeMembersParts {
   workers: number;
   probe: ReturnType<typeof createProber>;
   /**
-   * The newest epoch that a peer has announced, and whether this node is barred from leading. The workers' startup data
-   * refers to the same object.
+   * The newest membership epoch that a peer has announced, and whether this node is barred from leading. Workers that
+   * start later receive their startup values from this same object.
    */
   epochStatus?: EpochStatus;
   exclusions?: Pick<StampExchange, 'exclusions' | 'onExclusions'> | undefined;
@@ -156,7 +159,10 @@ export class MembershipChanges {
     });
   }
 
-  /** Starts probing. Called once the node listens. */
+  /**
+   * Starts the periodic probes through which members exchange their member sets. Call it once the node listens for
+   * peers.
+   */
   start(): void {
     this.#announcements.start();
   }
@@ -207,8 +213,8 @@ export class MembershipChanges {
   }
 
   /**
-   * Refreshes the cluster description with which this node answers probes. Call it after a peer's generation stamp has
-   * changed.
+   * Rebuilds the cluster description that this node sends in answer to probes. The description includes the generation
+   * stamp last seen from each peer, so call this method whenever such a stamp has changed.
    */
   refresh(): void {
     this.#publishDescription();
@@ -271,7 +277,8 @@ export class MembershipChanges {
     const looked = await Promise.all(
       wanted.map((member) => this.#verifyMember(member, !standbys.includes(member.id), present)),
     );
-    // Another change may have completed while the new nodes were probed.
+    // The caller's expected epoch is checked only now, because another membership change may have completed while the
+    // new nodes were being probed.
     if (epoch !== undefined && epoch !== this.epoch)
       throw new SynodError(
         'ERR_SYNOD_MEMBERS_BUSY',
@@ -327,7 +334,10 @@ export class MembershipChanges {
     return known === undefined ? { ...wanted, incarnation: hello.incarnation } : wanted;
   }
 
-  /** Probes with one retry, because a node that was just added stops listening for a moment. */
+  /**
+   * Probes a node, and retries once unless the probe timed out. The retry is needed because a node that has just been
+   * added to the cluster stops listening for a moment.
+   */
   #probe(target: Parameters<NodeMembersParts['probe']>[0]): Promise<ProbeResult> {
     const { probe } = this.#parts;
     return probe(target, ANSWER_MS).catch(async (error: NoAnswer) => {
@@ -349,11 +359,15 @@ export class MembershipChanges {
     return known === undefined || id === this.#parts.id || this.#host.isUp(known.place);
   }
 
-  /** Applies a new member set. It is stored first, so that the next start finds it. */
+  /**
+   * Switches this node's member table and links to a new member set. The set is first saved in the data directory, so
+   * that the node still knows it after a restart.
+   */
   #adopt(set: MemberSet): void {
     const { memberTable, features, id } = this.#parts;
     features.follow(othersOf(set, id));
-    // A shard that lags by an epoch may need the votes of departing members, even after a restart.
+    // The departing members are saved along with the new member set, because a shard that is still in the previous
+    // epoch may need their votes, even after a restart.
     this.#note(set, memberTable.besides(set));
     const { come, moved } = memberTable.adopt(set);
     for (const member of come) this.#link(member);

@@ -8,7 +8,10 @@ export interface AboutCluster extends JoinedCluster {
   set: MemberSet;
   /** The sender's progress in catching up during a membership change. */
   progress?: ReportedProgress;
-  /** The newest generation stamp that the sender has seen from each member, by node id. */
+  /**
+   * The newest generation stamp that the sender has seen from each member, by node id. A member compares its entry with
+   * its own directory to detect that the directory is outdated.
+   */
   seen?: Readonly<Record<string, SeenPeer>>;
   /** The records of excluded members that the sender has stored durably. Earlier versions omit the field. */
   exclusions?: readonly Exclusion[];

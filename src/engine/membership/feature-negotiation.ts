@@ -1,10 +1,11 @@
 /**
- * Derives from the members' hellos what all of them must agree on: whether hash tags select the shard. Machine
- * versions are agreed in engine/machine-rollout.
+ * Uses the members' handshakes to agree on how keys map to shards: by a key's hash tag (its `{…}` part) or by the whole
+ * key. Machine versions are agreed separately, in engine/machine-rollout.
  *
  *   a new node hears:   all undecided ─▶ hash tags      one has decided ─▶ the same      an earlier release ─▶ whole keys
  *
- * A new cluster has no leader until every member has been present (S12), so all decide alike before the first command.
+ * A new cluster elects no leader until every member has been present (rule S12), so all members reach the same decision
+ * before the first command.
  */
 
 import type { ProposeOptions } from '../../api/options.ts';
@@ -14,7 +15,7 @@ import { isUpgrade } from '../../machine/kv/protocol/encode.ts';
 import type { KeyRule } from '../../transport/connection/hello.ts';
 import { resolveTimeout } from '../calls/validate.ts';
 
-/** The routing rule as stored in the node's directory. */
+/** The cluster's decision on whether a key's hash tag selects its shard, as stored in the node's data directory. */
 export interface AgreedKeys {
   /** True if a key's hash tag selects its shard. Undefined until a new node has agreed on this with its peers. */
   readonly routesByTag: boolean | undefined;
@@ -43,12 +44,15 @@ export class FeatureNegotiation {
     if (this.#isOpen && others.length === 0) this.#settle(true);
   }
 
-  /** Replaces the list of other members, so that nothing waits for one that was removed. */
+  /**
+   * Replaces the list of other members after a membership change, so that the negotiation does not wait for a handshake
+   * from a removed member.
+   */
   follow(others: readonly number[]): void {
     this.#others = others;
   }
 
-  /** Returns the members that announced a protocol level below `level`. */
+  /** Returns the ids of the members whose handshake announced a protocol version lower than `level`. */
   before(level: number): number[] {
     return this.#others.filter((other) => (this.#levels.get(other) ?? level) < level);
   }
@@ -57,12 +61,15 @@ export class FeatureNegotiation {
     return this.#isOpen ? this.#decided : this.#routing;
   }
 
-  /** True while it is undecided whether hash tags apply. */
+  /** True while this new node has not yet agreed with its peers on whether a key's hash tag selects its shard. */
   get isOpen(): boolean {
     return this.#isOpen;
   }
 
-  /** True if the call depends on something that is not agreed yet: the shard of its key, or support for its command. */
+  /**
+   * Returns true if a call must wait until this new node has exchanged handshakes with its peers. That applies to a key
+   * with a hash tag, whose shard is not known yet, and to a kv upgrade command, which the peers may not support.
+   */
   mustWait(key: string, command?: Uint8Array): boolean {
     return this.#isOpen && (isTagged(key) || (command !== undefined && isUpgrade(command)));
   }
@@ -77,8 +84,8 @@ export class FeatureNegotiation {
   }
 
   /**
-   * Records the routing rule and protocol level from a member's handshake. Returns this node's routing rule if this
-   * handshake decided it.
+   * Records what a member's handshake said: how the member maps keys to shards (`keys`), and its protocol version
+   * (`level`). If this handshake settles how this node maps keys to shards, returns that mapping rule.
    */
   heard(nodeId: number, keys: KeyRule, level: number): KeyRule | undefined {
     this.#rules.set(nodeId, keys);
@@ -97,11 +104,14 @@ export class FeatureNegotiation {
     this.#decide(this.#routing);
   }
 
-  /** Resolves once the routing rule is decided. Rejects if the call times out or is aborted. */
+  /**
+   * Resolves once the members have agreed on how keys map to shards. Rejects if the timeout expires or the signal is
+   * aborted first.
+   */
   async decided({ timeout, signal }: ProposeOptions, timeoutMs: number): Promise<void> {
     const timeLimitMs = resolveTimeout(timeout ?? timeoutMs);
     const late = new AbortController();
-    // A timer with a longer delay would fire at once.
+    // Node.js fires a timer at once if its delay is 2^31 ms or more, so no timer is set for such a timeout.
     const timer = timeLimitMs < 2 ** 31 ? setTimeout(() => late.abort(), timeLimitMs) : undefined;
     const end = AbortSignal.any(signal == null ? [late.signal] : [late.signal, signal]);
     let leave: () => void = () => {};

@@ -1,11 +1,11 @@
 /**
- * Finds a node's cluster before its workers start. A new node waits until it is added, because only then is its member
- * index known.
+ * Finds a node's cluster before the node's workers start. A new node waits until it has been added to the cluster,
+ * because only then is its member index known.
  *
  *   probe the members ─▶ create the directory ─▶ answer probes and poll ─▶ a set names this node ─▶ open
  *
- * A node that was down during a change may know none of the current members. If its settings name some, it probes those
- * first.
+ * A node that was down during a membership change may know none of the current members. If its settings list members
+ * that its data directory does not know, the node probes those members first.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,8 +26,8 @@ import type { AboutCluster } from './description.ts';
 const ANSWER_MS = 1000;
 const ASK_AGAIN_MS = 200;
 /**
- * After a joining node has been added, it polls at most this many more times for all responding members to learn of the
- * addition.
+ * Once one member reports that a joining node has been added, the node waits at most this many further polls for the
+ * other responding members to report the same.
  */
 const TURNS_MAX = 10;
 /** The identity in the probes of a node that has no directory yet. */
@@ -67,8 +67,8 @@ export async function joinCluster(
 }
 
 /**
- * Stores the exclusions that the members reported. This must happen before the first link is opened, or this node could
- * connect to an excluded node.
+ * Stores the lists of excluded members that the peers reported. This must happen before the first link is opened, or
+ * this node could connect to a node that the cluster has excluded.
  */
 function inheritExclusions({ dataDir, incarnation }: OpenedNodeDirectory, answers: readonly AboutCluster[]): void {
   if (dataDir !== undefined) new ExcludedMembers(dataDir, incarnation).merge(exclusionsIn(answers));
@@ -92,7 +92,8 @@ async function findCluster(
 ): Promise<(AboutCluster & JoinedCluster) | undefined> {
   if (config.join) return (await awaitMembers(config, material))[0];
   if (config.bootstrap || config.lostReplicas === 'refuse') return undefined;
-  // A single node has no peer to ask. Opening the directory reports the error.
+  // If this node is the only configured member, there is no peer from which it could rejoin. The caller reports that
+  // error when it opens the empty directory.
   if (config.members.length === 1) return undefined;
   const answers = await awaitMembers(config, material);
   const [about] = answers;
@@ -123,8 +124,9 @@ async function findMissedChange(
 ): Promise<(AboutCluster & JoinedCluster) | undefined> {
   const ids = known === undefined ? memberIds : [...known.members.map(({ id }) => id), ...known.removed];
   const unknown = config.members.filter(({ id }) => !ids.includes(id));
-  // A directory in the first epoch opens with other members than its founders only if a member confirms a change. All
-  // configured members are then probed, because the added ones may be down.
+  // If the directory still records the founding members but the settings list different ones, the node may start only
+  // if some member confirms a membership change. In that case probe all configured members, because the newly added
+  // members may be down.
   const mayHaveMissedChange = known === undefined && (unknown.length > 0 || config.members.length !== ids.length);
   const members = mayHaveMissedChange ? config.members : unknown;
   const [about] = await probeMembers({ ...config, members }, material, { clusterId, incarnation });
@@ -142,8 +144,8 @@ function formerOf({ members, memberIds, addresses = {} }: NodeFile, { members: p
 }
 
 /**
- * Probes the members until at least one responds, and returns the responses. The cluster's identity must come from a
- * member, because only a bootstrap may derive it from the settings.
+ * Probes the configured members until at least one responds, and returns the responses. A joining node must learn the
+ * cluster's id from a member; only a node that bootstraps a new cluster may derive the id from its settings.
  */
 async function awaitMembers(config: NodeConfig, material: TlsCertificates | undefined): Promise<AboutCluster[]> {
   const deadline = performance.now() + config.startTimeoutMs;
@@ -178,7 +180,8 @@ async function waitForPlace(
     for (let turnsLeft = TURNS_MAX; ; ) {
       const [newest, ...others] = await probeMembers(config, material, directory);
       if (newest !== undefined && isTaken(newest.set, id, incarnation)) {
-        // A member that has not learned of the new node yet would refuse it and log a warning.
+        // Wait until all responding members know that this node was added. A member that does not know yet would refuse
+        // this node's connection and log a warning.
         const isHeard = others.every(({ set }) => set.epoch === newest.set.epoch);
         if (isHeard || turnsLeft === 0) {
           inheritExclusions(directory, [newest, ...others]);

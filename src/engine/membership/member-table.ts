@@ -1,6 +1,7 @@
 /**
- * The members by member index. Status, links and worker startup read them from `topology`, which is updated in place. A
- * former member keeps its index until another node takes it, because it may still have to serve its log (M10).
+ * The table of a node's cluster members, by member index. Other modules read the table through `topology`, which is
+ * updated in place. A removed member keeps its index until another node takes that index, because lagging replicas may
+ * still need to fetch log entries from it (rule M10).
  */
 
 import type { MemberIndex } from '../../base/types.ts';
@@ -15,8 +16,8 @@ export class MemberTable {
   readonly #entries: MemberEntry[] = [];
 
   /**
-   * `place` is the member index that this node keeps if `set` no longer contains it. `former` lists removed members
-   * that lagging shards may still need.
+   * `memberIndex` is the index that this node uses if it has been removed from `set`. `former` lists removed members
+   * that shards in an earlier epoch may still need.
    */
   constructor(
     set: MemberSet,
@@ -32,7 +33,10 @@ export class MemberTable {
     this.adopt(set);
   }
 
-  /** Applies a member set. Returns the members that are new at their index, and those whose address changed. */
+  /**
+   * Updates the table to a new member set. Returns the members that were not at their member index before (`come`), and
+   * the members whose address has changed (`moved`).
+   */
   adopt(set: Pick<MemberSet, 'members'>): { come: MemberEntry[]; moved: MemberEntry[] } {
     // If this node was removed, its member index may have been given to another node. The local table still keeps this
     // node's id at that index.

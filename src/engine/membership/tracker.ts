@@ -1,11 +1,11 @@
 /**
- * Tracks the members on the application thread, and drives changes to completion.
+ * Tracks the cluster's members on the application thread, and drives each membership change to completion.
  *
  *   local groups ── the epoch and members that each has learned ──▶ newest set ──▶ directory, links, status
  *   changeMembers ──▶ group 0 chooses the next set ──▶ the other groups follow ──▶ next step, until the target holds
  *
- * The target is stored in the log. Any leader can therefore continue a change, and a call can be interrupted and
- * repeated (M23).
+ * The requested final member set (the target) is stored in the log. Any leader can therefore continue a change, and a
+ * call to `changeMembers` can be interrupted and repeated (rule M23).
  */
 
 import type { MemberStatus } from '../../api/status.ts';
@@ -53,8 +53,9 @@ export class MembershipTracker {
   readonly #founded: boolean[];
   #newest: MemberSet;
   /**
-   * `#behind` counts the groups that are not in the newest epoch, and `#unfounded` those whose epoch has no chosen slot
-   * yet. Keeping counters avoids a scan of all groups whenever one reports, since thousands may report in a row.
+   * `#behind` counts the groups that have not reached the newest epoch. `#unfounded` counts the groups that have not
+   * yet chosen a slot in their current epoch. These counters avoid scanning all groups each time one group reports its
+   * epoch, which thousands may do in a row.
    */
   #behind: number;
   #unfounded: number;
@@ -147,7 +148,8 @@ export class MembershipTracker {
     if (!wanted.some(({ isVoter }) => isVoter))
       return refuse('The new members include no voter. Name at least one voting member.');
     const isUnderWay = present.wanted !== undefined && hasSameVotingRights(present.wanted, wanted);
-    // While learners catch up the voters have not changed, so any other target may replace the pending one.
+    // A pending change whose new members are still catching up has not altered the voters yet, so a request for
+    // different members may replace that change.
     const replacesPending = present.wanted !== undefined && !isUnderWay;
     let next: MemberSet | undefined;
     try {
@@ -201,8 +203,8 @@ export class MembershipTracker {
     const haveArrived = this.#behind === 0;
     this.#reports = 0;
     const steps = dueSteps(this.#newest, haveArrived ? [] : this.#epochs, MEMBERS_MAX);
-    // Every node forwards the next reconfiguration step to the group's leader. The leader's own node may never consider
-    // that step due, because one of its shards may have stopped.
+    // Every node, not only the leader's, requests a group's next reconfiguration step. The leader's node might never
+    // request the step itself, because one of its other shards may have stopped in an earlier epoch.
     for (const { group, set } of steps.slice(0, GROUPS_AT_ONCE)) this.#ports.want(group, set, true);
     // Group 0 starts each membership change. A group cannot skip an epoch, so the change is requested only after all
     // groups have reached the current epoch.
@@ -218,7 +220,7 @@ export class MembershipTracker {
    */
   #answer(): void {
     const request = this.#request;
-    // A report about an earlier epoch does not answer the request.
+    // The caller's membership change cannot be complete until the epoch that it requested has been reached.
     if (request === undefined || this.#newest.epoch < request.set.epoch) return;
     const isOwn = hasSameVotingRights(this.#newest.wanted ?? this.#newest.members, request.wanted);
     if (isOwn && !this.isSettled) return;

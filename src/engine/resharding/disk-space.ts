@@ -3,14 +3,18 @@ import { statfsSync } from 'node:fs';
 import { SynodError } from '../../base/errors.ts';
 import { megabytes } from './refusals.ts';
 
-/** Each snapshot takes at least a directory and one block of a file. */
+/**
+ * The disk space that each shard's snapshot needs in addition to its contents: one block for its directory, and up to
+ * one block of padding in its file.
+ */
 const SHARD_OVERHEAD_BYTES = 8192;
 
 /** Throws ERR_SYNOD_DISK_FULL unless `directory` has room for `bytes` in the snapshots of `shards` shards. */
 export function checkDiskSpace(directory: string, bytes: number, shards: number): void {
   const { bavail, bsize, blocks } = statfsSync(directory);
   const needed = bytes + shards * SHARD_OVERHEAD_BYTES;
-  // Some network and virtual file systems report no size.
+  // Some network and virtual file systems report a size of 0 blocks. Their free space is unknown, so the check is
+  // skipped.
   if (blocks === 0 || bavail * bsize >= needed) return;
   throw new SynodError(
     'ERR_SYNOD_DISK_FULL',

@@ -12,7 +12,9 @@ import { cannotReshard } from './refusals.ts';
 
 export type Entry = readonly [key: string, value: unknown];
 
-/** One scratch instance of a user machine. */
+/**
+ * A temporary instance of a user's state machine, used during resharding to export or import the state of one shard.
+ */
 export interface KeyedInstance {
   restore(chunks: readonly Uint8Array[]): Generator<void>;
   entries(): Iterable<Entry>;
@@ -21,15 +23,16 @@ export interface KeyedInstance {
 }
 
 export interface KeyedMachine {
-  /** Returns an instance in the state of a new shard. */
+  /** Returns a temporary instance of the state machine in its initial state. */
   create(shard: number): KeyedInstance;
 }
 
 /** What resharding must know about the state machine that wrote the snapshots. */
 export interface ImageOwner {
   /**
-   * The kind of state machine. 'store' is also used if the machine is unknown; its snapshots can then be resharded only
-   * if they contain nothing but kv keys.
+   * The kind of state machine: the built-in kv machine, a user machine that keeps its state in the kv store ('store'),
+   * or a user machine with its own state ('user'). An unknown machine is treated as 'store', so its snapshots can be
+   * resharded only if they contain nothing but kv keys.
    */
   kind: 'kv' | 'store' | 'user';
   /** The name and version of the user machine, if the caller supplied its module. */

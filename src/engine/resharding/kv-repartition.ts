@@ -1,13 +1,13 @@
 /**
- * Redistributes the keys of the kv machine from N old shards to M new ones. The serialized state (image) of each old
- * shard is read once and kept in memory. Each new image is a merge of the records that belong to the new shard.
+ * Redistributes the keys of the kv machine from N old shards to M new shards. The serialized state of each old shard is
+ * read once and kept in memory. The state of each new shard is then built by merging the records that belong to it.
  *
- * - Keys keep their revisions. Every new shard continues above the highest revision of any old one, so fencing tokens
- *   never decrease. Its change history starts there too, so a watch at an old revision is told that history is gone.
- * - Log time differs between shards. Every new shard starts at the latest one, and stored log times are shifted by the
- *   difference, so a key keeps its remaining time to live.
- * - Idempotency, run and lease records do not reveal their routing key. These "unrouted" records are copied to every
- *   shard that may need them (placement.ts).
+ * - Keys keep their revisions. Every new shard continues above the highest revision of any old shard, so fencing tokens
+ * never decrease. The change history is dropped, so a watch from an old revision is told that its history is gone.
+ * - Each shard has its own replicated clock, the log time. Every new shard starts at the latest log time of any old
+ * shard, and stored times are shifted by the difference, so a key keeps its remaining time to live.
+ * - Some internal records (idempotency, run and lease records) do not reveal the key that routed them to their shard.
+ * These "unrouted" records are copied to every new shard that may need them (placement.ts).
  */
 import { fromWords, highWord } from '../../base/bits.ts';
 import { MEMORY_PERCENT_MAX } from '../../base/limits.ts';
@@ -37,8 +37,8 @@ import {
 import { cannotReshard, keyInTwoShards, megabytes } from './refusals.ts';
 
 /**
- * The maximum memory of one kv shard. A kv machine's arena has 2^31 words, and writes are rejected shortly before it is
- * full.
+ * The maximum memory of one kv shard, in bytes. A kv machine can address 2^31 four-byte words (8 GiB), and rejects
+ * writes shortly before that memory is full.
  */
 export const SHARD_BYTES_MAX = (2 ** 33 * MEMORY_PERCENT_MAX) / 100;
 const CHUNK_WORDS = IMAGE_CHUNK_BYTES / 4;
@@ -49,14 +49,17 @@ const US_PER_MS = 1000;
  */
 const RESERVED_FIRST_BYTE = 0xff;
 /**
- * The name of the rate limiter recipe. Its stored value is a log time in microseconds, in decimal, and so must be
- * shifted along with the shard's log time.
+ * The name of the rate limiter recipe. A rate limiter stores a reading of its shard's clock, as decimal microseconds,
+ * so resharding must adjust that value to the new shard's clock.
  */
 const RATE_RECIPE = 'rate';
 
 interface KvSource extends KvHead {
   logTimeMs: number;
-  /** The leases that have expired although some of their keys are not removed yet. */
+  /**
+   * The ids of the leases in this old shard that have expired but are still stored, because not all of their keys have
+   * been deleted yet.
+   */
   expiredLeases: Set<number>;
 }
 
@@ -67,8 +70,9 @@ export class KvRepartition {
   readonly #sources = new Map<number, KvSource>();
   readonly #chunks: Int32Array[] = [];
   /**
-   * `#routed` holds the records whose new shard is known, indexed by that shard. `#unrouted` holds the records whose
-   * routing key is unknown, indexed by old shard modulo `Placement.classes`.
+   * `#routed` has one list of kv records per new shard. `#unrouted` holds the internal records whose new shard cannot
+   * be determined: list i has the records of all old shards whose number modulo `Placement.classes` is i, and is copied
+   * to all new shards with the same remainder.
    */
   readonly #routed: RecordList[];
   readonly #unrouted: RecordList[];
@@ -84,7 +88,7 @@ export class KvRepartition {
     this.#unrouted = Array.from({ length: placement.classes }, () => new RecordList());
   }
 
-  /** False if no old shard had a kv machine. */
+  /** True if at least one old shard contained kv state. */
   get isUsed(): boolean {
     return this.#sources.size > 0;
   }
@@ -121,7 +125,10 @@ export class KvRepartition {
     for (let left = head.keys; left > 0; yield) left -= this.#distribute(shard, source, nextChunk(chunks));
   }
 
-  /** Adds each record of a chunk to the list for its destination, and returns the number of records. */
+  /**
+   * Adds each kv record in a chunk of an old shard's snapshot to the list for the record's new shard. Returns the
+   * number of records in the chunk.
+   */
   #distribute(shard: number, source: KvSource, chunk: Uint8Array): number {
     const words = wordsOf(chunk);
     const index = this.#chunks.push(words) - 1;
@@ -153,8 +160,8 @@ export class KvRepartition {
   }
 
   /**
-   * Yields the serialized kv state of a new shard whose log time starts at `logTimeMs`. A chunk is valid until the next
-   * is requested.
+   * Yields the serialized kv state of a new shard in chunks. `logTimeMs` is the starting value of the shard's
+   * replicated clock. Each chunk is valid only until the next chunk is requested.
    */
   *image(shard: number, logTimeMs: number): Generator<Uint8Array> {
     const revision = this.#revision + 1;
@@ -190,7 +197,10 @@ export class KvRepartition {
     return count;
   }
 
-  /** Moves the merge past its next key, and sets `kept` to the record that survives for this key. */
+  /**
+   * Consumes all records that have the next key in the merge. If several old shards have a record with that key, only
+   * one is kept; it is returned through the `kept` argument.
+   */
   #takeNext(merge: RecordMerge, kept: SourceRecord): void {
     let next = merge.current;
     for (let isFirst = true; next !== undefined && (isFirst || compareRecords(kept, next) === 0); isFirst = false) {
@@ -205,16 +215,18 @@ export class KvRepartition {
   }
 
   /**
-   * Returns true if `one` should replace `other`, which has the same key. Throws unless they are internal records
-   * without a routing key, because only those may exist in several shards.
+   * Decides between two records from different old shards that have the same key, and returns true if `one` should be
+   * kept instead of `other`. Only internal records without a routing key may exist in several shards, so any other
+   * duplicate throws.
    */
   #supersedes(one: SourceRecord, other: SourceRecord): boolean {
     const key = keyOfRecord(one.words, one.at);
     if (this.#placement.ofStoredKey(one.source, key, 0, key.length) !== UNROUTED)
       throw keyInTwoShards(textOfKey(key), [Math.min(one.source, other.source), Math.max(one.source, other.source)]);
     const newer = numberAt(one.words, one.at + RECORD_REVISION) - numberAt(other.words, other.at + RECORD_REVISION);
-    // The higher revision wins, except for leases. A lease has one record per shard, and the record that expires last
-    // is kept, so that the lease does not end before its holder expects.
+    // Of two records with the same key, the one with the higher revision is kept. Leases are an exception: a lease has
+    // a record in each shard, and the record that expires last is kept, so that the lease does not end before its
+    // holder expects.
     if (newer !== 0 && reservedKind(key) !== RESERVED_LEASE) return newer > 0;
     return this.#remainingMs(one) > this.#remainingMs(other);
   }
@@ -235,8 +247,8 @@ export class KvRepartition {
     const isRecipe = (words[at + RECORD_KEY] & 0xff) === RESERVED_FIRST_BYTE;
     const isRate = isRecipe && shiftMs > 0 && parseRecipeKey(keyOfRecord(words, at))?.recipe === RATE_RECIPE;
     const to = isRate ? chunk.append(shiftRate(words, at, shiftMs), 0) : chunk.append(words, at);
-    // If the key's lease had expired in the old shard, the key expires at once. Otherwise another shard's record of the
-    // same lease could revive the key.
+    // If the key's lease had already expired in the old shard, make the key expire at once. Otherwise an unexpired
+    // record of the same lease, merged in from another old shard, could revive the key.
     const hasExpired = expiry >= -LEASE_ID_MAX && source.expiredLeases.has(-expiry);
     const moved = expiry > 0 ? expiry + shiftMs : hasExpired ? logTimeMs : expiry;
     chunk.words[to + RECORD_EXPIRY] = moved;
@@ -250,7 +262,7 @@ function noteExpiredLease(source: KvSource, words: Int32Array, at: number): void
     source.expiredLeases.add(numberAt(words, at + RECORD_KEY + RESERVED_BYTES / 4));
 }
 
-/** Returns a copy of a rate limiter's record in which the time is later by `shiftMs`. */
+/** Returns a copy of a rate limiter's kv record, with the timestamp in its value moved forward by `shiftMs`. */
 function shiftRate(words: Int32Array, at: number, shiftMs: number): Int32Array {
   const value = RECORD_KEY + ((words[at] + 3) >> 2);
   const before = Buffer.from(words.buffer, words.byteOffset + 4 * (at + value), words[at + 1]).toString('latin1');
@@ -266,7 +278,10 @@ class OutputChunk {
   words = new Int32Array(64);
   size = 0;
 
-  /** Copies a record, and returns its word offset in the chunk. */
+  /**
+   * Appends a copy of the kv record that starts at `words[at]`, and returns the copy's offset in the chunk, in 32-bit
+   * words.
+   */
   append(words: Int32Array, at: number): number {
     const [to, count] = [this.size, recordWords(words, at)];
     if (to + count > this.words.length) {

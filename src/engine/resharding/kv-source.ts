@@ -13,7 +13,7 @@ import { KV_REPLY_BYTES } from '../../machine/kv/protocol/single-key.ts';
 export interface KvHead {
   version: number;
   revision: number;
-  /** The wall-clock time minus the shard's log time, in milliseconds. */
+  /** The offset in milliseconds that converts the shard's replicated clock (its log time) to wall-clock time. */
   calendarOffset: number;
   keys: number;
 }

@@ -13,7 +13,7 @@ import { cannotReshard, keyInTwoShards, showKey } from './refusals.ts';
 const ENTRIES_PER_STEP = 1024;
 const NOTHING = new Uint8Array(0);
 
-/** The entries that one old shard gives to one new shard. */
+/** The exported entries that move from one old shard (`source`) to one new shard. */
 interface Share {
   source: number;
   logTimeMs: number;
@@ -25,7 +25,10 @@ export class MachineRepartition {
   readonly #placement: Placement;
   readonly #shares: Share[][];
   #entries = 0;
-  /** A shard that has state but exported no entry. */
+  /**
+   * The first old shard found whose state differs from the initial state although `exportByKey` yielded no entry for
+   * it.
+   */
   #unexported: number | undefined;
   /** The total size of the old shards' serialized state. It serves as an estimate of the new shards' total size. */
   imageBytes = 0;
@@ -36,7 +39,10 @@ export class MachineRepartition {
     this.#shares = Array.from({ length: placement.plan.to }, () => []);
   }
 
-  /** Exports the entries of an old shard, in steps. */
+  /**
+   * Restores the state of the old shard `source` from `chunks`, exports its entries, and assigns each entry to its new
+   * shard. The generator yields regularly, so that the event loop can run.
+   */
   *read(source: number, logTimeMs: number, chunks: readonly Uint8Array[]): Generator<void> {
     for (const { length } of chunks) this.imageBytes += length;
     let method = 'restore';
@@ -64,7 +70,10 @@ export class MachineRepartition {
     }
   }
 
-  /** Throws ERR_SYNOD_RESHARD if the machine has state but exported none, which would delete all of it. */
+  /**
+   * Throws ERR_SYNOD_RESHARD if the old shards have state but `exportByKey` yielded no entry at all, because resharding
+   * would then lose the whole state.
+   */
   check(): void {
     if (this.#entries > 0 || this.#unexported === undefined) return;
     throw cannotReshard(
@@ -73,8 +82,9 @@ export class MachineRepartition {
   }
 
   /**
-   * Builds the serialized state of a new shard whose log time starts at `logTimeMs`, yielding regularly. It can be
-   * called only once per shard.
+   * Builds the serialized state of a new shard by importing its entries, and yields regularly so that the event loop
+   * can run. `logTimeMs` is the starting value of the shard's replicated clock. Call it only once per shard, because it
+   * discards the entries.
    */
   *build(shard: number, logTimeMs: number): Generator<void, Uint8Array[]> {
     const sources = new Map<string, number>();

@@ -21,7 +21,10 @@ import { StepRunner } from './steps.ts';
 export interface GenerationChange {
   directory: string;
   old: StoredCluster;
-  /** For each old shard, the replica whose newest snapshot has its whole state. */
+  /**
+   * For each old shard, the index of a replica whose newest snapshot includes all of that shard's acknowledged
+   * commands.
+   */
   sources: readonly number[];
   shards: number;
   logs: number;
@@ -32,7 +35,10 @@ export interface GenerationChange {
   owner: ImageOwner | undefined;
   crc: Crc;
   progress: ReshardProgress;
-  /** False if another process has taken the directory over. */
+  /**
+   * Returns true if this process still holds the data directory's lock, and false if another process has taken the lock
+   * over.
+   */
   isLocked(): boolean;
 }
 
@@ -69,8 +75,8 @@ function* build(change: GenerationChange, stage: string, clusterId: number): Gen
   }
   repartition?.check({ replicas: old.replicas });
   const imageBytes = repartition?.imageBytes ?? snapshots.reduce((sum, snapshot) => sum + snapshot.bytes, 0);
-  // Switching to the new data frees the space of the old WALs. Each additional WAL needs space for its first segment,
-  // or the resharded cluster cannot start.
+  // Only the additional WALs need free disk space, one segment each, without which the resharded cluster cannot start.
+  // The other new WALs reuse the space that is freed when the old WALs are deleted.
   const logBytes = Math.max(0, logs - old.logs) * old.replicas * LOG_SEGMENT_BYTES;
   checkDiskSpace(replicaDirectoryOf(directory, 0), imageBytes + logBytes, shards * old.replicas);
   progress.begin('write');

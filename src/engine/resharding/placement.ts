@@ -1,7 +1,7 @@
 /**
- * Decides which new shard receives a key. A key with hash h is in old shard h mod N and belongs in new shard h mod M.
- * The two shard numbers are congruent modulo gcd(N, M), which limits the new shards that can need a record whose
- * routing key is unknown.
+ * Decides which new shard receives a key when N shards become M. A key with hash h is in old shard h mod N, and belongs
+ * in new shard h mod M. These two shard numbers are equal modulo gcd(N, M). So even if a record's hash is unknown, the
+ * record only has to be copied to the new shards that match its old shard modulo gcd(N, M).
  */
 import { HASH_RANGE, hashOfAsciiKey, type Routing, shardOf, tagOf } from '../../api/routing.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
@@ -18,8 +18,9 @@ export interface ReshardPlan {
 }
 
 /**
- * Stands in for the new shard of an internal idempotency, run or lease record. Such a record is stored under a hash or
- * a random id, so the routing key that it belongs to is unknown.
+ * Returned instead of a shard number if a record's new shard cannot be determined. This applies to the kv machine's
+ * internal idempotency, run and lease records, which are stored under a hash or a random id rather than under the key
+ * that selected their shard.
  */
 export const UNROUTED = -1;
 
@@ -37,8 +38,8 @@ export class Placement {
   readonly strays = new StrayKeys();
   readonly #hashing: Routing;
   /**
-   * True if the new shard count divides the old one. Each old shard then moves as a whole into one new shard, which is
-   * correct for every routing key.
+   * True if the new shard count divides the old count. All keys of old shard i then belong in new shard i modulo the
+   * new count, so no key needs to be hashed.
    */
   readonly #mergesWhole: boolean;
   readonly #prefixIsRoute: boolean;
@@ -48,8 +49,8 @@ export class Placement {
     this.classes = gcd(plan.from, plan.to);
     this.#hashing = { shards: HASH_RANGE, byTag: plan.routesByTag };
     this.#mergesWhole = plan.from % plan.to === 0;
-    // A machine that keeps its state in the store prefixes its keys with `{routing key}`, even in a cluster that
-    // predates hash tags.
+    // A user machine that keeps its state in the kv store prefixes each stored key with `{routing key}`. That prefix
+    // determines the key's shard even in an older cluster, which otherwise ignores hash tags.
     this.#prefixIsRoute = isStoreBacked && !plan.routesByTag;
   }
 
@@ -61,7 +62,10 @@ export class Placement {
     return Math.max(0, hash) % this.plan.to;
   }
 
-  /** Returns the new shard of the kv key `bytes[from, to)`, or UNROUTED. */
+  /**
+   * Returns the new shard of the kv key in `bytes[from, to)`, or UNROUTED for an internal record whose shard cannot be
+   * derived from its key.
+   */
   ofStoredKey(source: number, bytes: Uint8Array, from: number, to: number): number {
     const hash = this.#prefixIsRoute ? -1 : hashOfAsciiKey(bytes, from, to, this.plan.routesByTag);
     if (hash % this.plan.from === source && hash >= 0) return hash % this.plan.to;

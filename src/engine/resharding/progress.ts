@@ -1,4 +1,7 @@
-/** Reports the progress of `openCluster({ reshard: true })` to the logger: each step, and once a second within it. */
+/**
+ * Logs the progress of `openCluster({ reshard: true })`: one line when each step begins, and one line per second while
+ * the step runs.
+ */
 import type { Logger } from '../../config/index.ts';
 
 const REPORT_MS = 1000;
@@ -34,7 +37,7 @@ export class ReshardProgress {
     this.#report();
   }
 
-  /** Reports if a second has passed since the last report. */
+  /** Logs the progress of resharding, unless it was already logged within the last second. */
   readonly tick = (): void => {
     if (performance.now() - this.#reportedMs >= REPORT_MS) this.#report();
   };

@@ -1,5 +1,6 @@
 /**
- * Lists of kv records that stay in the chunks they were read in, and their merge by key.
+ * Merges sorted lists of kv records by key. The lists hold only references, so the records are not copied out of the
+ * snapshot chunks from which they were read. The layout of a record, in 32-bit words:
  *
  *   record   KEY_LENGTH | VALUE_LENGTH | expiry ×2 | revision ×2 | key | value
  */
@@ -22,7 +23,10 @@ export const keyOfRecord = (words: Int32Array, at: number): Uint8Array =>
  * stretch is called a run.
  */
 export class RecordList {
-  /** Two numbers per record: the index of its chunk, and its word offset there. */
+  /**
+   * Two numbers per kv record: the index of the snapshot chunk that contains the record, and the record's offset in
+   * that chunk, in 32-bit words.
+   */
   references = new Int32Array(8);
   count = 0;
   /** The total size of the records when serialized (`imageBytes`) and when loaded into a kv machine (`memoryBytes`). */
@@ -77,7 +81,7 @@ export class RecordMerge {
         this.#heap.push({ source, words, at, references, index: first, end: runs[i + 1]?.first ?? count });
       }
     }
-    // A sorted array is a valid heap.
+    // Sorting the cursors is enough to initialize the heap, because a sorted array is a valid min-heap.
     this.#heap.sort(compareRecords);
   }
 

@@ -8,8 +8,9 @@ const EXAMPLES = 3;
 const EXAMPLE_LENGTH_MAX = 80;
 
 /**
- * The warning after resharding a cluster that had one shard. Every key hashes to that one shard, so keys that were
- * written under a different routing key cannot be detected.
+ * The warning that is given after resharding a cluster with a single shard. Resharding normally detects keys that were
+ * written with a routing key other than their own name, because they are in an unexpected shard. With a single shard
+ * that check is impossible.
  */
 export const SINGLE_SHARD_WARNING =
   'The cluster had one shard, so keys written under another routing key could not be detected. Each key is now in the shard of its own name.';

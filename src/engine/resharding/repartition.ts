@@ -33,8 +33,8 @@ export class Repartition {
   readonly #kv: KvRepartition;
   readonly #own: MachineRepartition | undefined;
   /**
-   * The highest log time, command count and session serial of any old shard. Every new shard continues from these
-   * values.
+   * The highest clock value (`#logTimeMs`), count of applied commands and session id counter of any old shard. Every
+   * new shard continues from these three values.
    */
   #logTimeMs = 0;
   #commands = 0;
@@ -44,7 +44,10 @@ export class Repartition {
    * new shard.
    */
   #identity: Uint8Array = new Uint8Array(0);
-  /** The versions of the machine in the old shards, which must all be the same. */
+  /**
+   * The distinct state machine versions found in the old shards' snapshots. Resharding is rejected if there is more
+   * than one.
+   */
   readonly #states = new Set<string>();
 
   constructor(plan: ReshardPlan, owner: ImageOwner) {
@@ -84,11 +87,15 @@ export class Repartition {
     if (this.#own !== undefined) yield* this.#own.read(shard, logTimeMs, own);
   }
 
-  /** Reads the header of an old shard's serialized state, and returns the shard's log time. */
+  /**
+   * Reads the header of an old shard's serialized state, and returns the value of that shard's replicated clock (its
+   * log time) in milliseconds.
+   */
   #readHead(head: Uint8Array): number {
     const [logTimeMs, , commands] = new Float64Array(head.slice(0, IMAGE_HEAD_BYTES).buffer);
     this.#logTimeMs = Math.max(this.#logTimeMs, logTimeMs);
-    // A version switch skips `migrate` in a shard that has applied no command, so the count must not return to 0.
+    // The new shards inherit the count of applied commands. A shard with a count of 0 is taken to be empty, so a later
+    // switch of the machine's version would skip `migrate` for it.
     this.#commands = Math.max(this.#commands, commands);
     const identity = head.slice(IMAGE_HEAD_BYTES);
     if (identity.length > this.#identity.length) this.#identity = identity;
@@ -97,15 +104,16 @@ export class Repartition {
   }
 
   /**
-   * Throws unless an old shard's machine matches the loaded code and the other shards. `stored` is the machine named in
-   * the snapshot. It is undefined for the kv machine, for a snapshot of an earlier release, and for kv data to which no
-   * user machine has been added yet.
+   * Throws unless the state machine that wrote an old shard matches both the loaded code and the machine of the other
+   * shards. `stored` is the machine named in the shard's snapshot. It is undefined if the snapshot holds only kv data
+   * or was written by an earlier release.
    */
   #checkMachine(stored: MachineIdentity | undefined): void {
     const { identity: code, kind } = this.#owner;
     const version = stored?.version ?? 0;
-    // The versions must match only if the machine's own `exportByKey` is used. A machine that keeps its state in the
-    // store migrates its keys after the restore.
+    // The code's version must equal the data's version only for a machine that exports its own state with
+    // `exportByKey`. A machine that keeps its state in the kv store can migrate its keys after the new cluster has
+    // started.
     if (code !== undefined && (!isSameMachine(stored ?? code, code) || (kind === 'user' && code.version !== version))) {
       throw cannotReshard(
         `the data belongs to ${machineLabel(stored ?? { ...code, version })}, but the code is ${machineLabel(code)}. Use the machine that wrote it, at that version.`,

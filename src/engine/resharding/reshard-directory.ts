@@ -1,9 +1,11 @@
 /**
- * `openCluster({ reshard: true })`: gives a directory the shard count and the number of logs that the settings ask for.
+ * Implements `openCluster({ reshard: true })`, which converts a data directory to the configured numbers of shards and
+ * WALs.
  *
- *   lock ─▶ open with the old count ─▶ snapshots ─▶ close ─▶ build the next generation ─▶ switch ─▶ unlock
+ *   lock ─▶ open with the old count ─▶ snapshots ─▶ close ─▶ build the resharded data ─▶ switch to it ─▶ unlock
  *
- * The lock is held throughout. Otherwise another process could write between the snapshots and the switch.
+ * The directory stays locked throughout. Otherwise another process could write to the old shards after their snapshots
+ * were taken, and those writes would be lost.
  */
 import { resolve } from 'node:path';
 import type { Config } from '../../config/index.ts';
@@ -30,7 +32,10 @@ export type StartCluster = <Handle extends Cluster>(
   held: HeldDirectory,
 ) => Promise<Handle>;
 
-/** Does nothing if the directory is new or already fits the settings. */
+/**
+ * Converts the data directory to the configured numbers of shards and WALs. Does nothing if the directory is new or
+ * already fits the settings.
+ */
 export async function reshardDirectory(config: Config, start: StartCluster): Promise<void> {
   if (config.directory === undefined || config.durability === 'memory') return;
   const directory = resolve(config.directory);

@@ -1,6 +1,7 @@
 /**
- * Audit queries to the state machine of one specific replica. They travel over the control port, and are always
- * settled, even if the worker dies.
+ * Tracks the queries that `inspect` sends to the state machine of one specific replica, for example to compare
+ * replicas. The queries are sent over the worker's message port. Each query is either answered or rejected, even if the
+ * worker dies.
  */
 
 import type { WorkerAllocation } from '../../api/events.ts';
@@ -49,7 +50,7 @@ export class Inspections {
       pending.reject(new SynodError('ERR_SYNOD_MACHINE_FAILED', `The query threw: ${new TextDecoder().decode(reply)}`));
   }
 
-  /** Rejects the pending queries of a worker that has died or is stopping with its handle. */
+  /** Rejects the pending queries to a worker, after the worker has died or because the cluster or node is closing. */
   fail(slot: WorkerSlot, error = workerDown(slot)): void {
     for (const [requestId, pending] of this.#pending) {
       if (pending.slot !== slot) continue;
@@ -74,7 +75,10 @@ export class Allocations {
     this.#waiting.shift()?.({ replica: slot.replica, worker: slot.worker, bytes, commands });
   }
 
-  /** Returns one measurement per worker for the 'stop' phase, and zeros for the 'start' phase. */
+  /**
+   * Tells the workers to start or stop measuring their memory allocations. Resolves with one result per worker; the
+   * results are all zero if `phase` is 'start'.
+   */
   measure(
     slots: readonly WorkerSlot[],
     phase: 'start' | 'stop',

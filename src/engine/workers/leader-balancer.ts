@@ -32,18 +32,29 @@ export interface LeadingPorts {
 }
 
 export class LeaderBalancer {
-  /** The value that the application attaches to all votes. */
+  /**
+   * The integer that the application has set with `setVotePayload`. The workers attach it to all of their Paxos votes.
+   */
   payload = 0;
   readonly #config: Pick<CommonConfig, 'shards' | 'canLead'>;
   readonly #topology: Topology;
   readonly #statuses: readonly StatusReader[][];
-  /** The settings last sent to the workers, by replica and then by shard. */
+  /**
+   * The leadership settings (preferred leader, and permission to lead) that were last sent to the workers, by replica
+   * and then by shard.
+   */
   readonly #sent: Place[][];
   readonly #commands: Float64Array;
   readonly #gathering = new LeaderGathering();
-  /** The member that should lead all the busy shards that `LeaderGathering` has selected, or -1 if there is none. */
+  /**
+   * Under moderate load, one member leads all busy shards, so that they share network round trips and WAL writes. This
+   * is that member's index, or -1 while leaders are spread over the members.
+   */
   #gatherer = -1;
-  /** The command, WAL byte and fsync counters at the previous load sample. `#gathering` is given the differences. */
+  /**
+   * The totals of commands per shard, WAL bytes and fsyncs at the previous load sample. The load of the last second is
+   * the difference between the current totals and these.
+   */
   #sampled: { commands: number[]; bytes: number; flushes: number } | undefined;
   #timer: NodeJS.Timeout | undefined;
   #asked = 0;
@@ -52,7 +63,7 @@ export class LeaderBalancer {
   #voters = '';
   #ports: LeadingPorts | undefined;
 
-  /** `status` holds the status blocks, by replica and then by group. */
+  /** `status` holds the shared-memory status of each local replica, indexed by replica and then by group. */
   constructor(
     config: Pick<CommonConfig, 'shards' | 'canLead'>,
     topology: Topology,
@@ -65,14 +76,17 @@ export class LeaderBalancer {
     this.#commands = new Float64Array(config.shards);
   }
 
-  /** Returns the settings for a worker that is starting. Later changes are sent to it as messages. */
+  /**
+   * Returns a shard's leadership settings (its preferred leader, and whether `replica` may lead it) for a worker that
+   * is starting. Later changes are sent to the worker as messages.
+   */
   placeOf(replica: number, shard: GroupId): Place {
     const settings = this.#currentSettings(replica, shard);
     this.#sent[replica][shard] = settings;
     return settings;
   }
 
-  /** Starts the timer, which runs until `end` is called. */
+  /** Starts the timer that reviews the shards' leaders once a second, until `end` is called. */
   begin(ports: LeadingPorts): void {
     this.#ports = ports;
     this.#timer = setInterval(() => this.turn(), ASK_MS).unref();
@@ -124,7 +138,8 @@ export class LeaderBalancer {
     const commands = statuses.map((status) => status.commands);
     this.#sampled = { commands, bytes, flushes };
     if (before === undefined) return;
-    // Each WAL write is padded to whole blocks, and the padding is not sent to other nodes.
+    // Subtract one block per fsync, to estimate the bytes that are replicated. Each WAL write is padded to whole
+    // blocks, and the padding is not sent to other nodes.
     const logged = bytes - before.bytes - (flushes - before.flushes) * LOG_BLOCK_BYTES;
     this.#gathering.sample(
       commands.map((count, shard) => count - before.commands[shard]),
@@ -132,14 +147,17 @@ export class LeaderBalancer {
     );
   }
 
-  /** True if the shard should be led by the leader of shard 0. Shard 0 itself keeps its usual preferred leader. */
+  /**
+   * True if `shard` is one of the busy shards that should currently share a leader, namely the leader of shard 0. It is
+   * false for shard 0 itself, which keeps its usual preferred leader.
+   */
   #isGathered(shard: GroupId): boolean {
     return shard !== 0 && this.#gatherer >= 0 && this.#gathering.shards.has(shard);
   }
 
   /**
-   * Returns true if a WAL has grown since the last call. If none has, no shard is busy, and the caller can skip
-   * checking thousands of shards. Each WAL's size is stored in the status of its first group.
+   * Returns true if any WAL has grown since the last call. If no WAL has grown, no shard is busy, and the caller can
+   * skip checking thousands of shards. The size of WAL n is stored in the status of group n.
    */
   #hasLogGrown(): boolean {
     const before = this.#logBytes;

@@ -1,16 +1,21 @@
 /**
- * Decides which shards one node should lead together. Shards with the same leader share its network round trips and WAL
- * writes. With leaders on different nodes, each shard pays for its own, so at moderate load four shards carry a quarter
- * of the writes of one. Spreading pays off only when the bytes that a leader sends become its limit.
+ * Decides which shards should all be led by the same node ("gathered"). Shards with the same leader share network round
+ * trips and WAL writes, whereas shards with different leaders each pay for their own. At moderate load, four shards
+ * with spread leaders therefore reach only a quarter of the write rate of a single shard. Spreading leaders pays off
+ * only once a leader is limited by the bytes that it can send.
  *
  *   idle or heavy ── moderate for ENTER_SAMPLES ──▶ gathered ── idle or heavy for LEAVE_SAMPLES ──▶ spread again
  *
- * Every node applies all commands, so all nodes reach the same decision without messages. A disagreement costs a few
- * transfers, with growing pauses (paxos/preferred-leader), and affects only speed.
+ * Every node applies all commands and so measures the same load, which lets the nodes reach the same decision without
+ * messages. If they do disagree, only speed suffers: leadership is transferred a few times, with growing pauses
+ * (paxos/preferred-leader).
  */
 import type { GroupId } from '../../base/types.ts';
 
-/** The load is moderate from this many commands per second, up to this many logged bytes per second. */
+/**
+ * The load counts as moderate if there are at least `COMMANDS_MIN` commands per second and at most `BYTES_MAX` bytes
+ * per second are written to the WALs. Under moderate load, one node leads all busy shards.
+ */
 const COMMANDS_MIN = 1000;
 const BYTES_MAX = 16e6;
 /**
@@ -18,7 +23,10 @@ const BYTES_MAX = 16e6;
  * limit does not move leaders back and forth.
  */
 const HYSTERESIS = 2;
-/** A shard with fewer commands per second than this keeps its current leader, so that it can quiesce. */
+/**
+ * A shard with fewer commands per second than this is not moved to the node that leads the busy shards. It keeps its
+ * leader, so that it can become idle (quiesce).
+ */
 const SHARD_COMMANDS_MIN = 50;
 const ENTER_SAMPLES = 3;
 const LEAVE_SAMPLES = 10;

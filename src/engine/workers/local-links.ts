@@ -1,6 +1,7 @@
 /**
- * Links between the replicas of one process, for fault injection. A cut link drops its messages, as a link between
- * nodes would. Each replica has a link status block, in which its workers read one word per peer.
+ * Simulates links between the replicas of one process, so that tests can cut them. Messages over a cut link are
+ * dropped, as they would be between nodes. Each replica has a shared-memory table from which its workers read whether
+ * the link to each peer is up.
  */
 import { SynodError } from '../../base/errors.ts';
 import { createLinkStatus, isLinkUp, setLinkUp } from '../../transport/link-status.ts';

@@ -1,5 +1,6 @@
 /**
- * All memory that threads share. The application thread allocates and owns it, so that it outlives any worker (S22).
+ * Allocates all memory that the engine's threads share. The application thread owns this memory, so that it survives
+ * the crash of any worker (rule S22).
  *
  *   per process                   client doorbell, snapshot permit; block and link status of the transport worker
  *   per worker (replica, index)   worker block; per hosted log: chunks, volatile control, snapshot images
@@ -33,12 +34,14 @@ export interface WorkerMemory {
   logs: LogMemory[];
 }
 
-/** The memory of one log. */
+/** The shared memory that belongs to one WAL. */
 export interface LogMemory {
   logNumber: number;
   chunks: SharedArrayBuffer[];
   volatileControl: SharedArrayBuffer;
-  /** The memory for each group's snapshots, by group. It is empty unless the log is kept in memory. */
+  /**
+   * The shared memory that holds each group's snapshots, by group id. The map is empty unless durability is 'memory'.
+   */
   images: ReadonlyMap<number, ImageMemory>;
 }
 
@@ -55,12 +58,14 @@ export class SharedMemory {
   readonly linkStatus = createLinkStatus();
   /** The links between local replicas. They are up unless fault injection cuts one. */
   readonly innerLinks: LocalLinks;
-  /** Indexed by replica and then by worker. */
+  /** The shared memory of each worker, indexed by replica and then by worker. */
   readonly workers: readonly WorkerMemory[][];
-  /** Indexed by replica and then by group. */
+  /** The shared-memory status that each local replica reports for each group, indexed by replica and then by group. */
   readonly status: readonly SharedArrayBuffer[][];
   readonly #topology: Topology;
-  /** Keyed by worker index, writing member and reading member. */
+  /**
+   * The ring buffers that carry messages between members, keyed by worker index, sending member and receiving member.
+   */
   readonly #pairs = new Map<string, PairRings>();
 
   constructor(config: CommonConfig, topology: Topology) {
@@ -79,8 +84,8 @@ export class SharedMemory {
   }
 
   /**
-   * Returns where each log ended at a clean shutdown, by replica and then by log. 0 means that it was not shut down
-   * cleanly.
+   * Returns the position at which each WAL ended when its worker stopped, indexed by replica and then by WAL number.
+   * The position is 0 if the WAL was not closed cleanly.
    */
   logEnds(): number[][] {
     return this.workers.map((workers) => {
@@ -101,7 +106,10 @@ export class SharedMemory {
     return this.#linksOf(replica, worker).map((link) => this.#peer(replica, worker, link));
   }
 
-  /** Returns both ends of a worker's link to a remote member. */
+  /**
+   * Returns both ends of the ring buffers through which a group worker reaches a remote member: `peer` is for the group
+   * worker, and `transport` is for the transport worker.
+   */
   linkTo(memberIndex: MemberIndex, worker: number): { peer: PeerLinkData; transport: TransportLink } {
     const transport = this.#link(worker, this.#topology.hosted[0], memberIndex);
     return { peer: this.#peer(0, worker, transport), transport };

@@ -23,12 +23,16 @@ export class SnapshotPublisher {
       maxThreads: 1,
       idleTimeout: IDLE_MS,
       recordTiming: false,
-      // The parts of a file must be processed in order, and the rename must come last.
+      // The tasks for one snapshot file must run in the order of submission: first the flush of each part, and last the
+      // rename to the final name.
       stricterFIFO: true,
     });
   }
 
-  /** Resolves with the empty string on success, and otherwise with the error message. Never rejects. */
+  /**
+   * Runs one step of flushing, verifying or renaming a snapshot file on the snapshot thread. Resolves with '' on
+   * success, and otherwise with the error message; it never rejects.
+   */
   async publish(task: PublishTask): Promise<string> {
     try {
       await this.#pool.run({ ...task, native: this.#native });

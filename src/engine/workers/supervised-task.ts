@@ -60,7 +60,10 @@ export interface TaskOptions<Data extends TaskStartupData, Message extends { kin
   /** The thread is terminated after this many watchdog checks without a heartbeat. */
   silentBeatsMax: number;
   watchMs?: number | undefined;
-  /** Returns the startup data without the epoch and the port. Called for every start. */
+  /**
+   * Returns the task's startup data, except for `ownerEpoch` and `control`, which the supervisor adds. It is called
+   * again for every restart.
+   */
   startupData(): Omit<Data, keyof TaskStartupData>;
   /**
    * Called after the thread has exited. When it returns, no I/O that the thread started may still be in flight (rule
@@ -87,7 +90,10 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
   readonly #options: TaskOptions<Data, Message>;
   readonly #pool: ThreadPool;
   readonly #watch: NodeJS.Timeout;
-  /** The pool's threads until they exit, including those that the pool has already discarded. */
+  /**
+   * The pool's threads that have not exited yet, by thread id. This includes threads that the pool has already
+   * discarded.
+   */
   readonly #threads = new Map<number, Worker>();
   #port: MessagePort | undefined;
   #run: Promise<void> | undefined;
@@ -175,13 +181,14 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
   }
 
   /**
-   * Clears the owner word in shared memory, which tells the running task to stop, and resolves once its thread can
-   * safely be terminated. A thread that is still loading modules sees the cleared word afterwards and ends its task by
-   * itself.
+   * Tells the running task to stop, by setting its launch number in shared memory (`WORKER_OWNER_WORD`) to 0. Resolves
+   * once the thread has finished loading its modules and can safely be terminated. A thread that is still loading
+   * checks the launch number afterwards, and ends its task by itself.
    */
   async #giveUp(): Promise<void> {
     Atomics.store(this.words, WORKER_OWNER_WORD, 0);
-    // A task that was never launched has no thread to wait for, as when a node fails before its transport starts.
+    // If the task was never launched, there is no thread to wait for. This happens when a node fails to open before its
+    // transport worker has started.
     let isOver = this.#run === undefined;
     const over = (): void => {
       isOver = true;
@@ -212,8 +219,8 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     Atomics.store(this.words, WORKER_STOP_WORD, 1);
     this.doorbell.ring();
     const mayEnd = this.#giveUp();
-    // A crashed task may have writes in flight until the restart procedure has cleaned up, so wait for a pending
-    // restart too.
+    // Wait for a pending restart as well as for the task. A crashed task may still have disk writes in flight until the
+    // restart has called `cleanUp`.
     const ends = Promise.allSettled([this.#run, this.#restarting]);
     const isOrderly = await within(CLOSE_MS_MAX, ends);
     this.#port?.close();
@@ -223,7 +230,8 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
       await mayEnd;
       await this.#pool.destroy();
     }
-    // A thread that has just crashed left its log open, and no restart will close it.
+    // If the thread crashed or had to be terminated during close, its WALs are still open. No restart follows that
+    // would close them, so clean up now.
     if (!isOrderly || (await ends)[0].status === 'rejected') this.#options.cleanUp();
   }
 
@@ -237,8 +245,9 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
   }
 
   /**
-   * Handles a thread that died without a task because it could not load the entry module. A start that is waiting for
-   * that thread fails at once. If its task begins later, the epoch check stops it.
+   * Handles an error of the thread pool, such as a thread that died because it could not load the entry module. If a
+   * launch is still waiting for its thread, that launch fails at once. Should the pool run the failed launch's task
+   * later anyway, the task sees that its launch number is outdated and stops.
    */
   #onPoolError(error: unknown): void {
     this.#options.onWarning(`${this.#options.name}: ${String(error)}`);
@@ -283,14 +292,20 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     }
   }
 
-  /** Returns the milliseconds until the next start: 0 after a long healthy run, then doubling with each crash. */
+  /**
+   * Returns the delay in milliseconds before a crashed task is restarted. The delay is 0 for the first crash after a
+   * long healthy run, and doubles with each further crash.
+   */
   #backOff(): number {
     if (performance.now() - this.#upSince > HEALTHY_MS && this.#upSince > 0) this.deaths = 0;
     this.deaths += 1;
     return this.deaths === 1 ? 0 : Math.min(BACKOFF_MS_MIN * 2 ** (this.deaths - 2), BACKOFF_MS_MAX);
   }
 
-  /** Warns about a thread whose event loop has stalled, and later terminates it. */
+  /**
+   * Checks that the thread's event loop is still making progress. If the loop has stalled, a warning is given first,
+   * and the thread is terminated after `silentBeatsMax` checks.
+   */
   #checkHeartbeat(): void {
     const { name, silentBeatsMax, onWarning, watchMs = WATCH_MS } = this.#options;
     const heartbeat = Atomics.load(this.words, WORKER_HEARTBEAT_WORD);

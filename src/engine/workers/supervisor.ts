@@ -1,6 +1,6 @@
 /**
- * The threads of a process: one task for each worker of each local replica and, if there are remote members, the
- * transport worker that carries frames to them.
+ * Supervises the worker threads of a process: the group workers of each local replica and, at a node, the transport
+ * worker that exchanges messages with the other nodes.
  */
 import { SynodError } from '../../base/errors.ts';
 import { AtomicsWaker, type Waker } from '../../platform/memory/doorbell.ts';
@@ -11,19 +11,25 @@ import { LinkStatusWriter } from '../../transport/link-status.ts';
 import { SupervisedTask, type TaskOptions } from './supervised-task.ts';
 
 /**
- * The seconds that a group worker may stall. The limit is generous because a machine may take long to apply one
- * command.
+ * A group worker that makes no progress for this many seconds is terminated and restarted. The limit is generous
+ * because a state machine may take long to apply one command.
  */
 const WORKER_SILENT_BEATS = 30;
-/** The seconds that the transport worker may stall. It never blocks. */
+/**
+ * A transport worker that makes no progress for this many seconds is terminated and restarted. The limit is short
+ * because that worker does no blocking work.
+ */
 const TRANSPORT_SILENT_BEATS = 10;
 
-/** One worker of one replica, across all its restarts. */
+/** Supervises one group worker of one replica. The same object represents the worker across all of its restarts. */
 export class WorkerSlot extends SupervisedTask<WorkerData, WorkerMessage> {
   readonly replica: number;
   readonly worker: number;
   readonly stages: StageTimes;
-  /** The launch number (`epoch`) of the last launch of this worker that read its state from a rolled-back disk. */
+  /**
+   * The launch number (`epoch`) that this worker had when `restart` was last called. The state which that launch read
+   * from the data directory is no longer valid.
+   */
   #outdated = 0;
 
   constructor(replica: number, worker: number, options: TaskOptions<WorkerData, WorkerMessage>) {
@@ -47,7 +53,7 @@ export class WorkerSlot extends SupervisedTask<WorkerData, WorkerMessage> {
 
 export interface SupervisorOptions {
   entry: URL;
-  /** Returns a worker's startup data without the epoch and the port. */
+  /** Returns a worker's startup data, except for `ownerEpoch` and `control`, which are added at each launch. */
   startupData(replica: number, worker: number): Omit<WorkerData, 'ownerEpoch' | 'control'>;
   wakerOf(block: SharedArrayBuffer): Waker;
   startTimeoutMs: number;
@@ -60,7 +66,7 @@ export interface SupervisorOptions {
 }
 
 export class Supervisor {
-  /** Ordered by replica and then by worker. */
+  /** All group workers of this process, ordered by replica and then by worker index. */
   readonly slots: readonly WorkerSlot[];
 
   constructor(blocks: readonly (readonly SharedArrayBuffer[])[], options: SupervisorOptions) {

@@ -1,5 +1,6 @@
 /**
- * Maps groups to logs, workers and preferred leaders. The mapping must be the same in every process and release.
+ * Maps each group to its WAL, its worker and its preferred leader. The mapping must be the same in every process and in
+ * every release.
  *
  *   group ─ mod logs ─▶ log ─ mod workers ─▶ worker
  * @hot
@@ -15,8 +16,8 @@ export function routingOf({ shards, machine }: Pick<CommonConfig, 'shards' | 'ma
 }
 
 /**
- * The number of WALs in a replica's directory, which only resharding changes, and the number of worker threads that
- * currently host those WALs.
+ * How a replica's groups are spread over WALs and threads. `logs` is the number of WALs in the data directory, which
+ * only resharding changes. `workers` is the number of worker threads that currently host those WALs.
  */
 export interface Hosting {
   logs: number;
@@ -35,7 +36,10 @@ export interface Topology extends Hosting {
   voters?: readonly MemberIndex[];
   /** The ids of the nodes that the settings prefer as leaders. */
   preferredNodes?: readonly number[] | undefined;
-  /** True for a node, whose cluster may gain further nodes. */
+  /**
+   * True if this process is one node of a networked cluster, even if it is currently the only member. It is not set for
+   * an in-process cluster.
+   */
   isNode?: boolean;
 }
 
@@ -76,8 +80,9 @@ export function groupsOfLog(log: number, logs: number, shards: number): GroupId[
 }
 
 /**
- * Returns the member that should lead when all are healthy: the group's preferred node, or the next preferred node that
- * votes. If there is none, leaders are spread over the voting members.
+ * Returns the member that should lead a group when all members are healthy. The groups are assigned round-robin to
+ * `preferredNodes`, skipping nodes that do not vote. If no preferred node votes, the groups are assigned round-robin to
+ * all voting members.
  */
 export function preferredMember(
   groupId: GroupId,

@@ -20,7 +20,10 @@ export interface WorkerDirectories extends ReplicaDirectories {
   epochStatus?(): WorkerData['epochStatus'];
 }
 
-/** Returns the lanes that are currently open. */
+/**
+ * Returns the lanes (shared-memory channels from callers) that are currently open to a group, as a worker of `replica`
+ * needs them.
+ */
 type LanesOf = (replica: number, group: number) => LaneData[];
 
 export class WorkerDataFactory {
@@ -85,7 +88,10 @@ export class WorkerDataFactory {
     };
   }
 
-  /** Starts telling the workers which member should lead, and whether they may lead. */
+  /**
+   * Starts the leader balancer, which tells the workers each shard's preferred leader and whether their replica may
+   * lead the shard.
+   */
   lead(workers: Supervisor, warn: (text: string) => void): void {
     this.leading.begin({
       post: (replica, group, message) => workers.slot(replica, workerOfGroup(group, this.topology)).post(message),
