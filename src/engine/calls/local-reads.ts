@@ -9,10 +9,10 @@
  *
  * - Every reply comes from a local replica, which reports its applied position before it replies (rule W3).
  * - Writes that were acknowledged before this process started are covered too, because one read through a worker must
- * complete, per shard and consistency, before the first local read.
+ *   complete, per shard and consistency, before the first local read.
  * - A reported slot is chosen, so a later linearizable or lease read through a worker includes that slot (rules S20,
- * S21). A later session read includes it too, because a local read raises the lowest position that session reads may
- * see.
+ *   S21). A later session read includes it too, because a local read raises the lowest position that session reads may
+ *   see.
  *
  * At a node, a `lease` read is local while this node leads the shard, holds the lease and has applied the read index
  * (rule W5 in platform/memory/lane-lease). A follower has to ask the leader, which takes a round trip anyway.

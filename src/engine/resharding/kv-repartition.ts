@@ -3,11 +3,11 @@
  * read once and kept in memory. The state of each new shard is then built by merging the records that belong to it.
  *
  * - Keys keep their revisions. Every new shard continues above the highest revision of any old shard, so fencing tokens
- * never decrease. The change history is dropped, so a watch from an old revision is told that its history is gone.
+ *   never decrease. The change history is dropped, so a watch from an old revision is told that its history is gone.
  * - Each shard has its own replicated clock, the log time. Every new shard starts at the latest log time of any old
- * shard, and stored times are shifted by the difference, so a key keeps its remaining time to live.
+ *   shard, and stored times are shifted by the difference, so a key keeps its remaining time to live.
  * - Some internal records (idempotency, run and lease records) do not reveal the key that routed them to their shard.
- * These "unrouted" records are copied to every new shard that may need them (placement.ts).
+ *   These "unrouted" records are copied to every new shard that may need them (placement.ts).
  */
 import { fromWords, highWord } from '../../base/bits.ts';
 import { MEMORY_PERCENT_MAX } from '../../base/limits.ts';
