@@ -15,7 +15,7 @@ import { dirname, join, relative } from 'node:path';
 import { packageRoot } from '../src/platform/module-url.ts';
 import { DARWIN_FLAGS, FLAGS, includeFolders, listFiles, unitsFor } from './compile.ts';
 
-/** Maps each file name to its zig target. `linux` means glibc. */
+/** Maps the name of each prebuilt addon file to the zig target for which it is compiled. `linux` means glibc. */
 const TARGETS: Readonly<Record<string, string>> = {
   'linux-x64': 'x86_64-linux-gnu.2.28',
   'linux-arm64': 'aarch64-linux-gnu.2.28',
@@ -26,7 +26,10 @@ const TARGETS: Readonly<Record<string, string>> = {
   'win32-x64': 'x86_64-windows-gnu',
   'win32-arm64': 'aarch64-windows-gnu',
 };
-/** zig has no import library for WaitOnAddress and its wake functions. */
+/**
+ * A module definition from which the build generates the import library for the Windows function WaitOnAddress and its
+ * wake functions, because zig does not ship that library.
+ */
 const SYNCH = `LIBRARY api-ms-win-core-synch-l1-2-0.dll
 EXPORTS
 WaitOnAddress
@@ -34,8 +37,8 @@ WakeByAddressSingle
 WakeByAddressAll
 `;
 /**
- * libc++ demangles the type of an uncaught exception. The addon throws none, and the demangler would be a fifth of each
- * file.
+ * A stub that replaces libc++'s name demangler, which is needed only to print the type of an uncaught exception. The
+ * addon throws no exceptions, and the real demangler would be a fifth of each binary.
  */
 const NO_DEMANGLER = `extern "C" char* __cxa_demangle(const char*, char*, decltype(sizeof 0)*, int* status) {
   if (status != nullptr) *status = -1;
@@ -75,7 +78,8 @@ function compile(root: string, work: string, name: string): void {
     ...includes.map((folder) => `-I${folder}`),
     ...unitsFor(name, sources, listFiles(sources)),
     ...ownFlags(name, work),
-    // On macOS the output path becomes the library's name, which must not reveal the build directory.
+    // The output path is relative because on macOS it is embedded as the library's name, which must not reveal the
+    // build directory.
     '-o',
     relative(root, made),
   ]);

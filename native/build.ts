@@ -45,7 +45,10 @@ function chosenBuild(root: string, args: readonly string[]): Build {
   return { root, target, units, inputs: headers, flags: process.platform === 'darwin' ? [...DARWIN_FLAGS] : [] };
 }
 
-/** The linker redirects the calls listed in wraps.txt to the test double, so the sources need not know about it. */
+/**
+ * Describes the build of the addon for tests. The linker redirects the calls listed in wraps.txt to a fake file system
+ * (the test double), so the addon's sources need no changes.
+ */
 function doubleOf(root: string, units: string[], headers: string[]): Build {
   const files = listFiles(join(root, 'test', 'native', 'double'));
   const wraps = readFileSync(join(root, 'test', 'native', 'double', 'wraps.txt'), 'utf8')
@@ -92,7 +95,7 @@ async function buildAddon({ root, target, units, inputs, flags }: Build): Promis
     if (errors === '') errors = await make(compiler, target, [...flags, ...objects]);
   }
   if (compiler === undefined || errors !== '') {
-    rmSync(target, { force: true }); // a stale addon is worse than none
+    rmSync(target, { force: true }); // having no addon is safer than loading an outdated one
     const reason = compiler === undefined ? 'no compiler' : `${compiler} failed`;
     return { isUsable: false, text: `${reason}; using the slower TypeScript fallbacks${errors}` };
   }
@@ -106,7 +109,10 @@ function findCompiler(): string | undefined {
   return known.find((name) => spawnSync(name as string, ['--version'], { stdio: 'ignore' }).error === undefined);
 }
 
-/** Runs one item per CPU at a time until one fails, and returns the failure's output. */
+/**
+ * Calls `run` for the items, with one call per CPU at a time. A call fails by returning its error output, after which
+ * no more items are started. Returns that output, or '' if all calls succeed.
+ */
 async function eachProcessor<Item>(items: Item[], run: (item: Item) => Promise<string>): Promise<string> {
   let errors = '';
   const work = async (): Promise<void> => {
@@ -134,7 +140,7 @@ function make(compiler: string, target: string, args: readonly string[]): Promis
         resolve(`\n${said || error.message}`);
         return;
       }
-      utimesSync(temporary, startedAt, startedAt); // a source edited during the build counts as newer
+      utimesSync(temporary, startedAt, startedAt); // so that a source edited during the build triggers a rebuild
       renameSync(temporary, target);
       resolve('');
     });

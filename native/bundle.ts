@@ -26,7 +26,8 @@ async function bundle(entries: readonly string[]): Promise<void> {
     entryPoints: entries.map((entry) => `${entry}.js`),
     outbase: dist,
     outdir: joined,
-    // Chunks must be as deep in the tree as the modules that locate the package's files.
+    // Some modules find the package's files by a path relative to their own location, so the shared chunks must be at
+    // the same directory depth as those modules.
     chunkNames: 'src/parts/[hash]',
     bundle: true,
     splitting: true,
@@ -41,7 +42,7 @@ async function bundle(entries: readonly string[]): Promise<void> {
   });
 }
 
-/** Returns the stub that replaces an entry. */
+/** Returns the source of the stub that replaces an entry module and forwards to that module's bundle. */
 function linkOf(entry: string): string {
   const target = relative(dirname(join(dist, entry)), join(joined, entry)).replaceAll('\\', '/');
   return `${entry === COMMAND ? '#!/usr/bin/env node\nimport' : 'export * from'} '${target}.js';\n`;
@@ -50,7 +51,7 @@ function linkOf(entry: string): string {
 if (readFileSync(join(dist, `${COMMAND}.js`), 'utf8') !== linkOf(COMMAND)) {
   rmSync(joined, { recursive: true, force: true });
   await bundle([...ENTRIES.filter((entry) => entry !== COMMAND), ...MACHINES]);
-  // The command is bundled separately, because its lazy imports would split the other entries into many chunks.
+  // The CLI is bundled separately, because its lazy imports would split the other entry points into many chunks.
   await bundle([COMMAND]);
   for (const entry of ENTRIES) writeFileSync(join(dist, `${entry}.js`), linkOf(entry));
 }

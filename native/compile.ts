@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 
-/** The flags for every system and compiler. */
+/** The C++ compiler flags that are used on every system and with every compiler. */
 export const FLAGS: readonly string[] = [
   '-std=c++17',
   '-O3',
@@ -13,16 +13,20 @@ export const FLAGS: readonly string[] = [
   '-fno-exceptions',
   '-DNAPI_VERSION=8',
   '-DNODE_ADDON_API_DISABLE_CPP_EXCEPTIONS',
-  // A worker that is being terminated refuses many Node-API calls. Without this flag, that aborts the whole process.
+  // Many Node-API calls fail in a worker thread that is being terminated. Without this flag, such a failure aborts the
+  // whole process.
   '-DNODE_API_SWALLOW_UNTHROWABLE_EXCEPTIONS',
   '-DNODE_GYP_MODULE_NAME=synod',
   '-s',
   '-pthread',
 ];
-/** Node's own symbols are resolved when the addon is loaded. */
+/** Tells the macOS linker to leave Node.js's symbols undefined. They are resolved when the addon is loaded. */
 export const DARWIN_FLAGS: readonly string[] = ['-Wl,-undefined,dynamic_lookup'];
 
-/** The Linux-only part of `native/src`: log devices, links and their exports. Everything else is portable. */
+/**
+ * Matches the Linux-only files of `native/src`: the write-ahead log, the connections between processes, and the exports
+ * of both. All other files are portable.
+ */
 const LINUX_PART = /^(log|shm|fabric|mailbox)[\\/_]|^link_exports/;
 
 /** Returns the translation units among `files` that are compiled for a platform. */

@@ -1,25 +1,28 @@
 /**
- * An esbuild plugin that inlines numeric constants. V8 folds neither imported bindings nor the `var` that esbuild makes
- * of a `const`, so every use of a layout offset would cost a load and a check.
+ * An esbuild plugin that inlines numeric constants. V8 does not constant-fold imported bindings, nor the `var` into
+ * which esbuild turns a `const`. Without inlining, every use of a layout offset would cost a load and a check.
  *
  *   import { SIZE_WORD } from './descriptor.js'; … words[at + SIZE_WORD]      ─▶      words[at + 3]
  *
  * A constant is inlined only if its value follows from literals, operators and other such constants, so nothing depends
- * on the build machine. The plugin removes its binding from the module, and esbuild, which understands scopes and
- * strings, replaces the unbound uses.
+ * on the build machine. The plugin removes the constant's declaration or import from the module. Then esbuild, which
+ * understands scopes and strings, replaces each use of the name with the value.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { runInNewContext } from 'node:vm';
 import { type Plugin, transform } from 'esbuild';
 
-/** Both patterns match what tsc emits: top-level statements on one line. */
+/** IMPORT and DECLARATION match statements in the form that tsc emits: at the top level, and on one line. */
 const IMPORT = /^import \{([^}]*)\} from ['"](\.[^'"]*)['"];$/gm;
 const DECLARATION = /^(export )?const ([A-Z][A-Z\d_]*) = ([\w\s.+\-*/%<>|&~()]+);$/gm;
 const NAME = /\b[A-Za-z_]\w*/g;
 
 interface Unbound {
-  /** The module's source without the bindings of its constants. It still exports them. */
+  /**
+   * The module's source without the declarations and imports of inlined constants. The module still exports the
+   * constants that it exported before.
+   */
   text: string;
   values: Map<string, number>;
 }

@@ -1,4 +1,4 @@
-/** The entry points of the package, without their extension: the command, the public modules and the worker threads. */
+/** The entry points of the package, without their extension: the CLI, the public modules and the worker threads. */
 
 export const COMMAND = 'src/cli/main';
 
@@ -8,7 +8,9 @@ export const ENTRIES: readonly string[] = [
   ...['workers/group-worker', 'workers/transport-worker', 'workers/snapshot-worker'],
 ];
 
-/** Machines that are loaded by name, and only from inside the package. */
+/**
+ * The built-in state machine modules. They are bundled too, but are loaded by name and only from inside the package.
+ */
 export const MACHINES: readonly string[] = ['kv/builtin', 'counter', 'kv/audit', 'kv/sidecar'].map(
   (name) => `src/machine/${name}`,
 );

@@ -1,10 +1,11 @@
 /**
- * Writes the constants that TypeScript and C++ share to native/include/layout.generated.h. With `--check` it only
- * compares.
+ * Writes the constants that TypeScript and C++ share to native/include/layout.generated.h. With `--check` it writes
+ * nothing, and fails if that header is out of date.
  *
  *   base/limits, platform/memory/layout ─▶ NATIVE_LAYOUT ─▶ header ─▶ addon ── layoutVersion ──▶ loader
  *
- * The header is committed, so that the addon can be built first. Run this from dist/native after changing a constant.
+ * The header is committed, so that the addon can be compiled without running this script. Run the script from
+ * dist/native after changing a constant.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -19,9 +19,12 @@ extern "C" {
 #define SYNOD_MACHINE_VERSION 1
 /* The maximum size of one reply. */
 #define SYNOD_REPLY_BYTES_MAX (1 << 20)
-/* The size of the buffer that `read` receives. About 256 KiB per chunk is a good size. */
+/*
+ * The size of the buffer into which the `read` callback writes a snapshot chunk. About 256 KiB per chunk is a good
+ * size.
+ */
 #define SYNOD_CHUNK_BYTES_MAX (1 << 21)
-/* Returned by `restore` while it has more work to do. */
+/* The `restore` callback returns this to be called again, because it has not finished loading the snapshot. */
 #define SYNOD_MORE 1
 
 /* Commands to apply in order. Command i is bytes[offsets[i], offsets[i] + lengths[i]). */
@@ -29,11 +32,17 @@ typedef struct synod_commands {
   const uint8_t *bytes;
   const int32_t *offsets;
   const int32_t *lengths;
-  /* The session and the request number of command i, which together identify it. */
+  /*
+   * sessions[i] and numbers[i] are the client session and the request number of command i. Together they identify the
+   * command.
+   */
   const int32_t *sessions;
   const double *numbers;
   int32_t count;
-  /* Log time in milliseconds. It is equal on every replica and never decreases. */
+  /*
+   * Log time: the time in milliseconds that the replicated log assigns to these commands. It is equal on every replica
+   * and never decreases.
+   */
   double log_time_ms;
 } synod_commands;
 
@@ -44,7 +53,8 @@ typedef struct synod_replies {
 } synod_replies;
 
 /*
- * Completes the reply to the next command. If `length` exceeds SYNOD_REPLY_BYTES_MAX, the caller gets an error instead.
+ * Completes the reply of `length` bytes that was written at `replies->next`, and advances to the next reply. If
+ * `length` exceeds SYNOD_REPLY_BYTES_MAX, the client that sent the command gets an error instead.
  */
 static inline void synod_end_reply(synod_replies *replies, int32_t length) {
   const int32_t fits = length >= 0 && length <= SYNOD_REPLY_BYTES_MAX;
@@ -68,17 +78,18 @@ typedef struct synod_machine {
    */
   int32_t (*apply)(void *machine, const synod_commands *commands, synod_replies *replies);
   /*
-   * Answers without changing the state, and returns the answer's length. An answer longer than `capacity` must not be
-   * written. A negative result fails the query.
+   * Answers a query without changing the state, and returns the answer's length. If the answer is longer than
+   * `capacity`, it must not be written. A negative result fails the query.
    */
   int64_t (*query)(void *machine, const uint8_t *query, int32_t length, double log_time_ms, uint8_t *answer, int64_t capacity);
   /* Begins a snapshot of the current state and abandons any earlier one. A result other than 0 fails the snapshot. */
   int32_t (*freeze)(void *machine);
   /*
-   * Writes the snapshot's next chunk and returns its length, or 0 at the end. Commands are applied between the calls.
+   * Writes the snapshot's next chunk and returns its length, or 0 at the end. The engine may apply commands between two
+   * calls.
    */
   int64_t (*read)(void *machine, uint8_t *chunk);
-  /* Releases the snapshot, which has been read or abandoned. */
+  /* Releases the snapshot that `freeze` began, after it has been read completely or abandoned. */
   void (*thaw)(void *machine);
   /*
    * Returns how many bytes of old state the machine has copied for the snapshot in progress. The engine reads the
@@ -88,19 +99,22 @@ typedef struct synod_machine {
   /*
    * Replaces the state with a snapshot. It is called with a null chunk, then with each chunk that `read` produced, and
    * finally with length 0. That last call is repeated while it returns SYNOD_MORE, so that long work can be split. Any
-   * other result but 0 rejects the snapshot.
+   * other nonzero result rejects the snapshot.
    */
   int32_t (*restore)(void *machine, const uint8_t *chunk, int64_t length);
   /*
-   * Returns the log time of the machine's next timed event, or infinity if there is none. It is called after each
-   * change. May be null.
+   * Returns the log time of the machine's next timed event, such as an expiry, or infinity if there is none. The engine
+   * calls it after each change of the state. May be null.
    */
   double (*due)(void *machine);
-  /* Reports that log time has reached or passed the time that `due` returned. May be null if `due` is. */
+  /*
+   * Tells the machine that log time has reached the time that `due` returned, so that it can run its timed events. May
+   * be null if `due` is null.
+   */
   void (*elapse)(void *machine, double log_time_ms);
 } synod_machine;
 
-/* The function that the library must export. */
+/* The function that the shared library must export. It returns the machine's table of callbacks. */
 const synod_machine *synod_machine_v1(void);
 
 /*
@@ -109,15 +123,15 @@ const synod_machine *synod_machine_v1(void);
  * functions below, and must apply commands by the rules of that version.
  */
 typedef struct synod_machine_identity {
-  /* UTF-8, at most 64 characters. May be null. */
+  /* The machine's name in UTF-8, at most 64 characters. May be null. */
   const char *name;
   int32_t version;
   /*
-   * Converts the state at a switch. `is_unused` is 1 if the machine has not applied a command yet. A result other than
-   * 0 stops the shard. May be null.
+   * Converts the state when the shard switches from one machine version to another. `is_unused` is 1 if the machine has
+   * not applied a command yet. A result other than 0 stops the shard. May be null.
    */
   int32_t (*migrate)(void *machine, int32_t from_version, int32_t to_version, int32_t is_unused);
-  /* Precedes `restore`, with the version that was active when the image was taken. May be null. */
+  /* Called before `restore`, with the machine version that was active when the snapshot was taken. May be null. */
   void (*before_restore)(void *machine, int32_t version);
 } synod_machine_identity;
 

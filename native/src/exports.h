@@ -1,4 +1,5 @@
-// Helpers for all export files: reading arguments, and finding the memory regions of the calling isolate.
+// Helpers for the functions that the addon exports to JavaScript: reading arguments, and finding the shared memory that
+// the calling isolate has registered.
 #pragma once
 #include <cstdint>
 #include <napi.h>
@@ -28,7 +29,8 @@ inline bool boolAt(const Napi::CallbackInfo& info, size_t i) {
   return value;
 }
 
-// Unlike `ToString`, this also works while the calling worker is being terminated, so a path is never read as empty.
+// Reads a string argument. Unlike `ToString`, this also works while the calling worker is being terminated, so a file
+// path is never mistakenly read as empty.
 inline std::string stringAt(const Napi::CallbackInfo& info, size_t i) { return info[i].As<Napi::String>().Utf8Value(); }
 
 inline Napi::Value number(const Napi::CallbackInfo& info, double value) { return Napi::Number::New(info.Env(), value); }
@@ -37,7 +39,7 @@ inline int32_t* wordAt(const Napi::CallbackInfo& info, size_t region, size_t ind
   return reinterpret_cast<int32_t*>(regions(info).at(intAt(info, region), 4.0 * intAt(info, index), 4));
 }
 
-// Each export file adds its functions to the addon's object.
+// Each of these functions adds one group of native functions to the addon's `exports` object.
 void exportLog(Napi::Env env, Napi::Object exports);
 void exportLinks(Napi::Env env, Napi::Object exports);
 void exportFabric(Napi::Env env, Napi::Object exports);

@@ -1,4 +1,5 @@
-// The libfabric exports: domains, which are identified by handles, and their links.
+// The addon's exports for libfabric. They open a provider (a domain), which JavaScript identifies by an integer handle,
+// and create connections to peers (links) on it.
 #include <cerrno>
 #include <map>
 #include <memory>
@@ -12,7 +13,8 @@
 namespace synod {
 namespace {
 
-// The open domains of the process. Each belongs to the isolate that opened it, and is closed when that isolate exits.
+// The open libfabric domains of the process. Each belongs to the isolate that opened it, and is closed when that
+// isolate exits.
 struct OpenDomains {
   std::mutex mutex;
   std::map<int, std::pair<void*, std::shared_ptr<FabricDomain>>> all;
@@ -58,7 +60,8 @@ std::shared_ptr<LoopWaker> wakerAt(const Napi::CallbackInfo& info, size_t i) {
   return info[i].IsFunction() ? NapiWaker::make(info.Env(), info[i].As<Napi::Function>()) : nullptr;
 }
 
-// fabricOpen(provider, address, onChange)
+// fabricOpen(provider, address, onChange) starts opening a libfabric provider and returns a handle for it. `onChange`
+// is called when the opening has succeeded or failed.
 Napi::Value FabricOpen(const Napi::CallbackInfo& info) {
   auto domain = std::make_shared<FabricDomain>(stringAt(info, 0), stringAt(info, 1));
   int handle;
@@ -88,7 +91,8 @@ Napi::Value FabricStatus(const Napi::CallbackInfo& info) {
 
 void FabricClose(const Napi::CallbackInfo& info) { closeDomain(intAt(info, 0)); }
 
-// fabricLink(domain, capacity, onWake)
+// fabricLink(domain, capacity, onWake) creates an unconnected link with a receive ring of `capacity` bytes, and returns
+// its handle or -errno. `onWake` is called when the link has work for its owner.
 Napi::Value MakeLink(const Napi::CallbackInfo& info) {
   const auto domain = domainAt(info);
   const double capacity = numberAt(info, 1);
@@ -104,7 +108,7 @@ Napi::Value MakeLink(const Napi::CallbackInfo& info) {
   return number(info, LinkRegistry::instance().add(static_cast<napi_env>(info.Env()), link));
 }
 
-// fabricOffer(link) returns the bytes to send to the peer.
+// fabricOffer(link) returns the link's connection parameters as bytes, which the caller sends to the peer.
 Napi::Value Offer(const Napi::CallbackInfo& info) {
   const auto link = LinkRegistry::instance().find(intAt(info, 0));
   const auto* fabric = dynamic_cast<FabricLink*>(link.get());
@@ -113,7 +117,8 @@ Napi::Value Offer(const Napi::CallbackInfo& info) {
   return Napi::Buffer<uint8_t>::Copy(info.Env(), reinterpret_cast<const uint8_t*>(&offer), sizeof offer);
 }
 
-// fabricMeet(link, offer, isDialer)
+// fabricMeet(link, offer, isDialer) starts connecting the link, with the parameters that the peer got from fabricOffer.
+// The side with `isDialer` set sends the connection request.
 Napi::Value Meet(const Napi::CallbackInfo& info) {
   const auto link = LinkRegistry::instance().find(intAt(info, 0));
   auto* fabric = dynamic_cast<FabricLink*>(link.get());
@@ -126,7 +131,8 @@ Napi::Value Meet(const Napi::CallbackInfo& info) {
   return number(info, fabric->meet(offer, boolAt(info, 2)));
 }
 
-// fabricFence(link) blocks further writes from the peer. The mailbox stays readable.
+// fabricFence(link) blocks further writes from the peer to the link's receive ring. This process can still read the
+// ring.
 Napi::Value Fence(const Napi::CallbackInfo& info) {
   const auto link = LinkRegistry::instance().find(intAt(info, 0));
   auto* fabric = dynamic_cast<FabricLink*>(link.get());
@@ -135,7 +141,7 @@ Napi::Value Fence(const Napi::CallbackInfo& info) {
   return number(info, 0);
 }
 
-// fabricPeek(link, offset, target) lets tests read the mailbox's data without consuming it.
+// fabricPeek(link, offset, target) lets tests read the link's receive ring without consuming the data.
 Napi::Value Peek(const Napi::CallbackInfo& info) {
   const auto link = LinkRegistry::instance().find(intAt(info, 0));
   const auto* fabric = dynamic_cast<FabricLink*>(link.get());

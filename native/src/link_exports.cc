@@ -1,4 +1,5 @@
-// The exports for links between processes: the operations common to all links, and those for shared memory.
+// The addon's exports for links, which carry messages between processes: the operations common to all kinds of link,
+// and those specific to shared-memory links.
 #include <cerrno>
 #include <napi.h>
 #include <unistd.h>
@@ -14,7 +15,8 @@ namespace {
 
 std::shared_ptr<Link> linkAt(const Napi::CallbackInfo& info) { return LinkRegistry::instance().find(intAt(info, 0)); }
 
-// linkSend(link, region, offset, length, tag)
+// linkSend(link, region, offset, length, tag) sends `length` bytes of the shared memory `region` as one message.
+// Returns 1 if the message was accepted, 0 if there is no space now, or -errno.
 Napi::Value LinkSend(const Napi::CallbackInfo& info) {
   const auto link = linkAt(info);
   const uint32_t id = intAt(info, 1);
@@ -27,13 +29,14 @@ Napi::Value LinkSend(const Napi::CallbackInfo& info) {
   return number(info, link->send(source));
 }
 
-// linkHasRoom(link, length)
+// linkHasRoom(link, length) returns 1 if a message of `length` bytes can be sent now, 0 if not, or -errno.
 Napi::Value LinkHasRoom(const Napi::CallbackInfo& info) {
   const auto link = linkAt(info);
   return number(info, link ? link->hasRoom(static_cast<uint32_t>(intAt(info, 1))) : -EBADF);
 }
 
-// linkPoll(link, region, offset, size)
+// linkPoll(link, region, offset, size) copies up to `size` bytes of received messages into the shared memory `region`.
+// Returns the number of bytes copied, or -errno.
 Napi::Value LinkPoll(const Napi::CallbackInfo& info) {
   const auto link = linkAt(info);
   const double size = numberAt(info, 3);
@@ -72,7 +75,8 @@ Napi::Value LinkScribble(const Napi::CallbackInfo& info) {
   return number(info, link->scribble(static_cast<uint64_t>(numberAt(info, 1)), bytes.Data(), static_cast<uint32_t>(bytes.ByteLength())));
 }
 
-// shmOpen(capacity, spinNs)
+// shmOpen(capacity, spinNs) creates a shared-memory link with a receive ring of `capacity` bytes, and returns its
+// handle or -errno. The thread that waits for messages spins for `spinNs` before it sleeps.
 Napi::Value ShmOpen(const Napi::CallbackInfo& info) {
   const double capacity = numberAt(info, 0);
   if (!isMailboxCapacity(capacity)) return number(info, -EINVAL);
@@ -83,7 +87,8 @@ Napi::Value ShmOpen(const Napi::CallbackInfo& info) {
 
 ShmLink* shmAt(const std::shared_ptr<Link>& link) { return dynamic_cast<ShmLink*>(link.get()); }
 
-// Returns what the peer needs in order to attach: nonce (16 bytes), pid, fd and capacity.
+// Returns the values that the peer process needs in order to map this link's receive ring: nonce (16 bytes), pid, fd
+// and capacity.
 Napi::Value ShmDescribe(const Napi::CallbackInfo& info) {
   const auto link = linkAt(info);
   const ShmLink* shm = shmAt(link);
@@ -96,7 +101,8 @@ Napi::Value ShmDescribe(const Napi::CallbackInfo& info) {
   return result;
 }
 
-// shmAttach(link, pid, fd, nonce, capacity, onWake?)
+// shmAttach(link, pid, fd, nonce, capacity, onWake?) maps the peer's receive ring, using the values that the peer got
+// from shmDescribe. `onWake` is called when the link has work. Returns 0 or -errno.
 Napi::Value ShmAttach(const Napi::CallbackInfo& info) {
   const auto link = linkAt(info);
   ShmLink* shm = shmAt(link);
@@ -112,13 +118,14 @@ Napi::Value ShmAttach(const Napi::CallbackInfo& info) {
   return number(info, shm->attach(intAt(info, 1), intAt(info, 2), nonce, static_cast<uint64_t>(capacity), waker));
 }
 
-// Benchmark: returns the nanoseconds of one round trip of `length` bytes between two pinned threads that poll two
-// mailboxes.
+// Benchmark: returns the average nanoseconds for a message to travel to another thread and back. Both threads are
+// pinned to a core and poll their receive rings. The arguments are the message length and the number of round trips.
 Napi::Value MailboxRoundTrip(const Napi::CallbackInfo& info) {
   return number(info, ringRoundTripNs(intAt(info, 0), intAt(info, 1)));
 }
 
-// Benchmark: returns the nanoseconds per burst of `length` bytes while one thread writes as fast as the other reads.
+// Benchmark: returns the average nanoseconds per message while one thread writes to a ring as fast as another reads it.
+// The arguments are the message length and the number of messages.
 Napi::Value MailboxStream(const Napi::CallbackInfo& info) { return number(info, ringStreamNs(intAt(info, 0), intAt(info, 1))); }
 
 void leave(void* env) { LinkRegistry::instance().closeAllOf(env); }

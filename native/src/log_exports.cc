@@ -1,4 +1,5 @@
-// The exports for write-ahead logs: probing which modes a path supports, and operating on a log by its handle.
+// The addon's exports for write-ahead logs: probing which I/O modes a directory supports, and operating on a log by its
+// handle.
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
@@ -23,7 +24,7 @@ bool takesDirectWrites(const std::string& path) {
   bool takes = false;
   if (posix_memalign(&block, kBlockBytes, kBlockBytes) == 0) {
     memset(block, 0, kBlockBytes);
-    // A full disk rejects the write, but that still shows that it supports direct I/O.
+    // A write that fails only for lack of disk space still shows that the file system supports direct I/O.
     takes = pwrite(fd, block, kBlockBytes, 0) == kBlockBytes || errno == ENOSPC || errno == EDQUOT;
     free(block);
   }
@@ -31,7 +32,8 @@ bool takesDirectWrites(const std::string& path) {
   return takes;
 }
 
-// Only MAP_SYNC reliably detects persistent memory. Libraries can be configured to report it where there is none.
+// True if the file is on persistent memory. The test is a mapping with MAP_SYNC, the only reliable one: libraries can
+// be configured to report persistent memory where there is none.
 bool takesSyncedStores(int fd) {
   if (ftruncate(fd, kSegmentBytes) != 0) return false;
   SegmentFile file;
@@ -98,7 +100,8 @@ Napi::Value LogOpenSegment(const Napi::CallbackInfo& info) {
   return number(info, log->openSegment(static_cast<int64_t>(numberAt(info, 1)), header.Data()));
 }
 
-// Returns 0 once the segment is open, or -EAGAIN if the caller should ask again later.
+// Opens a log segment in the background. Returns 0 once the segment is open, -EAGAIN if the caller should call again
+// later, or another -errno.
 Napi::Value LogOpenAhead(const Napi::CallbackInfo& info) {
   auto log = LogRegistry::instance().find(intAt(info, 0));
   if (!log || !info[2].IsTypedArray()) return number(info, -EINVAL);

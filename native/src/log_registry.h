@@ -53,7 +53,7 @@ class LogRegistry {
     locks_.erase(handle);
   }
 
-  // Called when the last isolate exits, because that frees the buffers from which the logs write.
+  // Closes all logs. Called when the last V8 isolate exits, because its exit frees the logs' write buffers.
   void closeAll() {
     int handle = 0;
     do {

@@ -21,8 +21,8 @@
 namespace synod {
 namespace {
 
-// A machine and the buffers through which it receives batches. The caller keeps the buffers alive while it uses the
-// machine.
+// A native state machine, and the buffers through which it exchanges commands and replies with JavaScript. The
+// JavaScript caller keeps the buffers alive while it uses the machine.
 struct Machine {
   Machine(const synod_machine* calls, void* state) : calls(calls), state(state) {}
   Machine(const Machine&) = delete;
@@ -37,9 +37,14 @@ struct Machine {
   const synod_machine_identity* identity = nullptr;
   synod_commands commands{};
   uint8_t* replies = nullptr;
-  // Values exchanged with the caller: [0] the batch's log time, [1] the result of apply, [2] the offset of the next
-  // reply, [3] when the machine is next due, [4] the digest of all replies, [5] the number of runs, [6] the fraction of
-  // its memory that the kv machine uses.
+  // A Float64Array through which values are exchanged with JavaScript:
+  //   [0] the log time of the batch to apply
+  //   [1] the result of the machine's `apply`
+  //   [2] the byte offset of the next reply
+  //   [3] the log time of the machine's next timed event
+  //   [4] the running hash of all replies
+  //   [5] the number of runs (consecutive commands of one session) that were applied
+  //   [6] the fraction of its address space that the kv machine uses
   double* numbers = nullptr;
   RecordRuns runs;
   WindowOwner window;
@@ -71,18 +76,19 @@ Machine& machineAt(const Napi::CallbackInfo& info) {
   return *static_cast<Machine*>(machine);
 }
 
-// Returns the machine for a call that changes its state. Application threads cannot read it until the next
-// machinePublish.
+// Returns the machine in argument 0, for a call that changes its state. It first stops application threads from
+// querying the machine directly, until the next machinePublish.
 Machine& hiddenMachineAt(const Napi::CallbackInfo& info) {
   Machine& machine = machineAt(info);
   machine.window.hide();
   return machine;
 }
 
-// Finds or creates the ReadWindow whose id is stored in shared memory at `id`. Ids are random, so that a second copy of
-// the addon in this process cannot mistake one for its own.
+// Finds or creates the ReadWindow (the lock through which application threads query a machine) whose id is stored in
+// shared memory at `id`. Ids are random, so that a second copy of the addon in this process cannot mistake another
+// copy's id for its own.
 std::shared_ptr<ReadWindow> windowOf(void* id) {
-  // Never freed: worker threads may outlive static destructors.
+  // These objects are never freed, because worker threads may still use them after static destructors have run.
   static auto* mutex = new std::mutex;
   static auto* windows = new std::map<uint64_t, std::weak_ptr<ReadWindow>>;
   static auto* random = new std::mt19937_64(std::random_device()());
@@ -130,7 +136,8 @@ const synod_machine* callsOf(const std::string& name, std::string* reason) {
 #endif
 }
 
-// Returns null for the kv machine, and for a library that cannot be loaded or declares no identity.
+// Returns the machine name, version and migration callbacks that a user's shared library declares. Returns null for the
+// built-in kv machine, and for a library that cannot be loaded or declares none.
 const synod_machine_identity* identityOf(const std::string& name) {
 #if defined(_WIN32)
   return nullptr;
@@ -151,14 +158,16 @@ Napi::Value MachineIdentity(const Napi::CallbackInfo& info) {
   return declared;
 }
 
-// machineMigrate(machine, from version, to version, is unused) returns the machine's result.
+// machineMigrate(machine, fromVersion, toVersion, isUnused) converts the machine's state to another version. Returns
+// the result of the machine's `migrate` callback, or 0 if it has none.
 Napi::Value MachineMigrate(const Napi::CallbackInfo& info) {
   const Machine& machine = hiddenMachineAt(info);
   if (machine.identity == nullptr || machine.identity->migrate == nullptr) return number(info, 0);
   return number(info, machine.identity->migrate(machine.state, intAt(info, 1), intAt(info, 2), boolAt(info, 3)));
 }
 
-// machineBeforeRestore(machine, version of the image)
+// machineBeforeRestore(machine, version) tells the machine which of its versions wrote the snapshot that it is about to
+// restore.
 void MachineBeforeRestore(const Napi::CallbackInfo& info) {
   const Machine& machine = hiddenMachineAt(info);
   if (machine.identity != nullptr && machine.identity->before_restore != nullptr)
@@ -178,7 +187,9 @@ Napi::Value MachineOpen(const Napi::CallbackInfo& info) {
   return Napi::External<Machine>::New(info.Env(), opened, [](Napi::Env, Machine* machine) { delete machine; });
 }
 
-// machineBind(machine, offsets, lengths, sessions, numbers of commands, replies, numbers)
+// machineBind(machine, offsets, lengths, sessions, requestNumbers, replies, numbers) registers the typed arrays that
+// later calls use. The first four describe each command of a batch, `replies` receives the replies, and `numbers`
+// becomes Machine::numbers.
 void MachineBind(const Napi::CallbackInfo& info) {
   Machine& machine = machineAt(info);
   machine.commands.offsets = reinterpret_cast<const int32_t*>(viewAt(info, 1).bytes);
@@ -189,7 +200,8 @@ void MachineBind(const Napi::CallbackInfo& info) {
   machine.numbers = reinterpret_cast<double*>(viewAt(info, 6).bytes);
 }
 
-// machineApply(machine, memory of the commands, count, offset of the first reply) returns the number of replies.
+// machineApply(machine, commandMemory, count, firstReplyOffset) applies a batch of `count` commands, and returns the
+// number of replies.
 Napi::Value MachineApply(const Napi::CallbackInfo& info) {
   Machine& machine = hiddenMachineAt(info);
   machine.commands.bytes = viewAt(info, 1).bytes;
@@ -202,7 +214,9 @@ Napi::Value MachineApply(const Napi::CallbackInfo& info) {
   return number(info, replies.count);
 }
 
-// machineBindSessions(machine, ids, last applied numbers, buffer for runs, mark of the commands to leave to the caller)
+// machineBindSessions(machine, sessionIds, lastApplied, runs, prefix) sets up machineApplyRuns. `lastApplied` holds
+// each session's last applied request number, and `runs` receives a summary of the applied commands by session.
+// Commands that start with the bytes of `prefix` are left for JavaScript to apply.
 void MachineBindSessions(const Napi::CallbackInfo& info) {
   const View runs = viewAt(info, 3);
   const View ids = viewAt(info, 1);
@@ -212,8 +226,8 @@ void MachineBindSessions(const Napi::CallbackInfo& info) {
                             reinterpret_cast<int32_t*>(runs.bytes), static_cast<int32_t>(runs.size / (4 * RecordRuns::kRunWords)));
 }
 
-// machineApplyRuns(machine, memory of a value, first record, end) returns the offset of the first record that was not
-// applied.
+// machineApplyRuns(machine, memory, from, end) applies the command records of a log entry, which lie between the byte
+// offsets `from` and `end` of `memory`. Returns the offset of the first record that was not applied.
 Napi::Value MachineApplyRuns(const Napi::CallbackInfo& info) {
   Machine& machine = hiddenMachineAt(info);
   double* numbers = machine.numbers;
@@ -226,7 +240,7 @@ Napi::Value MachineApplyRuns(const Napi::CallbackInfo& info) {
   return number(info, machine.runs.next());
 }
 
-// machineQuery(machine, memory of the query, offset, length, log time, memory of the answer, capacity) returns the
+// machineQuery(machine, queryMemory, offset, length, logTime, answerMemory, capacity) runs one query, and returns the
 // answer's length.
 Napi::Value MachineQuery(const Napi::CallbackInfo& info) {
   Machine& machine = machineAt(info);
@@ -237,8 +251,8 @@ Napi::Value MachineQuery(const Napi::CallbackInfo& info) {
   return number(info, static_cast<double>(length));
 }
 
-// machineQueryRun(machine, memory of the queries, of the replies, of one answer, places, log time) returns the number
-// of queries answered.
+// machineQueryRun(machine, queries, replies, answerBuffer, offsets, logTime) answers consecutive queries in one call,
+// and returns how many it answered. `offsets` holds the read and write positions (see QueryPlaces).
 Napi::Value MachineQueryRun(const Napi::CallbackInfo& info) {
   Machine& machine = machineAt(info);
   const WindowOwner::Pause pause(&machine.window);
@@ -252,7 +266,8 @@ Napi::Value MachineFreeze(const Napi::CallbackInfo& info) {
   return number(info, machine.calls->freeze(machine.state));
 }
 
-// machineRead(machine, chunk) returns the number of bytes written to the chunk, or 0 at the end.
+// machineRead(machine, chunk) writes the next part of the snapshot in progress to `chunk`. Returns the number of bytes
+// written, or 0 at the end of the snapshot.
 Napi::Value MachineRead(const Napi::CallbackInfo& info) {
   Machine& machine = machineAt(info);
   const WindowOwner::Pause pause(&machine.window);
@@ -272,34 +287,41 @@ Napi::Value MachineKept(const Napi::CallbackInfo& info) {
   return number(info, machine.calls->kept == nullptr ? 0 : static_cast<double>(machine.calls->kept(machine.state)));
 }
 
-// machineRestore(machine, chunk?). A call without a chunk starts a new image.
+// machineRestore(machine, chunk?) passes the next chunk of a snapshot to the machine. A call without a chunk starts a
+// new restore.
 Napi::Value MachineRestore(const Napi::CallbackInfo& info) {
   const Machine& machine = hiddenMachineAt(info);
   if (info.Length() < 2) return number(info, machine.calls->restore(machine.state, nullptr, 0));
   const View chunk = viewAt(info, 1);
-  // An empty view may have a null address, which would start a new image.
+  // An empty typed array may have a null address, which the machine would take as the start of a new restore. So a
+  // dummy address is passed instead.
   static const uint8_t kNothing[8] = {};
   const uint8_t* bytes = chunk.size == 0 ? kNothing : chunk.bytes;
   return number(info, machine.calls->restore(machine.state, bytes, static_cast<int64_t>(chunk.size)));
 }
 
-// machineElapse(machine, log time) returns when the machine is next due.
+// machineElapse(machine, logTime) runs the machine's timed events that are due, and returns the log time of its next
+// one.
 Napi::Value MachineElapse(const Napi::CallbackInfo& info) {
   const Machine& machine = hiddenMachineAt(info);
   if (machine.calls->elapse != nullptr) machine.calls->elapse(machine.state, numberAt(info, 1));
   return number(info, machine.due());
 }
 
-// machineShare(machine, window id)
+// machineShare(machine, windowId) connects a kv machine to the ReadWindow with this id, through which application
+// threads can query the machine directly. It does nothing for other machines.
 void MachineShare(const Napi::CallbackInfo& info) {
   Machine& machine = hiddenMachineAt(info);
   if (machine.calls == kvMachine()) machine.window.attach(windowOf(viewAt(info, 1).bytes), machine.state);
 }
 
-// machinePublish(machine, position, log time)
+// machinePublish(machine, position, logTime) lets application threads query the machine, which has applied `position`
+// log slots.
 void MachinePublish(const Napi::CallbackInfo& info) { machineAt(info).window.publish(static_cast<int64_t>(numberAt(info, 1)), numberAt(info, 2)); }
 
-// readerOpen(memory, offset of the answer, highest position seen, window ids)
+// readerOpen(memory, answerOffset, highestPositionSeen, windowIds) creates a reader through which an application thread
+// queries the local replicas of one shard directly. `windowIds` identifies each replica's ReadWindow. Queries are read
+// from the start of `memory`, and answers are written at `answerOffset`.
 Napi::Value ReaderOpen(const Napi::CallbackInfo& info) {
   auto* reader = new Reader{viewAt(info, 0), intAt(info, 1), reinterpret_cast<double*>(viewAt(info, 2).bytes), {}};
   const auto ids = info[3].As<Napi::Array>();
@@ -312,7 +334,8 @@ Napi::Value ReaderOpen(const Napi::CallbackInfo& info) {
   return Napi::External<Reader>::New(info.Env(), reader, [](Napi::Env, Reader* reader) { delete reader; });
 }
 
-// readerQuery(reader, length of the query): length of the answer, or -1
+// readerQuery(reader, queryLength) runs the query in the reader's memory on a local replica. Returns the answer's
+// length, or -1 if no replica is available or the answer does not fit.
 Napi::Value ReaderQuery(const Napi::CallbackInfo& info) {
   void* external = nullptr;
   napi_get_value_external(info.Env(), info[0], &external);

@@ -1,5 +1,6 @@
-// Passes consecutive queries of a lane to a native machine in one call. This is the C++ port of `fillRun` in
-// src/replica/requests/read-queue, which still handles padding, failures and answers that do not fit.
+// Passes consecutive queries from a lane (the shared-memory queues between an application thread and a worker) to a
+// native machine, in one call from JavaScript. This is the C++ port of `fillRun` in src/replica/requests/read-queue.
+// Padding, failed queries and answers that do not fit are left to that TypeScript code.
 //
 //   | query | query | … ──▶ machine ──▶ | reply | reply | … in the lane's completion ring
 #pragma once
@@ -12,12 +13,14 @@
 
 namespace synod {
 
-// Byte offsets in the query memory and in the reply memory. Matches QUERY_* in src/platform/memory/layout.
+// The current byte offsets and the limits for reading queries and writing their replies. The field order matches
+// QUERY_* in src/platform/memory/layout.
 struct QueryPlaces {
   int32_t query;
   int32_t queriesEnd;
   int32_t reply;
-  // No reply starts at or after `repliesEnough`, and none ends after `repliesEnd`.
+  // Answering stops once the reply offset reaches the soft limit `repliesEnough`. No reply may extend beyond the hard
+  // limit `repliesEnd`.
   int32_t repliesEnough;
   int32_t repliesEnd;
   int32_t answerBytesMax;
@@ -30,7 +33,8 @@ struct QueryRun {
   uint8_t* answer;
   QueryPlaces* places;
 
-  // Advances `places`, and returns the number of queries answered.
+  // Answers consecutive queries, advances the read and write offsets in `places`, and returns the number of queries
+  // answered.
   int32_t run(const synod_machine& calls, void* state, double logTimeMs) {
     int32_t offsets[kTogether];
     int32_t lengths[kTogether];

@@ -1,14 +1,16 @@
-// Lets application threads query a replica's machine between two log slots, without a message to its worker.
+// Lets application threads query a replica's state machine directly, without a message to its worker. Each replica has
+// a window: a lock that the worker opens to readers after it has applied one log slot, and closes before the next.
 //
-//   worker   close ─▶ apply a slot ─▶ open(position) ─▶ replies leave
+//   worker   close ─▶ apply a slot ─▶ open(position) ─▶ replies are sent
 //   reader   floor = highest position of all replicas ─▶ enter a window that is open at the floor ─▶ query ─▶ leave
 //
 // W1  A machine changes only while its window is closed and no reader is inside.
 // W2  An open window shows the state after exactly `position` slots of the log.
-// W3  `highest` never decreases, even if the worker dies. It is raised before any reply of that position leaves.
+// W3  `highest` never decreases, even if the worker dies. It is raised before any reply of that position is sent.
 // W4  A reader never waits. The worker waits only for readers that are inside, and each of them runs one query.
 //
-// This is a try-lock and not a seqlock, because a machine unmaps memory when it grows or restores.
+// This is a try-lock and not a seqlock. A machine unmaps memory when it grows or restores a snapshot, so an optimistic
+// reader could crash.
 #pragma once
 #include <algorithm>
 #include <atomic>
@@ -24,7 +26,8 @@ namespace synod {
 
 class alignas(64) ReadWindow {
  public:
-  // Shows `state` to readers. The machine of a restarted worker replaces its predecessor this way.
+  // Lets readers query the machine `state`, which has applied `position` log slots. After a worker restart, this call
+  // also replaces the old worker's machine with the new one.
   void open(void* state, int64_t position, double logTimeMs) {
     std::lock_guard<std::mutex> lock(workers_);
     drain();
@@ -35,7 +38,7 @@ class alignas(64) ReadWindow {
     readers_.fetch_and(~kClosed);
   }
 
-  // On return, no reader uses `state`.
+  // If readers have access to the machine `state`, blocks new readers and waits for the active ones to finish.
   void close(const void* state) {
     std::lock_guard<std::mutex> lock(workers_);
     if (state_ == state) drain();
@@ -43,10 +46,12 @@ class alignas(64) ReadWindow {
 
   int64_t highest() const { return highest_.load(); }
 
-  // Calls `read(state, position, logTimeMs)` and returns true if the window is open at `floor` or later.
+  // Calls `read(state, position, logTimeMs)` and returns true, if the machine is open to readers and has applied at
+  // least `floor` log slots. Otherwise it returns false without waiting.
   template <typename Read>
   bool tryRead(int64_t floor, Read read) {
-    // Checking first keeps a stream of readers from starving `drain`.
+    // Check kClosed before incrementing the reader count. Otherwise a stream of rejected readers could keep the count
+    // above zero, and `drain` would wait forever.
     if (highest_.load() < floor || (readers_.load() & kClosed) != 0) return false;
     const bool isUsable = (readers_.fetch_add(1) & kClosed) == 0 && position_ >= floor;
     if (isUsable) read(state_, position_, logTimeMs_);
@@ -73,7 +78,8 @@ class alignas(64) ReadWindow {
   double logTimeMs_ = 0;
 };
 
-// The worker's side of a window. Without `attach`, every method does nothing.
+// The worker's handle for allowing and blocking direct queries of its machine by application threads. Until `attach` is
+// called, the other methods do nothing.
 class WindowOwner {
  public:
   void attach(std::shared_ptr<ReadWindow> window, void* state) {
@@ -90,13 +96,14 @@ class WindowOwner {
     window_->open(state_, position, logTimeMs);
   }
 
-  // The machine is about to change, or to be freed. It stays hidden until the next `publish`.
+  // Blocks readers until the next `publish`. Must be called before the machine is changed or freed.
   void hide() {
     if (isOpen_) window_->close(state_);
     isOpen_ = false;
   }
 
-  // Keeps readers out during a call that leaves the logical state alone but may reorganize memory.
+  // A scope guard that blocks readers during a machine call that does not change the logical state but may reorganize
+  // memory.
   class Pause {
    public:
     explicit Pause(WindowOwner* owner) : owner_(owner), wasOpen_(owner->isOpen_) { owner->hide(); }
@@ -121,8 +128,9 @@ class WindowOwner {
 struct ShardReader {
   std::vector<std::shared_ptr<ReadWindow>> windows;
 
-  // Reads at or after `*position`, and raises it to the position that was read. Returns the answer's length, or -1 if no
-  // replica is available or the answer does not fit. The query must be one that writes nothing to the machine.
+  // Runs a query on a local replica that has applied at least `*position` log slots, and sets `*position` to that
+  // replica's slot count. Returns the answer's length, or -1 if no replica is available or the answer does not fit. The
+  // query must not write to the machine's memory, because other threads may be reading it.
   int64_t query(const synod_machine& calls, const uint8_t* bytes, int32_t length, uint8_t* answer, int64_t capacity, int64_t* position) const {
     int64_t floor = *position;
     for (const auto& window : windows) floor = std::max(floor, window->highest());

@@ -1,5 +1,6 @@
-// Passes consecutive commands of a log value to a native machine in one call. This is the C++ port of the gathering
-// half of src/replica/apply/applier and of `mixReply` in src/machine/command-batch.
+// Passes consecutive commands of a log entry to a native machine, in one call from JavaScript. This is the C++ port of
+// the code in src/replica/apply/applier that collects commands into batches, and of `mixReply` in
+// src/machine/command-batch, which hashes the replies.
 //
 //   | record | record | … ── live session, next number? ──▶ machine ──▶ replies, digest, runs by session
 #pragma once
@@ -13,11 +14,12 @@ namespace synod {
 
 class RecordRuns {
  public:
-  // A run is a sequence of commands from one session. Three words describe it: the session's index, the number of
-  // commands and the size of their replies in words.
+  // A run is a sequence of consecutive commands from one session. Three 32-bit words describe it: the session's index,
+  // the number of commands and the total size of their replies in words.
   static constexpr int32_t kRunWords = 3;
 
-  // Binds the session table's ids and last applied numbers, and the buffer for runs.
+  // Registers the session table, which has `places` entries: each session's id in `ids`, and its last applied request
+  // number in `last`. The buffer `runs` receives up to `runsMax` summaries of consecutive commands from one session.
   void bind(const int32_t* ids, double* last, int32_t places, int32_t* runs, int32_t runsMax) {
     ids_ = ids;
     last_ = last;
@@ -26,8 +28,8 @@ class RecordRuns {
     runsMax_ = runsMax;
   }
 
-  // Commands that start with these bytes belong to another machine and are not applied here. The caller keeps `mark`
-  // alive.
+  // Sets the prefix of commands that are addressed to another machine. `apply` stops at such a command and leaves it to
+  // the caller. The caller keeps the bytes at `mark` alive.
   void leaveMarked(const uint8_t* mark, int32_t length) {
     mark_ = mark;
     markBytes_ = length;
@@ -37,8 +39,8 @@ class RecordRuns {
   // Returns the byte offset of the first record that was not applied.
   int32_t next() const { return at_; }
 
-  // Applies commands from byte `from` until it reaches `end`, a record that cannot be applied here, or the limit on
-  // replies or runs for one call. Returns the machine's result.
+  // Applies the command records of `memory` from byte `from` to byte `end`. It stops early at a record that the caller
+  // must handle, or when the output buffers are nearly full. Returns 0, or a nonzero code if the machine failed.
   int32_t apply(const synod_machine& calls, void* state, const uint8_t* memory, int32_t from, int32_t end, double logTimeMs, synod_replies* replies,
                 int32_t* digest) {
     const uint8_t* begin = replies->next;
@@ -89,7 +91,8 @@ class RecordRuns {
     return markBytes_ > 0 && length >= markBytes_ && payload[0] == mark_[0] && memcmp(payload, mark_, static_cast<size_t>(markBytes_)) == 0;
   }
 
-  // Returns false if the command's session is not open, or expects another request number.
+  // Accepts a command as number `i` of the batch, and records its request number as its session's latest. Returns false
+  // if the session is not open, or if the request number is not the session's next one.
   bool admit(const int32_t* record, int32_t i) {
     const int32_t session = record[layout::COMMAND_SESSION_WORD];
     const int32_t place = session & kIndexMask;
@@ -103,8 +106,9 @@ class RecordRuns {
     return true;
   }
 
-  // Adds the replies to the last gathered commands to the digest and to the runs. This needs little memory bandwidth,
-  // so the `next` records are prefetched meanwhile. They have left the cache while the log was written.
+  // Mixes the replies of the batch that was just applied into the running hash `digest`, counts them per session, and
+  // returns the new hash. This needs little memory bandwidth, so the following records at `next` are prefetched
+  // meanwhile. Those records were evicted from the CPU cache while the write-ahead log was written.
   int32_t take(const int32_t* reply, int32_t count, int32_t digest, const uint8_t* next) {
     uint32_t hash = static_cast<uint32_t>(digest);
     for (int32_t i = 0; i < count; i++) {

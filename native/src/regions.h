@@ -1,5 +1,6 @@
-// Maps ids to the shared memory that one environment has attached. The memory of a SharedArrayBuffer never moves. A
-// reference keeps it alive, unless the caller promises to use the id only while it holds the buffer itself.
+// Maps integer ids to the shared memory regions that one JavaScript thread has registered with the addon. Raw pointers
+// are safe to store, because the memory of a SharedArrayBuffer never moves. A region holds a reference that keeps its
+// buffer alive, unless the caller has promised to keep the buffer alive while it uses the id.
 #pragma once
 #include <cstdint>
 #include <napi.h>

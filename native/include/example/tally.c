@@ -1,8 +1,8 @@
 /*
- * A complete state machine in C, which counts the votes for 256 choices.
+ * A complete state machine in C, which counts the votes for 256 choices. Each payload is one 32-bit integer.
  *
- *   command   the choice, a word              reply   its votes, a word
- *   query     the choice, a word              answer  likewise
+ *   command   the choice to vote for          reply   the new vote count of that choice
+ *   query     the choice to look up           answer  the vote count of that choice
  *
  *   cc -O2 -fPIC -shared -I native/include -o tally.so native/include/example/tally.c
  *   openCluster({ machine: '/path/to/tally.so' })
@@ -27,7 +27,7 @@ static void *open_tally(int32_t group, int32_t replica) {
   return calloc(1, sizeof(tally));
 }
 
-/* A machine must accept any command, so invalid bytes select some choice too. */
+/* A state machine must accept any command, so a malformed or out-of-range one is also mapped to a valid choice. */
 static int32_t choice_of(const uint8_t *bytes, int32_t length) {
   int32_t choice = 0;
   if (length >= (int32_t)sizeof(choice)) memcpy(&choice, bytes, sizeof(choice));
@@ -53,8 +53,8 @@ static int64_t query(void *machine, const uint8_t *query, int32_t length, double
 }
 
 /*
- * The state is small, so the snapshot is a copy. A large machine should instead save data before a command overwrites
- * it, and report the saved bytes through `kept`.
+ * The state is small, so the snapshot is a full copy. A large machine should instead copy data only just before a
+ * command overwrites it, and report the size of those copies through the `kept` callback.
  */
 static int32_t freeze(void *machine) {
   tally *state = machine;

@@ -14,9 +14,9 @@ namespace {
 
 constexpr int kErrorAvailable = 259;  // FI_EAVAIL
 constexpr int kWaitMs = 100;
-constexpr long kPauseUs = 200;       // the pause while the threads that own the links poll them
-constexpr long kShortPauseUs = 20;   // right after work, if the provider has no wait descriptor
-constexpr long kLongPauseUs = 1000;  // after an idle period, if there is no wait descriptor
+constexpr long kPauseUs = 200;       // sleep while no link's owner waits for a wake-up, as owners then poll
+constexpr long kShortPauseUs = 20;   // sleep after recent work, if the provider has no descriptor to wait on
+constexpr long kLongPauseUs = 1000;  // sleep when idle, if the provider has no descriptor to wait on
 constexpr int kQuietTurns = 500;
 
 struct Choice {
@@ -109,7 +109,7 @@ void FabricDomain::add(const std::shared_ptr<FabricLink>& link) {
 
 void FabricDomain::nudge() {
   const uint64_t one = 1;
-  // A failed write means that the counter is full, which also wakes the thread.
+  // A failed write to the eventfd can be ignored: its counter is then full, which also wakes the domain's thread.
   if (nudgeFd_ >= 0 && write(nudgeFd_, &one, sizeof one) < 0) return;
 }
 
@@ -161,14 +161,16 @@ void FabricDomain::waitForWork(const std::vector<std::shared_ptr<FabricLink>>& l
     if (fd == FabricLink::kMustNotWait) return isArmed ? void() : pauseUs(kPauseUs);
     if (fd >= 0 && count < 64) fds[count++] = {fd, POLLIN, 0};
   }
-  // The threads that own the links are awake and poll them. This thread only ensures progress while they are busy.
+  // No link's owner is waiting for a wake-up, so the owning threads poll their links themselves. This background thread
+  // then only has to keep the links moving while the owners are busy, and can pause first.
   if (!isArmed && !links.empty()) pauseUs(kPauseUs);
   ::poll(fds, count, kWaitMs);
   uint64_t nudges;
   if ((fds[0].revents & POLLIN) != 0 && read(nudgeFd_, &nudges, sizeof nudges) < 0) return;
 }
 
-// Without a descriptor to wait on, the thread polls, and does so less often when idle.
+// Sleeps between two polls, for providers that offer no file descriptor to wait on. The sleep gets longer after a
+// period without work.
 void FabricDomain::rest(bool isArmed) {
   if (!isArmed) return pauseUs(kPauseUs);
   pauseUs(quietTurns_ < kQuietTurns ? kShortPauseUs : kLongPauseUs);

@@ -1,10 +1,12 @@
-// A libfabric provider opened at one address: the state that its links share, and the thread that drives them.
+// A libfabric provider opened at one local address. It holds the state that its links (connections to peers) share, and
+// a background thread that drives them. At startup the thread tests fencing: a closed link must block the peer's
+// writes.
 //
-//   thread: open, prove the fence ─▶ ready ─▶ event queue: connection requests by token, connected, shut down
-//                                        └─▶ each link: completions, arrivals ─▶ waker of its owner
+//   thread: open, test fencing ─▶ ready ─▶ event queue: connection requests by token, connected, shut down
+//                                      └─▶ each link: completions, arrivals ─▶ waker of its owner
 //
-// Software providers make progress only when polled, and connecting can be slow. Both happen on this thread, so that
-// the owning thread never waits for a peer.
+// Software providers make progress only when polled, and connecting can be slow. Both happen on the background thread,
+// so that the thread that owns a link never waits for a peer.
 #pragma once
 #include <atomic>
 #include <map>
@@ -30,7 +32,8 @@ class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
   FabricDomain(std::string provider, std::string address) : wanted_(std::move(provider)), address_(std::move(address)) {}
   ~FabricDomain() { close(); }
 
-  // Opens the provider on the domain's thread, and calls the waker when the state has changed.
+  // Starts the domain's background thread, which opens the provider and calls `waker` when that has succeeded or
+  // failed.
   void start(std::shared_ptr<LoopWaker> waker);
   void close();
 
@@ -42,7 +45,7 @@ class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
   bool hasMode(int bit) const { return (info_->domain->mrMode & bit) != 0; }
   FenceProof fence() const { return fence_; }
 
-  // Used by links.
+  // The following methods give each FabricLink access to the libfabric objects that all links share.
   const FabricLibrary& library() const { return *library_; }
   const ofi::Info& info() const { return *info_; }
   ofi::Domain* domain() const { return domain_; }
@@ -50,12 +53,13 @@ class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
   const std::string& listenAddress() const { return listenAddress_; }
   int waitObject() const { return waitObject_; }
   int registerMemory(void* bytes, size_t size, uint64_t access, ofi::MemoryRegion** region);
-  // Gets the descriptor of a region from which bursts are sent. The whole region is registered on first use.
+  // Gets libfabric's memory descriptor for a region from which messages are sent. The whole region is registered with
+  // the provider on first use.
   int describeSource(const uint8_t* region, size_t size, void** descriptor);
   bool mayWaitFor(ofi::Fid* queue) { return fabric_->ops->tryWait(fabric_, &queue, 1) == 0; }
   void add(const std::shared_ptr<FabricLink>& link);
   void remove(FabricLink* link);
-  // Wakes the thread for work that its descriptors do not signal.
+  // Wakes the domain's background thread for work that libfabric does not signal, such as a new link.
   void nudge();
 
  private:
@@ -91,7 +95,7 @@ class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
   std::atomic<FabricState> state_{FabricState::kOpening};
   FenceProof fence_ = FenceProof::kUntested;
   int eventFd_ = -1;  // the event queue's wait descriptor
-  int nudgeFd_ = -1;  // signals a new link, a pending connect or shutdown
+  int nudgeFd_ = -1;  // an eventfd that wakes the thread for a new link, a connect or shutdown
 
   std::mutex mutex_;  // guards the members below
   std::string why_;

@@ -8,7 +8,7 @@ namespace {
 
 constexpr uint32_t kCreditData = 1u << 31;
 constexpr uint32_t kBurstData = 0;
-constexpr double kUnfinishedMsMax = 2000;  // a burst that stays incomplete this long is corrupt
+constexpr double kUnfinishedMsMax = 2000;  // a message that stays partly received this long is corrupt
 constexpr int kErrorAvailable = 259;       // FI_EAVAIL
 
 double nowMs() {
@@ -75,7 +75,8 @@ int FabricLink::send(const BurstSource& source) {
   return 1;
 }
 
-// Returns 0, -EAGAIN if the provider's queue is full, or another -errno. The slot is taken only on success.
+// Posts a remote write into the peer's mailbox, and on success marks `slot` as in use until the write completes.
+// Returns 0, -EAGAIN if the provider's queue is full, or another -errno.
 int FabricLink::write(Slot& slot, const iovec* vectors, void** descriptors, size_t count, uint64_t remoteOffset, uint32_t data) {
   size_t length = 0;
   for (size_t i = 0; i < count; i++) length += vectors[i].iov_len;
@@ -92,7 +93,8 @@ int FabricLink::write(Slot& slot, const iovec* vectors, void** descriptors, size
   return 0;
 }
 
-// Returns the next slot, or null if it is in use. Slots are released in the order in which they were sent.
+// Returns the next slot for tracking a remote write, or null if that slot is still in use. Slots are released in the
+// order in which their writes were posted, so no other slot can be free then.
 FabricLink::Slot* FabricLink::freeSlot() {
   Slot* slot = &slots_[nextSlot_];
   return slot->isInUse ? nullptr : slot;
@@ -139,7 +141,8 @@ bool FabricLink::isDue() {
   return isBlocked_ && findsRoom(blockedLength_);
 }
 
-// Called by the domain's thread. Returns true if there was progress.
+// Processes the link's completions on the domain's background thread, and wakes the link's owner if it is waiting and
+// has work. Returns true if there was progress, or if another thread holds the link's mutex.
 bool FabricLink::work(bool* isArmed) {
   std::unique_lock<std::mutex> lock(mutex_, std::try_to_lock);
   if (!lock.owns_lock()) return true;
@@ -209,8 +212,9 @@ void FabricLink::settle() {
   }
 }
 
-// Returns credit once an eighth of the ring has been read. One small write then covers many bursts, and the sender
-// still has space for the largest burst.
+// Reports the read position to the sender, which may then overwrite the receive ring up to that position. The report is
+// sent only after another eighth of the ring has been read. One small write then covers many messages, and the sender
+// still has space for the largest message.
 void FabricLink::giveCredit() {
   if (reason_ != 0 || state_ != LinkState::kUp || reader_.released() - credited_ < own_.capacity / 8) return;
   Slot* slot = inFlight_ < slots_.size() ? freeSlot() : nullptr;

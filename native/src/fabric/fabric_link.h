@@ -1,11 +1,11 @@
-// A link over a libfabric provider. Each side writes bursts directly from its rings into the peer's registered mailbox.
-// With RDMA hardware, the receiver's CPU is not involved.
+// A connection to a peer over a libfabric provider. Each side writes messages (bursts) directly from its own buffers
+// into the peer's mailbox, a receive ring in registered memory. With RDMA hardware, the receiver's CPU is not involved.
 //
 //   send ─▶ fi_writemsg {header slot, ring bytes} ─▶ peer's DATA, remote completion data as doorbell
 //   poll ─▶ completions: released sources, arrivals ─▶ MailboxReader ─▶ credit: 16 bytes into the peer's CREDIT
 //
 // Some providers report no completion if the peer is dead, so the link's owner needs timeouts. Each link has one mutex.
-// When polling, the domain's thread takes it only if it is free.
+// The domain's background thread skips polling a link whose mutex is taken.
 #pragma once
 #include <mutex>
 #include <vector>
@@ -15,19 +15,19 @@
 
 namespace synod {
 
-// What a peer needs in order to write to this mailbox. It is sent over the authenticated sockets, in the machines'
-// native byte order (little-endian).
+// The parameters that a peer needs in order to write to this side's mailbox (receive ring). They are sent over the
+// authenticated sockets, in the hosts' native byte order (little-endian).
 struct FabricOffer {
   uint32_t form;
   uint32_t addressLength;
   uint64_t base, key, capacity;
-  Nonce nonce;  // seeds the header checksums of bursts to this mailbox
-  Nonce token;  // identifies the connection
+  Nonce nonce;  // seeds the header checksums of messages that are sent to this mailbox
+  Nonce token;  // a secret that the peer must present in its connection request
   char provider[16];
   uint8_t address[128];
 };
 constexpr uint32_t kOfferForm = 1;
-constexpr size_t kHeaderBytes = 64;  // per slot: a burst header or a credit
+constexpr size_t kHeaderBytes = 64;  // buffer per write in flight, for a message header or a flow-control update
 
 class FabricLink : public Link {
  public:
@@ -36,10 +36,12 @@ class FabricLink : public Link {
 
   int create(uint64_t capacity);
   FabricOffer offer() const;
-  // Accepts the peer's offer, once. The dialer connects with the token from the acceptor's offer, and the acceptor
-  // waits for it. Returns 0 or -errno.
+  // Starts connecting with the parameters that the peer sent, and may be called only once. The dialing side connects
+  // and presents the token from the other side's offer. The other side waits for a request with that token. Returns 0
+  // or -errno.
   int meet(const FabricOffer& peer, bool isDialer);
-  // Closes the endpoint and the registration, so that no further write from the peer lands. The memory stays readable.
+  // Closes the endpoint and deregisters the mailbox memory, so that the peer can no longer write to it. This process
+  // can still read the memory.
   void fence();
   const uint8_t* memory() const { return memory_; }
 
@@ -53,7 +55,7 @@ class FabricLink : public Link {
   void close() override;
   int scribble(uint64_t offset, const uint8_t* bytes, uint32_t length) override;
 
-  // Called by the domain's thread.
+  // The following methods are called by the background thread of the FabricDomain.
   bool work(bool* isArmed);
   void connectIfDue();
   bool isExpecting(const Nonce& token);
@@ -61,12 +63,14 @@ class FabricLink : public Link {
   bool owns(ofi::Fid* endpoint);
   void onConnected();
   void onShutdown(int error);
-  // Returns a descriptor to wait on, kNothingToWaitFor, or kMustNotWait if something has happened since `work`.
+  // Returns the file descriptor on which the domain's thread can wait for this link's completions, or
+  // kNothingToWaitFor. Returns kMustNotWait if something may have happened since the last call of `work`.
   int prepareWait();
   static constexpr int kNothingToWaitFor = -1, kMustNotWait = -2;
 
  private:
-  // An operation in flight. The provider's context must be the first member.
+  // Tracks one remote write in flight. `context` must be the first member, because the context pointer of a completion
+  // is cast back to its Slot.
   struct Slot {
     ofi::Context context;
     bool isInUse, isDone, isBurst;
@@ -101,7 +105,7 @@ class FabricLink : public Link {
   bool isBlocked_ = false;
   bool isClosed_ = false;
 
-  uint8_t* memory_ = nullptr;  // the mailbox, followed by the header slots
+  uint8_t* memory_ = nullptr;  // the mailbox (receive ring), followed by buffers for outgoing headers
   size_t memorySize_ = 0;
   uint8_t* headers_ = nullptr;
   ofi::MemoryRegion* mailboxRegion_ = nullptr;

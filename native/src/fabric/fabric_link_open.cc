@@ -1,4 +1,5 @@
-// Sets up a fabric link: memory and registrations, the offer, the endpoint and the connection.
+// Sets up a libfabric link: allocates and registers its memory, prepares the parameters to send to the peer, opens the
+// endpoint and connects.
 #include <cstdlib>
 #include <cstring>
 #include <sys/mman.h>
@@ -9,8 +10,8 @@
 namespace synod {
 namespace {
 
-constexpr size_t kSlotsMax = 120;  // operations in flight
-constexpr size_t kReceives = 256;  // posted receives for doorbells; more than a peer has in flight
+constexpr size_t kSlotsMax = 120;  // the maximum number of remote writes in flight per link
+constexpr size_t kReceives = 256;  // posted receives; each incoming write may use one, so this exceeds kSlotsMax
 
 }  // namespace
 
@@ -25,7 +26,8 @@ int FabricLink::create(uint64_t capacity) {
   receives_.resize(kReceives);
   if (getrandom(own_.nonce.bytes, sizeof(Nonce), 0) != sizeof(Nonce) || getrandom(own_.token.bytes, sizeof(Nonce), 0) != sizeof(Nonce)) return -EIO;
   reader_ = MailboxReader(memory_ + kMailboxData, capacity, own_.nonce.seed());
-  // The registrations are separate, so that the peer can write to the mailbox but not to the outgoing headers.
+  // The mailbox and the buffers for outgoing headers are registered separately, so that the peer can write only to the
+  // mailbox.
   int rc = domain_->registerMemory(memory_, kMailboxData + capacity, ofi::kRemoteWrite | ofi::kWrite, &mailboxRegion_);
   if (rc == 0) rc = domain_->registerMemory(headers_, slots * kHeaderBytes, ofi::kWrite, &headerRegion_);
   if (rc == 0 && !domain_->hasConnections()) rc = openForDatagrams();
@@ -73,7 +75,7 @@ void FabricLink::connectIfDue() {
   if (!isConnectDue_.exchange(false)) return;
   std::lock_guard<std::mutex> lock(mutex_);
   if (isClosed_ || reason_ != 0) return;
-  // Reuses the provider's description of this domain with the peer's address, so no lookup is needed.
+  // Copies this domain's fi_info and sets the peer's address in the copy, which avoids another fi_getinfo lookup.
   ofi::Info* info = domain_->library().duplicateInfo(&domain_->info());
   if (info == nullptr) {
     fail(-ENOMEM);
@@ -117,7 +119,7 @@ void FabricLink::onConnected() {
 
 void FabricLink::onShutdown(int error) {
   std::lock_guard<std::mutex> lock(mutex_);
-  // Bursts that landed before the shutdown can still be read.
+  // Process the pending completions first, so that messages that arrived before the shutdown can still be read.
   if (state_ == LinkState::kUp) progress();
   fail(error);
 }
@@ -155,7 +157,8 @@ int FabricLink::resolvePeer() {
   return 0;
 }
 
-// On hardware, each write with completion data consumes a posted receive, so one must always be available.
+// Posts empty receive buffers. On RDMA hardware, each incoming write that carries completion data consumes a posted
+// receive, so at least one must always be available.
 int FabricLink::postReceives() {
   if ((domain_->info().mode & ofi::kRxCqData) == 0 && (domain_->info().rx->mode & ofi::kRxCqData) == 0) return 0;
   for (ofi::Context& context : receives_) {

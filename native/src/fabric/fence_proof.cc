@@ -1,4 +1,5 @@
-// Checks at startup that fencing works, by connecting the domain to itself and attempting a late write.
+// Checks at startup that a peer can no longer write to a link's memory once the link is closed (fenced). The test
+// connects two links within this process, closes one, and attempts a late write from the other.
 //
 //   writer ── burst ──▶ fenced: arrives
 //                       fence, then register the same memory again, as a new link would
@@ -30,8 +31,9 @@ bool turnUntil(int limitMs, Condition condition) {
 }  // namespace
 
 int FabricDomain::proveFence() {
-  // Within one process, connectionless providers pass pointers and may touch an endpoint that is closed. They are not
-  // tested here. Instead, their links never release an address range for reuse (FabricLink::giveUpMemory).
+  // Connectionless providers cannot be tested, because within one process they pass pointers and may touch a closed
+  // endpoint. Their links guard against late writes by never reusing their address range instead
+  // (FabricLink::giveUpMemory).
   if (!hasConnections()) return 0;
   auto writer = std::make_shared<FabricLink>(shared_from_this(), nullptr);
   auto fenced = std::make_shared<FabricLink>(shared_from_this(), nullptr);

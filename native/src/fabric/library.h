@@ -1,4 +1,4 @@
-// libfabric is loaded at run time and not linked, so the addon also loads if it is not installed.
+// libfabric is loaded at run time and not linked, so the addon also loads on systems without libfabric.
 #pragma once
 #include <string>
 

@@ -1,5 +1,5 @@
-// A point-in-time view of memory that is read unit by unit while the memory changes. Port of
-// src/machine/kv/copy-on-write, which explains it.
+// A copy-on-write view that lets a snapshot read memory as it was at one moment, chunk by chunk, while the memory keeps
+// changing. Port of src/machine/kv/copy-on-write, which explains the design.
 #pragma once
 #include <cstdint>
 #include <cstring>
@@ -22,7 +22,7 @@ class FrozenWords {
   bool isRead() const { return cursor_ >= end_; }
   int64_t bytesKept() const { return kept_ * kLineWords * 4; }
 
-  // Must be called before `count` words at `from` change.
+  // Saves the old contents of `count` 32-bit words at index `from` for the snapshot. Must be called before they change.
   void keep(int64_t from, int64_t count) {
     const int64_t end = from + count < end_ ? from + count : end_;
     for (int64_t at = from < cursor_ ? cursor_ : from & -kLineWords; at < end; at += kLineWords) {
@@ -35,7 +35,8 @@ class FrozenWords {
     }
   }
 
-  // Reads the original contents of the next unit and returns their length in words.
+  // Copies the next chunk of memory into `unit`, as it was when the view was created. Returns its length in 32-bit
+  // words.
   int64_t read(int32_t* unit) {
     const int64_t from = cursor_;
     const int64_t count = end_ - from < kUnitWords ? end_ - from : kUnitWords;
@@ -92,7 +93,8 @@ class FrozenWords {
   int64_t cursor_ = 0;
   int64_t kept_ = 0;
   int32_t free_ = kNone;
-  // One bit per copied line, the first copied line of each unit, and the copies.
+  // Memory is saved in 64-byte lines. `isKept_` has one bit per line, set once the line is saved. `heads_` starts the
+  // list of saved lines of each snapshot chunk, and `slabs_` holds the saved copies.
   std::vector<uint32_t> isKept_;
   std::vector<int32_t> heads_;
   std::vector<std::unique_ptr<Line[]>> slabs_;

@@ -1,5 +1,6 @@
-// Allocates the blocks of the kv store. Port of src/machine/kv/arena; before the first upgrade both choose the same
-// addresses. An address is a word index, and 0 means no block.
+// Allocates the memory blocks in which the kv store keeps its entries. An address is an index of 32-bit words, and 0
+// means no block. This is a port of src/machine/kv/arena. Until the kv machine's first version upgrade, both
+// implementations choose the same addresses.
 #pragma once
 #include <cstdint>
 #include <memory>
@@ -28,7 +29,8 @@ class KvArena {
   double share() const { return static_cast<double>(end_) / kWordsMax; }
   const int32_t* freeBlocks() const { return free_; }
 
-  // A block of this size class, or 0 if the arena is full. `mayMerge` must be false while images of version 2 are written.
+  // Returns the address of a block of this size class, or 0 if the arena is full. `mayMerge` allows merging adjacent
+  // free blocks. It must be false while the store writes snapshots in format 2, which cannot describe merged blocks.
   int32_t allocate(int32_t sizeClass, bool mayMerge) {
     const int64_t size = classWords(sizeClass);
     const int32_t released = free_[sizeClass];
@@ -58,7 +60,8 @@ class KvArena {
     idle_ += classWords(sizeClass);
   }
 
-  // Must be called before `count` words at `block` change, so that a snapshot can copy them.
+  // Lets a snapshot in progress save the old contents of `count` 32-bit words at `block`. Must be called before they
+  // change.
   void keep(int32_t block, int64_t count) {
     if (frozen_) frozen_->keep(block, count);
   }
@@ -67,7 +70,8 @@ class KvArena {
   void thaw() { frozen_.reset(); }
   FrozenWords* frozen() const { return frozen_.get(); }
 
-  // Prepares for the `end` words of an image, which are loaded from address 0.
+  // Empties the arena to restore a snapshot of `end` 32-bit words, which the caller then copies to address 0. `free`
+  // holds the snapshot's free lists. Returns false if `end` is invalid or memory cannot be reserved.
   bool clear(const int32_t* free, int64_t end) {
     if (end < 0 || end > kWordsMax || !open()) return false;
     for (int i = 0; i < kClasses; i++) free_[i] = free[i];
@@ -80,13 +84,16 @@ class KvArena {
   static constexpr int64_t kPageWords = 1 << 19;
   static constexpr int64_t kWordsMax = int64_t{1} << 31;
   static constexpr int64_t kFirstBlock = 1 << kClassMin;
-  // A smaller arena does not use huge pages, because a process may have thousands of arenas.
+  // An arena uses huge pages only once it grows beyond this many words, because a process may have thousands of small
+  // arenas.
   static constexpr int64_t kSmallWords = 1 << 17;
 
-  // Free blocks are merged once they hold this many words and an eighth of the arena.
+  // Adjacent free blocks are merged only once the free blocks total at least this many words and at least an eighth of
+  // the arena.
   static constexpr int64_t kIdleWordsMin = 1 << 16;
 
-  // Extents work as in src/machine/kv/free-extents: word 0 is the size and word 1 the next extent of the list.
+  // Returns the index of the free list for an extent (a range of merged free blocks) of `size` words. As in
+  // src/machine/kv/free-extents, word 0 of an extent holds its size, and word 1 links to the next extent of its list.
   static int32_t listOf(int32_t size) {
     const int32_t power = 31 - __builtin_clz(static_cast<uint32_t>(size));
     return 4 * power + ((size >> (power - 2)) & 3);
@@ -101,7 +108,8 @@ class KvArena {
     top_ = std::max(top_, list);
   }
 
-  // Cuts a block from one of the smallest extents that fit. Returns 0 if none does.
+  // Allocates `size` words from one of the smallest free ranges (extents) that are large enough. Returns the address,
+  // or 0 if there is no such range.
   int32_t takeExtent(int32_t size) {
     for (int32_t list = listOf(size); list <= top_; list++) {
       const int32_t address = extents_[list];
@@ -115,8 +123,8 @@ class KvArena {
     return 0;
   }
 
-  // Allocates a block from the free extents, or returns 0. If none fits and enough memory is idle, it first merges the
-  // free blocks into extents.
+  // Allocates `size` words from the ranges of merged free blocks (extents), or returns 0. If no extent is large enough
+  // and enough memory is in the free lists, it merges the free blocks and tries again.
   int32_t reuse(int32_t size) {
     const int32_t block = takeExtent(size);
     if (block != 0 || idle_ < kIdleWordsMin || idle_ < end_ / 8) return block;
@@ -124,7 +132,8 @@ class KvArena {
     return takeExtent(size);
   }
 
-  // Turns all free blocks and extents into extents that are as long as possible within a page.
+  // Merges all adjacent free memory into ranges (extents) that are as long as possible without crossing a page
+  // boundary.
   void merge() {
     std::vector<bool> isFree(static_cast<size_t>(end_ / kLineWords));
     const auto mark = [&isFree](int32_t address, int32_t size) {
@@ -145,7 +154,7 @@ class KvArena {
     }
   }
 
-  // Releases the rest of the last page as free blocks, because the next block does not fit in it.
+  // Adds the unused end of the arena's last page to the free lists. Called when a new block does not fit in that page.
   void closePage() {
     const int64_t pageEnd = (end_ | (kPageWords - 1)) + 1;
     while (end_ < pageEnd) {
@@ -161,7 +170,7 @@ class KvArena {
   int32_t free_[kFineClasses] = {};
   // The number of words in the free lists, not counting blocks loaded from a snapshot.
   int64_t idle_ = 0;
-  // First extent of each list. No list above `top_` has one.
+  // The heads of the lists of merged free ranges (extents), by size. All lists with an index above `top_` are empty.
   int32_t extents_[kFineClasses] = {};
   int32_t top_ = 0;
   std::unique_ptr<FrozenWords> frozen_;

@@ -40,7 +40,8 @@ enum ItemKind : int32_t {
 
 constexpr int32_t kGuard = 0x40;
 constexpr int32_t kNot = 0x80;
-// An item kind that has no operation. Kv version 2 accepts it and produces no result for it.
+// An unassigned operation code in ATOMIC commands. Version 2 of the kv machine accepts it and produces no result for
+// it.
 constexpr int32_t kUnusedKind = 4;
 constexpr int32_t kSequenceBytes = 14;
 constexpr int32_t kClaimBytesMax = 60000;
@@ -205,7 +206,8 @@ bool KvAtomic::apply(const int32_t* words, int32_t length, double logTimeMs, Rep
   return !records_.isOutOfMemory;
 }
 
-// The block of the item's key, or 0. A command also removes the key if it has expired.
+// Returns the address of the entry for the current item's key, or 0 if the key is missing or has expired. A command
+// also removes an expired key, whereas a query does not.
 int32_t KvAtomic::find() {
   const KvKey key = KvStore::keyOf(items_.key.words, items_.key.length);
   hash_ = key.hash;
@@ -214,7 +216,8 @@ int32_t KvAtomic::find() {
   return block != 0 && records_.isExpired(block, logTimeMs_) ? 0 : block;
 }
 
-// Writes the indexes of the failed checks to the reply and returns their number.
+// Evaluates the transaction's preconditions (checks). Writes the indexes of those that fail to the reply, and returns
+// how many failed.
 int32_t KvAtomic::check() {
   int32_t failed = 0;
   items_.rewind();
@@ -228,7 +231,7 @@ int32_t KvAtomic::check() {
   return failed;
 }
 
-// Evaluates the current check, without its negation.
+// Returns true if the condition of the current check holds. The caller applies the check's negation flag.
 bool KvAtomic::holds() {
   if (items_.kind == kEmpty) return first() == 0;
   if (items_.kind == kUniform) return isUniform();
@@ -252,7 +255,7 @@ bool KvAtomic::isUniform() {
   return true;
 }
 
-// The first live block of the item's range, or 0.
+// Returns the address of the first unexpired entry in the current item's key range, or 0 if there is none.
 int32_t KvAtomic::first() {
   KvStore& store = records_.store;
   store.seekKey(items_.key);
@@ -264,7 +267,7 @@ int32_t KvAtomic::first() {
   return 0;
 }
 
-// The last live block of the item's range, or 0.
+// Returns the address of the last unexpired entry in the current item's key range, or 0 if there is none.
 int32_t KvAtomic::last() {
   KvStore& store = records_.store;
   if (items_.value.length == 0) store.keys.last();
@@ -276,7 +279,8 @@ int32_t KvAtomic::last() {
   return 0;
 }
 
-// True if every INCREMENT and TAKE of the branch finds a number, and every increment gives a safe integer.
+// Validates the transaction's chosen branch before anything is written. Returns true if the key of every INCREMENT and
+// TAKE operation is missing or holds a number, and every increment gives a safe integer.
 bool KvAtomic::areNumbers(int32_t skipped, int32_t count) {
   items_.rewind();
   items_.skip(items_.checks + skipped);
@@ -308,14 +312,16 @@ void KvAtomic::operate() {
   operateOn(find());
 }
 
-// False if `ttl` refers to a lease and either that lease is missing or expired, or the key itself represents a lease.
+// Returns whether `key` may be written with this `ttl`, which can name a lease instead of a duration. A key cannot be
+// attached to a lease that is missing or expired, and a lease's own key cannot be attached to any lease.
 bool KvAtomic::mayBind(double ttl, const Text& key) const {
   if (ttl >= kTtlKept || ttl < -kLeaseIdMax) return true;
   const int32_t lease = records_.findLease(-ttl);
   return lease != 0 && !records_.isExpired(lease, logTimeMs_) && !isLeaseKey(key);
 }
 
-// Converts a TTL to the expiry stored with the key. Returns `kept` if the TTL is kTtlKept.
+// Converts a TTL to the expiry that is stored with the key. The special TTL kTtlKept means "keep the current expiry",
+// and returns `kept`.
 double KvAtomic::expiry(double ttl, double kept) const {
   if (ttl == kTtlKept) return kept;
   return ttl > 0 ? logTimeMs_ + ttl : ttl;
@@ -365,7 +371,8 @@ void KvAtomic::claim() {
   answer(kOk, 0, false);
 }
 
-// If the job has a later/ key, hides the job until that key's expiry, so that later claims need not scan past it.
+// A queued job is delayed while it has a later/ key. If the current job has one, this hides the job until that key's
+// expiry, so that later CLAIM operations need not scan past it, and returns true.
 bool KvAtomic::parkIfDelayed(KvJobScan* jobs, int32_t waiting) {
   KvStore& store = records_.store;
   const int32_t later = jobs->find("later/");
@@ -375,18 +382,19 @@ bool KvAtomic::parkIfDelayed(KvJobScan* jobs, int32_t waiting) {
   if (parked == 0) return true;
   records_.remember(parked);
   remove(waiting, KvStore::hashOf(store.key(waiting)));
-  // The key is looked up again, because a removal can take other keys with it.
+  // The job's later/ key is looked up again, because removing a key can also remove other keys.
   const int32_t left = jobs->find("later/");
   if (left != 0) remove(left, KvStore::hashOf(store.key(left)));
   return true;
 }
 
-// Answers with KEY_LENGTH | key | value, without the first `skipped` words of the key.
+// Writes a result of the form KEY_LENGTH | key | value for the entry at `block`, omitting the first `skipped` 32-bit
+// words of the key.
 void KvAtomic::entry(int32_t block, int32_t skipped) {
   const KvStore& store = records_.store;
   if (block == 0) return answer(kNotFound, 0, false);
-  // The key and value are copied together with the word before the key, which is then overwritten with KEY_LENGTH in
-  // the reply.
+  // The key and value are adjacent in memory, so they are copied to the reply in one piece. The copy starts one word
+  // early to make space for the key's length, which is filled in afterwards.
   const int32_t* from = store.key(block).words + skipped - 1;
   const Text value = store.value(block);
   const int64_t word = (reply_->length + kResultBytes) / 4;
@@ -485,7 +493,8 @@ void KvAtomic::operateOn(int32_t block) {
   }
 }
 
-// Returns the command's revision, which the first change allocates.
+// Returns the revision that all changes of this command share. The first call for a command increments the store's
+// revision.
 double KvAtomic::change() {
   if (!hasChanged_) records_.revision += 1;
   hasChanged_ = true;
@@ -511,7 +520,8 @@ void KvAtomic::remove(int32_t block, int32_t hash) {
   records_.forget(block, hash, kChangeDelete);
 }
 
-// Validates again, because an earlier operation of the same command may have replaced the number.
+// Adds the operand to the key's number. The sum is validated again, although `areNumbers` checked it, because an
+// earlier operation of the same command may have replaced the value.
 void KvAtomic::increment(int32_t block) {
   const double sum = numberIn(block) + items_.operand;
   if (!isSafeInteger(sum)) {
@@ -556,7 +566,8 @@ void KvAtomic::take(int32_t block) {
   write(isThere ? kOk : kNotFound, revision, left.text());
 }
 
-// Deletes up to kExpiriesMax keys of a range. The result has the count and the first remaining key.
+// Deletes up to kExpiriesMax keys of a range. The result holds the number of deleted keys and the first key that
+// remains in the range, if any.
 void KvAtomic::clear() {
   KvStore& store = records_.store;
   const Text end = items_.value;

@@ -1,5 +1,5 @@
-// Applies an ATOMIC command or query. Port of src/machine/kv/transaction; src/machine/kv/protocol/layout has the
-// format.
+// Executes an ATOMIC command or query: a transaction whose checks select one of two branches of operations. Port of
+// src/machine/kv/transaction; src/machine/kv/protocol/layout has the format.
 //
 //   evaluate the checks -> validate the numbers of the chosen branch -> apply its operations under one revision
 #pragma once
@@ -10,12 +10,13 @@
 
 namespace synod {
 
-// Iterates over the checks and operations of a command.
+// Iterates over the items of an ATOMIC command: its precondition checks and its operations.
 class KvItems {
  public:
-  // Validates a whole command. `isLatest` allows the items of version 3, and `isQuery` forbids writes.
+  // Starts iterating over a command, and returns false if any part of it is malformed. `isLatest` allows the item kinds
+  // that version 3 of the kv machine added, and `isQuery` forbids writes.
   bool open(const int32_t* words, int32_t length, bool isLatest, bool isQuery);
-  // True if key and value are the ends of a range.
+  // True if the current item acts on a key range. Its `key` is then the start of the range, and its `value` the end.
   bool hasRange() const;
   void rewind() { next_ = start_; }
   void skip(int32_t count) {
@@ -52,7 +53,7 @@ class KvAtomic {
  public:
   explicit KvAtomic(KvRecords* records) : records_(*records) {}
 
-  // Returns false if memory is exhausted.
+  // Executes a transaction and writes its reply. Returns false if memory is exhausted.
   bool apply(const int32_t* words, int32_t length, double logTimeMs, Reply* reply, bool isQuery = false);
 
  private:

@@ -1,4 +1,4 @@
-// The layout of a key in the arena. Port of src/machine/kv/block.
+// The layout of a block: the memory that holds one key with its value, in 32-bit words. Port of src/machine/kv/block.
 //
 //   block  | SIZES | VALUE_LENGTH | REVISION x2 | key words | value words | ... | EXPIRY x2, if EXPIRES is set |
 //   SIZES  | EXPIRES, 1 bit | key length | size class, 8 bits |
@@ -17,7 +17,8 @@ constexpr int32_t kBlockHeaderWords = 4;
 constexpr int32_t kExpires = 1 << 30;
 constexpr int32_t kExpiryWords = 2;
 
-// The smallest block has 2^4 words. Classes below 32 are powers of two, and images of version 2 support only these.
+// A block of size class c below 32 has 2^c words, and the smallest class is 4. Higher classes stand for sizes between
+// the powers of two, which snapshot format 2 does not support.
 constexpr int32_t kClassMin = 4;
 constexpr int32_t kClasses = 32;
 constexpr int32_t kFineClasses = 4 * kClasses;
@@ -39,7 +40,7 @@ inline int32_t classOf(int32_t words, bool isFine) {
   return power;
 }
 
-// Combines two words as JavaScript does, rounding beyond 2^53.
+// Combines the two 32-bit halves of an integer into a double. Values beyond 2^53 are rounded, as in JavaScript.
 inline double numberOf(int32_t low, int32_t high) { return high * 4294967296.0 + static_cast<uint32_t>(low); }
 inline double numberAt(const int32_t* words) { return numberOf(words[0], words[1]); }
 
@@ -66,7 +67,7 @@ struct Text {
   int32_t length;
 };
 
-// Compares bytewise and returns a negative number if the first sorts first.
+// Compares bytewise. The result is negative if `one` sorts before `other`, 0 if they are equal, and positive otherwise.
 inline int32_t compare(const Text& one, const Text& other) {
   const int order = memcmp(one.words, other.words, static_cast<size_t>(std::min(one.length, other.length)));
   return order != 0 ? order : one.length - other.length;
@@ -76,7 +77,7 @@ inline bool areEqual(const Text& one, const Text& other) {
   return one.length == other.length && memcmp(one.words, other.words, static_cast<size_t>(one.length)) == 0;
 }
 
-// Copies whole words and zeroes the padding of the last one.
+// Copies `text` in whole 32-bit words, and zeroes the bytes of the last word that lie past the end of the text.
 inline void copyText(const Text& text, int32_t* to) {
   const int32_t count = wordsOf(text.length);
   memcpy(to, text.words, static_cast<size_t>(count) * 4);

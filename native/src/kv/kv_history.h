@@ -1,5 +1,5 @@
-// The most recent changes of a kv machine, which watches read. Port of src/machine/kv/history. The ring grows to its
-// limit and then drops its oldest changes.
+// A ring buffer of a kv machine's most recent changes, from which clients that watch keys are served. It grows to a
+// size limit and then drops its oldest changes. Port of src/machine/kv/history.
 //
 //   change  KIND | KEY_LENGTH << 8 | VALUE_LENGTH | revision x2 | key | value
 #pragma once
@@ -39,7 +39,8 @@ class KvHistory {
     put(value);
   }
 
-  // Writes as many changes after a revision as fit, omitting the first `skip`. The caller writes the head of the reply.
+  // Writes the changes with a revision above `after` to the reply, as many as fit, omitting the first `skip` of them.
+  // The caller writes the reply's status and revision.
   void read(double after, int32_t skip, Reply* reply) const {
     const int64_t room = reply->capacity < kRangeBytesMax ? reply->capacity : kRangeBytesMax;
     int64_t at = seek(after);
@@ -60,7 +61,8 @@ class KvHistory {
     reply->length = length;
   }
 
-  // Answers a valid CHANGES query. The caller writes the head of the reply.
+  // Answers a CHANGES query, which the caller has validated, with the changes to keys in the query's ranges. The caller
+  // writes the reply's status and revision.
   void readFiltered(const int32_t* query, Reply* reply) const {
     const int64_t room = reply->capacity < kRangeBytesMax ? reply->capacity : kRangeBytesMax;
     const bool isKeysOnly = ((query[0] >> 8) & kKeysOnly) != 0;
@@ -92,19 +94,19 @@ class KvHistory {
     reply->length = length;
   }
 
-  // Copies the whole history into one vector, for an image.
+  // Returns a copy of the whole history, for a snapshot.
   std::vector<int32_t> all() const {
     std::vector<int32_t> words(static_cast<size_t>(tail_ - head_));
     copy(head_, tail_ - head_, words.data());
     return words;
   }
 
-  // The size in words of the change at `words`.
+  // Returns the size, in 32-bit words, of the change record that starts at `words`.
   static int64_t sizeOf(const int32_t* words) {
     return kHeaderWords + wordsOf(static_cast<int32_t>(static_cast<uint32_t>(words[0]) >> 8)) + wordsOf(words[1]);
   }
 
-  // Appends the changes in a chunk of an image.
+  // Appends the change records from one chunk of a snapshot to the history.
   void load(const int32_t* words, int64_t count) {
     for (int64_t at = 0; at < count; at += sizeOf(words + at)) {
       const int32_t* change = words + at;
@@ -119,7 +121,7 @@ class KvHistory {
   static constexpr int64_t kWordsMin = 1 << 10;
   static constexpr int64_t kMarkWords = 1 << 10;
 
-  // Maps a revision to a position, so that a cursor is found by binary search.
+  // An entry of a sparse index from revisions to positions in the ring buffer, which lets `seek` use binary search.
   struct Mark {
     int64_t position;
     double revision;
@@ -133,7 +135,7 @@ class KvHistory {
     return sizeOf(sizes);
   }
 
-  // True if the key of a change is in one of `count` ranges.
+  // True if the key of the change at `position` is in one of the `count` key ranges that are encoded at `range`.
   bool matches(int64_t position, const int32_t* range, int32_t count) const {
     int32_t words[kKeyBytesMax / 4];
     const Text key{words, wordAt(position) >> 8};
@@ -178,7 +180,7 @@ class KvHistory {
     while (!marks_.empty() && marks_.front().position < head_) marks_.pop_front();
   }
 
-  // Position of the first change after a revision.
+  // Returns the ring buffer position of the first change with a revision above `after`.
   int64_t seek(double after) const {
     size_t low = 0;
     size_t high = marks_.size();

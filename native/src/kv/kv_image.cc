@@ -36,7 +36,8 @@ void KvImage::beforeChange(int32_t block) {
   bytesKept_ += static_cast<int64_t>(kept.size()) * 4;
 }
 
-// KEY_LENGTH | VALUE_LENGTH | expiry x2 | revision x2 | key | value
+// Appends the entry at `block` to `to` as a snapshot record, in 32-bit words:
+//   KEY_LENGTH | VALUE_LENGTH | expiry x2 | revision x2 | key | value
 void KvImage::write(int32_t block, Words* to) const {
   const Text key = store_.key(block);
   const Text value = store_.value(block);
@@ -68,7 +69,8 @@ const std::vector<int32_t>& KvImage::read() {
   return chunk_;
 }
 
-// Resumes where the last chunk ended. Otherwise every chunk would scan all changed keys again.
+// Fills the next snapshot chunk with keys. The scan resumes where the previous chunk's scan ended, so that it need not
+// skip again over keys that have changed since the snapshot began.
 void KvImage::readKeys() {
   seekNext();
   mergeKeys();

@@ -1,6 +1,6 @@
-// Writes and loads the image of an upgraded kv machine. Port of src/machine/kv/image. The image has all keys in order
-// as of one moment. An unread key is copied aside before its first change, and reading merges these copies with the
-// unchanged keys.
+// Writes and loads the snapshot (image) of a kv machine that has been upgraded to version 2 or later. Port of
+// src/machine/kv/image. The snapshot has all keys in order, as of one moment. If a key changes before the snapshot has
+// read it, its old entry is copied first. Reading merges these copies with the unchanged keys.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -23,7 +23,7 @@ class KvImage final : public BlockWatcher {
   KvImage& operator=(const KvImage&) = delete;
 
   void beforeChange(int32_t block) override;
-  // The next chunk: valid until the next call, empty at the end.
+  // Returns the snapshot's next chunk, which is valid until the next call. An empty chunk marks the end.
   const std::vector<int32_t>& read();
   int64_t bytesKept() const { return bytesKept_; }
 
@@ -34,7 +34,8 @@ class KvImage final : public BlockWatcher {
   void readKeys();
   void seekNext();
   void mergeKeys();
-  // The next unchanged block at or after the store's cursor, or 0.
+  // Advances the store's key cursor to the next entry that has not changed since the snapshot began. Returns that
+  // entry's address, or 0 if there is none.
   int32_t nextUnchanged();
   bool isUnchanged(int32_t block) const { return store_.revision(block) <= revision_ && (aside_.empty() || aside_.count(textOf(block)) == 0); }
   std::string textOf(int32_t block) const {
@@ -49,24 +50,25 @@ class KvImage final : public BlockWatcher {
   size_t historyRead_ = 0;
   bool isHeadRead_ = false;
   Words chunk_;
-  // The old records of keys that changed before they were read.
+  // Copies of the old entries of keys that changed before the snapshot had read them, by key.
   std::map<std::string, Words> aside_;
   int64_t bytesKept_ = 0;
-  // The last key that was read; empty before the first.
+  // The last key that was written to the snapshot, or empty if there is none yet.
   std::string last_;
-  // The key at which the scan resumes. Every smaller key has been read, was copied before a change, or was written
-  // after the snapshot began.
+  // The key at which the snapshot's scan of the store resumes. Every smaller key is already in the snapshot, has a copy
+  // in `aside_`, or was created after the snapshot began.
   std::string next_;
   bool isStoreRead_ = false;
 };
 
-// Loads an image into empty records, chunk by chunk.
+// Loads a snapshot into an empty KvRecords, chunk by chunk.
 class KvImageLoader {
  public:
   explicit KvImageLoader(KvRecords* records) : records_(*records) {}
-  // Loads the first chunk.
+  // Loads the snapshot's first chunk, which is its header.
   void begin(const int32_t* head);
-  // Returns false if the chunk does not belong to the image or memory is exhausted.
+  // Loads the snapshot's next chunk. Returns false if the snapshot has more data than its header declared, or if memory
+  // is exhausted.
   bool load(const int32_t* words, int64_t count);
   bool isWhole() const { return historyBytes_ == 0 && keys_ == 0; }
 

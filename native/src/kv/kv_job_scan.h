@@ -1,4 +1,5 @@
-// Finds and parks the jobs of a queue for the CLAIM operation. Port of src/machine/kv/job-scan.
+// Finds the waiting jobs of a queue for the CLAIM operation, and parks the claimed or delayed ones. Parking hides a job
+// by moving its wait/ key to a reserved key, which moves back when it expires. Port of src/machine/kv/job-scan.
 #pragma once
 #include <cinttypes>
 #include <cstdio>
@@ -18,7 +19,8 @@ class KvJobScan {
     memcpy(waitKey() + prefixLength_, "wait/", kWaitBytes);
   }
 
-  // Moves to the next job that has no taken/ key, and returns the block of its wait/ key, or 0.
+  // Advances to the next waiting job, skipping jobs that a taken/ key marks as claimed. Returns the address of the
+  // entry for the job's wait/ key, or 0 if no job is left.
   int32_t next() {
     KvStore& store = records_.store;
     const auto start = static_cast<size_t>(prefixLength_ + kWaitBytes);
@@ -36,7 +38,8 @@ class KvJobScan {
     return 0;
   }
 
-  // The block of another key of the current job, or 0 if that key is missing or has expired.
+  // Looks up the current job's key of this `kind`, such as "job/" or "later/". Returns the address of its entry, or 0
+  // if that key is missing or has expired.
   int32_t find(const char* kind) {
     auto* bytes = reinterpret_cast<uint8_t*>(sibling_);
     const size_t kindLength = strlen(kind);
@@ -49,12 +52,15 @@ class KvJobScan {
     return block != 0 && records_.isExpired(block, logTimeMs_) ? 0 : block;
   }
 
-  // Copies the current job's wait/ key to the delayed jobs. Returns the new block, or 0 if memory is exhausted.
+  // Copies the current job's wait/ entry to the reserved key that holds a delayed job until `expiry`. Returns the
+  // address of the copy, or 0 if memory is exhausted.
   int32_t parkDelayed(int32_t waiting, double expiry) {
     return records_.write(parkedKey(kParkedDelayed), records_.store.value(waiting), expiry);
   }
 
-  // Like parkDelayed, for the taken jobs. The digits before the last byte of the value are incremented.
+  // Copies the current job's wait/ entry to the reserved key that holds a claimed job until `expiry`. The copy's
+  // attempt counter, the decimal digits before the value's last byte, is incremented. Returns the address of the copy,
+  // or 0 if memory is exhausted.
   int32_t parkTaken(int32_t waiting, double expiry) {
     KvStore& store = records_.store;
     const Text key = parkedKey(kParkedTaken);
@@ -97,8 +103,8 @@ class KvJobScan {
   }
 
   KvRecords& records_;
-  // The reserved key under which the current job would be hidden. It ends with the job's wait/ key, at which the scan
-  // continues.
+  // A buffer for the reserved key under which the current job is hidden if it is claimed or delayed. That key is a
+  // fixed prefix followed by the job's wait/ key, so the buffer also records where the scan continues.
   int32_t parked_[kParkedWords + kKeyBytesMax / 4 + 2] = {kReservedWord, reservedWord(kReservedParked)};
   int32_t sibling_[kKeyBytesMax / 4 + 2] = {};
   const int32_t prefixLength_;

@@ -1,5 +1,6 @@
-// The built-in key-value machine. Port of src/machine/kv/machine. It first hashes all commands of a batch and
-// prefetches their table slots, then prefetches the block of each command while it applies earlier ones.
+// The built-in key-value machine. Port of src/machine/kv/machine. To hide memory latency, it first hashes the keys of
+// all commands in a batch and prefetches their hash table slots. It then prefetches each command's entry while it
+// applies earlier commands.
 #include "kv_machine.h"
 
 #include <algorithm>
@@ -21,7 +22,7 @@ namespace {
 
 enum Op : int32_t { kPut = 1, kGet, kDelete, kSwap, kIncrement, kUpgrade, kAtomicOp };
 
-// A block is prefetched this many commands before it is needed.
+// A key's entry is prefetched into the CPU cache this many commands before the command that needs it is applied.
 constexpr int32_t kAhead = 8;
 constexpr int32_t kHeaderBytes = 8;
 constexpr int32_t kOperandBytes = 8;
@@ -32,21 +33,23 @@ constexpr char kUpgradeKey[] = "synod.kv.version";
 constexpr int32_t kUpgradeKeyBytes = sizeof(kUpgradeKey) - 1;
 constexpr int32_t kUpgradeVersion = 2;
 constexpr int32_t kLatestVersion = 3;
-// The reply space reserved for each remaining command inside a RUN command: the length word and the longest reply that
-// is written without a capacity check.
+// A RUN command bundles several commands, whose replies share one buffer. This much of the buffer is reserved for each
+// command that is still to be applied: enough for a length field and for the longest reply that is written without a
+// capacity check.
 constexpr int64_t kRunReserveBytes = 32;
 // The word offsets of the first item of an ATOMIC command and of its key.
 constexpr int32_t kFirstItem = 4;
 constexpr int32_t kFirstItemKey = 10;
 
-// The image before the first upgrade: version, revision x2, the store's head, and a dump of its memory.
+// The snapshot format of a kv machine that was never upgraded. It consists of the format version, the revision (two
+// words), the store's header, and a raw dump of the store's memory.
 constexpr int32_t kDumpVersion = 2;
 constexpr int32_t kDumpHeadWords = 3 + KvStore::kHeadWords;
 
 struct Parsed {
   const int32_t* words;
   int32_t length;
-  // 0 if the command is shorter than a header. Not even its first word may be read then.
+  // The opcode, or 0 if the command is shorter than a header. In that case `words` must not be read at all.
   int32_t op;
   // `key` and `value` are unset if the command is malformed.
   KvKey key;
@@ -54,7 +57,8 @@ struct Parsed {
   bool isMalformed;
 };
 
-// Writes the fields in place, because copying a finished struct would stall on these stores.
+// Parses a command directly into `*command`. Building a struct and then copying it would stall the CPU, because the
+// copy would have to wait for the stores to the fields.
 inline void parse(const uint8_t* bytes, int32_t length, Parsed* command) {
   const auto* words = reinterpret_cast<const int32_t*>(bytes);
   const int32_t first = length < kHeaderBytes ? 0 : words[0];
@@ -79,7 +83,8 @@ Parsed parse(const uint8_t* bytes, int32_t length) {
   return command;
 }
 
-// Parses a command again without its sidecar mark, if it has one (src/machine/kv/protocol/sidecar-mark).
+// If the command starts with the prefix that addresses a kv machine running beside a user's machine, parses the command
+// again without that prefix (src/machine/kv/protocol/sidecar-mark).
 inline void skipMark(Parsed* command) {
   constexpr char kMark[] = "synod.kv.beside";
   constexpr int32_t kMarkBytes = sizeof(kMark);
@@ -119,7 +124,7 @@ class KvMachine {
       if (next < 0) continue;
       Reply reply{reinterpret_cast<int32_t*>(replies->next), SYNOD_REPLY_BYTES_MAX, 0};
       if (!applyOne(parsed[next], commands.log_time_ms, &reply, false) || records_.isOutOfMemory) return kFailed;
-      // The length of a reply with thousands of long values may exceed 32 bits.
+      // The length is clamped before the cast, because a reply with thousands of long values can overflow 32 bits.
       synod_end_reply(replies, static_cast<int32_t>(std::min(reply.length, kTooLong)));
     }
     return 0;
@@ -216,7 +221,7 @@ class KvMachine {
     return records_.store.clear(words + 3);
   }
 
-  // Returns false if memory is exhausted.
+  // Applies one command and writes its reply. Returns false if memory is exhausted.
   bool applyOne(const Parsed& command, double logTimeMs, Reply* reply, bool isNested) {
     if (records_.isUpgraded) {
       records_.elapse(logTimeMs);
@@ -334,8 +339,9 @@ class KvMachine {
     return true;
   }
 
-  // Stores a value under the next revision, creating the block if `found` is 0. It copies whole words as the TypeScript
-  // machine does, because the padding appears in images of version 2.
+  // Stores a value under the next revision, creating the entry if `found` is 0. It copies whole 32-bit words, including
+  // the padding after the value, as the TypeScript machine does. That padding appears in snapshots of format 2, which
+  // must be identical in both implementations.
   int32_t write(const Parsed& command, int32_t found, const Text& value) {
     KvStore& store = records_.store;
     const int32_t block =
@@ -353,7 +359,7 @@ class KvMachine {
     return true;
   }
 
-  // Reports the full length even if the value does not fit.
+  // Writes the reply to a GET. `reply->length` is set to the full length even if the value does not fit in the buffer.
   bool get(Reply* reply, int32_t block) const {
     head(reply, block == 0 ? kNotFound : kOk, block);
     if (block == 0) return true;
@@ -367,8 +373,8 @@ class KvMachine {
   KvAtomic atomic_{&records_};
   KvRange range_{&records_};
   KvOnce once_{&records_};
-  // The snapshot in progress of an upgraded machine. A machine that was never upgraded writes `dumpHead_` and a dump of
-  // the store's memory instead.
+  // The snapshot in progress, if the kv machine has been upgraded to version 2 or later. A machine that was never
+  // upgraded uses the older format instead: `dumpHead_`, followed by a raw dump of the store's memory.
   std::unique_ptr<KvImage> image_;
   int32_t dumpHead_[kDumpHeadWords] = {};
   bool isDumpBegun_ = true;
@@ -378,8 +384,8 @@ class KvMachine {
 
 KvMachine* of(void* machine) { return static_cast<KvMachine*>(machine); }
 
-// Each machine reserves 8 GiB of address space, so this many take three quarters of the 128 TiB of a process. Opening
-// one more fails, and that replica then runs the TypeScript machine instead.
+// The maximum number of native kv machines in a process. Each reserves 8 GiB of address space, so this many take three
+// quarters of the available 128 TiB. Opening one more fails, and that replica then runs the TypeScript machine instead.
 constexpr int kOpenMachinesMax = 12288;
 std::atomic<int> openMachines{0};
 

@@ -5,9 +5,9 @@
 namespace synod {
 
 const synod_machine* kvMachine();
-// The used share of a machine's address space, from 0 to 1.
+// Returns the fraction of its reserved address space that a kv machine has used, from 0 to 1.
 double kvMemoryShare(void* machine);
-// Prefetches the keys of up to BATCH_COMMANDS_MAX upcoming queries.
+// Prefetches into the CPU cache the entries that up to BATCH_COMMANDS_MAX upcoming queries will read.
 void kvPrefetch(void* machine, const uint8_t* bytes, const int32_t* offsets, const int32_t* lengths, int32_t count);
 
 }  // namespace synod

@@ -1,4 +1,5 @@
-// Stores the replies of commands that may arrive twice. Port of src/machine/kv/idempotency, which shows the records.
+// Stores the replies to commands that may arrive twice, so that a duplicate gets the stored reply and is not applied
+// again. Port of src/machine/kv/idempotency, which describes the stored records.
 #pragma once
 #include <cstdint>
 #include <cstring>
@@ -14,13 +15,13 @@ class KvOnce {
   static constexpr int32_t kIdempotentOp = 11;
   static constexpr int32_t kRunOp = 12;
   static constexpr int32_t kHeaderBytes = 24;
-  // The header size of IDEMPOTENT and RUN.
+  // The header size of IDEMPOTENT and RUN commands.
   static constexpr int32_t kLongHeaderBytes = 40;
 
   explicit KvOnce(KvRecords* records) : records_(*records) {}
 
-  // True if a ONCE command is valid: its retention time is positive, and the wrapped command has no idempotency key of
-  // its own.
+  // True for a valid ONCE command, which wraps another command with an idempotency key. The time for which the reply is
+  // retained must be positive, and the wrapped command must not have an idempotency key of its own.
   static bool isOnce(const int32_t* words, int32_t length, bool isLatest) {
     if (length <= kHeaderBytes || (words[0] & 0xff) != kOnceOp || words[1] <= 0) return false;
     const int32_t inner = words[kHeaderBytes / 4] & 0xff;
@@ -47,7 +48,8 @@ class KvOnce {
     return at == length && numberAt(words + 8) <= kDurationMax;
   }
 
-  // Answers a ONCE or IDEMPOTENT command whose id is known. Returns false if the id is new.
+  // If a reply is stored for the idempotency key of this ONCE or IDEMPOTENT command, answers the command and returns
+  // true. Returns false if the key is new, in which case the command must be applied.
   bool find(const int32_t* words, double logTimeMs, Reply* reply) {
     memcpy(key_ + 2, words + 2, 16);
     head_[0] = (words[0] & 0xff) == kIdempotentOp ? kFingerprinted : 0;
@@ -67,8 +69,8 @@ class KvOnce {
     return store(KvStore::keyOf(key_, sizeof(key_)), head_, head_[0] == 0 ? 0 : kHeadWords, reply, expiryMs);
   }
 
-  // Answers a RUN command that is a duplicate, was superseded or has expired. Returns false if the command is new and
-  // must be applied.
+  // A RUN command is a numbered batch of commands. If it repeats the last batch, is older than the last batch, or is
+  // past its deadline, this answers it and returns true. Returns false if the batch is new and must be applied.
   bool findRun(const int32_t* words, double logTimeMs, Reply* reply) {
     memcpy(runKey_ + 2, words + 2, 16);
     runKey_[6] = (words[0] >> 8) & 0xff;
@@ -97,8 +99,8 @@ class KvOnce {
   static constexpr int64_t kReplyBytesMax = 1 << 16;
   static constexpr int32_t kRunCommandsMax = 256;
   static constexpr double kDurationMax = 4503599627370496.0;
-  // The first word of a record that has a fingerprint. No reply starts with this value, so such records can be told
-  // from plain replies.
+  // Marks a stored reply that is preceded by a fingerprint of its command, which detects the reuse of an idempotency
+  // key for a different command. No reply starts with this value, so the marker is unambiguous.
   static constexpr int32_t kFingerprinted = 0x80;
   static constexpr int32_t kHeadWords = 3;
   static constexpr int32_t kNumberWords = 2;
@@ -134,7 +136,8 @@ class KvOnce {
   // The reserved keys that store the replies to the current ONCE or IDEMPOTENT command and to the current RUN command.
   int32_t key_[6] = {kReservedWord, reservedWord(kReservedId)};
   int32_t runKey_[7] = {kReservedWord, reservedWord(kReservedRun)};
-  // The fingerprint header that is stored before the reply. Its first word is 0 for a ONCE command, which has none.
+  // The header that is stored before the current command's reply: kFingerprinted, then the command's fingerprint. The
+  // first word is 0 for a ONCE command, which has no fingerprint and stores no header.
   int32_t head_[kHeadWords] = {};
   double runExpiryMs_ = 0;
 };

@@ -1,5 +1,5 @@
-// A sorted index of blocks: an array of leaves with up to 256 blocks each, and a cursor. Port of
-// src/machine/kv/ordered-index.
+// A sorted index of the kv store's entries (blocks), with one cursor. It is an array of leaves, each of which holds the
+// addresses of up to 256 entries. Port of src/machine/kv/ordered-index.
 #pragma once
 #include <algorithm>
 #include <cstdint>
@@ -52,7 +52,8 @@ class KvOrder {
     index_ = leaves_[leaf_]->size;
   }
 
-  // The block at the cursor, or 0 at the end. A cursor past the end of a leaf advances to the next leaf.
+  // Returns the address of the entry at the cursor, or 0 at the end of the index. A cursor past the end of a leaf first
+  // advances to the next leaf.
   int32_t block() {
     if (index_ < leaves_[leaf_]->size) return leaves_[leaf_]->blocks[index_];
     if (leaf_ + 1 >= leaves_.size()) return 0;
@@ -63,7 +64,7 @@ class KvOrder {
 
   void next() { index_ += 1; }
 
-  // Moves the cursor back and returns that block, or 0 at the start.
+  // Moves the cursor back by one entry and returns that entry's address, or 0 if the cursor was at the start.
   int32_t previous() {
     if (index_ == 0) {
       if (leaf_ == 0) return 0;
@@ -123,7 +124,8 @@ class KvOrder {
     int32_t blocks[kLeafBlocks];
   };
 
-  // Splits a full leaf. When appending to the last leaf it stays full, which halves the memory for sorted insertions.
+  // Splits a full leaf in half. If the insertion is at the very end of the index, the leaf stays full and an empty leaf
+  // is added instead. That halves the memory used when keys are inserted in sorted order.
   void split() {
     const bool isEnd = leaf_ + 1 == leaves_.size() && index_ == kLeafBlocks;
     const int32_t kept = isEnd ? kLeafBlocks : kLeafBlocks / 2;
@@ -150,7 +152,7 @@ class KvOrder {
     }
   }
 
-  // Moves the blocks of the next leaf into this one.
+  // Appends the entries of leaf `leaf + 1` to leaf `leaf`, and removes the emptied leaf.
   void join(size_t leaf) {
     Leaf& own = *leaves_[leaf];
     const Leaf& next = *leaves_[leaf + 1];

@@ -11,7 +11,8 @@ constexpr int32_t kAfter = 4;
 constexpr int32_t kQueryBytes = 16;
 constexpr int32_t kEntryWords = 4;
 
-// A range end may be one byte longer than a key, to include a key of the maximum length.
+// A bound of a key range may be one byte longer than the longest key, so that an exclusive upper bound can lie just
+// after a key of the maximum length.
 bool isKeyLength(int32_t length) { return length >= 0 && length <= kKeyBytesMax + 1; }
 
 // True if a CHANGES query holds as many well-formed ranges as it declares.
@@ -62,7 +63,7 @@ bool KvRange::parse(const int32_t* words, int32_t length) {
   return 4 * (to_.words - words) + to_.length <= length;
 }
 
-// Moves the cursor to the first key of the range or, in reverse, past its last key.
+// Moves the cursor to the first key of the range or, for a reverse scan, just past the range's last key.
 void KvRange::begin() {
   KvStore& store = records_.store;
   if ((flags_ & kReverse) != 0) {
@@ -73,7 +74,7 @@ void KvRange::begin() {
   if (store.seekKey(from_) && (flags_ & kAfter) != 0) store.keys.next();
 }
 
-// The next live block in the range's direction, or 0 at its end.
+// Returns the address of the next unexpired entry in the scan's direction, or 0 at the end of the range.
 int32_t KvRange::next() {
   KvStore& store = records_.store;
   const bool isReverse = (flags_ & kReverse) != 0;
@@ -92,7 +93,8 @@ bool KvRange::isInside(int32_t block, bool isReverse) const {
   return order < 0 || (order == 0 && (flags_ & kAfter) == 0);
 }
 
-// Counts by the ranks of both ends. While expired keys await removal, it counts key by key instead.
+// Counts the keys in the range by subtracting the index positions of its two ends. If the store holds expired keys that
+// have not been removed yet, it counts key by key instead, in order to skip them.
 int32_t KvRange::count() {
   KvStore& store = records_.store;
   flags_ &= ~kReverse;

@@ -1,5 +1,5 @@
-// Answers range, count, history and version queries. Port of src/machine/kv/range. They change only the cursors of the
-// indexes.
+// Answers the kv machine's range, count, history and version queries. These queries change no data, but they do move
+// the cursors of the store's sorted indexes. Port of src/machine/kv/range.
 #pragma once
 #include <cstdint>
 

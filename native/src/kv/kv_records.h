@@ -8,12 +8,14 @@
 
 namespace synod {
 
-// A negative expiry from -kLeaseIdMax to -2 names a lease. A lower one is kCalendarBase plus a Unix time in ms.
+// A key's stored expiry can be negative. A value from -kLeaseIdMax to -2 is the negated id of the lease with which the
+// key expires. A lower value is a calendar date, encoded as kCalendarBase plus the Unix time in ms.
 constexpr double kLeaseIdMax = 4503599627370495.0;
 constexpr double kCalendarBase = -9007199254740992.0;
 constexpr double kNever = std::numeric_limits<double>::infinity();
 
-// Reserved keys start with two words: 0xff "syn", then "od" 0 and their kind.
+// The kinds of key that the kv machine reserves for its own records. Each such key starts with eight bytes: 0xff,
+// "synod", a zero byte and the kind.
 enum Reserved : int32_t { kReservedId, kReservedLease, kReservedParked, kReservedRun };
 constexpr int32_t kReservedWord = 0x6e7973ff;
 constexpr int32_t reservedWord(Reserved kind) { return 0x646f | (kind << 24); }
@@ -25,7 +27,7 @@ inline bool isLeaseKey(const Text& key) {
 
 class KvRecords {
  public:
-  // The most keys that expire in one step or that one CLEAR deletes.
+  // The maximum number of keys that one call of `elapse` expires, or that one CLEAR operation deletes.
   static constexpr int32_t kExpiriesMax = 1000;
 
   KvStore store;
@@ -33,11 +35,11 @@ class KvRecords {
   // The last revision assigned.
   double revision = 0;
   bool isUpgraded = false;
-  // True from the upgrade to version 3 on.
+  // True once the kv machine has been upgraded to version 3, the latest.
   bool isLatest = false;
-  // The calendar time minus the log time, in ms.
+  // The offset in ms to add to log time (the clock of the replicated log) to get Unix time.
   double calendarOffset = 0;
-  // Set when an allocation fails. The next batch then fails the machine.
+  // Set when a memory allocation fails. `apply` then reports a failure, which stops the shard on this replica.
   bool isOutOfMemory = false;
 
   bool open() {
@@ -47,7 +49,8 @@ class KvRecords {
     return store.open();
   }
 
-  // Starts the history. Changes up to revision `floor` are unknown.
+  // Upgrades the kv machine to version 2, from which on it records a history of changes. The history starts after
+  // revision `floor`.
   void upgrade(double floor) {
     isUpgraded = true;
     store.isFine = true;
@@ -58,8 +61,8 @@ class KvRecords {
   double deadline(int32_t block) const {
     const double expiry = store.expiry(block);
     if (expiry >= 0) return expiry == 0 ? kNever : expiry;
-    // The deadline is at least 1 so that no key expires at log time 0, with which the machine is called after a
-    // restore.
+    // The deadline is at least 1, because after a snapshot restore the machine is called with log time 0, and no key
+    // may expire in that call.
     if (expiry < -kLeaseIdMax) return std::max(1.0, expiry - kCalendarBase - calendarOffset);
     const int32_t lease = findLease(-expiry);
     return lease == 0 ? 0 : deadline(lease);
@@ -67,14 +70,15 @@ class KvRecords {
 
   bool isExpired(int32_t block, double logTimeMs) const { return deadline(block) <= logTimeMs; }
 
-  // The block of a lease's record, or 0.
+  // Returns the address of the entry that represents the lease with this id, or 0 if there is none.
   int32_t findLease(double id) const {
     int32_t key[4] = {kReservedWord, reservedWord(kReservedLease)};
     writeNumber(key + 2, id);
     return store.find(KvStore::keyOf(key, sizeof(key)));
   }
 
-  // Creates or resizes a key's block and gives it the last revision. Returns 0 if memory is exhausted.
+  // Creates or resizes a key's entry for a value of `valueLength` bytes, and sets the entry's revision to the store's
+  // current one. Returns the entry's address, or 0 if memory is exhausted.
   int32_t prepare(const KvKey& key, int32_t valueLength) {
     const int32_t found = store.find(key);
     const int32_t block = found == 0 ? store.insert(key, valueLength) : store.resize(found, key.hash, valueLength);
@@ -83,7 +87,8 @@ class KvRecords {
     return block;
   }
 
-  // Writes a value and an expiry under a key, with the last revision. Returns 0 if memory is exhausted.
+  // Writes a value and an expiry under a key, at the store's current revision. Returns the entry's address, or 0 if
+  // memory is exhausted.
   int32_t write(const Text& name, const Text& value, double expiry) {
     const KvKey key = KvStore::keyOf(name.words, name.length);
     int32_t block = prepare(key, value.length);
@@ -94,7 +99,7 @@ class KvRecords {
     return block;
   }
 
-  // The block of a key, or 0. An expired key is removed.
+  // Returns the address of a key's entry, or 0 if the key is missing or has expired. An expired key is also removed.
   int32_t live(const KvKey& key, double logTimeMs) {
     const int32_t block = store.find(key);
     if (block == 0 || !isExpired(block, logTimeMs)) return block;
@@ -102,7 +107,8 @@ class KvRecords {
     return 0;
   }
 
-  // Removes a key. After the first upgrade this takes the next revision.
+  // Removes a key. From version 2 of the kv machine on, the removal increments the revision and is recorded in the
+  // history.
   void remove(int32_t block, int32_t hash, Change kind) {
     if (isUpgraded) {
       revision += 1;
@@ -112,8 +118,9 @@ class KvRecords {
     }
   }
 
-  // Removes a key without advancing the revision. If a parked (hidden) key expires, its value returns to the original
-  // key. Removing a lease also removes the keys bound to it.
+  // Removes a key and records that in the history, without incrementing the revision. Removing a lease also removes the
+  // keys attached to it. If an expiring key is parked (a temporarily hidden queue job), its value is written back under
+  // its original key.
   void forget(int32_t block, int32_t hash, Change kind) {
     history.add(kind, revision, store.key(block), Text{nullptr, 0});
     const double lease = leaseOf(block);
@@ -124,7 +131,7 @@ class KvRecords {
       forget(member, KvStore::hashOf(store.key(member)), kChangeExpiry);
   }
 
-  // Adds a key's new value to the history, if there is one.
+  // Records a key's new value in the history of changes. A kv machine that was never upgraded keeps no history.
   void remember(int32_t block) {
     if (isUpgraded) history.add(kChangePut, store.revision(block), store.key(block), store.value(block));
   }
@@ -136,7 +143,7 @@ class KvRecords {
     return block == 0 ? kNever : deadline(block);
   }
 
-  // Removes up to kExpiriesMax expired keys in order.
+  // Removes up to kExpiriesMax expired keys, earliest deadline first.
   void elapse(double logTimeMs) {
     for (int32_t i = 0; i < kExpiriesMax && dueMs() <= logTimeMs; i++) {
       const int32_t due = nextDue();
@@ -167,7 +174,8 @@ class KvRecords {
     if (target != 0) remember(target);
   }
 
-  // The block that expires next by its own TTL or date, or 0.
+  // Returns the address of the entry that expires next, or 0 if there is none. Only keys with their own TTL or calendar
+  // date count, and not those that expire with a lease.
   int32_t nextDue() {
     store.expiries.first();
     const int32_t timed = store.expiries.block();

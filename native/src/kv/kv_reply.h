@@ -1,5 +1,5 @@
-// A reply of the kv machine under construction. The formats are in src/machine/kv/protocol/single-key and
-// src/machine/kv/protocol/layout.
+// The status codes and the buffer with which the kv machine builds a reply. The reply formats are in
+// src/machine/kv/protocol/single-key and src/machine/kv/protocol/layout.
 #pragma once
 #include <cstdint>
 
@@ -21,7 +21,7 @@ constexpr int32_t kKeyBytesMax = 1024;
 struct Reply {
   int32_t* words;
   int64_t capacity;
-  // The full length, even if the reply does not fit.
+  // The reply's full length in bytes. It exceeds `capacity` if the reply did not fit in the buffer.
   int64_t length;
 };
 

@@ -29,7 +29,8 @@ int32_t KvStore::insert(const KvKey& key, int32_t valueLength) {
   return block;
 }
 
-// Moves the cursor of the expiry index to a block's position.
+// Moves the cursor of the expiry index to where the entry at `block` sorts with the expiry `timeMs`. Returns true if
+// the entry is there.
 bool KvStore::seekExpiry(int32_t block, double timeMs) {
   const Text key = this->key(block);
   return indexFor(timeMs).seek([this, &key, timeMs](int32_t other) {
@@ -107,7 +108,8 @@ void KvStore::link(int32_t hash, int32_t block) {
   setSlot(slot, hash, block);
 }
 
-// Rebuilds the table without tombstones, doubling it if needed. A view of the old table stays valid.
+// Rebuilds the hash table without tombstones, doubling its size if needed. If a snapshot is reading the old table, that
+// table is kept alive. Returns false if memory is exhausted.
 bool KvStore::rehash() {
   const uint32_t slots = (last_ + 2) / 2;
   const uint32_t wanted = 4 * count_ > slots - 1 ? 2 * slots : slots;

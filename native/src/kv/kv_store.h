@@ -1,5 +1,6 @@
-// Stores keys and values in flat memory. Port of src/machine/kv/hash-table. Before the first upgrade both choose the
-// same addresses and table slots, so that their images of version 2 are identical.
+// A hash table that stores keys and values in flat memory, with one block of memory per key. Port of
+// src/machine/kv/hash-table. Until the kv machine's first version upgrade, both implementations choose the same
+// addresses and table slots, because snapshots are then raw memory dumps (format 2) and must be identical.
 //
 //   table  | hash, block | hash, block | ...          block 0 = free slot, -1 = tombstone
 //
@@ -21,7 +22,8 @@ struct KvKey : Text {
   int32_t hash;
 };
 
-// Implemented by a snapshot that reads in key order and needs the old contents of blocks.
+// An observer that is called before an entry changes. A snapshot in progress implements it to save the entry's old
+// contents.
 class BlockWatcher {
  public:
   virtual void beforeChange(int32_t block) = 0;
@@ -32,7 +34,7 @@ class BlockWatcher {
 
 class KvStore {
  public:
-  // Words of the head of an image of version 2.
+  // The size, in 32-bit words, of the store's header in a snapshot of format 2 (a raw memory dump).
   static constexpr int32_t kHeadWords = 4 + kClasses;
 
   // Empties the store. Returns false if its memory cannot be reserved.
@@ -53,7 +55,8 @@ class KvStore {
 
   // Prefetches the table slot that `find` reads first.
   void prefetchSlot(int32_t hash) const { __builtin_prefetch(&table_.words()[slotOf(hash)]); }
-  // Prefetches `bytes` of the block. It must be inlined, because GCC drops calls to functions that only prefetch.
+  // Prefetches about `bytes` bytes of the entry with this key hash into the CPU cache. The function must be inlined,
+  // because GCC drops calls to functions that only prefetch.
   __attribute__((always_inline)) void prefetchBlock(int32_t hash, int32_t bytes) const {
     const int32_t* table = table_.words();
     uint32_t slot = slotOf(hash);
@@ -65,7 +68,7 @@ class KvStore {
     for (int32_t word = 2 * kLineWords; word < std::min(bytes / 4, kFetchedWordsMax); word += kLineWords) __builtin_prefetch(block + word, 1);
   }
 
-  // Block of a key, or 0.
+  // Returns the address of a key's entry, or 0 if the key is missing.
   int32_t find(const KvKey& key) const {
     const int32_t* table = table_.words();
     for (uint32_t slot = slotOf(key.hash);; slot = (slot + 2) & last_) {
@@ -75,7 +78,7 @@ class KvStore {
     }
   }
 
-  // These return the block, which may have moved, or 0 if memory is exhausted.
+  // `insert`, `resize` and `setExpiry` return the entry's address, which may have changed, or 0 if memory is exhausted.
   int32_t insert(const KvKey& key, int32_t valueLength);
   int32_t resize(int32_t block, int32_t hash, int32_t valueLength) {
     if (watcher != nullptr) watcher->beforeChange(block);
@@ -105,14 +108,15 @@ class KvStore {
     return keys.seek([this, &key](int32_t block) { return static_cast<double>(compare(key, this->key(block))); });
   }
 
-  // Starts a view for an image of version 2 and writes kHeadWords to `head`. `read` returns it unit by unit, then 0
-  // words.
+  // Starts a snapshot of format 2 (a raw memory dump), and writes its header of kHeadWords words to `head`. Each call
+  // of `read` then copies the next chunk and returns its length in words, or 0 at the end.
   void freeze(int32_t* head);
   int64_t read(int32_t* unit);
   void thaw();
   int64_t bytesKept() const;
 
-  // Empties the store for an image with this head. Call `fill` with its words, then `sort` until it returns false.
+  // Empties the store in order to restore a memory dump whose header is `head`. Afterwards call `fill` with each chunk
+  // of the dump, and then `sort`, which rebuilds the indexes, until it returns false.
   bool clear(const int32_t* head);
   bool fill(const int32_t* words, int64_t count);
   bool sort();
@@ -122,7 +126,8 @@ class KvStore {
   // Indexes the keys that expire at a calendar date or with a lease, both stored as a negative expiry. Dates sort
   // first, followed by the keys of each lease.
   KvOrder bound;
-  // The first block with this negative expiry, or 0.
+  // Returns the address of the first entry whose stored expiry equals `timeMs`, or 0. Callers pass a negated lease id
+  // to find the keys attached to that lease.
   int32_t firstBound(double timeMs) {
     bound.seek([this, timeMs](int32_t other) { return timeMs <= expiry(other) ? -1.0 : 1.0; });
     const int32_t block = bound.block();
@@ -130,17 +135,19 @@ class KvStore {
   }
   // The snapshot in progress, if any, which is notified before a block changes or is removed.
   BlockWatcher* watcher = nullptr;
-  // Enables size classes between the powers of two and the merging of free blocks. Images of version 2 support neither.
+  // Enables block sizes between the powers of two, and the merging of free blocks. It is false while the store writes
+  // snapshots of format 2 (raw memory dumps), which support neither.
   bool isFine = false;
   int64_t count() const { return count_; }
   double memoryShare() const { return arena_.share(); }
 
  private:
   static constexpr int32_t kFetchedWordsMax = 16 * kLineWords;
-  // Blocks up to this size do not shrink with their value.
+  // An entry whose block has at most this many words stays in that block when its value shrinks.
   static constexpr int32_t kSmallWords = 64;
   static constexpr uint32_t kTableMin = 1 << 12;
-  // The number of restored table words that are indexed in one step, which takes a few milliseconds.
+  // After a snapshot restore, one call of `sort` adds the entries from this many words of the hash table to the sorted
+  // indexes. That takes a few milliseconds.
   static constexpr int64_t kSortedWords = 2 << 14;
 
   static uint32_t mix(uint32_t hash, int32_t word) {
@@ -178,15 +185,17 @@ class KvStore {
   bool seekExpiry(int32_t block, double timeMs);
 
   ReservedWords table_;
-  // The word index of the last slot. Slots are at even indexes.
+  // The index of the hash table's last slot, in 32-bit words. Each slot takes two words, so slot indexes are even.
   uint32_t last_ = 0;
   int32_t used_ = 0;
   int64_t count_ = 0;
   KvArena arena_;
-  // The view of the table in a running snapshot. `frozenTable_` keeps that table alive after a rehash.
+  // The copy-on-write view through which a snapshot in progress reads the hash table. If a rehash replaces the table
+  // meanwhile, `frozenTable_` keeps the old one alive.
   std::unique_ptr<FrozenWords> frozen_;
   ReservedWords frozenTable_;
-  // The image words loaded so far, and the table words whose blocks are indexed.
+  // The progress of a snapshot restore, in 32-bit words: how much of the snapshot is loaded, and how much of the hash
+  // table has been added to the sorted indexes.
   int64_t filled_ = 0;
   int64_t sorted_ = 0;
 };

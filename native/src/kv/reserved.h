@@ -17,8 +17,9 @@ class ReservedWords {
 
   static constexpr size_t kLargePage = size_t{1} << 21;
 
-  // Replaces the reservation; returns false if that fails. A large one uses huge pages. If `startsSmall` is set, it does
-  // so only after `useHugePages`, and until then the kernel can merge it with its neighbors into one mapping.
+  // Releases the current memory and reserves `count` 32-bit words. Returns false if that fails. A large reservation
+  // uses huge pages, but with `startsSmall` only after `useHugePages` is called. Until then the kernel can merge the
+  // reservation with adjacent ones into a single mapping.
   bool reserve(size_t count, [[maybe_unused]] bool startsSmall = false) {
     release();
 #if defined(_WIN32)
@@ -37,10 +38,11 @@ class ReservedWords {
 #endif
   }
 
-  // Switches to huge pages if the system can. Converting the first page takes less than a millisecond.
+  // Switches the reservation to huge pages if the system supports them. The first 2 MiB are converted immediately,
+  // which takes less than a millisecond.
   void useHugePages() {
 #if defined(MADV_HUGEPAGE)
-    // MADV_COLLAPSE of Linux 6.1, which the headers of glibc before 2.37 lack.
+    // The value of MADV_COLLAPSE (Linux 6.1). It is defined here because the headers of glibc before 2.37 lack it.
     constexpr int kCollapse = 25;
     madvise(words_, bytes_, MADV_HUGEPAGE);
     madvise(words_, kLargePage, kCollapse);

@@ -1,5 +1,6 @@
-// A flusher that keeps up to kInFlightMax writes in flight on one thread, using io_uring. The thread sleeps in a single
-// system call, which returns when a write completes or the log has new submissions:
+// A flusher (the background writer of a write-ahead log) that uses io_uring to keep up to kInFlightMax writes in flight
+// on one thread. The thread sleeps in a single system call, which returns when a write completes or the log has new
+// data to write:
 //
 //   takeRun ──▶ slot ──▶ write on the ring ─┐
 //   wake ──▶ eventfd ──▶ read on the ring ──┴─ enter ──▶ completions ──▶ complete
@@ -17,7 +18,8 @@ namespace synod {
 namespace {
 
 constexpr uint64_t kWakeTag = kInFlightMax;
-// One write per slot and the read of the eventfd, rounded up to a power of two.
+// The size of the io_uring queue: kInFlightMax writes plus one read of the wake-up eventfd, rounded up to a power of
+// two.
 constexpr uint32_t kEntries = 2 * kInFlightMax;
 
 // True for errors of io_uring_enter after which the call should be retried.
@@ -32,7 +34,8 @@ class RingFlusher : public Flusher {
     if (eventFd_ >= 0) close(eventFd_);
   }
 
-  // Returns 0 or errno. The ring is created on the flusher's thread, because only its creator may submit to it.
+  // Starts the writer thread, and returns 0 or errno. The io_uring is created on that thread, because only its creator
+  // may submit to it.
   int start() {
     eventFd_ = eventfd(0, EFD_CLOEXEC);
     if (eventFd_ < 0) return errno;
@@ -83,7 +86,8 @@ class RingFlusher : public Flusher {
     ring_.close();
   }
 
-  // Starts a write for each waiting run while slots are free. Returns true if the log is closing and has no more runs.
+  // Starts a write for each batch of pending submissions, until kInFlightMax writes are in flight. Returns true if the
+  // log is closing and has nothing left to write.
   bool takeAll() {
     for (uint64_t tag = 0; tag < kInFlightMax; tag++) {
       Slot& slot = slots_[tag];

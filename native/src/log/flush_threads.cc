@@ -17,7 +17,7 @@ class ThreadFlusher : public Flusher {
     }
   }
 
-  // There is nothing to do: the threads block in takeRun, and the log notifies them directly.
+  // No wake-up is needed, because the writer threads block in Log::takeRun, where the log notifies them directly.
   void wake() override {}
 
   void join() override {

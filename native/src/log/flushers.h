@@ -1,5 +1,5 @@
-// The two kinds of flusher: one thread that keeps many writes in flight with io_uring, or several threads that each
-// perform one blocking write at a time.
+// The two kinds of background writer (flusher) for a write-ahead log: one thread that keeps many writes in flight with
+// io_uring, or several threads that each perform one blocking write at a time.
 #pragma once
 #include <memory>
 #include <string>

@@ -22,13 +22,15 @@ constexpr int64_t kPieceBytes = 1 << 18;
 constexpr int64_t kQuietPieceBytes = 1 << 21;
 // The logs count as idle if they have written nothing for this long.
 constexpr int64_t kQuietNs = 20 * 1000000ll;
-// How long a piece waits at most for a gap between log writes, and how often it checks for one.
+// The maximum time for which a snapshot write waits until no log write is in flight, and the interval at which it
+// checks.
 constexpr int64_t kGapWaitNs = 2 * 1000000ll;
 constexpr int64_t kPollNs = 50 * 1000ll;
-// The pause after a piece, as a multiple of the time that the piece took.
+// While the write-ahead logs are busy, each snapshot write is followed by a pause of this many times the write's
+// duration.
 constexpr int64_t kPauseFactor = 2;
-// The snapshot stops yielding once the logs have written this many bytes per snapshot byte. Otherwise busy logs would
-// grow faster than snapshots can truncate them.
+// Snapshot writes stop pausing for the write-ahead logs once the logs have written more than this many bytes per
+// snapshot byte. Otherwise busy logs would grow faster than snapshots allow them to be truncated.
 constexpr int64_t kLogBytesPerImageByte = 2;
 
 class File {

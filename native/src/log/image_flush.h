@@ -4,13 +4,13 @@
 
 namespace synod {
 
-// Starts writeback of [from, end) if the logs are idle. Otherwise it leaves the range to `flushImage`. Returns 0 or
-// errno.
+// Starts writing bytes [from, end) of a snapshot file back to the disk, if the write-ahead logs are idle. Otherwise it
+// does nothing, and `flushImage` writes the range later. Returns 0 or errno.
 int beginImage(const char* path, int64_t from, int64_t end);
 
-// Blocks until [from, end) is written back, and returns 0 or errno. Unless `isUrgent` is set, it pauses between pieces
-// while the logs are busy. The caller must still fsync the file, because this flushes neither the disk's cache nor the
-// file's metadata.
+// Blocks until bytes [from, end) of a snapshot file are written back to the disk, and returns 0 or errno. Unless
+// `isUrgent` is set, it pauses between writes while the write-ahead logs are busy. The caller must still fsync the
+// file, because this flushes neither the disk's cache nor the file's metadata.
 int flushImage(const char* path, int64_t from, int64_t end, bool isUrgent);
 
 }  // namespace synod

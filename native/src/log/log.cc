@@ -14,17 +14,17 @@
 namespace synod {
 namespace {
 
-// The maximum size of a write that merges adjacent submissions. Direct writes are kept short, so that several are in
+// The maximum size of a write that merges adjacent submissions. O_DIRECT writes are kept short, so that several are in
 // flight at once. Buffered writes are long, so that many submissions share one fdatasync.
 constexpr int64_t kDirectRunBytes = 1 << 18;
 constexpr int64_t kBufferedRunBytes = 1 << 22;
-// An otherwise idle worker writes a submission itself if it is at most this large: a value of 64 KiB plus headers. A
-// larger write would block its event loop for too long.
+// An otherwise idle worker performs a log write on its own thread if the write is at most this large: 64 KiB of payload
+// plus headers. A larger write would block the worker's event loop for too long.
 constexpr int64_t kAloneBytes = (1 << 16) + kBlockBytes;
 // The log counts as heavily loaded if its submissions average at least this many bytes.
 constexpr int64_t kLoadedBytes = 1 << 16;
-// In buffered mode, one thread can write while the other syncs. In direct mode each write is synchronous, so four
-// threads are needed to keep the disk busy.
+// The number of writer threads. With buffered I/O, one thread can write while the other calls fdatasync. With O_DIRECT
+// each write is synchronous, so four threads are needed to keep the disk busy.
 constexpr int kBufferedThreads = 2;
 constexpr int kDirectThreads = 4;
 
@@ -161,8 +161,8 @@ int Log::submit(int chunk, int64_t offset, int64_t size, int64_t segment, bool i
   return 0;
 }
 
-// Copies a submission to persistent memory, so it is durable on return. The caller holds the mutex, which is
-// uncontended because this mode has no flusher.
+// Copies a submission to persistent memory (dax mode), so it is durable on return. The caller holds the mutex, which is
+// uncontended because this mode has no background writer threads.
 int Log::submitStores(const uint8_t* bytes, int64_t size, int64_t position) {
   const int64_t base = position / kSegmentBytes * kSegmentBytes;
   const int error = base == pinnedBase_ ? 0 : pin(base);
@@ -202,7 +202,8 @@ void Log::retireSegment(int64_t base) {
   files_.retire(base);
 }
 
-// Merges adjacent waiting submissions into one run, up to the maximum size of a write.
+// Merges adjacent pending submissions into `run`, a batch that is written with one call, up to the maximum size of a
+// write.
 Taken Log::takeRun(Run* run, bool waits) {
   std::unique_lock<std::mutex> lock(mutex_);
   isFlusherIdle_ = false;
@@ -248,8 +249,9 @@ int Log::makeDurable(const Run& run) {
   return error;
 }
 
-// Flushes are serialized, because the kernel reports a failed writeback only once per open file. Of two concurrent
-// flushes, one could report success although its pages were lost. The error is latched before the next flush starts.
+// Calls fdatasync, one thread at a time. The kernel reports a failed writeback only once per open file, so of two
+// concurrent calls, one could report success although its pages were lost. An error is recorded permanently before the
+// next call can start.
 int Log::flush(int fd) {
   std::lock_guard<std::mutex> guard(flushMutex_);
   int error = latchedError();
@@ -264,7 +266,8 @@ int Log::latchedError() {
   return error_;
 }
 
-// The durable count advances only over a contiguous prefix of completed submissions.
+// Records that a batch of submissions was written, or failed with `error`. A submission is reported as durable only
+// once all earlier submissions have completed too.
 void Log::complete(const Run& run, int error) {
   LogTraffic::instance().completed(run.count);
   if (error != 0) latch(error);

@@ -1,11 +1,11 @@
-// The asynchronous device behind a write-ahead log. It queues submissions for a flusher, and publishes in a shared word
-// how many of them are durable without a gap.
+// The asynchronous device behind a write-ahead log. It queues write requests (submissions) for a background writer (the
+// flusher). A counter in shared memory tells the worker how many submissions are durable, without a gap.
 //
 //   submit ──▶ 16 submissions ──▶ flusher (io_uring or threads) ──▶ complete ──▶ durable word, doorbell
 //         └── single small write, or dax: the calling thread ─────▶
 //
 // A log belongs to the process and not to an isolate, because a worker may die with writes in flight. close() waits for
-// those writes (S22). The first I/O error is latched: nothing becomes durable after it, and no flush is retried.
+// those writes (rule S22). The first I/O error is permanent: nothing becomes durable after it, and no flush is retried.
 #pragma once
 #include <condition_variable>
 #include <cstdint>
@@ -28,7 +28,8 @@ struct Submission {
   bool isDone = false;
 };
 
-// Submissions that are adjacent in memory and in one segment, and are therefore written with one call.
+// A batch of write requests (submissions) that are adjacent both in memory and in one segment file, and are therefore
+// written with one call.
 struct Run {
   Submission* submissions[kInFlightMax];
   int count = 0;
@@ -64,24 +65,26 @@ class Log {
   // Registers a write buffer. Returns -EINVAL if it is not aligned as direct writes require.
   int attachChunk(int index, uint8_t* bytes);
   void bind(int32_t* durable, int32_t* error, int32_t* doorbell);
-  // Turns a prepared file into the segment at `base`, and blocks until its header is durable. Returns 0 or -errno.
+  // Turns a preallocated file into the segment that starts at log position `base`, and blocks until the segment's
+  // header is durable. Returns 0 or -errno.
   int openSegment(int64_t base, const uint8_t* header);
-  // The non-blocking form of openSegment. Returns 0 if the segment is open, or -errno. -EAGAIN means that it is still
-  // being opened; the doorbell rings when that is done.
+  // The non-blocking form of openSegment. Returns 0 if the segment is open, or -errno. -EAGAIN means that the segment
+  // is still being opened in the background. The worker is woken when that is done, and should then call again.
   int openAhead(int64_t base, const uint8_t* header);
   void retireSegment(int64_t base);
-  // Writes the bytes at `offset` of the chunk to the same offset of the given segment. If `isAlone` is set, a small
-  // write is performed on the calling thread. Returns 0, -EAGAIN if kInFlightMax submissions are in flight, -EINVAL if
-  // the range is not block-aligned or crosses a segment, or the latched -errno.
+  // Writes `size` bytes at `offset` of the write buffer with index `chunk` to the same offset of the given segment. If
+  // `isAlone` is set, a small write is performed on the calling thread. Returns 0, -EAGAIN if kInFlightMax submissions
+  // are in flight, -EINVAL if the range is not block-aligned or crosses a segment, or the -errno of an earlier I/O
+  // failure.
   int submit(int chunk, int64_t offset, int64_t size, int64_t segment, bool isAlone);
   int read(int64_t position, uint8_t* target, int64_t size);
   // Waits until no write is in flight and all threads have exited. It is idempotent, and concurrent callers all wait.
   void close();
 
-  // Hands the next run to a flusher, and blocks for one if `waits` is set. After Taken::nothing, the next submission
-  // calls the flusher's `wake`.
+  // Gives a background writer (flusher) the next batch of submissions to write. If there is none, it blocks if `waits`
+  // is set. Otherwise it returns Taken::nothing, and the next submission calls the flusher's `wake`.
   Taken takeRun(Run* run, bool waits);
-  // Writes and flushes a run on the calling thread. Returns 0 or errno.
+  // Writes a batch of submissions on the calling thread, and blocks until the batch is durable. Returns 0 or errno.
   int makeDurable(const Run& run);
   int openFor(const Run& run, SegmentFile* file) { return files_.acquire(run.base(), true, file); }
   void closeFor(const Run& run) { files_.release(run.base()); }
@@ -118,11 +121,12 @@ class Log {
   uint32_t durable_ = 0;
   int inFlight_ = 0;
   int error_ = 0;
-  // True if a flusher found no work and is waiting for `wake`.
+  // True if the background writer found nothing to write and is waiting for a call of its `wake`.
   bool isFlusherIdle_ = false;
   bool isClosing_ = false;
 
-  // In dax mode, the segment being written. It stays acquired until writes move to another segment.
+  // In dax (persistent memory) mode, the start position of the segment being written, or -1. That segment's file stays
+  // open and mapped until writes move to another segment.
   int64_t pinnedBase_ = -1;
   SegmentFile pinned_;
 
@@ -131,7 +135,7 @@ class Log {
   int aheadError_ = 0;
   std::vector<uint8_t> aheadHeader_;
 
-  // Held during a flush and while its error is latched.
+  // Held during each fdatasync and until its error is recorded, so that no other fdatasync can succeed in between.
   std::mutex flushMutex_;
   std::mutex closeMutex_;
   bool isClosed_ = false;

@@ -1,4 +1,5 @@
-// Tracks the write activity of all logs in this process, so that snapshot writes can yield to them.
+// Tracks the write activity of all write-ahead logs in this process, so that snapshot writes can pause while the logs
+// are busy.
 #pragma once
 #include <atomic>
 #include <cstdint>

@@ -15,7 +15,8 @@ constexpr size_t kLineBytes = 64;
 // Returns a human-readable name of the instructions in use, or null if the CPU cannot write cache lines back to
 // persistent memory.
 const char* persistMeans();
-// The copy is durable once persistFence has returned. The log passes addresses that are equal modulo 64.
+// Copies bytes to persistent memory. The copy is durable once persistFence has returned. The write-ahead log passes a
+// source and a target that have the same offset within a 64-byte cache line.
 void persistCopy(uint8_t* target, const uint8_t* source, size_t size);
 void persistFence();
 

@@ -17,18 +17,20 @@ class SegmentFiles {
   SegmentFiles(std::string directory, LogMode mode);
   const std::string& directory() const { return directory_; }
 
-  // Creates a segment. On return the file, its header and its name are durable. `isLoaded` tells the pool to prepare
-  // the next files for large appends. Returns 0 or errno.
+  // Creates the segment that starts at log position `base`. On return the file, its header and its name are durable.
+  // `isLoaded` says that the log is under heavy load, so the next file is allocated without being zero-filled. Returns
+  // 0 or errno.
   int create(int64_t base, const uint8_t* header, bool isLoaded);
-  // Opens a segment and keeps it open until `release`. In dax mode it is also mapped if `isWritten` is set. Returns 0
-  // or errno.
+  // Opens a segment and keeps it open until `release`. In dax (persistent memory) mode, the file is also memory-mapped
+  // if `isWritten` says that the caller will write to it. Returns 0 or errno.
   int acquire(int64_t base, bool isWritten, SegmentFile* file);
   void release(int64_t base);
   // Runs `job` on the pool's background thread.
   void runAhead(std::function<void()> job) { pool_.run(std::move(job)); }
-  // Hands a segment back to the pool. Its records must be obsolete, and no write to it may be in flight.
+  // Hands a segment file to the pool, which recycles or deletes it. The segment's records must be obsolete, and no
+  // write to it may be in flight.
   void retire(int64_t base);
-  // Closes all files. None may still be acquired.
+  // Closes all files. Every `acquire` must have been matched by a `release` before.
   void close();
 
  private:

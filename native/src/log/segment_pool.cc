@@ -15,7 +15,7 @@
 namespace synod {
 namespace {
 
-// Zeros are written in pieces of this size, so that they do not delay the log's own writes.
+// A new segment file is zero-filled in writes of this size, which are small enough not to delay the log's own writes.
 constexpr int64_t kZeroBytes = 1 << 19;
 constexpr size_t kSparesMax = layout::LOG_SPARE_SEGMENTS_MAX;
 constexpr long kTmpfsMagic = 0x01021994;
@@ -99,7 +99,8 @@ SegmentPool::SegmentPool(std::string directory, LogMode mode) : directory_(std::
   thread_ = std::thread([this] { threadMain(); });
 }
 
-// Reuses the spare files of an earlier run. Surplus files and files of the wrong size are deleted.
+// Adopts the spare segment files that were left in the directory when the log was last open. Surplus files and files of
+// the wrong size are deleted.
 void SegmentPool::adoptSpares() {
   DIR* directory = opendir(directory_.c_str());
   if (directory == nullptr) return;
@@ -209,16 +210,17 @@ int SegmentPool::fill(const std::string& path, bool* isWritten) {
   return error;
 }
 
-// Renames or deletes the oldest retired segment, and syncs the directory before the file can be reused. Otherwise a
-// crash could leave new records under the old segment's name, which recovery would report as damage. The caller holds
-// the lock, which is released during the I/O.
+// Renames the oldest obsolete segment to a spare file, or deletes it. The directory is synced before the file can be
+// reused. Otherwise a crash could leave new records under the old segment's name, which recovery would report as
+// damage. The caller holds the lock, which is released during the I/O.
 void SegmentPool::recycleOldest(std::unique_lock<std::mutex>* lock) {
   const Retired oldest = retired_.front();
   const bool hasRoom = spares_.size() + (ready_.path.empty() ? 0 : 1) < kSparesMax;
   lock->unlock();
   const std::string path = segmentPath(directory_, oldest.base);
   const std::string spare = pathOf(kSparePrefix + path.substr(path.size() - kNameDigits - 4, kNameDigits) + ".tmp");
-  // A segment that was trimmed at a restart no longer has its space reserved, so it cannot be recycled.
+  // Only a full-size file is recycled. A segment that was truncated during a restart no longer has its disk space
+  // reserved, so it is deleted.
   struct stat file {};
   const bool isKept = hasRoom && stat(path.c_str(), &file) == 0 && file.st_size == kSegmentBytes;
   const bool isGone = (isKept ? rename(path.c_str(), spare.c_str()) : unlink(path.c_str())) == 0;
@@ -244,7 +246,8 @@ void SegmentPool::close() {
   for (const Retired& retired : retired_) closeSegmentFile(retired.file);
   for (const Spare& spare : spares_) closeSegmentFile(spare.file);
   closeSegmentFile(ready_.file);
-  // Keep a completely zeroed file for the next run, but delete one that may be partly filled.
+  // If the newly prepared file is completely zero-filled, keep it as a spare for the next time the log is opened.
+  // Otherwise delete it.
   const std::string filled = pathOf(kFillName);
   if (ready_.path == filled && ready_.isWritten && spares_.size() < kSparesMax) {
     rename(filled.c_str(), pathOf(std::string(kSparePrefix) + "filled.tmp").c_str());

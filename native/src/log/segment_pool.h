@@ -1,13 +1,16 @@
-// Prepares segment files ahead of their use, on a background thread. It recycles retired segments or creates
-// zero-filled files.
+// Prepares the segment files of a write-ahead log ahead of their use, on a background thread. It recycles obsolete
+// (retired) segments or creates zero-filled files.
 //
 //   retired segment ── rename, sync directory ──▶ spare-<number>.tmp ─┐
 //   zeros, synced ────────────────────────────────▶ fill.tmp ─────────┴─ open, map ──▶ take: rename ──▶ segment
 //
-// Files are zero-filled because unwritten extents, like a growing file, double the cost of a small durable append. A
-// retired segment needs no zeros: its old records carry a different position in every header, so recovery cannot
-// mistake them for new ones (S11). Under heavy load a new file is only allocated. Appends are then so large that the
-// extra journal entry hardly matters, whereas the zeros would use half of the disk's bandwidth.
+// New files are zero-filled because a small durable append costs twice as much if the file system must also journal a
+// change of metadata, as it must for unwritten extents or a growing file. Under heavy load a new file is only
+// allocated. Appends are then so large that the journaling hardly matters, whereas the zeros would use half of the
+// disk's bandwidth.
+//
+// A recycled segment needs no zeros. Every record header contains its log position, so recovery cannot mistake old
+// records for new ones (rule S11).
 #pragma once
 #include <atomic>
 #include <condition_variable>
@@ -28,7 +31,7 @@ constexpr int64_t kBlockBytes = layout::LOG_BLOCK_BYTES;
 
 enum class LogMode { direct, buffered, dax };
 
-// An open segment file. `map` is set only in dax mode.
+// An open segment file. `map` is its memory mapping, which exists only in dax (persistent memory) mode.
 struct SegmentFile {
   int fd = -1;
   uint8_t* map = nullptr;
@@ -36,7 +39,7 @@ struct SegmentFile {
 
 // Writes all bytes, and returns 0 or errno. A write that makes no progress returns EIO.
 int writeAll(int fd, const uint8_t* bytes, int64_t size, int64_t offset);
-// Returns 0 or errno.
+// Opens an existing segment file with the flags that `mode` requires. Returns 0 or errno.
 int openSegmentFile(const std::string& path, LogMode mode, SegmentFile* file);
 // Maps the file with MAP_SYNC. If `mayBeVolatile` is set, a plain mapping is also accepted on tmpfs or ramfs.
 int mapSegmentFile(SegmentFile* file, bool mayBeVolatile);
@@ -52,8 +55,8 @@ class SegmentPool {
   // Renames a prepared file to the segment that starts at `base`. The name is durable after the next directory sync. If
   // `isLoaded` is set, the next file is allocated without being zero-filled. Returns 0 or errno.
   int take(int64_t base, bool isLoaded, SegmentFile* file);
-  // Queues an obsolete segment for recycling, and keeps its file open for reuse. Segments leave the directory in order,
-  // because recovery treats a gap as damage.
+  // Queues an obsolete segment for recycling, and keeps its file open for reuse. Segments are removed oldest first,
+  // because recovery treats a gap in the sequence of segment files as damage.
   void retire(int64_t base, const SegmentFile& file);
   // Runs `job` on the pool's thread. Only one job may be pending. It is dropped if the pool closes first.
   void run(std::function<void()> job);
@@ -66,7 +69,7 @@ class SegmentPool {
     SegmentFile file;
   };
 
-  // A file that can become a segment. One that was adopted from an earlier run is not open yet.
+  // A spare file that can become a segment. A spare that was found in the directory at startup is not open yet.
   struct Spare {
     std::string path;
     SegmentFile file;
@@ -89,7 +92,7 @@ class SegmentPool {
   std::condition_variable prepared_;
   std::deque<Retired> retired_;
   std::vector<Spare> spares_;
-  // The prepared file. Its path is empty if there is none.
+  // The file that is prepared to become the next segment. Its path is empty if there is none.
   Spare ready_;
   bool isWanted_ = false;
   bool isLoaded_ = false;

@@ -17,8 +17,8 @@ constexpr long kEnter = 426;
 constexpr uint8_t kRead = 22;
 constexpr uint8_t kWrite = 23;
 constexpr uint32_t kGetEvents = 1;
-// Required features: one mapping for both rings (Linux 5.4), and a flag that indicates support for kRead and kWrite
-// (5.6).
+// Feature flags that the kernel must report. kSingleMap means that both rings share one mapping (Linux 5.4).
+// kCurrentPosition appeared in Linux 5.6, and so indicates support for the kRead and kWrite operations.
 constexpr uint32_t kSingleMap = 1;
 constexpr uint32_t kCurrentPosition = 1 << 3;
 constexpr uint32_t kSingleIssuer = 1 << 12;
@@ -65,7 +65,7 @@ struct Uring::Completion {
 
 int Uring::open(uint32_t entries) {
   static_assert(sizeof(Entry) == 64 && sizeof(Completion) == 16, "the kernel's io_uring_sqe and io_uring_cqe");
-  // Older kernels reject these flags, so retry without them.
+  // Older kernels reject the single-issuer and deferred-task-run flags, so the second attempt omits them.
   for (const uint32_t flags : {kSingleIssuer | kDeferTaskrun, 0u}) {
     Parameters parameters{};
     parameters.flags = flags;
@@ -85,7 +85,7 @@ int Uring::map(const void* given) {
   const SubmissionOffsets& submission = parameters.submission;
   const CompletionOffsets& completion = parameters.completion;
   constexpr uint32_t kNeeded = kSingleMap | kCurrentPosition;
-  if ((parameters.features & kNeeded) != kNeeded) return ENOSYS;  // before Linux 5.6
+  if ((parameters.features & kNeeded) != kNeeded) return ENOSYS;  // the kernel is older than 5.6
   const uint64_t submissionEnd = submission.array + parameters.submissionEntries * sizeof(uint32_t);
   const uint64_t completionEnd = completion.completions + parameters.completionEntries * sizeof(Completion);
   ringBytes_ = submissionEnd > completionEnd ? submissionEnd : completionEnd;

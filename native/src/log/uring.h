@@ -18,7 +18,7 @@ class Uring {
   void close();
   bool isOpen() const { return fd_ >= 0; }
 
-  // The caller must ensure that at most `entries` operations are queued or in flight.
+  // The caller must not have more operations queued or in flight than the `entries` that it passed to `open`.
   void queueWrite(int fd, const uint8_t* bytes, uint32_t size, int64_t offset, uint64_t tag);
   void queueRead(int fd, uint8_t* bytes, uint32_t size, uint64_t tag);
   // Submits the queued operations and waits for `least` completions. Returns 0 or errno. The caller retries after

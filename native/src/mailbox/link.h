@@ -1,8 +1,8 @@
-// The interface that the transport worker uses for every kind of link, and the registry of the process's links by
-// handle.
+// A link carries messages (bursts) between two processes, over shared memory or libfabric. This file has the interface
+// that the transport worker uses for both kinds, and the registry of the process's links by handle.
 //
-// All methods run on the thread that owns the link, and none of them blocks. An operation that cannot proceed says so,
-// and is retried after the waker has been called.
+// All methods run on the thread that owns the link, and none of them blocks. An operation that cannot proceed reports
+// that in its result, and the owner retries it after the link has woken the owner's event loop.
 #pragma once
 #include <atomic>
 #include <cstdint>
@@ -13,19 +13,21 @@
 
 namespace synod {
 
-// Wakes the owner's event loop. The interface keeps Node-API out of everything but the exports.
+// Wakes the event loop of the thread that owns a link. It is an abstract class so that the links need not depend on
+// Node-API.
 class LoopWaker {
  public:
   virtual ~LoopWaker() = default;
-  // May be called from any thread. Does nothing once the loop has ended.
+  // Wakes the event loop. May be called from any thread, and does nothing once the loop has ended.
   virtual void wake() = 0;
-  // Called by the owner once no thread will call `wake` again.
+  // Frees the waker's resources. The link's owner calls this once no thread will call `wake` again.
   virtual void release() = 0;
 };
 
 enum class LinkState { kFresh = 0, kConnecting = 1, kUp = 2, kClosed = 3 };
 
-// The payload of a burst, and the attached region that contains it. Some links register the whole region.
+// The payload of a message (burst) to send, and the shared memory region that contains it. A libfabric link may have to
+// register that whole region with its provider.
 struct BurstSource {
   const uint8_t* region;
   size_t regionSize;
@@ -36,22 +38,27 @@ struct BurstSource {
 class Link {
  public:
   virtual ~Link() = default;
-  // Returns 1 if the burst was accepted, 0 if there is no space now, or -errno if the link is unusable. The caller must
-  // not change the bytes until `released` counts the burst.
+  // Sends one message (burst). Returns 1 if it was accepted, 0 if there is no space now, or -errno if the link is
+  // unusable. The caller must not change the source bytes until the count that `released` returns includes this
+  // message.
   virtual int send(const BurstSource& source) = 0;
-  // Returns 1 if a burst of `length` fits now, or -errno. Returns 0 if it does not fit, and the waker is called when
-  // that changes.
+  // Returns 1 if a message of `length` bytes can be sent now, or -errno if the link is unusable. Returns 0 if there is
+  // no space, in which case the owner's event loop is woken when there is.
   virtual int hasRoom(uint32_t length) = 0;
-  // Copies complete bursts to `target` (see MailboxReader). Returns the number of bytes, which may be 0, or -errno.
+  // Copies completely received messages to `target` (see MailboxReader). Returns the number of bytes copied, which may
+  // be 0, or -errno.
   virtual int64_t poll(uint8_t* target, uint64_t size) = 0;
-  // Returns the total number of bursts whose source may be overwritten.
+  // Returns how many of the messages sent so far no longer need their source bytes, which the caller may then
+  // overwrite.
   virtual uint64_t released() = 0;
-  // Returns true if there is no work. The waker is then called once when that changes.
+  // Requests one wake-up of the owner's event loop when the link next has work, and returns true. Returns false,
+  // without requesting it, if there is work already.
   virtual bool arm() = 0;
   virtual LinkState state() = 0;
   // Returns why the link closed: -errno, or 0 if this side closed it.
   virtual int reason() = 0;
-  // Idempotent. Later writes from the peer are dropped, or land in memory that is no longer read.
+  // Closes the link, and may be called repeatedly. Later writes from the peer are dropped, or land in memory that is no
+  // longer read.
   virtual void close() = 0;
   // For tests: overwrites bytes in the peer's mailbox, as a faulty or dying sender would.
   virtual int scribble(uint64_t offset, const uint8_t* bytes, uint32_t length) = 0;

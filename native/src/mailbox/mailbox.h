@@ -1,6 +1,6 @@
-// One direction of a link: a ring of bursts in the receiver's memory. The sender is another process, which writes
-// through a shared mapping, or another machine, which writes through its network card. Both use the same layout and the
-// same receiver.
+// A mailbox is one direction of a link between processes: a ring buffer of messages (bursts) in the receiver's memory.
+// The sender is another process, which writes through a shared mapping, or another host, which writes through its
+// network card. Both cases use the same layout and the same receiving code. By byte offset:
 //
 //   0    MAGIC, CAPACITY, NONCE   written by the owner at creation
 //   128  RELEASED                 receiver: the stream may be overwritten up to this position (shared mapping)
@@ -8,8 +8,8 @@
 //   384  CREDIT                   peer: its released position in the opposite direction (fabric)
 //   512  DATA                     capacity bytes
 //
-// A burst is a header and a payload. Both start at multiples of 64, so that payloads keep the alignment of rings and
-// logs:
+// A burst is a header and a payload. Both start at multiples of 64, so that a payload keeps the alignment that it had
+// in the sender's buffers. The header is:
 //
 //   0   POSITION   the burst's offset in the stream since the link started; never repeats
 //   8   LENGTH     payload bytes
@@ -18,8 +18,8 @@
 //   20  HEADER_CRC of bytes 0 to 19, seeded with the link's nonce; data of an earlier lap or link is rejected
 //
 // The receiver does not rely on the order in which bytes arrive. A burst is valid if its header is intact and the
-// payload checksum matches. That checksum is computed over the receiver's own copy (S24), because the sender can still
-// write to the ring while the receiver reads.
+// payload checksum matches. That checksum is computed over the receiver's own copy, because the sender can still write
+// to the ring while the receiver reads (rule S24).
 #pragma once
 #include <atomic>
 #include <cerrno>
@@ -36,7 +36,7 @@ constexpr size_t kMailboxCredit = 384;
 constexpr size_t kMailboxData = 512;
 constexpr size_t kBurstHeader = 64;
 constexpr uint32_t kTagPadding = 0xffffffffu;
-constexpr uint64_t kFirstPosition = 1;  // added in headers, so zeroed memory is not a burst
+constexpr uint64_t kFirstPosition = 1;  // added to the position in each header, so that zeros are never a valid header
 constexpr uint64_t kMailboxMagic = 0x786f626c69616d53ull;
 constexpr uint64_t kMailboxCapacityMin = 4096;
 constexpr uint64_t kMailboxCapacityMax = 1ull << 30;
@@ -74,12 +74,13 @@ inline void fillBurstHeader(uint8_t* header, uint64_t position, uint32_t length,
   const uint32_t headerCrc = crc32c(seed, bytes, 20);
   memcpy(header + 8, bytes + 8, 12);
   memcpy(header + 20, &headerCrc, 4);
-  // The position is stored last, for a receiver that shares this memory. A fabric does not preserve that order.
+  // The position is stored last, so a receiver that shares this memory and sees the position also sees the whole
+  // message. Writes over libfabric do not preserve that order.
   atomicAt(header)->store(mark, std::memory_order_release);
 }
 
-// The sender's view of a mailbox ring. The largest message (burst) and its padding always fit, even while the receiver
-// has not yet reported an eighth of the ring as read.
+// The sender's view of a mailbox ring. The receiver may lag by an eighth of the ring in reporting what it has read. The
+// size of a message (burst) is limited so that the largest one and its padding still fit then.
 class MailboxWriter {
  public:
   MailboxWriter() = default;
@@ -88,11 +89,12 @@ class MailboxWriter {
   uint64_t capacity() const { return capacity_; }
   uint64_t lengthMax() const { return burstBytesMax(capacity_) - kBurstHeader; }
   uint32_t seed() const { return seed_; }
-  // The stream position of the next burst, and its offset in DATA.
+  // `written` is the stream position of the next message, and `place` is that position's offset within the ring.
   uint64_t written() const { return written_; }
   uint64_t place() const { return written_ & (capacity_ - 1); }
 
-  // Returns the size of the padding burst that must be sent first, or 0 if none is needed.
+  // A message cannot wrap around the end of the ring. Returns the number of padding bytes that must be sent first to
+  // skip to the start of the ring, or 0 if a message of `length` bytes fits before the end.
   uint64_t paddingFor(uint64_t length) const {
     const uint64_t rest = capacity_ - place();
     return rest < burstBytes(length) ? rest : 0;
@@ -102,7 +104,8 @@ class MailboxWriter {
   // Records that a burst of `bytes`, including its header and alignment, has been sent.
   void advance(uint64_t bytes) { written_ += bytes; }
 
-  // Takes the position that the receiver reports as released. Returns false if that position is impossible.
+  // Records the stream position up to which the receiver reports having read. Returns false if that position moves
+  // backwards or is beyond what has been written.
   bool setReleased(uint64_t released) {
     if (released - released_ > written_ - released_) return false;
     released_ = released;
@@ -116,7 +119,7 @@ class MailboxWriter {
   uint32_t seed_ = 0;
 };
 
-// Writes a burst to a mailbox that this process has mapped. The caller has checked for space.
+// Writes a message (burst) to a receive ring that this process has mapped. The caller has checked for space.
 inline void writeBurst(MailboxWriter& writer, uint8_t* data, const uint8_t* source, uint32_t length, uint32_t tag) {
   const uint64_t padding = writer.paddingFor(length);
   if (padding > 0) {
@@ -130,27 +133,31 @@ inline void writeBurst(MailboxWriter& writer, uint8_t* data, const uint8_t* sour
   writer.advance(burstBytes(length));
 }
 
-// The receiver's state. It trusts only data whose checksums match.
+// The receiving side of a mailbox ring. It delivers a message only if the checksums of its header and payload match.
 class MailboxReader {
  public:
   MailboxReader() = default;
   MailboxReader(uint8_t* data, uint64_t capacity, uint32_t seed) : data_(data), capacity_(capacity), seed_(seed) {}
 
   uint64_t released() const { return position_; }
-  // The number of bursts read so far, including padding. It is compared with the number of doorbells.
+  // The number of messages (bursts) read so far, including padding. A libfabric link compares it with the number of
+  // arrivals that the provider has signaled.
   uint64_t bursts() const { return bursts_; }
-  // True if the last poll found an incomplete burst.
+  // True if the last `poll` stopped at a message that failed validation, possibly because it is still arriving.
   bool isUnfinished() const { return isUnfinished_; }
 
-  // True if the next header has the expected position. This is a cheap hint and does not validate the burst.
+  // True if a new message seems to have arrived, because the next header holds the expected stream position. This is a
+  // cheap hint and does not verify any checksum.
   bool isReady() const {
     return atomicAt(data_ + (position_ & (capacity_ - 1)))->load(std::memory_order_seq_cst) == position_ + kFirstPosition;
   }
 
-  // Copies complete bursts to `target`, each as a 64-byte {LENGTH, TAG} header followed by its payload, at multiples of
-  // 64. Returns the bytes written, or -EBADMSG for corruption. An incomplete burst is corrupt if it is among the
-  // `arrived` bursts that are known to have landed, or if its header is present and headers are written last
-  // (`strict`).
+  // Copies complete messages (bursts) to `target`, each as a 64-byte {LENGTH, TAG} header followed by its payload, at
+  // multiples of 64. Returns the bytes written, or -EBADMSG for corruption.
+  //
+  // A message that fails validation normally counts as still arriving. It counts as corrupt in two cases: it is among
+  // the first `arrived` messages, which are known to be fully written; or its header is present and `strict` says that
+  // the sender writes headers last.
   int64_t poll(uint8_t* target, uint64_t size, uint64_t arrived, bool strict) {
     uint64_t filled = 0;
     isUnfinished_ = false;

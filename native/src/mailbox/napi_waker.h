@@ -1,4 +1,4 @@
-// The waker for links that are owned by a JavaScript thread.
+// Lets native threads wake the event loop of the JavaScript thread that owns a link to another process.
 #pragma once
 #include <atomic>
 #include <memory>
@@ -8,8 +8,9 @@
 
 namespace synod {
 
-// Calls a JavaScript function on its event loop, and coalesces calls that are still pending. The thread-safe function
-// holds a reference until it is finalized, because a call may still be queued when the link is destroyed.
+// Calls a JavaScript function on its event loop. Wake-ups that occur while a call is pending are merged into that call.
+// The Node-API thread-safe function keeps this object alive until it is finalized, because a call may still be queued
+// when the link is destroyed.
 class NapiWaker : public LoopWaker {
  public:
   static std::shared_ptr<LoopWaker> make(Napi::Env env, Napi::Function onWake) {
@@ -33,7 +34,7 @@ class NapiWaker : public LoopWaker {
   static void deliver(Napi::Env env, Napi::Function onWake, NapiWaker* waker, std::nullptr_t*) {
     if (env == nullptr || waker->isGone_) return;
     waker->isPending_ = false;
-    // A terminating isolate refuses the call, and the wake-up is then no longer needed.
+    // Errors are ignored: the call fails if the isolate is terminating, and the wake-up is then no longer needed.
     napi_value receiver = nullptr;
     napi_value result = nullptr;
     if (napi_get_undefined(env, &receiver) == napi_ok) napi_call_function(env, receiver, onWake, 0, nullptr, &result);

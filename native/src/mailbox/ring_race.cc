@@ -14,7 +14,7 @@ namespace {
 
 constexpr uint64_t kCapacity = 1 << 20;
 
-// Both ends of one direction, in ordinary memory.
+// A one-way channel for the benchmark: a mailbox ring in ordinary memory, with its writer and its reader.
 struct Way {
   uint8_t* bytes = static_cast<uint8_t*>(aligned_alloc(4096, kMailboxData + kCapacity));
   MailboxWriter writer{kCapacity, 1};
@@ -29,7 +29,7 @@ struct Way {
     writeBurst(writer, bytes + kMailboxData, source, length, 0);
   }
 
-  // Returns the number of bursts received. All must have this `length`.
+  // Reads the available messages and returns their number. Every message must have a payload of `length` bytes.
   uint64_t receive(uint32_t length) {
     if (!reader.isReady()) return 0;
     const uint64_t filled = static_cast<uint64_t>(reader.poll(target.data(), target.size(), 0, true));

@@ -1,4 +1,5 @@
-// A benchmark of the bare ring: two threads that only poll mailboxes, on separate cores if there are two.
+// Benchmarks the mailbox ring buffer alone. Two threads exchange messages by busy-polling, on separate cores if the
+// machine has at least two.
 #pragma once
 
 namespace synod {

@@ -1,6 +1,6 @@
-// The memory of a mailbox that another process on this host maps. It is an anonymous file, which the peer opens through
-// the owner's /proc entry. It is sealed against truncation, because a read past its end would cause SIGBUS. It
-// disappears with its last mapping, so a killed process leaves nothing behind.
+// The memory of a mailbox (receive ring) that another process on this host maps. It is an anonymous file, which the
+// peer opens through the owner's /proc entry. The file is sealed against truncation, because a read past its end would
+// cause SIGBUS. The file disappears with its last mapping, so a killed process leaves nothing behind.
 #pragma once
 #include <cstdint>
 
@@ -33,7 +33,7 @@ class SharedMailbox {
   uint8_t* bytes_ = nullptr;
   uint64_t capacity_ = 0;
   Nonce nonce_{};
-  int fd_ = -1;  // stays open so that the peer can attach
+  int fd_ = -1;  // stays open so that the peer can open the file through /proc
 };
 
 }  // namespace synod

@@ -9,7 +9,8 @@
 namespace synod {
 namespace {
 
-// These words are shared between processes, so the private futexes of park.h do not work here.
+// Waits with a shared futex, because `word` is mapped by two processes. The process-private futexes of park.h would not
+// work.
 void waitOn(std::atomic<int32_t>* word, int32_t seen, long timeoutMs) {
   timespec timeout{timeoutMs / 1000, (timeoutMs % 1000) * 1000000L};
   syscall(SYS_futex, reinterpret_cast<int32_t*>(word), FUTEX_WAIT, seen, &timeout, nullptr, 0);
@@ -20,7 +21,7 @@ void ring(MailboxDoorbell& bell) {
   if (bell.waiting.load() != 0) syscall(SYS_futex, reinterpret_cast<int32_t*>(&bell.rings), FUTEX_WAKE, 1, nullptr, nullptr, 0);
 }
 
-constexpr long kWatchMs = 1000;  // a dead peer cannot ring, so the stop flag is checked this often
+constexpr long kWatchMs = 1000;  // the longest futex wait, so that the stop flag is checked even without a signal
 
 }  // namespace
 
@@ -50,8 +51,8 @@ int ShmLink::hasRoom(uint32_t length) {
   isBlocked_ = !findsRoom(length);
   blockedLength_ = length;
   if (isBlocked_) {
-    // This side may already be waiting for a wake-up, so ask the receiver to signal when it frees space, and then check
-    // for space again.
+    // The peer's ring is full. Ask the peer to signal when it frees space, because this side may already be waiting for
+    // a wake-up. Then check again, in case the peer freed space before it saw the request.
     peerBell().wantRoom.store(1);
     isBlocked_ = !findsRoom(length);
   }
@@ -82,7 +83,8 @@ int64_t ShmLink::poll(uint8_t* target, uint64_t size) {
     MailboxDoorbell& bell = ownBell();
     if (peer_.isMapped() && bell.wantRoom.load() != 0 && bell.wantRoom.exchange(0) != 0) ring(peerBell());
   }
-  // Everything that the peer wrote before it closed has been read above, unless the target was too small.
+  // Report that the peer has closed only once all of its messages have been read. A message may remain if `target` was
+  // too small for it.
   if (filled == 0 && isLast && !reader_.isReady()) return fail(-ECONNRESET);
   return filled;
 }

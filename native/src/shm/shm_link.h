@@ -1,4 +1,5 @@
-// A link between two processes on one host. Each owns the mailbox that it reads, and maps the one that it writes.
+// A link between two processes on one host, over shared memory. Each process owns the mailbox (receive ring) that it
+// reads, and maps the peer's mailbox in order to write to it. A watcher thread wakes the receiver's event loop.
 //
 //   sender                               receiver
 //   copy payload, header last            arm: SLEEPING := 1, check again
@@ -15,12 +16,13 @@
 
 namespace synod {
 
-// The words at kMailboxDoorbell. All accesses are sequentially consistent.
+// The shared flags through which two processes wake each other, at offset kMailboxDoorbell of a mailbox. All accesses
+// are sequentially consistent.
 struct MailboxDoorbell {
-  std::atomic<int32_t> sleeping;  // set by the receiver, cleared by either side
-  std::atomic<int32_t> rings;     // a counter on which the watcher waits
-  std::atomic<int32_t> waiting;   // set while the watcher sleeps in the kernel
-  std::atomic<int32_t> wantRoom;  // set by the sender, cleared by the receiver
+  std::atomic<int32_t> sleeping;  // set by the receiver to request a wake-up; cleared by either side
+  std::atomic<int32_t> rings;     // incremented to wake the receiver's watcher thread, which waits on it
+  std::atomic<int32_t> waiting;   // set while the receiver's watcher thread sleeps in the kernel
+  std::atomic<int32_t> wantRoom;  // set by a sender that waits for space; cleared by the receiver
   std::atomic<int32_t> closed;    // set by the sender when it will write no more
 };
 static_assert(sizeof(MailboxDoorbell) <= kMailboxCredit - kMailboxDoorbell, "the doorbell has a line of its own");
@@ -31,7 +33,8 @@ class ShmLink : public Link {
   ~ShmLink() override { close(); }
 
   int create(uint64_t capacity);
-  // Maps the peer's mailbox, and starts the watcher if there is a waker. Returns 0 or -errno.
+  // Maps the peer's mailbox (receive ring). If `waker` is given, also starts the thread that calls it whenever the peer
+  // signals. Returns 0 or -errno.
   int attach(int pid, int fd, const Nonce& nonce, uint64_t capacity, std::shared_ptr<LoopWaker> waker);
   const SharedMailbox& own() const { return own_; }
 
