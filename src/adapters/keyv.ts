@@ -17,7 +17,10 @@ export type { AdapterOptions } from './options.ts';
 export class KeyvSynod extends EventEmitter {
   /** The namespace of the entries, which Keyv assigns. `clear` and `iterator` cover only this namespace. */
   namespace: string | undefined = undefined;
-  /** Keyv 5 offers `iterator()` only if `dialect` is on its fixed list of stores. Synod's model is closest to etcd. */
+  /**
+   * Keyv 5 offers `iterator()` only if `opts.dialect` names a database on Keyv's fixed list. Synod is not on that list,
+   * so this adapter reports etcd, the most similar one.
+   */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly #store: Store;
 
@@ -59,7 +62,10 @@ export class KeyvSynod extends EventEmitter {
     for await (const { key, value } of this.#store.list(prefix)) yield [key.slice(prefix.length), value];
   }
 
-  /** The namespace is escaped so that `a` is not a prefix of the keys of `a/b`. */
+  /**
+   * Returns the key prefix of the current namespace. The namespace is URL-escaped, because otherwise namespace `a`
+   * would also match the keys of namespace `a/b`.
+   */
   #prefix(): string {
     return `${encodeURIComponent(this.namespace ?? '')}/`;
   }

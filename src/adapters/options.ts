@@ -1,11 +1,14 @@
-/** The options that all adapters share, and their conversion to those of the store. */
+/** Defines the options that all adapters share, and converts them to options of Synod's key-value store. */
 import type { Consistency } from '../api/options.ts';
 import { SynodError } from '../base/errors.ts';
 import type { StoreOptions } from '../client/store/open.ts';
 import type { PutOptions } from '../client/store/types.ts';
 
 export interface AdapterOptions {
-  /** Precedes every key that the adapter stores. `clear` deletes nothing outside it, so it must not be empty. */
+  /**
+   * The prefix of every key that the adapter stores. It must not be empty, because `clear` deletes all keys that have
+   * this prefix.
+   */
   prefix?: string;
   /** The consistency of reads. The default is `'linearizable'`. */
   consistency?: Consistency;
@@ -28,8 +31,9 @@ export function checkAdapterOptions(options: AdapterOptions, defaultPrefix: stri
 }
 
 /**
- * Converts a library's time to live to the options of `put`. In these libraries, no value, zero and Infinity all mean
- * that the key does not expire, and fractions of a millisecond are allowed.
+ * Converts a time to live from a third-party library, such as Keyv or unstorage, to the options of `store.put`. In
+ * those libraries, a missing value, zero and Infinity all mean that the key does not expire. Fractions of a millisecond
+ * are rounded up.
  */
 export function expiryAfter(ttlMs: number | null | undefined): Pick<PutOptions, 'ttlMs'> {
   if (ttlMs === undefined || ttlMs === null || ttlMs === 0 || ttlMs === Number.POSITIVE_INFINITY) return {};

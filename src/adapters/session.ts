@@ -1,4 +1,4 @@
-/** `synod/session`: session stores for express-session and @fastify/session. It imports neither. */
+/** `synod/session`: session stores for express-session and @fastify/session. This module imports neither framework. */
 import { json } from '../api/codecs.ts';
 import { SynodError } from '../base/errors.ts';
 import type { Host } from '../client/store/kv-calls.ts';
@@ -63,7 +63,8 @@ export function fastifySessionStore(host: Host, options: SessionStoreOptions = {
     const expires = session.cookie?.expires;
     const expiresAt = expires == null ? Date.now() + ttlMs : new Date(expires).getTime();
     const write = (expiry: { expiresAt: number } | { ttlMs: number }): Promise<unknown> =>
-      // The frameworks pass class instances. JSON.stringify applies their `toJSON` methods.
+      // The web frameworks pass sessions as class instances. The round trip through JSON applies their `toJSON` methods
+      // and yields plain data.
       isTouch ? store.touch(id, expiry) : store.put(id, JSON.parse(JSON.stringify(session)), expiry);
     if (expiresAt <= Date.now()) return void (await store.delete(id));
     await write({ expiresAt }).catch((error: SynodError) => {
@@ -109,7 +110,10 @@ export function expressSessionStore<Base extends object>(
 
 function ignore(): void {}
 
-/** Calls back outside the promise chain, so that an exception in the callback is not mistaken for a store error. */
+/**
+ * Passes the outcome of `work` to a Node.js-style callback. The callback runs outside the promise chain, so that an
+ * exception that it throws is not mistaken for a store error.
+ */
 function report<Result>(work: Promise<Result>, callback: Callback<Result> = ignore): void {
   work.then(
     (result) => process.nextTick(callback, null, result),

@@ -1,10 +1,16 @@
-/** Many independent calls behind one promise: the common part of `proposeMany`, `putMany`, `getMany` and `deleteMany`. */
+/**
+ * Runs many independent calls and returns one promise for all of them. `proposeMany`, `putMany`, `getMany` and
+ * `deleteMany` share this code.
+ */
 import { inspect } from 'node:util';
 import { type ErrorCode, SynodError } from '../base/errors.ts';
 import { copyBytes, type Receiver, type Sender } from './calls.ts';
 import type { ProposeOptions } from './options.ts';
 
-/** A larger batch is sent in parts of this size, so that it neither overflows the wait queue nor blocks the thread. */
+/**
+ * The maximum number of entries of one batch that are in flight at once. A larger batch is sent in parts, so that it
+ * neither overflows the queue of waiting calls nor blocks the thread.
+ */
 export const BATCH_WINDOW = 4096;
 
 /**
@@ -30,7 +36,7 @@ export class BatchError<Value = unknown> extends SynodError {
     const first = results.findIndex(({ status }) => status === 'rejected');
     const summary = `${errors.length} of ${results.length} entries failed; error.results has the outcome of each.`;
     super(codeOfBatch(errors), `${summary} Entry ${first}: ${errors[0]?.message ?? errors[0]}`, { cause: errors[0] });
-    // Not enumerable, so that logging the error does not print every value.
+    // Make `results` non-enumerable, so that logging the error does not print the value of every entry.
     this.results = results;
     Object.defineProperty(this, 'results', { enumerable: false });
     this.retryable = errors.length === results.length && errors.every((error) => error?.retryable === true);
@@ -38,7 +44,7 @@ export class BatchError<Value = unknown> extends SynodError {
 }
 
 function codeOfBatch(errors: readonly unknown[]): ErrorCode {
-  // An error of another class was thrown by the application's codec.
+  // An error that is not a SynodError can only come from the application's codec, so it counts as ERR_SYNOD_VALUE.
   const codes = errors.map((error) => (error instanceof SynodError ? error.code : 'ERR_SYNOD_VALUE'));
   return codes.includes('ERR_SYNOD_OUTCOME_UNKNOWN') ? 'ERR_SYNOD_OUTCOME_UNKNOWN' : codes[0];
 }
@@ -146,7 +152,10 @@ export function runBatch<Entry, Value, Options extends ProposeOptions>(
   });
 }
 
-/** Copies the entries of a batch. A string or a typed array is iterable too, but passing one is a mistake. */
+/**
+ * Copies the entries of a batch into a new array. Strings and typed arrays are rejected although they are iterable,
+ * because passing one is a mistake of the caller.
+ */
 export function listOf<Entry>(entries: Iterable<Entry>): Entry[] {
   if (Array.isArray(entries)) return entries.slice();
   if (typeof entries === 'object' && entries !== null && Symbol.iterator in entries && !ArrayBuffer.isView(entries))

@@ -8,11 +8,14 @@
 import type { ProposeOptions, ReadOptions } from './options.ts';
 
 /**
- * Receives the outcome of calls; `context` identifies the call. Exactly one method is called per call, possibly before
- * the send method returns. Neither may throw.
+ * Receives the outcome of commands and queries; `context` identifies the call. For each call, either `reply` or `fail`
+ * is called once, possibly before the `Sender` method returns. Neither method may throw.
  */
 export interface Receiver<Context> {
-  /** The reply is `bytes[offset, offset + length)`. It is valid until this method returns or makes another call. */
+  /**
+   * Delivers a call's reply, which is `bytes[offset, offset + length)`. Those bytes are valid only until this method
+   * returns or sends another command or query.
+   */
   reply(context: Context, bytes: Uint8Array, offset: number, length: number): void;
   fail(context: Context, error: unknown): void;
 }
@@ -23,7 +26,7 @@ export interface Sender {
   sendQuery<C>(key: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void;
 }
 
-/** The promise form of `Sender`. */
+/** Sends commands and queries like `Sender`, but returns each reply as a promise. */
 export interface PromiseCalls {
   propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
@@ -105,10 +108,13 @@ export function callQuery<Value>(
   return promise;
 }
 
-/** V8 keeps arrays of up to this size on its heap, and a loop fills them faster than `slice` does. */
+/**
+ * Byte arrays of up to this size are copied with a loop. V8 allocates such small arrays on its own heap, where a loop
+ * is faster than a bulk copy.
+ */
 const LOOP_BYTES_MAX = 64;
 
-/** Returns a plain `Uint8Array` with a copy of the range. */
+/** Copies `bytes[offset, offset + length)` into a new plain `Uint8Array`. */
 export function copyBytes(bytes: Uint8Array, offset: number, length: number): Uint8Array {
   const copy = new Uint8Array(length);
   if (length > LOOP_BYTES_MAX) copy.set(bytes.subarray(offset, offset + length));
@@ -143,7 +149,10 @@ export function forward<C>(call: Promise<Uint8Array>, receiver: Receiver<C>, con
   );
 }
 
-/** Returns `host` if it is a sender, and otherwise an adapter over its `propose` and `read`. */
+/**
+ * Returns `host` itself if it implements `Sender`. Otherwise returns a `Sender` that calls the host's promise-based
+ * `propose` and `read` methods.
+ */
 export function senderOf(host: PromiseCalls & Partial<Sender>): Sender {
   if (typeof host.sendCommand === 'function' && typeof host.sendQuery === 'function') return host as Sender;
   return {

@@ -36,7 +36,7 @@ type Validation = { value: unknown; issues?: undefined } | { issues: readonly Is
 
 const ISSUES_SHOWN_MAX = 10;
 const decoder = new TextDecoder();
-/** Keeps a leading byte order mark, which is part of the value. */
+/** A UTF-8 decoder that keeps a leading byte order mark, because that character is part of the stored string. */
 const exactDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 export function noValue(message: string, options?: ErrorOptions): SynodError {
@@ -64,7 +64,7 @@ export const bytes: Codec<Uint8Array> = {
 };
 
 function stringify(value: unknown): string {
-  // JSON.stringify would write a promise as {}.
+  // Reject a promise that the caller forgot to await, because JSON.stringify would silently write it as {}.
   if (value instanceof Promise) throw noValue('The value is a promise. Await it first.');
   let written: string | undefined;
   try {
@@ -87,7 +87,8 @@ function readJson(value: Uint8Array): unknown {
 function validate(schema: Schema<unknown>, value: unknown): Validation {
   const result = schema['~standard'].validate(value) as Validation | PromiseLike<Validation>;
   if (!('then' in result)) return result;
-  // The validation is abandoned, so its failure must not become an unhandled rejection.
+  // The schema returned a promise, which this function will not await. Attach a handler so that a failure of that
+  // promise does not become an unhandled rejection.
   result.then(undefined, () => {});
   throw noValue('The schema validates asynchronously. A codec needs a synchronous schema.');
 }
@@ -108,7 +109,10 @@ function parse(schema: Schema<unknown>, value: unknown): unknown {
   throw noValue(`The value does not match the schema: ${describeIssues(result.issues)}`);
 }
 
-/** Returns the JSON text of a schema's output if reading that text through the schema reproduces it. */
+/**
+ * Serializes `output`, a value that the schema produced, as JSON. Returns that text only if parsing it and applying the
+ * schema again yields the same text; otherwise returns undefined.
+ */
 function stableJson(schema: Schema<unknown>, output: unknown): string | undefined {
   try {
     const written = stringify(output);
@@ -164,7 +168,10 @@ export const json: Codec<any> & { of: typeof jsonOf } = {
 
 const isCodec = (codec: unknown): codec is Codec<unknown> => typeof (codec as Codec<unknown>)?.encode === 'function';
 
-/** Returns a function that finds the codec of a key, and throws ERR_SYNOD_KEY if no prefix matches. */
+/**
+ * Returns a function that finds the codec for a key by the longest matching prefix. That function throws ERR_SYNOD_KEY
+ * if no prefix matches.
+ */
 export function codecByKey(codec: Codec<unknown> | CodecsByPrefix): (key: string) => Codec<unknown> {
   if (isCodec(codec)) return () => codec;
   const codecs = Object.entries(codec ?? {}).sort(([a], [b]) => b.length - a.length);

@@ -1,12 +1,15 @@
 /** Finds the parts of a value that JSON would silently change. */
 import { noValue } from './codecs.ts';
 
-/** Deeper values are left to `JSON.stringify`, which also reports cycles. */
+/**
+ * The search for values that JSON would lose stops at this nesting depth. Anything deeper is passed to `JSON.stringify`
+ * unchecked, which itself reports circular references.
+ */
 const DEPTH_MAX = 64;
 
 /**
- * Throws ERR_SYNOD_VALUE if JSON would turn a part of `value` into `{}` or `null`. Objects with `toJSON`, such as dates,
- * are refused only if `mustKeepTypes`. `what` is the subject of the message.
+ * Throws ERR_SYNOD_VALUE if JSON would turn a part of `value` into `{}` or `null`. Objects with `toJSON`, such as
+ * dates, are rejected only if `mustKeepTypes` is true. `what` names the value at the start of the error message.
  */
 export function refuseJsonLoss(value: unknown, what: string, mustKeepTypes = false): void {
   const lost = findLoss(value, mustKeepTypes, []);

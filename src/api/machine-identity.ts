@@ -1,4 +1,7 @@
-/** How directories, snapshots and handshakes name a state machine, and which machines may share data. */
+/**
+ * Identifies a state machine in data directories, snapshots and handshakes, and decides whether two machines are
+ * compatible enough to share data.
+ */
 
 export interface MachineIdentity {
   kind: 'kv' | 'user' | 'store';
@@ -36,8 +39,8 @@ export function machineLabel({ kind, name, version }: MachineIdentity): string {
 }
 
 /**
- * True unless the kinds or names differ. A missing name matches any name, so that a rolling restart can give a name to
- * an unnamed machine.
+ * True if two identities describe the same state machine, which means that their kinds and names match. A missing name
+ * matches any name, so that a rolling restart can give a name to an unnamed machine.
  */
 export function isSameMachine(one: MachineIdentity, other: MachineIdentity): boolean {
   return one.kind === other.kind && (one.name === undefined || other.name === undefined || one.name === other.name);

@@ -19,7 +19,7 @@ export interface ReadOptions extends ProposeOptions {
 }
 
 export interface SessionOptions {
-  /** Any key of the shard on which the new session is opened. */
+  /** A key that selects the shard on which the new session is opened. Any key of that shard will do. */
   key?: string;
   /** Resumes an earlier session. Pass its `session.token`. */
   token?: string;
@@ -41,11 +41,14 @@ export interface ProposeOptions {
    * `ERR_SYNOD_TIMEOUT` if the command was not submitted yet, and otherwise with `ERR_SYNOD_OUTCOME_UNKNOWN`.
    */
   timeout?: number;
-  /** Cancels the call: with `ERR_SYNOD_ABORTED` before it is submitted, else with `ERR_SYNOD_OUTCOME_UNKNOWN`. */
+  /**
+   * Aborting this signal cancels the call. The call rejects with `ERR_SYNOD_ABORTED` if the command has not been
+   * submitted yet, and otherwise with `ERR_SYNOD_OUTCOME_UNKNOWN`.
+   */
   signal?: AbortSignal;
 }
 
-/** The part of an engine session that servers use. */
+/** The members of the engine's session object that the network servers need in order to serve remote sessions. */
 export interface SessionHandle {
   readonly token: string;
   readonly shard: number;

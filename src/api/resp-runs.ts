@@ -15,7 +15,10 @@
 import { ERROR_CODES, type ErrorCode, SynodError } from '../base/errors.ts';
 import type { Routing } from './routing.ts';
 
-/** The value of the `Upgrade` header with which a client opens `GET /routing`. */
+/**
+ * A client sends this value in the HTTP `Upgrade` header of `GET /routing` to switch the connection to Synod's
+ * pipelined RESP protocol.
+ */
 export const UPGRADE_PROTOCOL = 'synod-resp/1';
 
 /**
@@ -28,7 +31,7 @@ export type RunMode = (typeof RUN_MODES)[number];
 export const RUN_RECORDS_MAX = 256;
 export const RECORD_HEADER_BYTES = 4;
 export const RECORD_ERROR_BIT = 0x8000_0000;
-/** A request may exceed `payloadBytesMax` by this many bytes. */
+/** A request may exceed the `payloadBytesMax` setting by this many bytes. */
 export const REQUEST_SLACK_BYTES = 1 << 20;
 /**
  * A node stops reading from a connection that has this many unanswered commands and queries, or whose unanswered
@@ -37,7 +40,10 @@ export const REQUEST_SLACK_BYTES = 1 << 20;
 export const PENDING_RECORDS_MAX = 16_384;
 export const PENDING_BYTES_MAX = 1 << 24;
 
-/** The answer to SYNOD.HELLO. It is cheap enough to serve as a ping; the shard figures may be 250 ms old. */
+/**
+ * A node's answer to SYNOD.HELLO. The request is cheap enough to serve as a ping. The fields that describe the state of
+ * the shards may be up to 250 ms old.
+ */
 export interface NodeHello {
   protocol: 1;
   /** The node's id; 0 for an in-process cluster. */
@@ -64,8 +70,8 @@ const PUSH_KINDS = ['run', 'hello', 'moved', 'error', 'closing'] as const;
 export type PushKind = (typeof PUSH_KINDS)[number];
 
 /**
- * The maximum size of a valid push message. A node replaces replies with errors before it has buffered this many bytes
- * for one connection.
+ * The maximum size of a valid push message. A node never sends a larger message, because it replaces replies with
+ * errors before it has buffered this many bytes for one connection.
  */
 const PUSH_BYTES_MAX = 1 << 27;
 const PUSH_HEAD_BYTES_MAX = 64;
@@ -79,7 +85,10 @@ export const encodeWatch = (tag: number, shard: number, after: number): string =
   request('SYNOD.WATCH', tag, shard, after);
 export const encodeUnwatch = (tag: number): string => request('SYNOD.UNWATCH', tag);
 
-/** Encodes SYNOD.RUN with 1 to RUN_RECORDS_MAX payloads. `timeoutMs` is a whole number; 0 means the node's default. */
+/**
+ * Encodes a SYNOD.RUN request, which carries 1 to RUN_RECORDS_MAX commands or queries for one shard. `timeoutMs` is a
+ * whole number; 0 selects the node's default timeout.
+ */
 export function encodeRunRequest(
   tag: number,
   shard: number,
@@ -103,19 +112,25 @@ export function encodeRunRequest(
   return frame;
 }
 
-/** The part of a push before its body. The body is followed by CRLF. */
+/** Encodes the header of a RESP3 push message. The caller must append the body and then CRLF. */
 export function pushHead(kind: PushKind, tag: number, bodyBytes: number): string {
   return `>3\r\n+${kind}\r\n:${tag}\r\n$${bodyBytes}\r\n`;
 }
 
-/** Splits the bytes from a node into pushes. Time is linear in the input, however it is chunked. */
+/**
+ * Splits the byte stream from a node into RESP3 push messages. Parsing takes linear time, no matter how the stream is
+ * divided into chunks.
+ */
 export class PushReader {
   readonly #onPush: (kind: PushKind, tag: number, body: Buffer) => void;
   #chunks: Buffer[] = [];
   #buffered = 0;
   #needed = 0;
 
-  /** `body` is a view of the chunks that were passed to `read`. Pushes of unknown kinds are skipped. */
+  /**
+   * `onPush` is called for each push message of a known kind; other messages are skipped. Its `body` argument may share
+   * memory with the chunks that were passed to `read`.
+   */
   constructor(onPush: (kind: PushKind, tag: number, body: Buffer) => void) {
     this.#onPush = onPush;
   }
@@ -172,7 +187,10 @@ export function readRunReplies(body: Buffer): (Uint8Array | SynodError)[] {
   return replies;
 }
 
-/** Decodes a WireError. A code that this version does not know becomes `ERR_SYNOD_INVARIANT`. */
+/**
+ * Decodes an error that a node sent as JSON. An error code that this version does not know becomes
+ * `ERR_SYNOD_INVARIANT`.
+ */
 export function readError(body: Buffer): SynodError {
   let error: Partial<WireError> | null;
   try {

@@ -25,7 +25,7 @@ const REPLACEMENT = 0xfffd;
 const SUPPLEMENTARY = 0x10000;
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
-/** The number of distinct hashes. With this many shards, the shard of a key is its hash. */
+/** The number of distinct routing hashes. Passing it to `groupOfKey` as the shard count returns the key's full hash. */
 export const HASH_RANGE = 2 ** 32;
 
 /**
@@ -90,7 +90,10 @@ function hashCodePoint(hash: number, code: number): number {
   return Math.imul(hash ^ (0x80 | (code & 0x3f)), FNV_PRIME);
 }
 
-/** Mixes the bits, because FNV-1a leaves the low bits of short keys correlated and the remainder depends on them. */
+/**
+ * Mixes the bits of the hash with murmur3's finalizer. FNV-1a alone leaves the low bits of short keys correlated, which
+ * would spread keys unevenly when the hash is taken modulo the shard count.
+ */
 function finalize(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
@@ -104,7 +107,10 @@ function failKey(): never {
 /** The parameters that map keys to shards. They are constant while a cluster runs. */
 export interface Routing {
   readonly shards: number;
-  /** True if a key's hash tag (`{…}`) selects its shard. Otherwise, and for a key without a tag, the whole key does. */
+  /**
+   * True if a key's hash tag (the text within `{…}`) selects its shard. If this is false, or a key has no tag, the
+   * whole key selects the shard.
+   */
   readonly byTag: boolean;
   /**
    * True if the kv machine runs as a sidecar next to a user's machine. Every kv command must then begin with a fixed
@@ -113,7 +119,10 @@ export interface Routing {
   readonly isKvBeside?: boolean;
 }
 
-/** Returns the text within the first `{…}` of a key, or the whole key if that is missing or empty. */
+/**
+ * Returns a key's hash tag, which is the text within its first `{…}`. Returns the whole key if there are no such braces
+ * or they are empty.
+ */
 export function tagOf(key: string): string {
   const start = key.indexOf('{');
   if (start < 0) return key;
@@ -127,7 +136,10 @@ export function shardOf(key: string, { shards, byTag }: Routing): number {
 
 const shardKeys = new WeakMap<Routing, string[]>();
 
-/** Returns one key per shard, for calls that address a shard instead of a key. */
+/**
+ * Returns an array whose element i is a key that routes to shard i. Callers use these keys to address a particular
+ * shard through methods that take a key.
+ */
 export function keysOfShards(routing: Routing): string[] {
   const known = shardKeys.get(routing);
   if (known !== undefined) return known;

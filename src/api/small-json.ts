@@ -1,12 +1,16 @@
 /**
  * Reads and writes small JSON values directly as bytes. For the commands and replies of a typical machine, that takes
- * less than half the time of `JSON.parse` or `JSON.stringify` plus the UTF-8 conversion. Only the compact ASCII subset is
- * handled: no escapes, no white space and at most SMALL_JSON_BYTES. Callers fall back to the built-ins for the rest.
+ * less than half the time of `JSON.parse` or `JSON.stringify` plus the UTF-8 conversion. Only ASCII JSON without
+ * escapes or white space, of at most SMALL_JSON_BYTES, is handled. For any other JSON, callers fall back to
+ * `JSON.parse` and `JSON.stringify`.
  */
 
-/** The built-ins are faster for longer texts. */
+/** The longest JSON text that this file handles. For longer texts, `JSON.parse` and `JSON.stringify` are faster. */
 export const SMALL_JSON_BYTES = 192;
-/** Returned by `readSmallJson` for a text outside the subset, valid or not. */
+/**
+ * Returned by `readSmallJson` if its fast parser cannot handle a text. The text may still be valid JSON, so the caller
+ * falls back to `JSON.parse`.
+ */
 export const NOT_SMALL: unique symbol = Symbol('not small JSON');
 
 const QUOTE = 0x22;
@@ -27,9 +31,15 @@ const LITERALS = [true, false, null].map((value) => ({ value, text: String(value
 
 const isPlain = (code: number): boolean => code >= 0x20 && code < 0x7f && code !== QUOTE && code !== BACKSLASH;
 
-/** Arrays of character codes by length, from which strings are made. */
+/**
+ * One reusable scratch array for each string length. The parser fills an array with character codes and passes it to
+ * `String.fromCharCode`.
+ */
 const codes = Array.from({ length: SMALL_JSON_BYTES }, (_, length) => Array.from({ length }, () => 0));
-/** Recent property names by hash. Reusing a string saves the lookup that V8 needs for a new property key. */
+/**
+ * A cache of recently parsed property names, indexed by their hash. Reusing a string saves V8 the work of interning a
+ * new string as a property key.
+ */
 const names: string[] = new Array<string>(CACHED_NAMES).fill('');
 
 class Reader {
@@ -55,7 +65,10 @@ class Reader {
     return this.#peek() < COLON ? this.#integer() : this.#literal();
   }
 
-  /** A fraction or exponent is left unread, so the caller gives up at it. */
+  /**
+   * Parses an integer. A fraction or exponent after the digits is left unread, which makes the whole parse fail, so
+   * that `JSON.parse` is used instead.
+   */
   #integer(): unknown {
     const isNegative = this.#take(MINUS);
     const { bytes, end, at: from } = this;
@@ -103,7 +116,8 @@ class Reader {
       return cached;
     }
     const name = this.#string();
-    // An assignment to an inherited name could run a setter, as that of __proto__, or fail on a frozen prototype.
+    // Leave property names that Object.prototype also has to `JSON.parse`. Assigning such a property could run a
+    // setter, as with __proto__, or fail if the prototype is frozen.
     if (name === NOT_SMALL || name in Object.prototype) return NOT_SMALL;
     [names[hash]] = Object.keys({ [name]: 0 });
     return name;
@@ -136,7 +150,10 @@ class Reader {
 
 const reader = new Reader();
 
-/** Returns what `JSON.parse` would for `bytes[from, to)`, or NOT_SMALL. */
+/**
+ * Parses `bytes[from, to)` with the same result as `JSON.parse`. Returns NOT_SMALL if the text is too long or uses
+ * syntax that this fast parser does not support.
+ */
 export function readSmallJson(bytes: Uint8Array, from: number, to: number): unknown {
   if (to - from > SMALL_JSON_BYTES) return NOT_SMALL;
   reader.bytes = bytes;
@@ -148,7 +165,10 @@ export function readSmallJson(bytes: Uint8Array, from: number, to: number): unkn
 
 const output = new Uint8Array(SMALL_JSON_BYTES);
 const outputViews = Array.from({ length: SMALL_JSON_BYTES + 1 }, (_, length) => output.subarray(0, length));
-/** The functions below return the next offset. This one is beyond the buffer, so that all further writes fail too. */
+/**
+ * The write functions in this file return the next offset in the output buffer, or FAILED. FAILED lies beyond the end
+ * of the buffer, so every write that continues from it fails too.
+ */
 const FAILED = SMALL_JSON_BYTES + 1;
 let isWriting = false;
 
@@ -215,18 +235,20 @@ function writeObject(from: number, object: Record<string, unknown>): number {
 }
 
 /**
- * Returns the bytes of `JSON.stringify(value)`, which are valid until the next call. Returns undefined if they are not
- * in the subset, or if JSON would change or omit any part of the value.
+ * Returns `JSON.stringify(value)` as bytes, which are valid until the next call. Returns undefined if the text would be
+ * too long or would need escapes or non-ASCII characters, or if JSON would change or omit any part of the value.
  */
 export function writeSmallJson(value: unknown): Uint8Array | undefined {
-  // A getter in the value may encode another one.
+  // A getter in the value being written may call this function again. Decline that nested call, because it would
+  // overwrite the shared output buffer.
   if (isWriting) return undefined;
   isWriting = true;
   try {
     const end = writeValue(0, value);
     return end === FAILED ? undefined : outputViews[end];
   } catch {
-    // A getter threw. The caller's fallback reports that.
+    // A getter in the value threw. The caller then falls back to `JSON.stringify`, which hits the same error and
+    // reports it.
     return undefined;
   } finally {
     isWriting = false;

@@ -5,13 +5,16 @@
  */
 import { SynodError } from '../base/errors.ts';
 
-/** Bytes, or a string that stands for its UTF-8 encoding. */
+/** A part of a payload, such as a key or a value. It is given as bytes, or as a string that is written as UTF-8. */
 export type Field = Uint8Array | string;
 
 const INITIAL_BYTES = 1 << 16;
 /** If the buffer grew beyond this size for a large payload, the next `begin` replaces it with a small buffer. */
 const KEPT_BYTES_MAX = 1 << 22;
-/** Views up to this length are cached. For a longer payload, creating the view is a small part of the cost. */
+/**
+ * Typed-array views of the buffer are cached for payloads of up to this length. For a longer payload, creating a new
+ * view is only a small part of the total cost.
+ */
 const CACHED_VIEW_BYTES = 2048;
 /** For strings up to this length, copying the characters in a loop is faster than `Buffer.write`. */
 const LOOP_LENGTH_MAX = 24;
@@ -24,7 +27,10 @@ export class StagingBuffer {
   #buffer = Buffer.alloc(0);
   #views: (Uint8Array | undefined)[] = [];
 
-  /** Starts a payload. There is then space for a header of up to 64 KiB. */
+  /**
+   * Prepares the buffer for a new payload. Afterwards the buffer has at least 64 KiB, so the caller can write a header
+   * without checking for space.
+   */
   begin(): void {
     const { length } = this.bytes;
     if (length === 0 || length > KEPT_BYTES_MAX) this.#replace(new Uint8Array(INITIAL_BYTES));

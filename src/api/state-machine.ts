@@ -12,7 +12,9 @@ import type { MachineIdentity } from './machine-identity.ts';
 export interface Command {
   /** The payload is `bytes[offset, offset + length)`. */
   bytes: Uint8Array;
-  /** The same memory as words; the payload starts at word `offset / 4` (payloads are 8-byte aligned). */
+  /**
+   * The memory of `bytes`, viewed as 32-bit integers. The payload starts at index `offset / 4`, and is 8-byte aligned.
+   */
   words: Int32Array;
   offset: number;
   length: number;
@@ -26,7 +28,10 @@ export interface Command {
    */
   logTimeMs: number;
   slot: number;
-  /** @internal The leader's calendar time in milliseconds; 0 or absent if the batch has none. */
+  /**
+   * @internal The leader's wall-clock time in Unix milliseconds, as recorded in the command's log batch. It is 0 or
+   * absent if the batch carries no such time.
+   */
   calendarMs?: number;
   /**
    * The version of the user's machine that is active in this shard; 0 until the shard first switches to a version. The
@@ -38,10 +43,10 @@ export interface Command {
 /** The buffer for a reply: write at most `capacity` bytes at `offset`, and set `length`. */
 export interface Reply {
   bytes: Uint8Array;
-  /** The same memory as words; `offset` is 8-byte aligned. */
+  /** The memory of `bytes`, viewed as 32-bit integers. `offset` is 8-byte aligned. */
   words: Int32Array;
   offset: number;
-  /** The number of bytes available, at most 1 MiB. */
+  /** The number of bytes available for the reply, at most 1 MiB. */
   capacity: number;
   /**
    * The number of bytes written; 0 before the call. If a reply is longer than `capacity`, set its length without
@@ -57,14 +62,16 @@ export interface Reply {
 /** Commands to apply in order. Their memory is valid only during the call. */
 export interface CommandBatch {
   bytes: Uint8Array;
-  /** The same memory as words. */
+  /** The memory of `bytes`, viewed as 32-bit integers. */
   words: Int32Array;
   /** The number of commands, at most 64. */
   count: number;
   /** The payload of command i is `bytes[offsets[i], offsets[i] + lengths[i])`. Offsets are 8-byte aligned. */
   offsets: Int32Array;
   lengths: Int32Array;
-  /** Session and request number of command i. */
+  /**
+   * `sessions[i]` is the session that sent command i, and `numbers[i]` is the command's request number in that session.
+   */
   sessions: Int32Array;
   numbers: Float64Array;
   /** `logTimeMs`, `slot` and `version` are as in a `Command`, and apply to the whole batch. */
@@ -73,7 +80,10 @@ export interface CommandBatch {
   version?: number;
 }
 
-/** The buffer for the replies to a batch: write one at `offset` and call `end`, which advances `offset`. */
+/**
+ * The buffer for the replies to a batch of commands. For each command, write the reply at `offset` and then call `end`,
+ * which advances `offset`.
+ */
 export interface Replies {
   bytes: Uint8Array;
   words: Int32Array;
@@ -86,8 +96,8 @@ export interface Replies {
   /** The number of replies completed so far. */
   readonly count: number;
   /**
-   * Used by native machines (native/include/synod_machine.h): `count` replies were completed in native code, and the
-   * next one goes to `offset`.
+   * Records that native code has written `count` replies, and that the next reply starts at `offset`. Only native
+   * machines (native/include/synod_machine.h) use this method.
    */
   endMany(count: number, offset: number): void;
 }
@@ -98,13 +108,14 @@ export interface StateMachine {
   /** @internal The kind, name and version that the machine's module declares. Absent for the kv machine. */
   readonly declared?: MachineIdentity | undefined;
   /**
-   * @internal Tells the kv sidecar whether the cluster ran only the kv machine before the user's machine was added
-   * (`beganAsKv`), and whether the user's machine accepts commands yet (`isInstalled`).
+   * @internal Called on the kv sidecar, the wrapper that runs the kv machine next to a user's machine. `beganAsKv` is
+   * true if the cluster ran only the kv machine before the user's machine was added. `isInstalled` is true once the
+   * user's machine accepts commands.
    */
   setOrigin?(beganAsKv: boolean, isInstalled: boolean): void;
   /**
-   * @internal Called before the snapshot that is taken at shutdown. That snapshot must fail rather than omit state that
-   * replaying the log would have restored.
+   * @internal Tells the machine that the next snapshot is the one taken at shutdown. That snapshot must fail if it
+   * cannot capture the whole state, because replaying the log would have restored the missing part.
    */
   beforeFinalSnapshot?(): void;
   /**
@@ -137,19 +148,20 @@ export interface StateMachine {
    */
   applyBatch?(batch: CommandBatch, replies: Replies): void;
   /**
-   * Optional: announces up to PREFETCH_COMMANDS_MAX upcoming commands, so that the machine can touch the memory they
-   * need and their cache misses overlap. Payload i begins at word `payloads[i]`. It must not change the state, and is
-   * not called if the machine has `applyBatch`.
+   * Optional: announces up to PREFETCH_COMMANDS_MAX commands that will be applied soon, so that the machine can load
+   * the memory that they need into the CPU cache in parallel. The payload of command i begins at `words[payloads[i]]`.
+   * This method must not change the state, and is not called if the machine has `applyBatch`.
    */
   prefetch?(words: Int32Array, payloads: Int32Array, count: number): void;
   /**
-   * Optional: returns the log time of the next timed event, such as a key's expiry, or Infinity if there is none. The
-   * leader then advances log time with an empty batch. It is called very often, so it must be cheap.
+   * Optional: returns the log time (the shard's replicated clock) of the machine's next timed event, such as a key's
+   * expiry, or Infinity if there is none. When that time comes, the leader proposes an empty batch to advance log time.
+   * This method is called very often, so it must be cheap.
    */
   dueMs?(): number;
   /**
-   * Optional: reports the log time once per batch, before its commands. It must be deterministic, and a throw stops the
-   * shard.
+   * Optional: tells the machine the log time (the shard's replicated clock) of each batch, before the batch's commands
+   * are applied. This method must be deterministic, and a throw stops the shard.
    */
   elapse?(logTimeMs: number): void;
   /**
@@ -160,13 +172,13 @@ export interface StateMachine {
   /** Answers a read-only query, and must not change the state. If it throws, only this query fails. */
   query(query: Command, reply: Reply): void;
   /**
-   * Returns the chunks of an image of the state at the time of the call. Commands continue while the chunks are read,
-   * so either save data before a command overwrites it, as the kv machine does, or copy the whole state, which blocks
-   * the worker meanwhile.
+   * Returns a snapshot of the state at the time of the call, as a sequence of chunks. Commands continue to be applied
+   * while the chunks are read. The machine must therefore either save data before a command overwrites it, as the kv
+   * machine does, or copy the whole state, which blocks the worker meanwhile.
    *
    * Each chunk is consumed before the next is requested, so its memory may be reused. About 256 KiB is a good size. If
-   * the image is abandoned, the iterator's `return` is called. The body of a generator method runs only when the first
-   * chunk is requested, which happens immediately.
+   * the snapshot is abandoned, the iterator's `return` is called. The body of a generator method runs only when the
+   * first chunk is requested, which happens immediately.
    */
   snapshot(): Iterable<Uint8Array>;
   /**
@@ -187,7 +199,10 @@ export interface StateMachine {
    * commands were proposed under. A key may have several entries.
    */
   exportByKey?(): Iterable<readonly [key: string, entry: Uint8Array]>;
-  /** Adds an entry of `exportByKey` to the state of a new shard. Add `shiftMs` to every log time in the entry. */
+  /**
+   * Optional, for changing the shard count: adds an entry that `exportByKey` produced to the state of a new shard. The
+   * old and new shards have different clocks, so add `shiftMs` to every log time stored in the entry.
+   */
   importByKey?(key: string, entry: Uint8Array, shiftMs: number): void;
 }
 
@@ -210,16 +225,16 @@ export interface PlainState {
 
 /** @internal */
 export interface Fingerprint {
-  /** Undefined if the state cannot be compared. */
+  /** A hash of the machine's state, for comparison between replicas. Undefined if the state cannot be compared. */
   hash: number | undefined;
-  /** Roughly the number of values that were visited. */
+  /** The approximate number of values that were visited to compute the hash. */
   cost: number;
 }
 
 export interface MachineOptions {
   groupId: number;
   replicaIndex: number;
-  /** The setting `machineOptions`, if there is one. */
+  /** The value of the `machineOptions` setting, if it is set. */
   machineOptions?: unknown;
   /** Opens a native machine: a built-in one by name, or a shared library by path. On failure it returns the reason. */
   openNative?(name: string): StateMachine | string;
@@ -236,5 +251,8 @@ export const BUILTIN_MACHINES: Readonly<Record<string, string>> = {
   audit: 'src/machine/kv/audit',
 };
 
-/** The machines that accept kv commands directly. Every other machine gets a kv sidecar. */
+/**
+ * The built-in machines that accept kv commands themselves. For every other machine, a separate kv machine (the
+ * sidecar) runs next to it and handles the kv commands.
+ */
 export const KV_MACHINES: readonly string[] = ['kv', 'audit'];

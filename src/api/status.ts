@@ -13,7 +13,7 @@ export interface MemberStatus {
    * quorum.
    */
   votes: boolean;
-  /** True while the member is catching up. It votes afterwards. */
+  /** True while the member is still catching up with the log. It starts voting once it has caught up. */
   isLearning?: boolean;
   /** During a membership change, the number of the member's shards that have the newest configuration. */
   shardsArrived?: number;
@@ -48,7 +48,10 @@ export interface SnapshotStatus {
   /** The newest snapshot contains all slots below this one; 0 if there is none. */
   watermark: number;
   bytes: number;
-  /** Milliseconds since the newest snapshot was published (-1 if there is none), and how long it took. */
+  /**
+   * `ageMs` is the time since the newest snapshot was completed, or -1 if there is none. `durationMs` is how long it
+   * took to write that snapshot.
+   */
   ageMs: number;
   durationMs: number;
   taken: number;
@@ -88,7 +91,7 @@ export interface WorkerStatus {
   restarts: number;
   /** The `durability` mode in use, or 'unknown' until the worker has started. */
   device: string;
-  /** Why this device was selected, and how writes become durable. */
+  /** Explains why the durability mode in `device` was selected, and how it makes writes durable. */
   deviceReason: string;
   /** True if acknowledged writes survive power loss. It is false in memory, and on tmpfs. */
   durable: boolean;
@@ -111,11 +114,14 @@ export interface WorkerStatus {
   logBytes: number;
   /** The bytes of the write-ahead log that have not been truncated yet. */
   logKeptBytes: number;
-  /** Command latency by stage while this worker leads. Empty until it has led. */
+  /**
+   * The latency of each stage of command processing, measured while this worker leads a shard. Empty until the worker
+   * has led one.
+   */
   stages: StageStatus[];
 }
 
-/** The latency of one stage, over the most recently sampled commands. */
+/** The latency of one stage of command processing, such as the log write, over the most recently sampled commands. */
 export interface StageStatus {
   /**
    * The name of the stage. `ring` ends when the leader has put the command in a batch, `log` when the command is
@@ -143,14 +149,14 @@ export interface MachineStatus {
    * until then.
    */
   isInstalled: boolean;
-  /** The version of the code in this process. */
+  /** The version of the machine's code that this process has loaded. */
   version: number;
   /**
    * The lowest machine version that is active in any shard of this process. It is safe to send commands that were
    * introduced in this version or earlier.
    */
   activeVersion: number;
-  /** The version that each other node announced; null if it has announced none. */
+  /** The machine version that each other node has announced; null for a node that has announced none. */
   members: { id: number; version: number | null }[];
 }
 
@@ -235,17 +241,20 @@ export interface LinkSnapshot {
   provider: string;
   /** The sequence number of the current connection. */
   linkNumber: number;
-  /** The reason for the last rejected or lost connection; '' if there was none. */
+  /** The reason why the most recent connection was rejected or lost; '' if that has never happened. */
   reason: Reason | '';
-  /** The round-trip time of the control stream, in microseconds. */
+  /** The round-trip time, in microseconds, of the link's control stream, which carries small, urgent messages. */
   rttUs: number;
-  /** The round-trip time of the bulk stream, in microseconds. */
+  /** The round-trip time, in microseconds, of the link's bulk stream, which carries large data. */
   bulkRttUs: number;
   /** The number of connections established. */
   connects: number;
   /** The number of connections rejected or aborted. */
   refusals: number;
-  /** The number of protocol messages sent. They are sent in bursts, or dropped if the link is down or congested. */
+  /**
+   * The number of protocol messages sent. `burstsOut` counts the batches in which they were sent, and `dropsOut` counts
+   * the messages that were dropped because the link was down or congested.
+   */
   framesOut: number;
   bytesOut: number;
   burstsOut: number;

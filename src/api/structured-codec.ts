@@ -50,7 +50,8 @@ class Writer {
     this.#tag(tag);
     const at = this.#reserve(8);
     this.#view.setFloat64(at, value, true);
-    // NaN has many bit patterns, and processors and compilers choose different ones.
+    // Write NaN with one fixed bit pattern. Processors and compilers choose different patterns, but all replicas must
+    // produce the same bytes.
     if (Number.isNaN(value)) this.#view.setBigUint64(at, NAN_BITS, true);
   }
 

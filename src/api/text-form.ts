@@ -7,7 +7,10 @@ import { encodeUtf8 } from '../base/utf8.ts';
 import { type Codec, json, text } from './codecs.ts';
 
 export interface TextForm {
-  /** Returns undefined for a value that the codec rejects; `encode` then throws the error. */
+  /**
+   * Converts a value to the string that the codec would store. Returns undefined if the codec rejects the value; the
+   * caller then calls the codec's `encode`, which throws the proper error.
+   */
   toText(value: unknown): string | undefined;
   fromText(stored: string): unknown;
 }

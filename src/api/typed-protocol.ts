@@ -21,7 +21,7 @@ export const TYPED_REJECTED = 17;
 export const KEYED = 0xfe;
 export const KEYED_HEADER_BYTES = 3;
 
-/** The parts of a machine definition that a caller needs. */
+/** The parts of a `defineMachine` definition that a caller needs to encode commands and decode replies. */
 export interface CallerDefinition {
   codec?: Codec<unknown>;
   command?: Schema<unknown>;
@@ -32,11 +32,18 @@ export interface TypedProtocol {
   /** @throws {SynodError} `ERR_SYNOD_VALUE` if the command does not match the machine's schema. */
   encodeCommand(key: string, command: unknown): Uint8Array;
   encodeQuery(key: string, query: unknown): Uint8Array;
-  /** @throws {SynodError} `ERR_SYNOD_REJECTED` if a store-backed machine threw. */
+  /**
+   * Decodes the machine's reply to a command or query.
+   * @throws {SynodError} `ERR_SYNOD_REJECTED` if a store-backed machine (one that keeps its state in kv keys) threw an
+   * error.
+   */
   decodeReply(bytes: Uint8Array, offset?: number, length?: number): unknown;
 }
 
-/** Decodes a value in place. JSON skips the copy unless it is invalid or begins with a byte order mark. */
+/**
+ * Decodes the value in `bytes[from, to)`. JSON is parsed directly from `bytes`. The range is copied first only for
+ * other codecs, and for JSON that is invalid or begins with a byte order mark.
+ */
 export function decodeAt(codec: Codec<unknown>, bytes: Uint8Array, from: number, to: number): unknown {
   if (codec.decode === json.decode) {
     const small = readSmallJson(bytes, from, to);

@@ -6,7 +6,10 @@ type Definition = MachineDefinition<unknown, unknown, unknown, unknown>;
 
 const show = (state: unknown): string => inspect(state, { depth: 4, breakLength: Number.POSITIVE_INFINITY });
 
-/** Throws unless importing the entries of `state` reproduces it. A machine that has neither method passes. */
+/**
+ * Exports `state` with `exportByKey`, imports the entries into a fresh state with `importByKey`, and throws if the two
+ * states differ. A machine that has neither method passes.
+ */
 export function checkExport(definition: Definition, state: unknown, options?: unknown): void {
   if (definition.exportByKey === undefined && definition.importByKey === undefined) return;
   if (definition.exportByKey === undefined || definition.importByKey === undefined)

@@ -25,13 +25,13 @@ export interface SimulateOptions<Command, State> {
   command(random: Random): Command;
   /** Called after every command on every replica. It throws or returns false if the state is invalid. */
   invariant?(state: State): unknown;
-  /** The number of runs. The default is 100. */
+  /** The number of simulation runs, each with its own random seed. The default is 100. */
   seeds?: number;
   /** Repeats only the run with this seed. The error message of a failed run includes its seed. */
   seed?: number;
   /** The size of the cluster. The default is 3. */
   replicas?: number;
-  /** The value of `context.options`. */
+  /** The value that the machine receives as `context.options`. */
   machineOptions?: unknown;
   /** The faults to inject. The default is all of them. */
   faults?: readonly Fault[];
@@ -46,7 +46,10 @@ export interface SimulateOptions<Command, State> {
 export interface SimulateReport {
   seeds: number;
   commands: number;
-  /** The commands that a store-backed machine rejected. If that is all of them, the runs have tested nothing. */
+  /**
+   * The number of commands that a store-backed machine (`state: 'store'`) rejected by throwing. If this equals
+   * `commands`, the simulation has tested nothing.
+   */
   rejected: number;
   faults: Record<Fault, number>;
 }
@@ -55,7 +58,10 @@ const ROUTING_KEY = 'key';
 const SEEDS = 100;
 const REPLICAS = 3;
 const COMMANDS_MAX = 60;
-/** Faults are injected for this many ticks. Then all of them are healed, so that every run ends. */
+/**
+ * Faults are injected only during this many ticks at the start of a simulation run. All faults are then healed, so that
+ * the run can finish.
+ */
 const FAULTY_TICKS = 300;
 const TICKS_MAX = 3000;
 const FAULT_TICKS_MAX = 20;
@@ -117,7 +123,10 @@ interface Tried {
   memory: SimulatedMemory;
 }
 
-/** Executes one run and returns its failure, if any. The same seed and commands inject the same faults. */
+/**
+ * Executes one simulation run and returns its failure, if any. Runs with the same seed and commands get the same
+ * faults.
+ */
 function run(tried: Tried, seed: number, commands: readonly unknown[], report: SimulateReport): Failure | undefined {
   try {
     new World(tried, seed, commands, report).run();

@@ -31,7 +31,7 @@ import { snapshotChecksum } from '../storage/snapshot/format.ts';
 import { RingTransport } from '../transport/ring-transport.ts';
 import type { Failure } from './watched-machine.ts';
 
-/** Short timeouts keep runs short: a lost leader is replaced within ten ticks. */
+/** Short timeouts keep the simulation fast: a failed leader is replaced within ten ticks. */
 const TIMING = { heartbeatTicks: 1, electionTimeoutTicks: 5, electionJitterTicks: 5, leaseMs: 0 };
 const LOG_BYTES = 1 << 25;
 const LANE_BYTES = 1 << 19;
@@ -39,7 +39,7 @@ const LANE_BYTES = 1 << 19;
 const TURNS_MAX = 64;
 const LANE_ID = 1;
 
-/** The in-process transport, with frame loss. */
+/** The in-process transport between replicas, extended to drop messages when the simulation injects message loss. */
 class LossyTransport extends RingTransport {
   readonly #loses: () => boolean;
 
@@ -53,11 +53,11 @@ class LossyTransport extends RingTransport {
   }
 }
 
-/** The machine and the network behavior of one run. */
+/** The seed, the state machine and the network behavior of one simulation run. */
 export interface SimulatedWorld {
   seed: number;
   createMachine: MachineFactory;
-  /** Returns true if the next frame should be dropped. */
+  /** Returns true if the next message between replicas should be dropped. */
   loses?: () => boolean;
   /**
    * Returns whether a replica may switch the shard to the machine version that the replica has loaded. The default is
@@ -101,7 +101,7 @@ export class SimulatedMemory {
       for (const memory of [volatileControl, ...[...images.values()].map(({ control }) => control)]) clear(memory);
   }
 
-  /** Resets all memory for the next run. */
+  /** Resets all shared memory for the next simulation run. */
   wipe(): void {
     const { workers, status, snapshotTurn, innerLinks } = this.workerDataFactory.memory;
     const { hosted } = this.topology;
@@ -266,6 +266,8 @@ export class SimulatedCluster {
 }
 
 const clear = (memory: SharedArrayBuffer): void => void new Uint8Array(memory).fill(0);
-/** Resetting the head and the tail is enough to empty a ring. */
+/**
+ * Empties a ring buffer by zeroing its header, which holds the head and tail positions. The data need not be cleared.
+ */
 const empty = (ring: SharedArrayBuffer): void => void new Uint8Array(ring, 0, RING_DATA_BYTES).fill(0);
 const groupOf = (host: GroupScheduler): GroupRunner => host.group(0) as GroupRunner;

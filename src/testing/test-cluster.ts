@@ -36,12 +36,14 @@ export async function openTestCluster<M = unknown>(
 async function advanceAll(cluster: Cluster, ms: number): Promise<void> {
   const routing = await cluster.routing;
   const calls = KvCalls.of(cluster as ByteHost);
-  // Sets a shard's calendar clock to the real time. Advancing log time advances that clock too, so it is set beforehand
-  // and reset afterwards. A shard below kv version 3 ignores this command.
+  // Sets one shard's wall clock to the real time. Advancing log time (the shard's replicated clock) also advances its
+  // wall clock, so this function is called both before and after the advance. A shard below kv version 3 ignores the
+  // command.
   const setCalendar = (key: string) => calls.propose(key, encodeAtomic([], [item.clock(Date.now())]));
   await Promise.all(keysOfShards(routing).map(setCalendar));
   await Promise.all(Array.from({ length: routing.shards }, (_, shard) => cluster.advanceLogTime(shard, ms)));
-  // An empty command carries the new time to every replica, and due keys expire before it is applied.
+  // Send an empty transaction to each shard. It carries the advanced time to every replica, and keys whose time to live
+  // has passed are deleted before it is applied.
   await Promise.all(keysOfShards(routing).map((key) => calls.atomic(key, { operations: [] })));
   await Promise.all(keysOfShards(routing).map(setCalendar));
 }

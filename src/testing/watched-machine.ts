@@ -19,7 +19,7 @@ export interface Failure {
   cause: unknown;
 }
 
-/** The calendar time at which every run begins. */
+/** The simulated wall-clock time at which every simulation run begins. */
 const START_MS = Date.UTC(2030, 0, 1);
 
 export class WatchedMachines {
@@ -27,11 +27,14 @@ export class WatchedMachines {
   readonly #invariant: ((state: unknown) => unknown) | undefined;
   /** The expected replies by request number. */
   readonly #replies = new Map<number, { reply: Uint8Array; version: number }>();
-  /** Each replica's machine since its last start. */
+  /** The machine instance that each replica created at its most recent start. */
   readonly #machines: { machine: StateMachine; own: TypedMachine }[] = [];
-  /** The replicas that still start with the previous version of the machine. */
+  /**
+   * Maps each replica that has not been upgraded yet to the previous version of the machine, which it loads when it
+   * starts.
+   */
   readonly previous = new Map<number, MachineModule>();
-  /** The first failure of the run. */
+  /** The first failure of the simulation run. */
   failure: Failure | undefined;
 
   constructor(module: MachineModule, invariant: ((state: unknown) => unknown) | undefined) {

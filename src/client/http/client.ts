@@ -89,7 +89,7 @@ export class Client implements ByteHost, AsyncDisposable {
   readonly #writers = new WeakMap<Target, RunWriter>();
   #protocol: TypedProtocol | undefined;
   #routingRequest: Promise<Routing> | undefined;
-  /** The calls that wait for the first handshake, in the order in which they were made. */
+  /** The calls that are waiting for a node to report the key-to-shard routing, in the order in which they were made. */
   readonly #routingWaiters = new Set<(routing: Routing) => void>();
   readonly #poller = new WatchPoller((after, signal) => this.#poll(after, signal));
 
@@ -102,7 +102,7 @@ export class Client implements ByteHost, AsyncDisposable {
     this.#transport = new Transport(this.#http);
   }
 
-  /** How keys map to shards. It is a promise until a node has answered. */
+  /** The parameters that map keys to shards. Until a node has reported them, this getter returns a promise. */
   get routing(): Routing | Promise<Routing> {
     if (this.#transport.routing !== undefined) return this.#transport.routing;
     this.#routingRequest ??= this.#fetchRouting(this.#limits()).finally(() => {
@@ -161,12 +161,12 @@ export class Client implements ByteHost, AsyncDisposable {
     return callCommand(this, key, command, BYTES_RECEIVER, known === undefined ? optionsWithin(limits) : options);
   }
 
-  /** @internal `propose` without a promise; see `Sender`. */
+  /** @internal Like `propose`, but passes the outcome to `receiver` instead of returning a promise; see `Sender`. */
   sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void {
     this.#enqueue(key, command, true, receiver, context, options);
   }
 
-  /** @internal `read` without a promise; see `Sender`. */
+  /** @internal Like `read`, but passes the outcome to `receiver` instead of returning a promise; see `Sender`. */
   sendQuery<C>(key: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void {
     this.#enqueue(key, query, false, receiver, context, options);
   }
@@ -241,7 +241,10 @@ export class Client implements ByteHost, AsyncDisposable {
     }
   }
 
-  /** Repeats a call that did nothing because the shard count has changed. Any other error is thrown again. */
+  /**
+   * If a call was rejected because the cluster's shard count has changed, sends the call again to the key's new shard.
+   * Otherwise rethrows `error`.
+   */
   async #reroute(error: SynodError, key: string, bytes: Uint8Array, call: Limits & Pick<Batch, 'target' | 'mode'>) {
     if (error.code !== 'ERR_SYNOD_CROSS_SHARD' || performance.now() >= call.deadline) throw error;
     const routing = this.#transport.routing ?? (await this.#fetchRouting(call));
@@ -262,8 +265,8 @@ export class Client implements ByteHost, AsyncDisposable {
       const results = isAllowedInRun ? await writer.write(commands, limits) : undefined;
       if (results !== undefined) return results;
     } catch (error) {
-      // The two errors below reject the whole batch and apply nothing. Some of its commands may be acceptable on their
-      // own, so each is then sent separately.
+      // ERR_SYNOD_PAYLOAD_TOO_LARGE and ERR_SYNOD_STATE_FULL reject the whole batch and apply nothing. Some of its
+      // commands may be acceptable on their own, so each is then sent separately.
       const { code } = error as SynodError;
       if (code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE' && code !== 'ERR_SYNOD_STATE_FULL') throw error;
       if (commands.length > 1) return each(async (command) => (await this.#write(target, [command], limits))[0]);
@@ -288,7 +291,8 @@ export class Client implements ByteHost, AsyncDisposable {
     } catch (cause) {
       if (hasOtherCopies) throw copyInTransit(cause);
       if ((cause as SynodError).code !== 'ERR_SYNOD_UPGRADING') throw cause;
-      // The upgrade is impossible while some nodes run Synod's first release, so send the command without an id.
+      // The shard's kv machine cannot be upgraded to support idempotency ids while some nodes run Synod's first
+      // release, so send the command without an id.
       return send('write', command);
     }
   }
@@ -310,8 +314,8 @@ export class Client implements ByteHost, AsyncDisposable {
     const parameters = { after, timeout: LONG_POLL_MS };
     const answer = await this.#http.send({ ...request, path: '/news', parameters, holdMs: LONG_POLL_MS });
     const revisions = parse<Record<string, number>>(answer);
-    // An empty response may also come from a node that is partitioned or was removed from the cluster. Check readiness,
-    // so that the next poll goes to a healthy node.
+    // The long poll reported no changes, but a node that is partitioned or was removed from the cluster would answer
+    // the same. Probe the nodes' readiness, so that the next poll goes to a healthy node.
     if (Object.keys(revisions).length === 0) await this.#http.findReadyNode();
     return revisions;
   }
@@ -339,7 +343,8 @@ export class Client implements ByteHost, AsyncDisposable {
       const limits = remaining(this.#limits(calling));
       return this.#http.send({
         method: 'POST',
-        // Opening or resuming a session applies no command, so its errors need not be an unknown outcome.
+        // Treat opening or resuming a session as a read. It applies no user command, so a failure need not be reported
+        // as ERR_SYNOD_OUTCOME_UNKNOWN.
         kind: path === '/session' ? 'read' : 'idempotent',
         path,
         parameters,
@@ -358,7 +363,10 @@ export class Client implements ByteHost, AsyncDisposable {
     }));
   }
 
-  /** Runs a query in the shard of `key`. With several URLs, a `session` read is linearizable, because a node may lag. */
+  /**
+   * Runs a query in the shard of `key`. If the client has several node URLs, a read with `session` consistency is made
+   * linearizable, because it may reach a node that has not yet applied this client's writes.
+   */
   async read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
     checkCallOptions(options);
     if (!ArrayBuffer.isView(query))
@@ -417,13 +425,19 @@ function optionsWithin({ deadline, signal }: Limits): ProposeOptions {
 export type TypedClient<Command, Query, Reply> = Omit<Client, 'propose' | 'read' | 'machineSession'> & {
   propose(key: string, command: Command, options?: ProposeOptions): Promise<Reply>;
   read(key: string, query: Query, options?: ReadOptions): Promise<Reply>;
-  /** Opens or resumes a session for numbered commands. For a store-backed machine, also pass `key` when resuming. */
+  /**
+   * Opens or resumes a session for numbered commands. If the machine keeps its state in the kv store (`state:
+   * 'store'`), resuming needs the session's `key` as well as its `token`.
+   */
   machineSession(options?: SessionOptions): Promise<MachineSession<Command, Reply>>;
-  /** The same client with commands and replies as bytes. */
+  /** The underlying untyped client, whose commands and replies are raw bytes. */
   readonly inBytes: Client;
 };
 
-/** The client of `M`, which is the type of a `defineMachine` machine or of its module. */
+/**
+ * The client type for a machine. `M` is the type of a `defineMachine` result, or of a module whose default export is
+ * such a result.
+ */
 export type ClientOf<M> = M extends { default: infer Default }
   ? ClientOf<Default>
   : M extends ClientMachine<infer Command, infer Query, infer Reply>

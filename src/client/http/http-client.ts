@@ -11,7 +11,10 @@ import { type ClientTls, handshakeFailure, isAlert, readTls } from './tls-option
 
 export interface HttpClientOptions {
   urls: readonly URL[];
-  /** The deadline of `get`, `query`, `post` and `stream` in milliseconds, to which a grace period is added. */
+  /**
+   * The timeout of the methods `get`, `query`, `post` and `stream`, in milliseconds. The client waits GRACE_MS longer,
+   * so that a node's own timeout error can still arrive.
+   */
   timeoutMs: number;
   tls: ClientTls;
   /** A bearer token, for nodes with `client.access`. */
@@ -31,9 +34,15 @@ export interface HttpRequest extends Omit<PoolRequest<unknown>, 'send'> {
   body?: Uint8Array;
   /** If true, the call's remaining time is sent to the node in the `timeout` parameter. */
   passesTimeout?: boolean;
-  /** The request may outlive the call that began it, and must not keep the process alive. */
+  /**
+   * If true, the request's socket does not keep the process alive. Set this for a request that may outlive the call
+   * that started it.
+   */
   isBackground?: boolean;
-  /** Offers to switch the connection to this protocol. */
+  /**
+   * If set, the request asks the node for an HTTP upgrade to `protocol`. `onSocket` receives the socket if the node
+   * agrees.
+   */
   upgrade?: { protocol: string; onSocket(socket: Socket): void };
 }
 
@@ -72,7 +81,10 @@ export class HttpClient {
     return this.#options.timeoutMs;
   }
 
-  /** Sends a request that may change state. Without a response, its outcome is unknown and it is not repeated. */
+  /**
+   * Sends a request that may change state. If no response arrives, the outcome is unknown and the request is not
+   * retried.
+   */
   post(path: string, parameters: Parameters, body: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
     return this.send({ method: 'POST', kind: 'write', path, parameters, body, signal, ...this.#singlePass() });
   }
@@ -89,8 +101,8 @@ export class HttpClient {
   /** Sends a request and returns the response body as a stream. The deadline applies only until the response starts. */
   stream(path: string, parameters: Parameters): Promise<AsyncIterable<Uint8Array>> {
     const limits = this.#singlePass();
-    // This method streams backups, which are expensive. `holdMs` keeps a slow response from triggering a second backup
-    // at another node.
+    // `stream` is used for backups, which are expensive. Setting `holdMs` to the whole timeout keeps the retry loop
+    // from starting a second backup at another node when the first node is slow to respond.
     const request = { method: 'POST', kind: 'read', path, parameters, holdMs: this.timeoutMs, ...limits } as const;
     const send: PoolRequest<AsyncIterable<Uint8Array>>['send'] = ({ url }, signal, remainingMs) =>
       this.#exchange(url, request, signal, remainingMs, async (response) => readOn(response));
@@ -120,7 +132,10 @@ export class HttpClient {
     return this.#exchange(url, request, signal, request.timeoutMs, collect);
   }
 
-  /** Resolves with the socket if the node switches to `protocol`, and otherwise with the body of its response. */
+  /**
+   * Requests an HTTP upgrade. Resolves with the socket if the node switches to `protocol`, and otherwise with the body
+   * of the node's response.
+   */
   upgrade(url: URL, path: string, protocol: string, signal: AbortSignal): Promise<Socket | Uint8Array> {
     return new Promise((resolve, reject) => {
       const upgrade = { protocol, onSocket: resolve };
@@ -197,7 +212,7 @@ export class HttpClient {
   }
 }
 
-/** Appends `path` to the path of `base`, which may be a proxy's prefix. */
+/** Builds a request URL. `path` is appended to the path of `base`, so that a reverse proxy's path prefix is kept. */
 function urlAt(base: URL, path: string, parameters: Parameters): URL {
   const url = new URL(base);
   const [pathname = '', search = ''] = path.split('?');

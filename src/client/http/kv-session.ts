@@ -24,7 +24,10 @@ const RUN_BYTES = 3;
 const NUMBER_BYTES = 5;
 const NUMBER_MAX = 2 ** (8 * NUMBER_BYTES) - 1;
 const RUN_MAX = 2 ** (8 * RUN_BYTES) - 1;
-/** A session that is idle for longer than this expires. */
+/**
+ * How long the kv machine keeps the reply to a session's command. The stored replies are the session's only record, so
+ * a session that is idle for longer expires.
+ */
 const KEPT_MS = 86_400_000;
 /**
  * Once the client has received a reply, the kv machine needs to keep it only this long beyond the call's deadline, for
@@ -38,19 +41,22 @@ const RECEIVED_AT_ONCE = 100;
  */
 const SIGNED = Buffer.from('session\0');
 const CLOSED = Buffer.alloc(8);
-/** The signature's offset in the reply to the signing command, after the reply header and two result headers. */
+/**
+ * The byte offset of the signature (the record that fences earlier handles of a session) in the reply to the command
+ * that stores it. The reply header and two result headers come before it.
+ */
 const SIGNATURE_AT = 48;
 const SIGNED_REPLY_BYTES = 80;
 
 interface SessionAddress {
-  /** A key of the session's shard. */
+  /** A key that routes to the session's shard. */
   key: string;
   nonce: Uint8Array;
 }
 
 /**
- * A run is the period from one open or resume of a session to the next. `run` numbers these periods, and the commands
- * of this one start at `lastApplied + 1`.
+ * Identifies the period from one open or resume of a session to the next. `run` is the sequence number of that period,
+ * and `lastApplied + 1` is the number of its first command.
  */
 interface SessionRun {
   run: number;
@@ -113,7 +119,8 @@ export class ClientSession {
       this.#generation += 1;
       this.lastNumber = number - 1;
       const { code } = error as SynodError;
-      // The command may still be applied, and a later one could overtake it, so the session cannot continue.
+      // End the session if it has expired or the command's outcome is unknown. Such a command may still be applied, and
+      // a later command could then be applied before it.
       if (code === 'ERR_SYNOD_OUTCOME_UNKNOWN' || code === 'ERR_SYNOD_SESSION_EXPIRED') this.#isOver = true;
       throw error;
     }
@@ -183,8 +190,8 @@ function parseToken(token: string): SessionAddress {
 }
 
 /**
- * Finds the session's newest stored reply, and returns the run (the count of opens and resumes) and the last applied
- * command number that its id encodes.
+ * Finds where a session left off, by reading the newest reply that the kv machine has stored for it. Returns `run`,
+ * which counts how often the session was opened or resumed, and the number of the last applied command.
  */
 async function lastOf(calls: KvCalls, { key, nonce }: SessionAddress, options: ProposeOptions): Promise<SessionRun> {
   const range = { from: nameOf(idOf(nonce, 0, 0)), to: nameOf(idOf(nonce, RUN_MAX, NUMBER_MAX)) };
@@ -219,8 +226,9 @@ async function begin(
 }
 
 /**
- * Tries to store a signature (a fencing record) under the command id `id`. Resolves with the reply to the first command
- * that used this id, which may be another command than this one.
+ * Proposes a command that stores a signature (a record that fences earlier handles of the session) under the
+ * idempotency id `id`. If another command has already used that id, no signature is stored, and the promise resolves
+ * with that other command's reply.
  */
 function sign(
   calls: KvCalls,
@@ -234,7 +242,10 @@ function sign(
   return calls.proposeUpgraded(key, encodeOnce(id, KEPT_MS, command), options);
 }
 
-/** Returns the signer's id if `reply` is the reply to a signing command. */
+/**
+ * If `reply` comes from a command that stored a signature (a session's fencing record), returns the id of the session
+ * handle that wrote it. Otherwise returns undefined.
+ */
 function signatureIn(reply: Uint8Array): Buffer | undefined {
   const signature = Buffer.from(reply.subarray(SIGNATURE_AT));
   const isSigned = reply.length === SIGNED_REPLY_BYTES && signature.subarray(0, SIGNED.length).equals(SIGNED);

@@ -18,8 +18,8 @@ export interface MachineSession<Command = Uint8Array, Reply = Uint8Array> {
   /** The token with which any process can resume the session. */
   readonly token: string;
   /**
-   * The last applied number when this handle was opened; 0 for a new session. A request with the next number may still
-   * be in transit.
+   * The number of the last command that had been applied when this handle was opened; 0 for a new session. A command
+   * with the next number, sent through an earlier handle, may still be in transit.
    */
   readonly lastApplied: number;
   /**

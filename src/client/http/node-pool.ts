@@ -12,11 +12,17 @@ import { SynodError } from '../../base/errors.ts';
 /** The health record of one address. */
 export interface PoolNode {
   readonly url: URL;
-  /** The node with the lowest value is preferred. A failure gives a node the highest value. */
+  /**
+   * The node's rank; requests go first to the node with the lowest value. When a node fails, it gets a higher value
+   * than all others.
+   */
   failure: number;
 }
 
-/** The part of an AbortSignal that an attempt needs. Creating a real one would cost more than sending the request. */
+/**
+ * The subset of AbortSignal that is needed to cancel one attempt of a request. Creating a real AbortSignal would cost
+ * more than sending the request.
+ */
 export interface Cancellation {
   readonly aborted: boolean;
   addEventListener(type: 'abort', listener: () => void): void;
@@ -41,9 +47,12 @@ class Attempt implements Cancellation {
   }
 }
 
-/** A node cannot be reached with these TLS settings. Other nodes are tried, but waiting does not help. */
+/**
+ * The TLS handshake with a node failed because of the TLS settings. The client tries the other nodes, but does not back
+ * off and retry if all of them fail this way, because waiting would not help.
+ */
 export class HandshakeError extends SynodError {
-  /** `instanceof` cannot tell subclasses of SynodError apart. */
+  /** Marks instances of this class, because `instanceof` cannot tell subclasses of SynodError apart. */
   readonly isHandshake = true;
 
   constructor(message: string) {
@@ -54,11 +63,17 @@ export class HandshakeError extends SynodError {
 export interface PoolRequest<T> {
   /** Makes one attempt. Rejects with `ERR_SYNOD_OUTCOME_UNKNOWN` if a write may have taken effect. */
   send(node: PoolNode, signal: Cancellation, remainingMs: number): Promise<T>;
-  /** A `write` may be sent again only after a definite rejection. An `idempotent` write may be sent at any time. */
+  /**
+   * Decides when the request may be retried. A `write` is sent again only after a node has definitely rejected it. A
+   * `read` or an `idempotent` write may be sent again at any time.
+   */
   kind: 'read' | 'idempotent' | 'write';
   timeoutMs: number;
   signal?: AbortSignal | undefined;
-  /** How long a healthy node may hold the request before it answers, in milliseconds. */
+  /**
+   * For long polls and other slow requests: how many milliseconds a healthy node may take to answer. This time is added
+   * to the delay after which a node counts as stalled.
+   */
   holdMs?: number | undefined;
   /** Try each node at most once instead of retrying until the deadline. */
   isSinglePass?: boolean | undefined;
@@ -99,7 +114,10 @@ export class NodePool {
     return Math.max(STALL_MS, Math.ceil(STALL_LATENCIES * this.#latencyMs));
   }
 
-  /** The healthiest node outside `excluded`. Ties go to the order of the URLs. */
+  /**
+   * Returns the best-ranked node for which `excluded` returns false. Among nodes of equal rank, the first in the list
+   * of URLs wins.
+   */
   best(excluded: (node: PoolNode) => boolean): PoolNode | undefined {
     let best: PoolNode | undefined;
     for (const node of this.nodes)
@@ -156,7 +174,7 @@ class PoolCall<T> {
   readonly #request: PoolRequest<T>;
   readonly #outcome: Outcome<T>;
   readonly #deadline: number;
-  /** The open attempts, oldest first. */
+  /** The attempts that are still awaiting a response, by node, oldest first. */
   readonly #attempts = new Map<PoolNode, Attempt>();
   /** The nodes that have failed since the last backoff pause. */
   readonly #failed = new Set<PoolNode>();
@@ -202,8 +220,8 @@ class PoolCall<T> {
 
   readonly #onDeadline = (): void => {
     const message = `No answer from ${this.#waitingFor()} within ${this.#request.timeoutMs} ms. Check the cluster's status.`;
-    // Demote the node that has been silent longest. Otherwise calls whose timeout is shorter than `stallMs` would keep
-    // choosing that node.
+    // Lower the rank of the node that has left this request unanswered for longest. Otherwise, calls that time out
+    // before a node counts as stalled (`stallMs`) would keep choosing that node.
     const [oldest] = this.#attempts.keys();
     if (oldest !== undefined) this.#pool.demote(oldest);
     // If one node was unreachable but another accepted the request and never answered, report a timeout instead of the
@@ -272,7 +290,8 @@ class PoolCall<T> {
     if (this.#isSettled) return;
     this.#attempts.delete(node);
     if (error.code === 'ERR_SYNOD_REPLY_EVICTED') {
-      // This error proves that the write was applied, so it overrides an unknown outcome of any earlier attempt.
+      // ERR_SYNOD_REPLY_EVICTED proves that the write was applied, so report it even if an earlier attempt ended with
+      // an unknown outcome.
       this.#settle();
       this.#outcome.reject(error);
       return;
@@ -288,7 +307,8 @@ class PoolCall<T> {
       this.end(error);
       return;
     }
-    // Keep an error from a running node in preference to "unreachable", because it tells the caller more.
+    // When choosing the error to report, prefer one from a running node over ERR_SYNOD_UNREACHABLE, because it tells
+    // the caller more.
     const isUnreachable = (one: SynodError): boolean => one.code === 'ERR_SYNOD_UNREACHABLE';
     if (this.#lastError === undefined || isUnreachable(this.#lastError) || !isUnreachable(error))
       this.#lastError = error;

@@ -1,10 +1,10 @@
-/** The TLS settings of a client, and the errors that name the setting at fault. */
+/** Loads a client's TLS settings, and turns TLS failures into errors that name the setting to fix. */
 import { readFileSync } from 'node:fs';
 import { checkServerIdentity, createSecureContext, type PeerCertificate } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
 import { HandshakeError } from './node-pool.ts';
 
-/** Each value is the path of a PEM file, or its content. */
+/** A client's TLS settings. Each value is either the path of a PEM file or the PEM content itself. */
 export interface ClientTls {
   /** The authority that signed the nodes' certificates. Default: the authorities that Node.js trusts. */
   ca?: string | Uint8Array | undefined;
@@ -14,7 +14,10 @@ export interface ClientTls {
   key?: string | Uint8Array | undefined;
 }
 
-/** Returns the options of an HTTPS agent. No error contains a value that could be a private key. */
+/**
+ * Loads and validates the TLS settings, and returns them as options for an HTTPS agent. Error messages never include a
+ * value that could be a private key.
+ */
 export function readTls(tls: ClientTls): object {
   if ((tls.cert === undefined) !== (tls.key === undefined))
     throw new SynodError('ERR_SYNOD_CONFIG', 'tls.cert and tls.key (--tls-cert, --tls-key) must be given together.');
@@ -28,7 +31,10 @@ export function readTls(tls: ClientTls): object {
   return tls.ca === undefined ? options : { ...options, checkServerIdentity: checkNodeName };
 }
 
-/** A node's certificate names the node, not its address. A client that trusts the cluster's CA accepts any node. */
+/**
+ * Verifies the server's identity. A Synod node's certificate carries a name such as `synod-node-1` instead of its
+ * address, so any such name is accepted. Other certificates must match the host name as usual.
+ */
 function checkNodeName(host: string, certificate: PeerCertificate): Error | undefined {
   const isNode = /(^|, )DNS:synod-node-\d+(\.|,|$)/i.test(certificate.subjectaltname ?? '');
   return isNode ? undefined : checkServerIdentity(host, certificate);

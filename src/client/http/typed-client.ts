@@ -8,7 +8,7 @@ import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../
 import { SynodError } from '../../base/errors.ts';
 import type { MachineSession } from './machine-session.ts';
 
-/** The part of a `defineMachine` result from which the types are inferred. */
+/** The part of a `defineMachine` result from which TypeScript infers the command, query and reply types. */
 export interface ClientMachine<Command, Query, Reply> {
   readonly definition: {
     apply(state: never, command: Command, context: never): Reply;
@@ -20,7 +20,10 @@ interface ByteClient extends PromiseCalls {
   machineSession(options?: SessionOptions): Promise<MachineSession>;
 }
 
-/** Returns the protocol of the machine that `/status` describes, or undefined if it takes bytes. */
+/**
+ * Returns the encoders and the reply decoder for the machine that a node's `/status` response describes. Returns
+ * undefined if that machine takes raw bytes.
+ */
 export function protocolOfStatus(status: Uint8Array): TypedProtocol | undefined {
   const { machine } = JSON.parse(new TextDecoder().decode(status)) as { machine?: MachineStatus };
   if (machine === undefined || machine.kind === 'raw') return undefined;
@@ -67,7 +70,8 @@ export function typedClient(client: ByteClient, machine: { definition: object })
       };
     },
   };
-  // Methods are bound to the client, because a proxy has no access to its private fields.
+  // Bind each method to the real client, because a method that is called on the Proxy cannot access the client's
+  // private fields.
   return new Proxy(client, {
     get(target, name) {
       if (Object.hasOwn(calls, name)) return calls[name];

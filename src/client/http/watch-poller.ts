@@ -7,7 +7,10 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 
-/** Long-polls with `shard:revision` pairs. Resolves with newer revisions by shard, or with none after a while. */
+/**
+ * Sends one long poll. `after` lists `shard:revision` pairs. Resolves with the new revision of each listed shard that
+ * has advanced, or with an empty object if the poll times out.
+ */
 export type PollRevisions = (after: string, signal: AbortSignal) => Promise<Record<string, number>>;
 
 interface Waiting {
@@ -32,12 +35,12 @@ export class WatchPoller {
     this.#poll = poll;
   }
 
-  /** Resolves once the shard may have changes after this revision, or `signal` is aborted. */
+  /** Resolves once the shard may have changes after the revision `after`, or when `signal` is aborted. */
   wait(shard: number, after: number, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return Promise.resolve();
     if ((this.#revisions.get(shard) ?? 0) > after) {
-      // Use a cached revision only once. It may come from a cluster that has since been recreated with lower revisions,
-      // and would then wake the caller forever.
+      // Delete the cached revision once it has woken a caller. If the cluster has since been recreated with lower
+      // revisions, the stale value would otherwise make every later `wait` return immediately.
       this.#revisions.delete(shard);
       return Promise.resolve();
     }
@@ -60,7 +63,10 @@ export class WatchPoller {
   }
 
   async #listen(): Promise<void> {
-    /** The shards that just changed stay in the next poll, because their watches will soon wait again. */
+    /**
+     * The shards that the last poll reported as changed. The next poll includes them even if no watch is waiting on
+     * them, because their watches will soon wait again.
+     */
     let moved: number[] = [];
     while (this.#waiting.size > 0) {
       const request = new AbortController();

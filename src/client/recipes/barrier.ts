@@ -1,4 +1,7 @@
-/** A barrier opens when `parties` processes wait at the same time. It opens once, so each round needs its own name. */
+/**
+ * A distributed barrier, which opens when `parties` processes are waiting on it at the same time. A barrier does not
+ * close again for reuse, so each round of synchronization needs a barrier with a new name.
+ */
 import { checkInteger, checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { HoldOptions, Lock } from '../store/types.ts';

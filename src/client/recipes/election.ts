@@ -7,7 +7,10 @@ import { type RecipeStore, recipeStore } from './namespace.ts';
 import { enter, type QueueTicket } from './wait-queue.ts';
 
 export interface Election {
-  /** Waits until this process leads. `value`, such as an address, is published to the others. */
+  /**
+   * Waits until this process is the leader. The other processes can then read `value`, for example this process's
+   * address.
+   */
   campaign(value?: string, options?: { signal?: AbortSignal; timeout?: number }): Promise<Lock>;
   /** Reads the current leader. Resolves with undefined if there is none. */
   leader(options?: ReadOptions): Promise<Leader | undefined>;
@@ -60,7 +63,8 @@ async function* leaders(
   line: RecipeStore<QueueTicket>,
   { signal }: { signal?: AbortSignal },
 ): AsyncGenerator<Leader | undefined> {
-  // After the initial listing is sorted, the map stays in token order, because each new ticket has the highest token.
+  // The candidates by key. After the initial listing has been sorted, the map stays ordered by fencing token, because
+  // each new candidate has a higher token than all earlier ones.
   let all = new Map<string, Leader>();
   let reported: number | undefined;
   let isListed = false;

@@ -49,8 +49,8 @@ export class JobClaims {
   readonly #line: RecipeStore<unknown>;
   readonly #ttlMs: number;
   /**
-   * The watch filter for the queue's `later/`, `taken/` and `wait/` keys. It leaves out the `job/` keys, which hold the
-   * payloads.
+   * A watch filter for the keys that record the state of the queue's jobs (`later/`, `taken/` and `wait/`). It leaves
+   * out the `job/` keys, which hold the payloads.
    */
   readonly #filter: Filter;
 
@@ -108,7 +108,8 @@ export class JobClaims {
   }
 
   /**
-   * Returns the places (the key suffixes that identify jobs) from `first` to `last` whose jobs are claimed or delayed.
+   * Returns the jobs between `first` and `last` that are claimed or delayed. Each job is identified by its "place", the
+   * suffix that all its keys share.
    */
   async #busyPlaces(first: string | undefined, last: string | undefined): Promise<Set<string>> {
     if (first === undefined) return new Set();
@@ -139,7 +140,7 @@ export class JobClaims {
     return { place, id, attempt, payload: results[2].value, isParked: false, hold };
   }
 
-  /** Resolves when a job may have become free after a revision, or when `signal` is aborted. */
+  /** Resolves when a change after `revision` may have made a job available to claim, or when `signal` is aborted. */
   async waitForJob(revision: number, signal: AbortSignal): Promise<void> {
     for (let after = revision; !signal.aborted; ) {
       const page = await this.#nextChanges(after, signal);
@@ -169,7 +170,10 @@ export class JobClaims {
     });
   }
 
-  /** True if the changes add or release a job and do not remove it again. */
+  /**
+   * True if the changes leave at least one job newly available to claim: the job was added, or its claim or delay
+   * ended, and no later change in the list claimed or removed it.
+   */
   #freesJob({ changes }: HistoryAnswer): boolean {
     const free = new Set<string>();
     for (const change of changes) {

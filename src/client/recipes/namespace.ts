@@ -54,7 +54,10 @@ export function aborted(signal: AbortSignal): SynodError {
   return new SynodError('ERR_SYNOD_ABORTED', 'Aborted while waiting. Nothing is held.', { cause: signal.reason });
 }
 
-/** Runs `wait` with a signal that is also aborted after `timeout`, and then rejects with ERR_SYNOD_TIMEOUT. */
+/**
+ * Runs `wait` with an abort signal that fires when the caller's `signal` does or when `timeout` passes. If the timeout
+ * ends the wait, the promise rejects with ERR_SYNOD_TIMEOUT.
+ */
 export async function withDeadline<Result>(
   { timeout, signal }: Partial<HoldOptions>,
   wait: (signal: AbortSignal | undefined) => Promise<Result>,
@@ -72,7 +75,7 @@ export async function withDeadline<Result>(
   }
 }
 
-/** The latest revision of the recipe's shard. */
+/** Returns the latest revision of the shard that stores the keys of this lock, queue or other recipe. */
 export async function currentRevision({ calls, name }: Pick<RecipeStore<unknown>, 'calls' | 'name'>): Promise<number> {
   return (await calls.history(name, Number.MAX_SAFE_INTEGER, 0)).revision;
 }

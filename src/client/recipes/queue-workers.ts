@@ -1,6 +1,6 @@
 /**
- * The workers of a queue in one process. One loop claims as many jobs as there are free slots. Each claim is renewed
- * while its work runs, and a conditional command then records the outcome.
+ * Runs a queue's jobs in one process. A single loop claims jobs until the concurrency limit is reached. Each claim is
+ * renewed while its job runs. Afterwards, a command records the job's outcome, provided that the claim is still held.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { json } from '../../api/codecs.ts';
@@ -34,7 +34,10 @@ interface Settings<Job> {
 /** The delay before a job is retried after its first failure. It doubles with each further failure. */
 const BACKOFF_MS = 500;
 const BACKOFF_MS_MAX = 600_000;
-/** An error message is cut to this length, so that the command that stores it fits. */
+/**
+ * A failed job's error message is truncated to this length, so that the command that stores it stays within the size
+ * limit.
+ */
 const ERROR_CHARACTERS_MAX = 1000;
 const VANISHED = 'its workers vanished';
 
@@ -89,7 +92,10 @@ export class QueueWorkers<Job> {
     }
   }
 
-  /** Claims jobs for the free slots, and returns when it is worth claiming again. */
+  /**
+   * Claims and starts jobs up to the concurrency limit. It then waits until another claim could succeed: for a new job
+   * if the queue is empty, or for a running job to finish if the limit is reached.
+   */
   async #fillSlots(): Promise<void> {
     const { claims, emptyAt } = await this.#claim();
     this.#freeSlots -= claims.length;
@@ -102,13 +108,14 @@ export class QueueWorkers<Job> {
     await new Promise<void>((resolve) => {
       this.#onFreeSlot = resolve;
     });
-    // Wait for the next event loop iteration, so that one claim command can replace all jobs that finish in this one.
+    // Wait for the next event loop iteration, so that a single claim command can fetch replacements for all jobs that
+    // finish in the current iteration.
     if (this.#running.size > 1) await nextTurn();
   }
 
   /**
-   * Claims jobs for the free slots, and retries transient errors. If the reply to a claim is lost, the claimed jobs
-   * return to the queue when the claim expires.
+   * Claims as many jobs as the concurrency limit still allows, and retries transient errors. If the reply to a claim is
+   * lost, the claimed jobs return to the queue when the claim expires.
    */
   async #claim(): Promise<Claims> {
     try {
@@ -130,7 +137,10 @@ export class QueueWorkers<Job> {
     await ended;
   }
 
-  /** Runs the work. Returns the error message if it failed. */
+  /**
+   * Runs the application's work function on one job. Returns the error message if the job failed, and undefined if it
+   * succeeded.
+   */
   async #attempt({ id, attempt, hold, payload }: Claim): Promise<string | undefined> {
     if (attempt > this.#settings.attemptsMax) return VANISHED;
     try {
@@ -165,7 +175,8 @@ export class QueueWorkers<Job> {
         () => hold.isOver || performance.now() > giveUpAt,
       );
     } catch {
-      // The outcome is unknown: the job is either done, or runs again when its claim expires.
+      // Ignore the failure to record the job's outcome. Either the command was applied after all, or the job runs again
+      // when its claim expires.
     }
     // Stop renewing the claim without releasing it. A release deletes the held key, which may be the job's only queue
     // entry, so the job would be lost.

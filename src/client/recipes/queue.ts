@@ -41,7 +41,8 @@ export interface QueueOptions<Job> {
 export interface Queue<Job> {
   /**
    * Adds a job, and resolves with its id once it is durable.
-   * @param options A known `id` is not added again, so retrying is safe. `delayMs` postpones the start.
+   * @param options If the queue already knows the `id`, the job is not added again, so retrying is safe. `delayMs`
+   * postpones the job's start.
    */
   add(job: Job, options?: GuardOptions & { id?: string; delayMs?: number }): Promise<string>;
   /**
@@ -69,8 +70,8 @@ const IDS_KEPT_MS = 86_400_000;
 const TIME_DIGITS = 14;
 
 /**
- * The first character of a job's place (its key suffix) if the place is derived from a revision. It sorts after the
- * digits that begin the older, clock-based places, so those jobs run first.
+ * The first character of a job's key suffix if that suffix is derived from the shard's revision. Suffixes in the older
+ * format begin with a timestamp. This letter sorts after all digits, so jobs in the older format run first.
  */
 const LOG_ORDER = 'r';
 const PLACE_TEMPLATE = json.encode(LOG_ORDER + '0'.repeat(SEQUENCE_BYTES));
@@ -123,13 +124,17 @@ async function countMarked(
 ): Promise<number> {
   const [{ from, to }] = handle.keys.ranges('wait/');
   const range = { from: parkedKey(tag, from), to: parkedKey(tag, to), flags: RANGE_COUNT };
-  // A new claim may replace a job's marker key with a parked key between the two counts. Counting the parked keys first
-  // ensures that such a job is not counted twice.
+  // A claimed job is recorded either by a marker key (old format) or by moving its `wait/` key to a reserved range (new
+  // format). A job may change from the old format to the new between the two counts, so count the reserved range first
+  // to avoid counting it twice.
   const { count } = await calls.range(name, range);
   return count + (await store.count(kind));
 }
 
-/** Defers decoding, so that a payload that cannot be decoded affects only its own job. */
+/**
+ * Wraps a codec so that `decode` returns a function that decodes the payload when called. An undecodable payload then
+ * affects only its own job.
+ */
 function unread<Job>(codec: Codec<Job>): Codec<unknown> {
   return { encode: (job) => codec.encode(job as Job), decode: (value) => () => codec.decode(value) };
 }

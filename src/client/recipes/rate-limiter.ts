@@ -41,7 +41,8 @@ export function rateLimiter(host: Host, name: string, options: { limit: number; 
   return {
     async take(given, count = 1, calling) {
       checkOptions('rateLimiter.take', calling);
-      // Any other value would be converted to a string that many callers share, such as '[object Object]'.
+      // Reject keys of other types. They would be converted to a string such as '[object Object]', so unrelated callers
+      // would share one token bucket.
       if (!['string', 'number', 'bigint'].includes(typeof given))
         throw new SynodError('ERR_SYNOD_KEY', `Invalid key: expected a string or a number, got ${show(given)}.`);
       const key = `${given}`;
@@ -51,8 +52,8 @@ export function rateLimiter(host: Host, name: string, options: { limit: number; 
       const operations = [item.take(keys.encode(key), costUs, holdsUs)];
       const { results } = await calls.atomic(keys.route(key), { operations }, calling);
       let usedUs = Number(new TextDecoder().decode(results[0]?.value));
-      // The stored usage exceeds the bucket's capacity, which happens only if a limiter with a longer `perMs` wrote it.
-      // Reset the bucket to empty, so that it refills at the new rate.
+      // The stored usage exceeds the token bucket's capacity, which happens only if a limiter with a longer `perMs`
+      // wrote it. Reset the bucket to zero available tokens, so that it refills at the new rate.
       if (usedUs - costUs > holdsUs) {
         const empty = [item.delete(keys.encode(key)), item.take(keys.encode(key), holdsUs, holdsUs)];
         await calls.atomic(keys.route(key), { operations: empty }, withoutId(calling));

@@ -26,11 +26,13 @@ export interface ScheduleOptions {
 }
 
 export interface ScheduledRun {
-  /** The start of the period. It is the same if the run is repeated. */
+  /**
+   * The start time of the period for which the job is running. It stays the same if the job is retried in that period.
+   */
   readonly period: Date;
-  /** A fencing token: it is higher for each run. */
+  /** A fencing token, which is higher for each execution of the job. */
   readonly token: number;
-  /** Aborted when the lock is lost and another process may start the run. */
+  /** Aborted when this process loses the schedule's lock, so that another process may start the same job. */
   readonly signal: AbortSignal;
 }
 

@@ -36,14 +36,17 @@ interface Waiter {
 
 type Line = RecipeStore<QueueTicket>;
 
-/** One handle's copy of a wait queue. It exists while the handle has waiters in that queue. */
+/**
+ * A local copy of the wait queue of one lock or election, kept current by a watch. All waiters that use the same
+ * cluster, node or client object share the copy, and it is dropped when the last of them leaves.
+ */
 class TicketMirror {
   static readonly #all = new WeakMap<KvCalls, Map<string, TicketMirror>>();
   readonly #line: Line;
   readonly #forget: () => void;
   readonly #stop = new AbortController();
   readonly #waiters = new Map<string, Waiter>();
-  /** The mode of each ticket by its key, in revision order. */
+  /** Maps the key of each ticket (an entry in the wait queue) to its lock mode, in order of arrival. */
   #tickets = new Map<string, QueueTicket['mode']>();
 
   private constructor(line: Line, forget: () => void) {
@@ -64,8 +67,8 @@ class TicketMirror {
   }
 
   /**
-   * Resolves with true once no earlier ticket blocks the ticket `key`, or with false if one of `signals` is aborted
-   * first.
+   * Resolves with true once no earlier entry in the wait queue blocks the entry with this `key`. Resolves with false if
+   * one of `signals` is aborted first.
    */
   async wait(key: string, signals: readonly AbortSignal[]): Promise<boolean> {
     const leave = (): void => this.#waiters.get(key)?.resolve(false);
@@ -115,9 +118,9 @@ class TicketMirror {
   }
 
   /**
-   * Loads the tickets up to the shard's current revision, and returns that revision. Later tickets are ignored, because
-   * the watch delivers them in order. A listing of several pages could include a later ticket but miss the ticket
-   * before it.
+   * Loads the wait queue's entries (tickets) up to the shard's current revision, and returns that revision. Newer
+   * tickets are left for the watch to deliver in order, because a listing of several pages could include a new ticket
+   * but miss the one written just before it.
    */
   async #load(): Promise<number> {
     const after = await currentRevision(this.#line);
@@ -138,8 +141,8 @@ export function enter(line: Line, ticket: QueueTicket, options: LineOptions): Pr
     for (;;) {
       if (signal?.aborted) throw aborted(signal);
       const isCurrent = await line.calls.isCurrentWithin(line.name, signal && { signal });
-      // A shard at an older kv version cannot check for blocking tickets and write a ticket in one command. Check
-      // first, so that an `ifAvailable` attempt that is certain to fail writes no ticket.
+      // A shard at an older kv version cannot check for conflicting lock requests and join the wait queue in one
+      // command. Check separately first, so that an `ifAvailable` attempt that is certain to fail writes nothing.
       if (options.ifAvailable && !isCurrent && (await isBlocked(line, ticket, Number.POSITIVE_INFINITY, signal)))
         return undefined;
       const key = crypto.randomUUID();
@@ -155,7 +158,8 @@ export function enter(line: Line, ticket: QueueTicket, options: LineOptions): Pr
       } finally {
         if (!isGranted) await hold.release();
       }
-      // A waiter whose ticket expired, for example during a long pause, joins again at the end.
+      // If this waiter's entry in the wait queue has expired, for example during a long process pause, join the queue
+      // again at its end.
       if (hold.signal.aborted) continue;
       if (isGranted) return hold;
       if (options.ifAvailable) return undefined;
@@ -163,7 +167,10 @@ export function enter(line: Line, ticket: QueueTicket, options: LineOptions): Pr
   });
 }
 
-/** True if the queue has a ticket with a revision below `token` that conflicts with a ticket of the given mode. */
+/**
+ * True if the wait queue holds a lock request that is older than the revision `token` and conflicts with a request of
+ * the given mode.
+ */
 async function isBlocked(line: Line, { mode }: QueueTicket, token: number, signal?: AbortSignal): Promise<boolean> {
   const isAnyEnough = mode === 'exclusive' && token === Number.POSITIVE_INFINITY;
   const options = { ...(isAnyEnough ? { limit: 1 } : {}), ...(signal === undefined ? {} : { signal }) };
@@ -173,9 +180,9 @@ async function isBlocked(line: Line, { mode }: QueueTicket, token: number, signa
 }
 
 /**
- * Returns a transaction check that passes if no existing ticket conflicts with the given mode. For a shared lock, all
- * tickets must be shared. For an exclusive lock, all tickets must have an empty value, which is true only if there are
- * no tickets.
+ * Returns a transaction check that passes if no entry in the wait queue conflicts with the given lock mode. For a
+ * shared lock, it checks that all entries are shared. For an exclusive lock, it checks that all entries have an empty
+ * value; no real entry does, so this passes only if the queue is empty.
  */
 function isFreeFor({ handle }: Line, { mode }: QueueTicket): Item {
   return item.uniform(handle.keys.encode(''), mode === 'shared' ? json.encode({ mode }) : new Uint8Array());

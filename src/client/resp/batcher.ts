@@ -1,6 +1,7 @@
 /**
- * Groups the calls of one event loop iteration by shard and mode. A batch is one request with one deadline, so calls
- * share a batch only if they have the same timeout and signal.
+ * Groups the calls of one event loop iteration into batches, by shard and by mode (write, or a read's consistency
+ * level). A batch is one request with one deadline, so calls share a batch only if they have the same timeout and
+ * signal.
  */
 import type { Receiver } from '../../api/calls.ts';
 import { RUN_MODES, RUN_RECORDS_MAX, type RunMode } from '../../api/resp-runs.ts';
@@ -31,7 +32,7 @@ export class Batch implements Limits {
   readonly timeoutMs: number;
   readonly deadline: number;
   readonly signal: AbortSignal | undefined;
-  /** The routing key of each call, which is needed again if the shard count has changed. */
+  /** The routing key of each call. It is kept so that the call can be routed again if the shard count changes. */
   readonly keys: string[] = [];
   readonly payloads: Uint8Array[] = [];
   readonly receivers: Receiver<unknown>[] = [];

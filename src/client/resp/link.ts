@@ -1,4 +1,7 @@
-/** One upgraded connection to a node. It matches pushes to requests by their tags; see api/resp-runs.ts. */
+/**
+ * One connection to a node that was upgraded from HTTP to the pipelined RESP protocol. Responses arrive as push
+ * messages in any order, and are matched to requests by a numeric tag; see api/resp-runs.ts.
+ */
 import type { Socket } from 'node:net';
 import {
   encodeHello,
@@ -20,8 +23,8 @@ import type { Cancellation } from '../http/node-pool.ts';
  */
 const PING_MS = 500;
 /**
- * When a request is aborted or fails, the connection is closed if it has had a response outstanding for this long
- * without receiving any data.
+ * How long a node may send nothing, while a response is outstanding, before its connection counts as dead. The
+ * connection is checked against this limit, and closed, whenever a request is aborted or fails.
  */
 const SILENCE_MS_MAX = 5000;
 
@@ -41,8 +44,8 @@ export class RespLink {
   #watches = 0;
   #pinger: NodeJS.Timeout | undefined;
   /**
-   * The send time of the first request since data last arrived from the node. Undefined if no request has been sent
-   * since then.
+   * The time since which the node has owed a response without sending any data. It is set when a request is sent, and
+   * reset to undefined whenever data arrives.
    */
   #silentSince: number | undefined;
 
@@ -50,8 +53,8 @@ export class RespLink {
     this.#socket = socket;
     this.#origin = origin;
     const reader = new PushReader((kind, tag, body) => this.#onPush(kind, tag, body));
-    // Unref the socket so that an idle client does not keep the process alive. Pending calls do so through their
-    // timers.
+    // Unref the socket so that an idle client does not keep the process alive. While calls are pending, their timeout
+    // timers keep the process alive.
     socket.unref().setNoDelay(true).setTimeout(0);
     socket.on('data', (chunk: Buffer) => {
       this.#silentSince = undefined;
@@ -144,7 +147,8 @@ export class RespLink {
   }
 
   #onPush(kind: PushKind, tag: number, body: Buffer): void {
-    // Tag 0 announces a shutdown or a revoked token. The node then closes the connection.
+    // A push message with tag 0 answers no request. It announces that the node is shutting down or that the client's
+    // access token was revoked, and the node then closes the connection.
     if (tag === 0) this.isUsable = false;
     else if (kind === 'error') this.#pending.get(tag)?.reject(asNodeFailure(readError(body)));
     else this.#pending.get(tag)?.resolve(body);

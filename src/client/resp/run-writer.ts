@@ -40,16 +40,16 @@ export class RunWriter {
   readonly #target: Target;
   readonly #client = randomBytes(16);
   /**
-   * The deduplication slots that no batch is using. They are reused before new slots are allocated, so the shard keeps
-   * only as many records as the client has had concurrent batches.
+   * The unused deduplication slots. Each batch in flight occupies one such slot, for which the shard keeps one record.
+   * Reusing slots before allocating new ones limits the records to the client's peak number of concurrent batches.
    */
   readonly #freeSlots: number[] = [];
   #usedSlots = 0;
   readonly #waiters = new Set<(slot: number) => void>();
   #number = 0;
   /**
-   * The shard's log time minus `performance.now()`. Undefined until the shard is known to support deduplicated batches
-   * (runs).
+   * The offset to add to `performance.now()` to estimate the shard's replicated clock (log time). Undefined until the
+   * shard is known to support deduplicated batches.
    */
   #clockOffset: number | undefined;
   #probe: Promise<void> | undefined;
@@ -65,7 +65,8 @@ export class RunWriter {
    * having applied nothing, if the shard's kv version does not support such batches.
    */
   async write(commands: readonly Uint8Array[], limits: Limits): Promise<Result[] | undefined> {
-    // A write waits only for the first probe of the shard's version. Later probes run in the background.
+    // A write waits only until the shard's kv version has been queried once. Later queries of the version run in the
+    // background.
     while (this.#probeAt === 0) await this.#awaitFirstProbe(limits);
     if (this.#clockOffset === undefined && performance.now() >= this.#probeAt)
       this.#startProbe({ deadline: performance.now() + PROBE_MS, signal: undefined }).catch(() => {});

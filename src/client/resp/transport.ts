@@ -1,6 +1,7 @@
 /**
- * Carries payloads to a shard over the best protocol that each node offers: the pipelined one after an HTTP Upgrade,
- * or plain HTTP for older nodes and for proxies that drop the Upgrade. It also learns the routing.
+ * Sends commands and queries to a shard over the best protocol that each node offers. That is the pipelined RESP
+ * protocol after an HTTP Upgrade, or plain HTTP for older nodes and for proxies that drop the Upgrade header. The
+ * handshake also tells the client how keys map to shards.
  */
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -39,9 +40,15 @@ interface Route {
 export type Result = Uint8Array | SynodError;
 
 const CONNECT_MS = 10_000;
-/** A node that refused the Upgrade is asked again after this time, because it may have been updated. */
+/**
+ * How long the client uses plain HTTP with a node that declined the protocol upgrade. It then requests the upgrade
+ * again, because the node may have been updated.
+ */
 const HTTP_ROUTE_MS = 30_000;
-/** If the Upgrade is not answered in this time, a plain request is tried as well. */
+/**
+ * If a node does not answer the HTTP Upgrade request within this time, the client also sends a request without the
+ * Upgrade header.
+ */
 const UPGRADE_MS = 1000;
 const LEADER_CHECK_MS = 10_000;
 const WATCH_RETRY_MS = 50;
@@ -52,7 +59,10 @@ export const remaining = ({ deadline, signal }: Limits) => ({
 });
 
 export class Transport {
-  /** The routing that a node last reported. A change replaces the object. */
+  /**
+   * The key-to-shard mapping that a node last reported. The object is replaced, never modified, when the mapping
+   * changes.
+   */
   routing: Routing | undefined;
   protocol: 'resp' | 'http' | undefined;
   readonly #http: HttpClient;
@@ -64,7 +74,7 @@ export class Transport {
     this.#http = http;
   }
 
-  /** Resolves once the preferred node has completed a handshake. */
+  /** Resolves with a connection to the best-ranked reachable node, once its handshake is complete. */
   connect(limits: Limits): Promise<Route> {
     return this.#http.pool.run({ kind: 'read', ...remaining(limits), send: async (node) => this.#route(node) });
   }
@@ -123,8 +133,8 @@ export class Transport {
       if (route.link === undefined) return false;
       await route.link.watch(shard, after, signal);
     } catch {
-      // Drop the error. The caller next reads the shard's change history from another node, and that read reports the
-      // error if it persists.
+      // Ignore the failure to wait for a change notification. The caller next reads the shard's change history, from
+      // another node if there is one, and that read reports the error if it persists.
       if (signal.aborted) return true;
       if (route !== undefined) this.#http.pool.demote(route.node);
       await pause(WATCH_RETRY_MS);

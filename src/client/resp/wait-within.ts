@@ -1,4 +1,4 @@
-/** Applies the deadline and signal of one call to work that it shares with other calls. */
+/** Lets one call wait for a promise that several calls share, while still obeying its own deadline and abort signal. */
 import { SynodError } from '../../base/errors.ts';
 import type { Limits } from './transport.ts';
 

@@ -53,8 +53,8 @@ export class AtomicBuilder {
   increment(key: AnyKey, by = 1, options: { ttlMs?: number } = {}): this {
     checkOptions('atomic.increment', options);
     const name = this.#store.keys.encode(key);
-    // The kv machine validates the values to be incremented before it applies any write of the command. An earlier put
-    // or delete of the same key would invalidate that check.
+    // Reject an increment of a key that this command has already put or deleted. The kv machine checks that the key
+    // holds a number before it applies any of the command's writes, so it would check the wrong value.
     if (this.#operations.some((other) => other.read === undefined && Buffer.compare(other.item.key, name) === 0))
       throw new SynodError(
         'ERR_SYNOD_CONFIG',

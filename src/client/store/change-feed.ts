@@ -1,6 +1,6 @@
 /**
- * Reads the changes of a shard after a position in its history. Watches of one handle that are at the same position
- * share one query.
+ * Reads the changes of a shard after a position in its change history. Watches that use the same cluster, node or
+ * client object and are at the same position share one query.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { shardOf } from '../../api/routing.ts';
@@ -20,7 +20,10 @@ export interface FeedCursor {
   skip: number;
 }
 
-/** The key ranges of a watch. Watches with equal ranges have the same name and share their queries. */
+/**
+ * The key ranges that a watch covers. `name` is a string derived from the ranges, so that watches with equal ranges can
+ * be recognized and can share their queries.
+ */
 export interface Filter {
   name: string;
   ranges: readonly KeyRange[];
@@ -32,8 +35,8 @@ export function filterOf(ranges: readonly KeyRange[]): Filter {
 }
 
 /**
- * The maximum number of filtered polls per shard. Further watches share one unfiltered poll, which is cheaper than a
- * filtered poll for each.
+ * The maximum number of concurrent polls per shard that filter changes by key range. Further watches share one poll for
+ * all changes, which is cheaper than a filtered poll for each.
  */
 const FILTERS_MAX = 16;
 
@@ -74,7 +77,7 @@ export class ChangePoll {
   readonly answer: Promise<HistoryAnswer>;
   readonly #listeners = new Set<Listener>();
   readonly #forget: (poll: ChangePoll) => void;
-  /** Aborted when the last listener leaves. */
+  /** Cancels the poll's query. It is aborted when the last listener leaves the poll. */
   readonly #end = new AbortController();
 
   constructor(first: Listener, send: (poll: ChangePoll) => Promise<HistoryAnswer>, forget: (poll: ChangePoll) => void) {
@@ -116,7 +119,7 @@ export class ChangeFeeds {
   static readonly #all = new WeakMap<ByteHost, ChangeFeeds>();
   readonly #calls: KvCalls;
   readonly #polls = new Map<string, ChangePoll>();
-  /** The number of pending filtered polls by route. */
+  /** For each shard, identified by a routing key, the number of pending polls that filter changes by key range. */
   readonly #filterCounts = new Map<string, number>();
 
   private constructor(host: ByteHost) {
@@ -130,8 +133,9 @@ export class ChangeFeeds {
   }
 
   /**
-   * Polls for changes after a position. The poll is answered when there are changes, when that history is gone, or when
-   * the shard has advanced without a matching change. It is cancelled when its last listener leaves.
+   * Subscribes `listener` to a poll for the shard's changes after the position `place`. The poll completes when there
+   * are changes, when the history at that position has been discarded, or when the shard's revision has advanced
+   * without a matching change. It is cancelled when its last listener leaves.
    */
   next(route: string, place: FeedCursor, listener: Listener, filter?: Filter): ChangePoll {
     const name = `${route}\0${place.after}\0${place.skip}`;
@@ -149,7 +153,10 @@ export class ChangeFeeds {
     });
   }
 
-  /** Reads a page of changes. A node of an earlier release cannot filter, and sends the changes of all keys. */
+  /**
+   * Reads one page of the shard's changes. A node of an earlier release cannot filter changes by key, so the changes of
+   * all keys are requested from such a node.
+   */
   async #read(route: string, { after, skip }: FeedCursor, filter: Filter | undefined): Promise<HistoryAnswer> {
     // A stale read is safe, because a replica applies only chosen commands. A lagging replica returns no new changes,
     // and the query is repeated.
@@ -239,14 +246,17 @@ export function isPassing(error: unknown): boolean {
 export const BEGIN = 'begin';
 const CURSOR_PART = /^(\d{1,5}):(\d{1,16})\.(\d{1,9})$/;
 
-/** Formats the positions of a watch in all its shards, for example `0:120.0,1:33.2`. */
+/**
+ * Formats a watch's cursor string. It has one `shard:after.skip` position for each watched shard, for example
+ * `0:120.0,1:33.2`.
+ */
 export function writeCursor(positions: ReadonlyMap<number, FeedCursor>): string {
   return [...positions].map(([shard, { after, skip }]) => `${shard}:${after}.${skip}`).join(',');
 }
 
 /**
- * If a well-formed cursor names a different set of shards than `shards`, returns the highest revision in it. Otherwise
- * returns undefined.
+ * Detects a watch cursor that was made for a different set of shards than `shards`, and returns the highest revision in
+ * that cursor. Returns undefined if the shards match or the cursor is malformed.
  */
 export function foreignRevision(cursor: string, shards: readonly number[]): number | undefined {
   const parts = cursor.split(',').map((part) => CURSOR_PART.exec(part));
@@ -256,7 +266,10 @@ export function foreignRevision(cursor: string, shards: readonly number[]): numb
   return parts.reduce((highest, part) => Math.max(highest, Number(part?.[2])), 0);
 }
 
-/** Parses a cursor. Returns undefined for BEGIN, and throws if the cursor does not cover exactly these shards. */
+/**
+ * Parses a watch cursor into a position for each shard. Returns undefined for the special cursor BEGIN, which has no
+ * positions. Throws if the cursor does not cover exactly the given `shards`.
+ */
 export function readCursor(cursor: string, shards: readonly number[]): Map<number, FeedCursor> | undefined {
   if (cursor === BEGIN) return undefined;
   const positions = new Map<number, FeedCursor>();

@@ -59,7 +59,10 @@ export type CallName = keyof typeof CALL_OPTIONS;
 const CONSISTENCIES: readonly unknown[] = ['linearizable', 'lease', 'session', 'stale'];
 const FLAGS: readonly string[] = ['reverse', 'keysOnly', 'initial', 'ifAvailable'];
 
-/** What to use instead, for options that users are likely to try. */
+/**
+ * Advice that is added to the error message for unsupported options that users are likely to try. Each key is a call
+ * name followed by an option name.
+ */
 const ALTERNATIVES: Readonly<Record<string, string>> = {
   'atomic.put if': 'Use check(key, expected).',
   'atomic.delete if': 'Use check(key, expected).',
@@ -85,11 +88,15 @@ export function checkOptions(call: CallName, options: object | null | undefined)
 
 function isOptionsObject(options: object): boolean {
   if (typeof options !== 'object') return false;
-  // The `toString` check excludes arrays, promises, maps and signals, including those from another realm.
+  // Accept only ordinary objects as options. The `toString` check excludes arrays, promises, maps and abort signals,
+  // even if they were created in another JavaScript realm, such as a `vm` context.
   return options.constructor === Object || Object.prototype.toString.call(options) === '[object Object]';
 }
 
-/** Checks the options that mean the same in every call. The others are checked where they are used. */
+/**
+ * Validates the value of an option that means the same in every call, such as `timeout`. Call-specific options are
+ * validated by the code that uses them.
+ */
 function checkValue(name: string, value: unknown): void {
   if (value === null) return;
   if (name === 'timeout' && (typeof value !== 'number' || Number.isNaN(value)))
@@ -112,7 +119,7 @@ export function show(value: unknown): string {
   return inspect(value, { depth: 1, maxStringLength: 80, maxArrayLength: 8, breakLength: Number.POSITIVE_INFINITY });
 }
 
-/** The ERR_SYNOD_CONFIG for an argument or option with a wrong value. */
+/** Creates the ERR_SYNOD_CONFIG error for an argument or option that has an invalid value. */
 export function invalid(name: string, expected: string, value: unknown): SynodError {
   return new SynodError('ERR_SYNOD_CONFIG', `Invalid ${name}: expected ${expected}, got ${show(value)}.`);
 }

@@ -43,8 +43,8 @@ export function commit<Value>(
   try {
     const guard = guardOf(options ?? {});
     const named = naming(options, idsKeptMs);
-    // Identify an idempotent request without its lock check, so that a retry under a newly acquired lock counts as the
-    // same request.
+    // The shard compares `request` to recognize a retry of an idempotent write. Leave the lock check out of it, so that
+    // a retry under a newly acquired lock still counts as the same write.
     if (named?.id !== undefined) named.request = encodeAtomic(checks, operations, others);
     // Append the lock check last, so that the caller's checks keep their indexes in the reply.
     const guarded = { checks: guard === undefined ? checks : [...checks, guard.check], operations, others };
@@ -81,8 +81,9 @@ export function commit<Value>(
 }
 
 /**
- * True if the operation expires its key at a calendar date, which is encoded as a `ttl` below TTL_KEPT. Lease bindings
- * use that range too, so call this before `sendBound` adds them.
+ * True if the operation makes its key expire at a calendar date. Such a date is encoded as a `ttl` value below
+ * TTL_KEPT. A key's binding to a lease is encoded in the same range, so call this function before `sendBound` adds
+ * those bindings.
  */
 const isDated = ({ ttl = 0 }: Operation): boolean => ttl < TTL_KEPT;
 const isLeased = ({ lease }: Operation): boolean => lease !== undefined;
@@ -108,21 +109,24 @@ function sendBound<Value>(
   const register = (): void => {
     for (const lease of leasesOf([...command.operations, ...command.others])) lease.addShard(route);
   };
-  // Register the shard with each lease before sending, so that a concurrent release deletes the lease's record there.
-  // Register again after the reply, because a renewal in between may have dropped a record that did not exist yet.
+  // Tell each lease that it has a record in this shard before sending, so that a concurrent release deletes that
+  // record. This is repeated after the reply, because a renewal in between may have found no record yet and made the
+  // lease forget the shard.
   register();
   const bound = { checks: command.checks, operations: bind(command.operations), others: bind(command.others) };
   const onAnswer = (answer: AtomicAnswer): Value => {
     register();
     return finish(answer);
   };
-  // Register the shard after an error too, because the command may still take effect.
+  // Pass `register` as the failure callback too. A command that failed may still take effect, so its leases must still
+  // renew their records in this shard.
   return calls.atomic(route, bound, options, onAnswer, register);
 }
 
 /**
- * Sends a transaction and reports the new revisions of leased keys to their leases, which renew each key by revision.
- * If a write keeps the expiry of a leased key, a read is inserted before it to learn which revision the write replaces.
+ * Sends a transaction without binding keys to leases in the kv machine. A lease then renews each of its keys
+ * separately, conditional on the key's revision, so this function reports the new revisions to the leases. If a write
+ * keeps the expiry of a leased key, a read is inserted before it to learn which revision the write replaces.
  */
 function sendTracked<Value>(
   calls: KvCalls,

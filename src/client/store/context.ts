@@ -13,6 +13,9 @@ export interface StoreContext extends Coding {
   /** Adds the store's default consistency to `options`. */
   reading(options: ReadOptions | undefined): ReadOptions | undefined;
   get(key: AnyKey, options?: ReadOptions): Promise<Entry<unknown> | undefined>;
-  /** Sends one transaction, fenced by the lock in `options.held` if there is one. */
+  /**
+   * Sends one transaction. If `options.held` names a lock, the transaction is applied only while that lock is still
+   * held.
+   */
   guarded(route: string, items: Command, options: (GuardOptions & Named) | undefined): Promise<AtomicAnswer>;
 }

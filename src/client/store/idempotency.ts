@@ -10,7 +10,9 @@ import { encodeIdempotent, encodeOnce, fingerprintOf } from '../../machine/kv/pr
 import { KV_ID_REUSED, KV_REPLY_EVICTED, ONCE_ID_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { show } from './check-options.ts';
 
-/** The options of a command that takes effect once, however often it is sent with its id. */
+/**
+ * The options of an idempotent command, which takes effect only once no matter how often it is sent with the same `id`.
+ */
 export interface NamedOptions extends ProposeOptions {
   id?: string;
   idsKeptMs?: number | undefined;
@@ -22,7 +24,7 @@ export interface NamedOptions extends ProposeOptions {
 }
 
 const IDS_KEPT_MS_DEFAULT = 86_400_000;
-/** The longest time for which a shard below kv version 3 can remember an id. */
+/** The longest time for which a shard below kv version 3 can remember an idempotency id. */
 const ONCE_MS_MAX = 2 ** 31 - 1;
 
 /**
@@ -37,8 +39,8 @@ export function withId(route: string, command: Uint8Array, options: NamedOptions
 }
 
 /**
- * Returns a receiver that passes replies on to `receiver`, but turns two of them into errors: the id was used for a
- * different write, or the original result is no longer stored.
+ * Wraps `receiver` for a write with an idempotency id. Replies are passed on, except for two that become errors: the id
+ * was already used for a different write, or the result of the original write is no longer stored.
  */
 export function checkingId<Context>(id: string, receiver: Receiver<Context>): Receiver<Context> {
   return {

@@ -22,7 +22,7 @@ import { onEveryShard } from './rerouting.ts';
 import type { Lease, Lock } from './types.ts';
 
 export interface HeldKey {
-  /** Selects the key's shard. */
+  /** The routing key that selects the shard in which `key` is stored. */
   route: string;
   key: Uint8Array;
   revision: number;
@@ -74,10 +74,16 @@ export class KeepAlive implements Lease, Lock {
   #timer: NodeJS.Timeout | undefined;
   #isOver = false;
   #id: number | undefined;
-  /** The routing under which the lease's records were written. */
+  /**
+   * The key-to-shard mapping that was in effect when this lease wrote its per-shard records. It is kept to detect a
+   * change of the shard count.
+   */
   #recordRouting: Routing | undefined;
 
-  /** `since` is the value of `performance.now()` before the first key was put. */
+  /**
+   * `first` is the key that represents the lock, lease or claim. `since` is the value of `performance.now()` from just
+   * before that key was written; the time to live is measured from then.
+   */
   constructor(calls: KvCalls, name: string, first: HeldKey, ttlMs: number, since: number) {
     this.#calls = calls;
     this.name = name;
@@ -106,7 +112,7 @@ export class KeepAlive implements Lease, Lock {
     return this.#first;
   }
 
-  /** Renews this key from now on. It must have been put with the lease's time to live. */
+  /** Adds a key to those that this lease renews. The key must have been written with the lease's time to live. */
   add(key: HeldKey): void {
     this.#keys.set(nameOf(key.key), key);
     if (key === this.#first || this.#isOver) return;
@@ -181,7 +187,10 @@ export class KeepAlive implements Lease, Lock {
     }
   }
 
-  /** Renews all keys. Returns false if the first key is gone or was replaced. */
+  /**
+   * Renews all keys. Returns false if the key that represents the lock, lease or claim itself has expired or was
+   * replaced.
+   */
   async #touchAll(): Promise<boolean> {
     let isHeld = true;
     const renew = async (keys: HeldKey[]): Promise<void> => {
@@ -201,7 +210,7 @@ export class KeepAlive implements Lease, Lock {
     return isHeld;
   }
 
-  /** Splits the keys into groups that each fit one command to one shard. */
+  /** Splits the renewed keys into batches. The keys of a batch are in the same shard and fit into one command. */
   async #batches(): Promise<HeldKey[][]> {
     if (this.#keys.size === 1) return [[...this.#keys.values()]];
     const routing = await this.#calls.host.routing;
@@ -253,7 +262,7 @@ export class KeepAlive implements Lease, Lock {
     ).catch(() => {});
   }
 
-  /** Deletes those of the keys that no other writer has replaced. */
+  /** Deletes the given keys, except for any that another writer has replaced. */
   async #drop(keys: readonly HeldKey[], timeout: number): Promise<void> {
     const checks = keys.map(({ key, revision }) =>
       revision === ANY_REVISION ? item.present(key) : item.revision(key, revision),

@@ -56,7 +56,10 @@ function revisionAt(bytes: Uint8Array, offset: number): number {
 const decodeRevision: Decode<number | undefined> = (bytes, offset) =>
   bytes[offset] === KV_OK ? revisionAt(bytes, offset) : undefined;
 
-/** True if the command and, in a transaction, its one operation succeeded. */
+/**
+ * Decodes a reply as true if the command succeeded. If the command was a transaction, its single operation must have
+ * succeeded too.
+ */
 const decodeDone: Decode<boolean> = (bytes, offset, length) =>
   bytes[offset] === KV_OK && (length === KV_REPLY_BYTES || bytes[offset + KV_REPLY_BYTES] === KV_OK);
 
@@ -218,8 +221,8 @@ export class KeyCalls {
   }
 
   /**
-   * Returns the routing key. If the stored key `name` is a string, it is already the routing key, which saves
-   * concatenating the prefix again.
+   * Returns the routing key for `key`. `name` is the same key with the store's prefix added. If `name` is a string, it
+   * equals the routing key and is reused, which saves a string concatenation.
    */
   #routeOf(key: AnyKey, name: Field): string {
     return typeof name === 'string' ? name : this.#store.keys.route(key);

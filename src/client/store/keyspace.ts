@@ -24,18 +24,21 @@ export interface KeyRange {
 }
 
 export interface Keyspace {
-  /** The string that selects the key's shard. */
+  /** Returns the routing key of `key`, which is the string that is hashed to select its shard. */
   route(key: AnyKey): string;
   encode(key: AnyKey): Uint8Array;
   /**
-   * Returns the stored key as a string, which can be validated and copied directly into a command. Returns undefined if
-   * the caller must use `encode` instead.
+   * Returns the stored form of `key` (with the store's prefix) as a string, which can be validated and copied directly
+   * into a command. Returns undefined if the caller must use `encode` instead.
    */
   asText?(key: AnyKey): string | undefined;
   decode(key: Uint8Array): AnyKey;
-  /** Like `decode`, for a stored key that is already a string. Absent for byte keys. */
+  /**
+   * Converts a stored key that is given as a string to the application's key, by removing the store's prefix. Stores
+   * with byte keys lack this method.
+   */
   ofText?(key: string): string;
-  /** The ranges of stored keys that `keys` selects. */
+  /** Converts the application's selection of keys (a prefix, one key or a range) to ranges of stored keys. */
   ranges(keys: Keys<AnyKey>): KeyRange[];
   /** Returns a routing key for the shard that holds all of `keys`, or undefined if they may span several shards. */
   onlyRoute(keys: Keys<AnyKey>, routing: Routing): string | undefined;
@@ -43,9 +46,9 @@ export interface Keyspace {
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const NOTHING = new Uint8Array();
-/** Sorts after every string, because this byte does not occur in UTF-8. */
+/** A range bound that sorts after every string key, because the byte 0xff does not occur in UTF-8. */
 const AFTER_ALL_STRINGS = Uint8Array.of(0xff);
-/** The prefix of all keys of recipes. */
+/** The reserved prefix of all keys that recipes (locks, queues, elections and so on) store. */
 export const RECIPES = Uint8Array.of(0xff, ...encodeUtf8('synod'), 0);
 /**
  * The maximum length, in characters, of a routing key that is derived from a stored key. One character may take up to
@@ -57,7 +60,7 @@ const SPREAD_RECIPE = 'rate';
 export const HALF_PAIR = /\p{Surrogate}/u;
 const BOUNDS = ['from', 'to'];
 
-/** The first key after all keys with this prefix, or an empty array if there is none. */
+/** Returns the smallest key that sorts after all keys with this prefix, or an empty array if there is no such key. */
 function behind(prefix: Uint8Array): Uint8Array {
   const last = prefix.findLastIndex((byte) => byte < 0xff);
   if (last < 0) return NOTHING;
@@ -66,7 +69,10 @@ function behind(prefix: Uint8Array): Uint8Array {
   return next;
 }
 
-/** Checks the length of a key or range bound, so that the machine never has to reject it. */
+/**
+ * Returns `key` if its length is valid, and otherwise throws ERR_SYNOD_KEY. Keys and range bounds are checked in the
+ * client so that the kv machine never has to reject them.
+ */
 function checked(key: Uint8Array): Uint8Array {
   if (key.length > 0 && key.length <= KEY_BYTES_MAX) return key;
   throw new SynodError(
@@ -77,7 +83,10 @@ function checked(key: Uint8Array): Uint8Array {
 
 const isKey = (key: unknown): key is AnyKey => typeof key === 'string' || key instanceof Uint8Array;
 
-/** True for object literals and objects without a prototype, also those of another realm. */
+/**
+ * True for object literals and objects without a prototype, even if they were created in another JavaScript realm, such
+ * as a `vm` context.
+ */
 function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;
   const prototype = Object.getPrototypeOf(value);
@@ -92,7 +101,10 @@ function isRange(keys: unknown): boolean {
   return names.every((name) => BOUNDS.includes(name) && (keys[name] === undefined || isKey(keys[name])));
 }
 
-/** Throws ERR_SYNOD_KEY unless `keys` is a prefix or a range. Any other object would be read as "all keys". */
+/**
+ * Throws ERR_SYNOD_KEY unless `keys` is a prefix, `{ key }` or `{ from, to }`. Without this check, any other object
+ * would be treated as a range without bounds and select all keys.
+ */
 export function checkKeys(keys: Keys<AnyKey>): void {
   if (isKey(keys) || isRange(keys)) return;
   throw new SynodError(
@@ -119,7 +131,9 @@ export function contains(ranges: readonly KeyRange[], key: Uint8Array): boolean 
   return ranges.some(({ from, to }) => Buffer.compare(key, from) >= 0 && isBefore(key, to));
 }
 
-/** Returns the parts of a range that lie outside the key space reserved for recipes. */
+/**
+ * Returns the parts of a range that lie outside the key prefix that is reserved for recipes (locks, queues and so on).
+ */
 function withoutRecipes({ from, to }: KeyRange): KeyRange[] {
   const end = behind(RECIPES);
   const before = { from, to: isBefore(RECIPES, to) ? RECIPES : to };
@@ -147,7 +161,10 @@ function rangeOf(keys: Keys<AnyKey>, inside: Uint8Array, encode: (key: AnyKey) =
   };
 }
 
-/** String keys, under a prefix that the application does not see. */
+/**
+ * Returns the key mapping for a store with string keys. `prefix` is added to every stored key and removed from the keys
+ * in results.
+ */
 export function textKeys(prefix: string): Keyspace {
   const isWhole = !HALF_PAIR.test(prefix);
   const inside = encodeUtf8(prefix);
@@ -183,7 +200,10 @@ const latin1Route = (key: Uint8Array): string => Buffer.from(key.subarray(0, ROU
 const routeOfBytes = (key: Uint8Array): string => (isUtf8(key) ? decoder.decode(key) : latin1Route(key));
 const spreadRoute = (name: string, key: AnyKey): string => `${name}/${key}`.slice(0, ROUTE_CHARACTERS);
 
-/** Splits the stored key of a recipe into its parts. Returns undefined for any other key. */
+/**
+ * Splits a key that a recipe (such as a lock or queue) has stored into the recipe's kind, the instance's name, and the
+ * key within that instance. Returns undefined for any other key.
+ */
 export function parseRecipeKey(stored: Uint8Array): { recipe: string; name: string; key: string } | undefined {
   if (!isRecipeKey(stored)) return undefined;
   const [recipe = '', name = '', ...rest] = decoder.decode(stored.subarray(RECIPES.length)).split('\0');
@@ -197,7 +217,10 @@ export function routeOfStoredKey(stored: Uint8Array): string {
   return parts.recipe === SPREAD_RECIPE ? spreadRoute(parts.name, parts.key) : parts.name;
 }
 
-/** Byte keys. A key that is valid UTF-8 is in the same shard as the equal string key. */
+/**
+ * Returns the key mapping for a store with byte keys. A key that is valid UTF-8 is routed to the same shard as the
+ * equivalent string key.
+ */
 export function byteKeys(prefix: string): Keyspace {
   const inside = encodeUtf8(prefix);
   const encodeBound = (key: AnyKey): Uint8Array => {
@@ -217,15 +240,18 @@ export function byteKeys(prefix: string): Keyspace {
     ranges: (keys) => withoutRecipes(rangeOf(keys, inside, encodeBound)),
     onlyRoute(keys, { byTag }) {
       if (typeof keys === 'object' && 'key' in keys) return route(keys.key);
-      // The hash tag of a key that is not valid UTF-8 is read as Latin-1. All keys are therefore in one shard only if
-      // the prefix has the same hash tag in both encodings.
+      // Routing decodes a byte key as UTF-8 if it is valid, and as Latin-1 otherwise. All keys of the store are
+      // therefore certain to be in one shard only if the store's prefix has the same hash tag under both decodings.
       const tag = tagOf(prefix);
       return byTag && tag !== prefix && tag === tagOf(latin1Route(inside)) ? prefix : undefined;
     },
   };
 }
 
-/** The keys of one named recipe. They are routed by the name, except those of the rate limiter. */
+/**
+ * Returns the key mapping for one instance of a recipe, such as one lock or queue. All its keys are routed by the
+ * instance's `name`, and so share a shard. Only a rate limiter's keys are spread over all shards.
+ */
 export function recipeKeys(recipe: string, name: string): Keyspace {
   const isApart = recipe === SPREAD_RECIPE;
   const inside = concat(RECIPES, encodeUtf8(`${recipe}\0${name}\0`));

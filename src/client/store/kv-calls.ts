@@ -49,8 +49,7 @@ export interface ByteHost {
   /** Like `routing`, but limited by the timeout and signal in `options`. Only a remote client has this method. */
   routingWithin?(options: ProposeOptions | undefined): Promise<Routing>;
   /**
-   * Only a remote client has this long poll. It resolves once the shard has passed the revision `after`, or after a
-   * timeout.
+   * Waits until the shard's revision is higher than `after`, or until a timeout. Only a remote client has this method.
    */
   moved?(shard: number, after: number, signal: AbortSignal): Promise<void>;
 }
@@ -62,7 +61,10 @@ export interface AskedRange {
   flags?: number;
 }
 
-/** Stores and recipes accept any handle, including the typed handle of a user's machine. */
+/**
+ * Anything on which a store or recipe can be opened: a cluster, node or client, or a typed wrapper of one for a user's
+ * machine, which exposes the underlying object as `inBytes`.
+ */
 export type Host = ByteHost | { readonly inBytes: ByteHost };
 
 export { keysOfShards, type NamedOptions };
@@ -125,12 +127,13 @@ export class KvCalls {
   readonly #versionHolds = new Set<number>();
   readonly #barrier = new WriteBarrier();
 
-  /** The pending request for the routing. */
+  /** The pending request for the key-to-shard mapping, shared by all calls that are waiting for it. */
   #opening: Promise<void> | undefined;
   #isOpen = false;
   /**
-   * The shards to which this handle has not written yet, and which get a kv upgrade command before the first write. It
-   * is set only if every member supports that upgrade.
+   * The shards that this handle has not written to yet. Before the first write to each of them, the handle sends a
+   * command that upgrades the shard's kv machine. Undefined if no shard is left, or if some member may not support the
+   * upgrade.
    */
   #untouched: Set<number> | undefined;
   #isSidecar = false;
@@ -190,9 +193,9 @@ export class KvCalls {
   }
 
   /**
-   * Delays this handle's writes while a new watch determines its starting position, so that the watch does not miss
-   * them. `watch` settles when all positions are known. `inShard` returns the promise that a write to one shard must
-   * wait for.
+   * Delays this handle's writes while a new watch reads the current revision of each shard, so that the watch starts
+   * before those writes and delivers them. `watch` settles when all revisions are known. `inShard` returns the promise
+   * that a write to one shard must wait for.
    */
   begins(watch: Promise<unknown>, inShard: Hold = () => watch): void {
     this.#barrier.add(watch, inShard);
@@ -206,7 +209,7 @@ export class KvCalls {
     return callQuery(this, route, query, BYTES_RECEIVER, options);
   }
 
-  /** `propose` without a promise; see `Sender`. */
+  /** Like `propose`, but passes the outcome to `receiver` instead of returning a promise; see `Sender`. */
   sendCommand<C>(route: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: NamedOptions): void {
     const opened = this.#opened(options);
     if (opened !== undefined) {
@@ -224,8 +227,9 @@ export class KvCalls {
   }
 
   /**
-   * Sends a command that must follow other work: the kv upgrade of a shard that this handle has not written to yet, or
-   * anything that the write barrier is waiting for, such as a starting watch.
+   * Sends a command after its prerequisites. If this is the handle's first write to the shard, the command that
+   * upgrades the shard's kv machine is sent first. The command also waits while writes are being held back, for example
+   * for a watch that is starting.
    */
   #sendAfterPrerequisites<C>(
     route: string,
@@ -237,8 +241,8 @@ export class KvCalls {
     let command = given;
     try {
       if (this.#untouched?.has(shardOf(route, this.#routing as Routing))) {
-        // Copy the command out of the shared buffer. Proposing the upgrade can run a tracing subscriber, which could
-        // make another call and overwrite that buffer.
+        // Copy the command out of the reused encoding buffer. Proposing the kv upgrade command can run an application's
+        // tracing callback, which could make another call and overwrite that buffer.
         command = new Uint8Array(given);
         this.#touch(route, this.#untouched);
       }
@@ -263,7 +267,10 @@ export class KvCalls {
     this.#sender.sendCommand(route, this.#marked(named), checkingId(id, receiver), context, calling);
   }
 
-  /** Like `isCurrent`, but limited by the timeout and signal in `options`. */
+  /**
+   * Resolves with true if the shard of `route` is at the latest kv version, after upgrading it if possible. Unlike
+   * `isCurrent`, it obeys the timeout and signal in `options`.
+   */
   async isCurrentWithin(route: string, options: ProposeOptions | undefined): Promise<boolean> {
     if (this.knownCurrent(route)) return true;
     await this.#opened(options);
@@ -272,7 +279,10 @@ export class KvCalls {
     return this.knownCurrent(route);
   }
 
-  /** The latest known routing, which changes if a remote client outlives a change of the shard count. */
+  /**
+   * The latest known key-to-shard mapping. It changes only for a remote client that stays open while the cluster's
+   * shard count is changed.
+   */
   get knownRouting(): Routing | undefined {
     const { routing } = this.host;
     if (routing instanceof Promise) routing.catch(() => {});
@@ -280,7 +290,10 @@ export class KvCalls {
     return this.#routing;
   }
 
-  /** Returns the shard of a route. The routing must be known, which it is after any answered call. */
+  /**
+   * Returns the shard of the routing key `route`. The key-to-shard mapping must already be known, which is the case
+   * once any call has been answered.
+   */
   shardOf(route: string): number {
     return shardOf(route, this.knownRouting as Routing);
   }
@@ -316,7 +329,7 @@ export class KvCalls {
     forward(call, receiver, context);
   }
 
-  /** `read` without a promise; see `Sender`. */
+  /** Like `read`, but passes the outcome to `receiver` instead of returning a promise; see `Sender`. */
   sendQuery<C>(route: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void {
     const opened = this.#opened(options);
     if (opened === undefined) this.#sender.sendQuery(route, this.#marked(query), receiver, context, options);
@@ -333,8 +346,9 @@ export class KvCalls {
   }
 
   /**
-   * Proposes the kv upgrade before this handle's first write to a shard. The upgrade enables the change history, which
-   * must include that write. A handle's commands keep their order, so the write need not wait for the reply.
+   * Before this handle's first write to a shard, proposes the command that upgrades the shard's kv machine to a version
+   * that records changes for watches, so that the write is recorded too. A handle's commands are applied in order, so
+   * the write need not wait for the upgrade's reply.
    */
   #touch(route: string, untouched: Set<number>): void {
     if (!untouched.delete(shardOf(route, this.host.routing as Routing))) return;
@@ -342,14 +356,19 @@ export class KvCalls {
     this.host.propose(route, this.#marked(encodeUpgrade())).catch(() => {});
   }
 
-  /** True if `isCurrent` has found the route's shard at the latest kv version. */
+  /**
+   * True if an earlier call of `isCurrent` found that the shard of `route` runs the latest version of the kv machine.
+   */
   knownCurrent(route: string): boolean {
     const routing = this.#routing;
     const known = this.#currentShards;
     return routing !== undefined && (known.size === routing.shards || known.has(shardOf(route, routing)));
   }
 
-  /** Brings the route's shard to the latest kv version. Resolves with false while a member may be too old for it. */
+  /**
+   * Upgrades the kv machine of the shard of `route` to the latest version if necessary, and resolves with true once the
+   * shard is at that version. Resolves with false while some member may be too old to support it.
+   */
   async isCurrent(route: string): Promise<boolean> {
     await this.#opened();
     const shard = shardOf(route, this.#routing as Routing);
@@ -366,8 +385,9 @@ export class KvCalls {
 
   async #checkVersion(route: string, shard: number): Promise<boolean> {
     if (readInfo(await this.read(route, encodeInfo())).version < KV_VERSION_LATEST) {
-      // A remote client never proposes this upgrade, because an old node would pass it on without checking that all
-      // members support it. The node proposes it instead, in `readFor`.
+      // A remote client never proposes the upgrade to the latest kv version, because an old node would replicate that
+      // command without checking that all members support it. Instead, an up-to-date node proposes the upgrade when it
+      // serves the client's version query in `readFor`.
       if (!('versionRefusalOf' in this.host)) return false;
       try {
         if ((await this.host.propose(route, this.#marked(encodeUpgrade(KV_VERSION_LATEST))))[0] !== KV_OK) return false;
@@ -381,8 +401,8 @@ export class KvCalls {
   }
 
   /**
-   * Sends a transaction. `finish` runs as soon as the reply is decoded, and builds the result. If `finish` is given,
-   * `onFailure` runs before the promise is rejected.
+   * Sends a transaction. The optional `finish` converts the decoded reply to the promise's result. `onFailure` runs
+   * just before the promise is rejected, but only if `finish` is given.
    */
   atomic<Value = AtomicAnswer>(
     route: string,
@@ -424,7 +444,9 @@ export class KvCalls {
     );
   }
 
-  /** Like `range`, with a cursor that decodes the entries on demand. */
+  /**
+   * Reads one page of a key range, like `range`, but returns a cursor that decodes each entry only when it is accessed.
+   */
   page(route: string, range: AskedRange, options?: ReadOptions): Promise<RangePage> {
     return this.#query(
       route,
@@ -458,7 +480,10 @@ export class KvCalls {
     return callQuery(this, route, encode(), receiver as PromiseReceiver<Answer>, options);
   }
 
-  /** Upgrades the shard, and repeats a call that it has rejected. */
+  /**
+   * Upgrades the shard's kv machine, and then calls `repeat` to resend a command or query that the older version
+   * rejected.
+   */
   async #afterUpgrade(route: string, repeat: () => Promise<Uint8Array>): Promise<Uint8Array> {
     const reply = (await this.#upgrade(route))[0] === KV_OK ? await repeat() : undefined;
     if (reply === undefined || reply[0] === KV_MALFORMED) throw notKv();

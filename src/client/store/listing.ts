@@ -22,7 +22,7 @@ import type { GuardOptions, Keys, ListOptions } from './types.ts';
 type Options = ListOptions<AnyKey> & { keysOnly?: boolean };
 type Listed = { key: AnyKey; value?: unknown; revision: number };
 
-/** The largest limit that a range query can carry. */
+/** The largest value that fits in the `limit` field of a range query. */
 const LIMIT_MAX = 2 ** 31 - 1;
 
 /** Returns one routing key for each shard that may hold some of `keys`. */
@@ -32,7 +32,7 @@ export async function routesOf(store: StoreContext, keys: Keys<AnyKey>, options?
   return only === undefined ? keysOfShards(routing) : [only];
 }
 
-/** The smallest key after this one. */
+/** Returns the smallest key that sorts after `key`, which is `key` followed by a zero byte. */
 export const behindKey = (key: Uint8Array): Uint8Array => {
   const next = new Uint8Array(key.length + 1);
   next.set(key);
@@ -49,7 +49,7 @@ function rest({ from, to }: KeyRange, after: Uint8Array, isReverse: boolean): Ke
 
 const isEmpty = ({ from, to }: KeyRange): boolean => to.length > 0 && Buffer.compare(from, to) >= 0;
 
-/** Entries of one shard, page by page. */
+/** Reads the entries of one shard for a listing, one page at a time. */
 class Pages {
   readonly #store: StoreContext;
   readonly #route: string;
@@ -65,7 +65,7 @@ class Pages {
     this.#options = options;
   }
 
-  /** True if the next entry must be fetched first. */
+  /** True if another page must be fetched from the shard before the next entry can be read. */
   get isDue(): boolean {
     return this.#page === undefined && this.#ranges.length > 0;
   }
@@ -74,7 +74,7 @@ class Pages {
     while (this.isDue) await this.#fetch();
   }
 
-  /** The current page, positioned at the next entry. Undefined at the end. */
+  /** The current page, positioned at the next entry. Undefined if no page is loaded, as at the end of the listing. */
   get head(): RangePage | undefined {
     return this.#page;
   }
@@ -187,7 +187,10 @@ export class MergedListing implements AsyncIterable<Listed> {
     }
   }
 
-  /** Awaits the pages. If the shard count has changed meanwhile, it continues after `last` in the new shards. */
+  /**
+   * Waits for the pages that are being fetched. If the shard count has changed meanwhile, returns a new listing over
+   * the new shards that continues after `last`, the entry most recently delivered.
+   */
   async #filled(merged: Merged, pages: Promise<unknown> | undefined, last: Listed | undefined): Promise<Merged> {
     await pages;
     if (!isRerouted(this.#store.calls.host, merged.routing)) return merged;

@@ -1,4 +1,7 @@
-/** The export `kv`: it opens a store on a handle, and its properties build raw commands. */
+/**
+ * Defines the public `kv` export. Calling it opens a key-value store on a cluster, node or client. Its properties, such
+ * as `kv.put`, encode raw kv commands.
+ */
 
 import { bytes, type Codec, type CodecsByPrefix, codecByKey, json, text } from '../../api/codecs.ts';
 import type { Consistency } from '../../api/options.ts';
@@ -34,14 +37,14 @@ export interface OpenStore {
     host: Host,
     options: StoreOptions & { keys: 'bytes'; codec?: Codec<Value> },
   ): Store<ByteKeys<Value>>;
-  /** A codec whose input type differs from its output type, such as a schema with a transform. */
+  /** Opens a store with a codec whose input type differs from its output type, such as a schema with a transform. */
   <Value, Input>(
     host: Host,
     options: StoreOptions & { codec: Codec<Value, Input> },
   ): Store<{ [key: string]: Value }, { [key: string]: Input }>;
-  /** One codec for all values: `kv<Cart>(cluster, { codec: json })`. */
+  /** Opens a store that uses one codec for all values, for example `kv<Cart>(cluster, { codec: json })`. */
   <Value>(host: Host, options: StoreOptions & { codec: Codec<Value> }): Store<{ [key: string]: Value }>;
-  /** A codec for each key prefix. Keys without one of the prefixes are rejected. */
+  /** Opens a store with a separate codec for each key prefix. Keys that match none of the prefixes are rejected. */
   <Codecs extends CodecsByPrefix>(
     host: Host,
     options: StoreOptions & { codec: Codecs },
@@ -82,7 +85,10 @@ function openStore(host: Host, options: AnyOptions = {}): unknown {
  */
 export const kv: typeof commands & OpenStore = Object.assign(openStore as OpenStore, commands);
 
-/** `watch` as a method of a handle: the same as `kv(handle).watch(…)`, with values as strings. */
+/**
+ * Returns the `watch` method of a cluster, node or client. It is equivalent to `kv(host).watch`, so values are
+ * delivered as strings.
+ */
 export function watchOf(host: Host): Store['watch'] {
   const store = kv(host);
   return store.watch.bind(store);

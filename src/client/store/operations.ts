@@ -1,4 +1,4 @@
-/** Converts the arguments of store calls to the machine's checks and operations. */
+/** Converts the arguments of store calls to the checks and operations of a kv transaction. */
 
 import { types } from 'node:util';
 import { type Codec, noValue } from '../../api/codecs.ts';
@@ -52,7 +52,10 @@ export function checkOf({ keys, codecOf }: Coding, key: AnyKey, expected: Expect
   throw invalid('condition', "'absent', 'present', a revision or { value }", expected);
 }
 
-/** Returns the lease's keep-alive. Throws ERR_SYNOD_LOST if the lease has expired or was released. */
+/**
+ * Returns the lease as the `KeepAlive` object that renews it. Throws ERR_SYNOD_LOST if the lease has expired or was
+ * released.
+ */
 function holdOf(lease: Lease): KeepAlive {
   if (!(lease instanceof KeepAlive)) throw invalid('lease', 'the result of await store.lease()', lease);
   if (lease.isOver) throw lost(lease.name, 'the lease expired or was released');
@@ -115,7 +118,10 @@ export function undecodable(key: AnyKey, cause: unknown): SynodError {
   return noValue(`Cannot decode the value of ${show(key)}. ${(cause as Error)?.message ?? cause}`, { cause });
 }
 
-/** Returns the check that the lock in `held` is still held, and the route of the shard that can evaluate it. */
+/**
+ * Returns a transaction check that passes only while the lock in `held` is still held, together with the routing key of
+ * the lock's shard. Returns undefined if no lock is given.
+ */
 export function guardOf({ held }: GuardOptions): { check: Item; route: string; name: string } | undefined {
   if (held === undefined) return undefined;
   if (!(held instanceof KeepAlive)) throw invalid('held', 'the result of await lock()', held);
@@ -124,7 +130,7 @@ export function guardOf({ held }: GuardOptions): { check: Item; route: string; n
   return { check: item.revision(key, revision), route, name: held.name };
 }
 
-/** Throws ERR_SYNOD_CROSS_SHARD if two routes of one command select different shards. */
+/** Throws ERR_SYNOD_CROSS_SHARD if two routing keys that are used in the same command map to different shards. */
 export function sameShard(routing: Routing, one: string, other: string): void {
   const [first, second] = [shardOf(one, routing), shardOf(other, routing)];
   if (first === second) return;
@@ -143,7 +149,10 @@ function crossShardRemedy({ byTag }: Routing, one: string, other: string): strin
   return `Give both keys the same hash tag ${tag === one ? '{…}' : `'{${tag}}'`}, or write in two idempotent steps.`;
 }
 
-/** The cluster's routing. A client that has to fetch it does so within the timeout and signal of the call. */
+/**
+ * Returns the cluster's key-to-shard mapping. If a remote client has to fetch it first, the request obeys the timeout
+ * and signal in `options`.
+ */
 export function routingFor({ host }: KvCalls, options: ProposeOptions | undefined): Routing | Promise<Routing> {
   return host.routingWithin?.(calling(options)) ?? host.routing;
 }
@@ -154,7 +163,10 @@ export function notANumber(key: AnyKey): SynodError {
   );
 }
 
-/** Extracts the timeout, the signal and the id. */
+/**
+ * Returns only the timeout, the signal and the idempotency id from a call's options. If there is an id, it is validated
+ * and `idsKeptMs` is added.
+ */
 export function naming(options: (ProposeOptions & Named) | undefined, idsKeptMs?: number): NamedOptions | undefined {
   const { id } = options ?? {};
   if (id === undefined) return calling(options);
@@ -162,7 +174,7 @@ export function naming(options: (ProposeOptions & Named) | undefined, idsKeptMs?
   throw invalid('id', 'a non-empty string that is unique to this write', id);
 }
 
-/** Extracts the timeout and the signal. */
+/** Returns only the timeout and the signal from a call's options, or undefined if neither is set. */
 export function calling(options: ProposeOptions | undefined): ProposeOptions | undefined {
   if (options === undefined || options === null) return undefined;
   const { timeout, signal } = options;

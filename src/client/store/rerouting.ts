@@ -1,6 +1,6 @@
 /**
- * A remote client can outlive a change of the shard count. A call for one key is then routed again, and a call that
- * visits every shard starts again.
+ * Handles a change of the cluster's shard count while a remote client is open. A call for one key is sent again to the
+ * key's new shard, and a call that visits every shard starts over.
  */
 import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
@@ -23,8 +23,8 @@ import { PARKED_PREFIX_BYTES, reservedKind } from './reserved-kind.ts';
 const padded = (length: number): number => 4 * Math.ceil(length / 4);
 
 /**
- * True if a kv command or query that was built under an earlier routing can be sent to the new shard of `route`. It
- * cannot if it names a key that is now in another shard.
+ * True if a kv command or query that was built before the shard count changed can be sent unchanged to the new shard of
+ * `route`. That is the case only if every key that it names is in that shard.
  */
 export function canReroute(payload: Uint8Array, route: string, routing: Routing): boolean {
   if (payload[0] === KV_ONCE) return canReroute(payload.subarray(ONCE_HEADER_BYTES), route, routing);
@@ -40,7 +40,7 @@ export function canReroute(payload: Uint8Array, route: string, routing: Routing)
     }
     return true;
   } catch {
-    // The key has no valid route.
+    // No shard can be computed for one of the payload's keys, so the payload cannot be sent to a new shard.
     return false;
   }
 }
@@ -59,7 +59,10 @@ interface Routed {
   readonly routing: Routing | Promise<Routing>;
 }
 
-/** True if the handle now knows a shard count that differs from the count in `routing`. */
+/**
+ * True if the shard count has changed since `routing` was obtained, according to the host's current key-to-shard
+ * mapping.
+ */
 export function isRerouted(host: Routed, routing: Routing): boolean {
   const now = host.routing;
   if (!(now instanceof Promise)) return now.shards !== routing.shards;

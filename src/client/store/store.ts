@@ -126,7 +126,10 @@ export class StoreHandle implements StoreContext {
     }
   }
 
-  /** Sends one operation on a key, subject to a condition and to the lock in `options.held`. */
+  /**
+   * Sends one write operation on a key. The write is applied only if the key meets the condition `expected` and the
+   * lock in `options.held` is still held. Both are optional.
+   */
   #write<Value>(
     key: AnyKey,
     operation: MachineItem,
@@ -266,8 +269,8 @@ function isDone({ status, results }: AtomicAnswer): boolean {
 }
 
 /**
- * Encodes the result of an update function. An unchanged value keeps its bytes, so that a schema's transform is not
- * applied to its own output.
+ * Applies the caller's update function `change` to the stored value, and encodes the result. If the value is unchanged,
+ * the stored bytes are reused, because encoding it again would apply a schema's transform a second time.
  */
 function encodeChanged(
   codec: Codec<unknown>,

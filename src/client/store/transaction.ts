@@ -1,10 +1,11 @@
 /**
  * Optimistic transactions. Writes are buffered, and one command applies them if no key that was read has changed.
  *
- * The function only ever sees a state that existed. Each read is known to be current over an interval of the shard's
- * revisions: from the key's revision to the shard's revision at the time of the read. While the intervals of all reads
- * overlap, they form a snapshot. A read that does not overlap is repeated together with checks of the earlier ones, and
- * if a check fails, the attempt is abandoned before the function sees the value.
+ * The application's transaction function only ever sees a consistent snapshot. Each value read is known to be current
+ * over an interval of the shard's revisions: from the key's revision to the shard's revision at the time of the read.
+ * As long as the intervals of all reads overlap, the values form a snapshot. A read that does not overlap is repeated
+ * together with checks that the earlier reads are unchanged. If a check fails, the attempt is abandoned before the
+ * function sees the value.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -40,11 +41,14 @@ export class BufferedTransaction {
   readonly #options: GuardOptions;
   readonly #reads = new Map<string, Promise<Entry<unknown> | undefined>>();
   readonly #writes = new Map<string, Write>();
-  /** One revision check for each read in the snapshot. */
+  /** For each key that the transaction has read, a check that the key still has the revision that was read. */
   readonly #checks: Item[] = [];
   /** The interval of shard revisions throughout which every value read so far was current. */
   #snapshot = { first: 0, last: Number.POSITIVE_INFINITY };
-  /** Reads are fetched concurrently, but this promise chain validates them against the snapshot one at a time. */
+  /**
+   * A promise chain that checks one read at a time for consistency with the transaction's earlier reads. The reads
+   * themselves are fetched concurrently.
+   */
   #joining: Promise<unknown> = Promise.resolve();
   #route: string | undefined;
   #isClosed = false;
@@ -125,7 +129,10 @@ export class BufferedTransaction {
     return options;
   }
 
-  /** Throws ERR_SYNOD_CROSS_SHARD if the key is in another shard than the transaction's first key. */
+  /**
+   * Returns the routing key of `key`. Throws ERR_SYNOD_CROSS_SHARD if `key` is not in the same shard as the
+   * transaction's first key.
+   */
   async #routeOf(key: AnyKey): Promise<string> {
     const route = this.#store.keys.route(key);
     this.#route ??= route;
@@ -157,7 +164,10 @@ export class BufferedTransaction {
     this.#isClosed = true;
   }
 
-  /** Returns false if another writer changed a key that was read. */
+  /**
+   * Applies the buffered writes. Resolves with false, having written nothing, if another writer changed a key that the
+   * transaction read.
+   */
   async commit(): Promise<boolean> {
     await Promise.all(this.#reads.values());
     const writes = [...this.#writes.values()];
@@ -190,8 +200,9 @@ export function runTransaction<Result>(
 }
 
 /**
- * Runs `attempt` until it has no conflict, with growing random pauses. Each attempt gets the signal and the time that is
- * left. Rejects with ERR_SYNOD_TIMEOUT or ERR_SYNOD_ABORTED between two attempts.
+ * Calls `attempt` until it returns something other than CONFLICT, with randomized exponential backoff. Each attempt
+ * gets the abort signal and the remaining timeout. If the timeout passes or the signal is aborted between attempts, the
+ * promise rejects with ERR_SYNOD_TIMEOUT or ERR_SYNOD_ABORTED.
  */
 export async function retryOnConflict<Result>(
   options: ProposeOptions | undefined,

@@ -4,8 +4,8 @@ import type { Codec } from '../../api/codecs.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 
 /**
- * The keys and values of one cluster. The `{tag}` of a key selects its shard; without one, the whole key does. A call
- * rejects an option that it does not take with `ERR_SYNOD_CONFIG`.
+ * A key-value store on one cluster. If a key contains a hash tag (`{tag}`), the tag selects the key's shard; otherwise
+ * the whole key does. Every method rejects unsupported options with `ERR_SYNOD_CONFIG`.
  */
 export interface Store<Types extends object = { [key: string]: string }, Inputs extends object = Types> {
   /** Reads a key. Resolves with undefined if it does not exist. */
@@ -119,8 +119,9 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
   clear(keys: Keys<KeyOf<Types>>, options?: GuardOptions): Promise<number>;
 
   /**
-   * Follows changes, without gaps or repeats, across failovers and reconnects. Changes of one shard arrive in order;
-   * there is no order between shards. A write through the same handle after this call is always delivered.
+   * Watches keys for changes, without gaps or duplicates, even across failovers and reconnects. Changes of one shard
+   * arrive in order; there is no order between shards. A write that is made after this call through the same cluster,
+   * node or client object is always delivered.
    */
   watch<Where extends Keys<KeyOf<Types>>>(
     keys: Where,
@@ -131,8 +132,8 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
   /** Builds one command of several checks and operations. All keys must be in one shard. */
   atomic(): Atomic<Types, [], [], Inputs>;
   /**
-   * Runs `work` as if no other writer existed. It sees only states that existed, and runs again if another writer
-   * changes a key that it read. If `work` throws, nothing is written.
+   * Runs `work` as an isolated, optimistic transaction. Its reads always form a consistent snapshot, and `work` runs
+   * again if another writer changes a key that it has read. If `work` throws, nothing is written.
    * @throws {SynodError} `ERR_SYNOD_CROSS_SHARD`: two keys are in different shards. Nothing was written.
    */
   transaction<Result>(
@@ -167,17 +168,18 @@ export type Expected<Value> = number | 'absent' | 'present' | { value: Value };
 
 export interface GuardOptions extends ProposeOptions {
   /**
-   * Writes only while this lock is held, and otherwise rejects with `ERR_SYNOD_LOST`. The key must be in the shard of
-   * the lock's name.
+   * A lock that guards the write. The write is applied only while the lock is held, and otherwise rejects with
+   * `ERR_SYNOD_LOST`. The written key must map to the same shard as the lock's name.
    */
   held?: Lock;
 }
 
-/** The option of a write that can be repeated safely after an unknown outcome. */
+/** The `id` option, which makes a write safe to repeat after an unknown outcome. */
 export interface Named {
   /**
-   * Makes the write idempotent. Repeated on the same key within the store's `idsKeptMs`, it changes nothing and returns
-   * the first result. Another write with the same id is rejected with `ERR_SYNOD_REJECTED`.
+   * Makes the write idempotent. If the write is repeated with the same id and key within the store's `idsKeptMs`, it
+   * changes nothing and returns the original result. A different write to that key with the same id is rejected with
+   * `ERR_SYNOD_REJECTED`.
    */
   id?: string;
 }
@@ -192,8 +194,8 @@ export interface WriteOptions extends GuardOptions {
 
 export interface PutOptions extends WriteOptions {
   /**
-   * Expires the key at a moment of the calendar: a Date, or a Unix time in milliseconds. Unlike `ttlMs`, it also counts
-   * the time during which the cluster is down. It follows the clock of the shard's leader.
+   * The wall-clock time at which the key expires, as a Date or a Unix time in milliseconds. It is compared with the
+   * clock of the shard's leader. Unlike with `ttlMs`, time during which the cluster is down counts toward the expiry.
    */
   expiresAt?: Date | number;
   /** The key is deleted when the lease ends, unless it has been put again without the lease. */
@@ -224,15 +226,21 @@ export interface KeyListing<Key> extends AsyncIterable<{ key: Key; revision: num
 
 export interface WatchOptions {
   /**
-   * The first revision to deliver. Default: changes from now on. Each shard has its own revisions, so a watch of
-   * several shards accepts only 1, and otherwise rejects with `ERR_SYNOD_CROSS_SHARD`. Use a `cursor` there.
+   * The first revision to deliver. By default, only future changes are delivered. Each shard has its own revisions, so
+   * a watch of several shards accepts only the value 1, and rejects others with `ERR_SYNOD_CROSS_SHARD`. To resume such
+   * a watch, pass its `cursor` as `after`.
    */
   from?: number | undefined;
-  /** Starts after this revision, or after a `cursor`, which covers all shards. It takes precedence over `from`. */
+  /**
+   * The position after which the watch starts: either a revision, or the `cursor` of an earlier watch, which holds a
+   * position for each shard. This option takes precedence over `from`.
+   */
   after?: number | string | null | undefined;
   /**
-   * If there is no position to resume from, or its history is gone, delivers `reset`, each existing key as `put`,
-   * `ready`, and then the changes. Nothing is missed in between, so a copy that is emptied at `reset` converges.
+   * If true, the watch loads the existing keys when it has no position to resume from, or when the history at that
+   * position has been discarded. It then delivers a `reset` event, a `put` for each existing key, a `ready` event, and
+   * all later changes without a gap. A local copy that is cleared at each `reset` therefore converges to the stored
+   * state.
    */
   initial?: boolean;
   /** Aborting this signal ends the iteration over the watch, without an error. */
@@ -240,8 +248,9 @@ export interface WatchOptions {
 }
 
 /**
- * A stream of changes, read at the pace of the loop in bounded memory. If the loop falls behind the shard's history, it
- * rejects with `ERR_SYNOD_REVISION_GONE`, or reloads if `initial` is set.
+ * A stream of changes. They are fetched only as fast as the application consumes them, so memory use is bounded. If the
+ * application falls so far behind that the shard has discarded the changes, the iteration rejects with
+ * `ERR_SYNOD_REVISION_GONE`, or reloads all keys if the `initial` option is set.
  */
 export interface Watch<Event = Change> extends AsyncIterable<Event>, AsyncDisposable {
   /**
@@ -351,7 +360,7 @@ export interface Lock extends Held {
   readonly token: number;
 }
 
-/** The key and value types that match a prefix. */
+/** Narrows a store's map of key and value types to the keys that can match the prefix `Where`. */
 export type Under<Types, Where> = Where extends string
   ? {
       [Key in keyof Types & string as Key extends `${Where}${string}`
@@ -363,8 +372,8 @@ export type Under<Types, Where> = Where extends string
   : Types;
 
 /**
- * Derives a store's key and value types from its codecs. For example, `{ 'cart/': Codec<Cart> }` becomes ``{ [key:
- * `cart/${string}`]: Cart }``.
+ * Derives a store's key and value types from its codecs by prefix. For example, with `{ 'cart/': Codec<Cart> }`, every
+ * key that starts with 'cart/' has a value of type `Cart`.
  */
 export type TypesOf<Codecs> = {
   [Prefix in keyof Codecs & string as `${Prefix}${string}`]: Codecs[Prefix] extends Codec<infer Value, never>
@@ -372,7 +381,10 @@ export type TypesOf<Codecs> = {
     : never;
 };
 
-/** Like `TypesOf`, for the values that the codecs accept. */
+/**
+ * Derives a store's key types and the value types that writes accept from its codecs by prefix. `TypesOf` does the same
+ * for the values that reads return.
+ */
 export type InputsOf<Codecs> = {
   [Prefix in keyof Codecs & string as `${Prefix}${string}`]: Codecs[Prefix] extends Codec<unknown, infer Input>
     ? Input

@@ -40,13 +40,16 @@ export type Event =
   | { type: 'reset' }
   | { type: 'ready' };
 
-/** A page of the initial listing: the keys up to `last` were read at this revision. */
+/**
+ * Describes one page of a watch's initial listing of existing keys. The page covered the keys up to `last`, and was
+ * read at the shard revision `revision`.
+ */
 interface Listed {
   last: Uint8Array | undefined;
   revision: number;
 }
 
-/** One shard of a watch, and the page that was read ahead in it. */
+/** A watch's state for one shard: its position in the shard's change history, and the prefetched page of changes. */
 class Shard implements Listener {
   readonly number: number;
   readonly route: string;
@@ -56,7 +59,7 @@ class Shard implements Listener {
   place: FeedCursor = { after: 0, skip: 0 };
   listed: Listed[] = [];
   page: HistoryAnswer | undefined;
-  /** The error of the last query, if there is no page. */
+  /** The error of the last query for changes, if that query failed and so left `page` undefined. */
   error: unknown;
 
   constructor(number: number, route: string, feeds: ChangeFeeds, onPage: (shard: Shard) => void) {
@@ -106,10 +109,16 @@ export class Watcher implements Watch<Event> {
    */
   readonly #start: Promise<Shard[]>;
   #shards: Shard[] = [];
-  /** The routing under which the shards were chosen. */
+  /**
+   * The key-to-shard mapping from which the watched shards were determined. It is kept to detect a change of the shard
+   * count.
+   */
   #routing: Routing | undefined;
   #placed: Shard[] | undefined;
-  /** The pending queries for the shards' current revisions, if the watch starts now. */
+  /**
+   * The queries for the shards' current revisions. They are used only by a watch that was given no starting position
+   * and delivers future changes.
+   */
   #joins: ChangePoll[] = [];
   readonly #joining: Listener = {};
   /** True if the existing keys must be listed before changes are delivered. */
@@ -123,12 +132,15 @@ export class Watcher implements Watch<Event> {
   #at = 0;
   readonly #waiting: Shard[] = [];
   #pending: PendingNext | undefined;
-  /** Calls of `next()` that were made before the previous one was answered. */
+  /** Calls of the iterator's `next()` that are queued because an earlier call is still pending. */
   readonly #queuedNexts: PendingNext[] = [];
-  /** True while the starting positions or the initial listing are awaited. */
+  /**
+   * True while the watch is waiting for its starting positions, or for the next event of its initial listing of
+   * existing keys.
+   */
   #isBusy = false;
   #isOver = false;
-  /** The shards whose position may have changed since `takeMoves`. */
+  /** The shards in which the watch's position may have changed since the last call of `takeMoves`. */
   readonly #moved = new Set<Shard>();
 
   constructor(store: StoreContext, keys: Keys<AnyKey>, options: WatchOptions) {
@@ -139,7 +151,9 @@ export class Watcher implements Watch<Event> {
     this.#filter = filterOf(this.#ranges);
     const shards = this.#findShards();
     this.#start = shards.then((found) => this.#place(found));
-    // A write waits only for the position in its own shard, so a shard without a leader holds up no other.
+    // Hold back this handle's writes until the watch knows its starting position, so that it cannot miss them. Each
+    // write waits only for the position in its own shard, so a shard without a leader does not delay writes to other
+    // shards.
     store.calls.begins(this.#start, (route) => shards.then(() => this.#positions.get(store.calls.shardOf(route))));
     const { signal } = options;
     if (signal?.aborted) this.#end();
@@ -163,8 +177,8 @@ export class Watcher implements Watch<Event> {
   }
 
   /**
-   * @internal Returns the parts of `cursor` that may have changed since the last call. Unlike `cursor`, its cost does
-   * not grow with the shard count.
+   * @internal Returns a partial cursor with only the shards whose position may have changed since the last call. Unlike
+   * reading `cursor`, this does not get slower as the shard count grows.
    */
   takeMoves(): string {
     const moves = writeCursor(new Map([...this.#moved].map(({ number, place }) => [number, place])));
@@ -194,9 +208,10 @@ export class Watcher implements Watch<Event> {
   }
 
   /**
-   * Detects a cursor that was saved before the shard count changed, and returns a position for it; otherwise returns
-   * undefined. After resharding, every shard's history starts above all old revisions, so the history at the cursor's
-   * revision is missing. That distinguishes such a cursor from the cursor of a watch of other keys.
+   * If `cursor` was saved before the shard count changed, returns a position at its highest revision; otherwise returns
+   * undefined. Such a cursor names the wrong shards, but so does a cursor from a watch of other keys. The two are told
+   * apart by reading the change history at that revision: after resharding it is missing, because every new shard's
+   * history starts above all old revisions.
    */
   async #outdatedPosition(cursor: string, shards: readonly Shard[]): Promise<FeedCursor | undefined> {
     const after = foreignRevision(
@@ -295,7 +310,10 @@ export class Watcher implements Watch<Event> {
     this.#end();
   }
 
-  /** Returns the next event, or undefined if it must be awaited. In that case `#serve` runs again when it arrives. */
+  /**
+   * Returns the watch's next event, or undefined if none is available yet. In the latter case, `#serve` is called again
+   * when more data arrives.
+   */
   #next(): Event | undefined {
     if (this.#isBusy) return undefined;
     if (this.#shards.length === 0) {
@@ -330,7 +348,10 @@ export class Watcher implements Watch<Event> {
     this.#begin();
   };
 
-  /** Starts the initial listing if one is due, and otherwise queries each shard for changes. */
+  /**
+   * Starts listing the existing keys if the watch must deliver them first. Otherwise starts polling each shard for
+   * changes.
+   */
   #begin(): void {
     if (this.#begins) this.#listing = this.#list();
     else for (const shard of this.#shards) shard.ask(this.#filter);
@@ -347,7 +368,10 @@ export class Watcher implements Watch<Event> {
     this.#at = 0;
   }
 
-  /** Returns the next event of the loaded pages, and requests a shard's next page when its current one ends. */
+  /**
+   * Returns the next event from the pages of changes that have arrived. When a shard's page is used up, its next page
+   * is requested.
+   */
   #read(): Event | undefined {
     while (this.#shard !== undefined) {
       const shard = this.#shard;
@@ -446,7 +470,7 @@ export class Watcher implements Watch<Event> {
   }
 }
 
-/** The position after a change. */
+/** Returns the position in the shard's change history that directly follows `change`. */
 function behind({ after, skip }: FeedCursor, change: HistoryChange | FilteredChange): FeedCursor {
   const { revision } = change;
   if ('index' in change)

@@ -1,6 +1,7 @@
 /**
- * Holds back a handle's writes to a shard until something has happened there: a watch has found its position, or the
- * shard's version is known. Writes that wait for the same event keep their order, and each keeps its own deadline.
+ * Delays the writes of a cluster, node or client to a shard while a new watch is reading its starting revision there,
+ * or while the shard's kv version is being checked. Writes that wait for the same event keep their order, and each
+ * keeps its own deadline.
  */
 
 import type { ProposeOptions } from '../../api/options.ts';
@@ -10,7 +11,7 @@ import { TIMER_MS_MAX } from '../../base/limits.ts';
 /** Returns the promise that a write to the shard of `route` must wait for, or undefined if the write need not wait. */
 export type Hold = (route: string) => Promise<unknown> | undefined;
 
-/** The longest wait of a write that has no timeout of its own. */
+/** How long a write may be delayed if the caller has not given it a timeout. */
 const WAIT_MS_DEFAULT = 30_000;
 
 export class WriteBarrier {
@@ -23,8 +24,8 @@ export class WriteBarrier {
   /** Until `done` settles, makes each write wait for the promise that `hold` returns for its shard. */
   add(done: Promise<unknown>, hold: Hold): void {
     this.#holds.add(hold);
-    // Remove the hold only in the next event loop iteration, so that a new write cannot overtake waiting writes that
-    // are still being released in microtasks.
+    // Keep delaying new writes until the next event loop iteration. Otherwise a new write could overtake the delayed
+    // writes, which are still being released in microtasks.
     const remove = (): void => void setImmediate(() => this.#holds.delete(hold));
     done.then(remove, remove);
   }
