@@ -1,6 +1,6 @@
 /**
- * Measures the bytes that this thread allocates: the growth of the used heap, plus what each collection freed
- * meanwhile. The growth alone is wrong as soon as one collection runs.
+ * Measures the bytes that this thread allocates, as the growth of the used heap plus the bytes that garbage collections
+ * freed meanwhile. Heap growth alone would undercount as soon as a collection runs.
  */
 import { GCProfiler, getHeapStatistics } from 'node:v8';
 
@@ -16,7 +16,10 @@ export class AllocationMeter {
     this.#commandsAtStart = commands;
   }
 
-  /** Returns the bytes and commands since `start`. */
+  /**
+   * Stops measuring, and returns the bytes allocated and the commands processed since `start`. `commands` is the
+   * current total of processed commands.
+   */
   stop(commands: number): { bytes: number; commands: number } {
     return { bytes: this.#heap.stop(), commands: commands - this.#commandsAtStart };
   }

@@ -15,7 +15,10 @@ export function moduleUrl(path: string): URL {
   return moduleUrlFrom(import.meta.url, path);
 }
 
-/** `here` is the URL of a module two directories below the package root. It is undefined in a CommonJS bundle. */
+/**
+ * Resolves the package module `path` relative to `here`, the URL of a module two directories below the package root. In
+ * a CommonJS bundle `here` is undefined, and the function throws.
+ */
 export function moduleUrlFrom(here: string | undefined, path: string): URL {
   const extension = here?.endsWith('.ts') === true ? '.ts' : '.js';
   const url = here === undefined ? undefined : new URL(`../../${path}${extension}`, here);

@@ -3,10 +3,13 @@ import { constants, readFileSync, renameSync } from 'node:fs';
 
 const isWindows = process.platform === 'win32';
 
-/** Windows needs a writable handle to flush a directory. Other systems cannot open a directory for writing. */
+/**
+ * The flags for opening a directory in order to fsync it. Windows needs a writable handle, whereas other systems cannot
+ * open a directory for writing.
+ */
 export const DIRECTORY_FLUSH_FLAGS = isWindows ? 'r+' : 'r';
 
-/** How written data gets through every cache to the storage device. */
+/** Describes how file writes are made durable on an operating system. */
 export interface FsyncStrategy {
   /** The open flag that makes writes durable, or 0 if each write must be followed by a flush. */
   openFlag: number;
@@ -28,8 +31,9 @@ export function fsyncStrategyFor(platform: NodeJS.Platform): FsyncStrategy {
 export const FSYNC_STRATEGY = fsyncStrategyFor(process.platform);
 
 /**
- * Flags that open a file exclusively until the process ends, even by a crash. This is libuv's UV_FS_O_EXLOCK, which
- * node:fs does not export. A second open fails with EBUSY on Windows and with EAGAIN on macOS. Linux has no such flag.
+ * Flags for `open` that lock the file exclusively. The operating system releases the lock when the process ends, even
+ * by a crash. The value is libuv's UV_FS_O_EXLOCK, which node:fs does not export. A second open fails with EBUSY on
+ * Windows and with EAGAIN on macOS. Linux has no such flag.
  */
 export const HOLD_FLAGS = holdFlagsOf(process.platform);
 
@@ -65,7 +69,10 @@ export function pause(milliseconds: number): void {
   Atomics.wait(nobody, 0, 0, milliseconds);
 }
 
-/** Returns the addon's file name for a system. musl cannot load a glibc build; `maps` lists the loaded libraries. */
+/**
+ * Returns the addon's file name for a system. `maps` is the content of /proc/self/maps. It shows whether Linux uses
+ * musl, which needs its own build because it cannot load a glibc build.
+ */
 export function addonName(platform: string, arch: string, maps: string): string {
   const system = platform === 'linux' && maps.includes('/ld-musl-') ? 'linuxmusl' : platform;
   return `${system}-${arch}.node`;
@@ -84,8 +91,8 @@ function mappedFiles(): string {
 export const ADDON_NAME = addonName(process.platform, process.arch, mappedFiles());
 
 /**
- * Returns a field of /proc/PID/stat by its number in proc(5), or '' if it is missing. The command name, which precedes
- * these fields, may contain spaces and parentheses.
+ * Returns a field of /proc/PID/stat by its number in proc(5), or '' if it is missing. Fields are counted from the last
+ * ')', because the command name before it may contain spaces and parentheses.
  */
 export function statField(stat: string, field: number): string {
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[field - 3] ?? '';

@@ -9,8 +9,8 @@ export type ThreadPool = Piscina;
 
 export function makeThreadPool(options: ConstructorParameters<typeof Piscina>[0]): ThreadPool {
   const library = createRequire(import.meta.url)('piscina') as typeof import('piscina');
-  // If set, this variable replaces NODE_OPTIONS and the command-line flags in the threads, so that they do not load the
-  // application's preloaded modules.
+  // If SYNOD_THREAD_OPTIONS is set, the pool's threads use it instead of NODE_OPTIONS and the command-line flags. This
+  // lets a user keep the application's preloaded modules out of those threads.
   const threadOptions = process.env['SYNOD_THREAD_OPTIONS'];
   if (threadOptions === undefined) return new library.Piscina(options);
   return new library.Piscina({ ...options, execArgv: [], env: { ...process.env, NODE_OPTIONS: threadOptions } });

@@ -1,5 +1,6 @@
 /**
- * Loads the native addon and declares its exports. Without it, Synod uses the slower TypeScript paths and reports that.
+ * Loads the native addon and declares its exports. If the addon is unavailable, Synod uses slower TypeScript
+ * implementations and says so. The addon is searched for in this order:
  *
  *   native/build/<system>-<arch>.node (built locally) → prebuilds/<system>-<arch>.node (packaged) → undefined
  */
@@ -71,11 +72,14 @@ export interface PathProbe {
   freeBytes: number;
 }
 
-/** The states of a link between processes. */
+/** Values that the addon's `linkState` returns for a shared-memory or RDMA link to another process. */
 export const NATIVE_LINK_UP = 2;
 export const NATIVE_LINK_CLOSED = 3;
 
-/** What a peer on this host needs to map the mailbox of a shared-memory link. */
+/**
+ * The information that another process on this host needs to map this process's receive buffer (mailbox) of a
+ * shared-memory link.
+ */
 export interface SharedMailbox {
   pid: number;
   fd: number;
@@ -85,25 +89,28 @@ export interface SharedMailbox {
 
 export interface FabricStatus {
   state: 'opening' | 'ready' | 'failed';
-  /** The reason for the state 'failed'. */
+  /** Why the libfabric domain could not be used, if `state` is 'failed'. */
   why: string;
   provider?: string;
-  /** True if the provider's endpoints are connected, and false if they are connectionless. */
+  /** True if the libfabric provider's endpoints are connection-oriented, and false if they are connectionless. */
   connections?: boolean;
-  /** True if the provider signals incoming writes through libfabric's remote completion data. */
+  /**
+   * True if the libfabric provider can notify the receiver of an incoming RDMA write, through remote completion data.
+   */
   doorbell?: boolean;
   fence?: 'proven' | 'untested';
   mrMode?: number;
 }
 
 /**
- * Links between processes; see native/src/mailbox. No call blocks. `onWake` runs on the event loop of the thread that
- * registered it.
+ * The addon's functions for shared-memory and RDMA links between processes; see native/src/mailbox. No call blocks. An
+ * `onWake` callback runs on the event loop of the thread that registered it.
  */
 export interface LinkBinding {
   /**
-   * Sends a burst (a batch of frames). Returns 1 if the burst was accepted and 0 if there is no space. The caller must
-   * not change the bytes until the count returned by `linkReleased` includes this burst.
+   * Sends a burst (a batch of frames) from the shared buffer that is registered as `id`. Returns 1 if the burst was
+   * accepted and 0 if there is no space. The caller must not change the bytes until the count returned by
+   * `linkReleased` includes this burst.
    */
   linkSend(link: number, id: number, offset: number, length: number, tag: number): number;
   /**
@@ -112,21 +119,24 @@ export interface LinkBinding {
    */
   linkHasRoom(link: number, length: number): number;
   /**
-   * Copies received bursts (batches of frames) into the attached buffer `id`. Each burst is copied whole, after a
-   * 64-byte header with its length and tag. Returns the number of bytes written.
+   * Copies received bursts (batches of frames) into the shared buffer that is registered as `id`. Each burst is copied
+   * whole, after a 64-byte header with its length and tag. Returns the number of bytes written.
    */
   linkPoll(link: number, id: number, offset: number, size: number): number;
-  /** Returns the total number of sent bursts whose bytes may be overwritten. */
+  /**
+   * Returns how many of the bursts passed to `linkSend` the link has finished with, in total. The caller may reuse the
+   * memory of those bursts.
+   */
   linkReleased(link: number): number;
   /**
-   * Requests a wake-up. Returns true if the link is idle, in which case `onWake` is called once when the link has work
-   * again.
+   * Asks to be notified of activity on the link. Returns true if the link is idle now, in which case its `onWake`
+   * callback is called once when there is work again.
    */
   linkArm(link: number): boolean;
   linkState(link: number): number;
   linkReason(link: number): number;
   linkClose(link: number): void;
-  /** For tests: overwrites bytes of the peer's mailbox. */
+  /** For tests: corrupts the link by overwriting bytes of the peer's receive buffer (mailbox). */
   linkScribble(link: number, offset: number, bytes: Uint8Array): number;
   shmOpen(capacity: number, spinNs: number): number;
   shmDescribe(link: number): SharedMailbox | number;
@@ -138,13 +148,16 @@ export interface LinkBinding {
   fabricLink(domain: number, capacity: number, onWake?: () => void): number;
   fabricOffer(link: number): Uint8Array | number;
   fabricMeet(link: number, offer: Uint8Array, isDialer: boolean): number;
-  /** Blocks further writes from the peer. What has already arrived can still be read. */
+  /**
+   * Blocks further RDMA writes from the peer into this link's receive buffer. Data that has already arrived can still
+   * be read.
+   */
   fabricFence(link: number): number;
-  /** For tests: copies the raw bytes of the mailbox. */
+  /** For tests: copies raw bytes of the link's receive buffer (mailbox) to `target`. */
   fabricPeek(link: number, offset: number, target: Uint8Array): number;
   /**
-   * Benchmarks two pinned threads that poll shared-memory mailboxes. `mailboxRoundTrip` returns the nanoseconds per
-   * round trip, and `mailboxStream` the nanoseconds per streamed message.
+   * Benchmarks a shared-memory link between two busy-polling threads that are pinned to CPUs. `mailboxRoundTrip`
+   * returns the nanoseconds per round trip, and `mailboxStream` the nanoseconds per streamed message.
    */
   mailboxRoundTrip(length: number, rounds: number): number;
   mailboxStream(length: number, bursts: number): number;
@@ -155,19 +168,23 @@ export interface NativeMachineState {
   readonly native: 'machine';
 }
 
-/** Queries the kv machines of one shard from an application thread. */
+/** A handle through which an application thread reads one shard's kv state directly, without going through a worker. */
 export interface NativeReader {
   readonly native: 'reader';
 }
 
-/** State machines in native code; see native/include/synod_machine.h. Results are the machine's return values. */
+/**
+ * The addon's functions for state machines written in native code; see native/include/synod_machine.h. Unless stated
+ * otherwise, each returns what the machine's corresponding C function returned.
+ */
 export interface MachineBinding {
   /** Opens a built-in machine by name, or a shared library by path. Returns an error message on failure. */
   machineOpen(name: string, group: number, replica: number): NativeMachineState | string;
   /**
-   * Registers the arrays through which a machine receives commands and returns replies. The caller must keep them
-   * alive. The caller writes the log time into `shared`. The addon writes three results there: the return value of
-   * `apply`, the offset after the last reply, and the log time of the machine's next timer.
+   * Registers the arrays through which a native state machine receives commands and returns replies. The caller must
+   * keep the arrays alive. `shared` carries scalars in both directions. The caller writes the log time (the replicated
+   * clock) there, and the addon writes the return value of `apply`, the offset after the last reply, and the due time
+   * of the machine's next timer.
    */
   machineBind(
     machine: NativeMachineState,
@@ -224,23 +241,25 @@ export interface MachineBinding {
     logTimeMs: number,
   ): number;
   /**
-   * Attaches the built-in kv machine to its replica's read window, through which application threads read the state
-   * directly. Other machines are never shared between threads.
+   * Makes the built-in kv machine's state directly readable by application threads, which find it by `windowId`. The
+   * state of other machines is never shared between threads.
    */
   machineShare(machine: NativeMachineState, windowId: Int32Array): void;
   /**
-   * Lets application threads read the machine's state, which reflects the first `position` slots, until the machine
-   * next changes.
+   * Declares that the machine's state now reflects the first `position` slots, and lets application threads read that
+   * state directly until the machine next changes.
    */
   machinePublish(machine: NativeMachineState, position: number, logTimeMs: number): void;
   /**
-   * Opens a reader that takes each query from the start of `memory`. The caller must keep `memory` and `seen` alive
-   * while it uses the reader.
+   * Opens a reader through which an application thread queries kv state directly. The caller writes each query at the
+   * start of `memory`, and finds the answer at offset `answerAt`. The caller must keep `memory` and `seen` alive while
+   * it uses the reader.
    */
   readerOpen(memory: Uint8Array, answerAt: number, seen: Float64Array, windowIds: readonly Int32Array[]): NativeReader;
   /**
-   * Runs a kv get on a state that reflects at least `seen[0]` slots, and raises `seen[0]` to the position of that
-   * state. Returns the length of the answer, or -1 if the caller must send the query to the worker instead.
+   * Runs a kv get directly on a replica's state. The state must reflect at least `seen[0]` slots (`seen` was passed to
+   * `readerOpen`), and `seen[0]` is then raised to the number of slots that it does reflect. Returns the length of the
+   * answer, or -1 if the caller must send the query to the worker instead.
    */
   readerQuery(reader: NativeReader, queryBytes: number): number;
   /**
@@ -264,11 +283,15 @@ export interface MachineBinding {
 }
 
 /**
- * The addon's exports. A negative result is -errno. Memory is named by the id that `attach` returned in this thread.
+ * The addon's exports. A negative result is -errno. Functions refer to a shared buffer by the id that `attach` returned
+ * for it in the same thread.
  */
 export interface NativeBinding extends LinkBinding, MachineBinding {
   abi(): number;
-  /** Returns the `layoutVersion` of the constants that the addon was compiled with. */
+  /**
+   * Returns a hash of the shared-memory layout constants that the addon was compiled with, for comparison with
+   * `layoutVersion(NATIVE_LAYOUT)`.
+   */
   layoutVersion(): number;
   /**
    * Registers a shared buffer with the addon and returns its id. If `isKeptByCaller` is true, the addon holds no
@@ -279,20 +302,29 @@ export interface NativeBinding extends LinkBinding, MachineBinding {
   copy(source: number, sourceOffset: number, target: number, targetOffset: number, size: number): void;
   crc32c(id: number, offset: number, length: number, seed: number): number;
   /**
-   * Sleeps while a word of the attached buffer `id` equals `expected`. Returns 0 if woken, 1 on timeout, and 2 if the
-   * word already differed.
+   * Sleeps while the 32-bit integer at index `word` of the shared buffer registered as `id` equals `expected`. Returns
+   * 0 if woken, 1 on timeout, and 2 if the integer already differed.
    */
   park(id: number, word: number, expected: number, timeoutUs: number): number;
-  /** Polls the word for `spinUs` microseconds. Returns one of SPIN_* in platform/addon/spinning-waker. */
+  /**
+   * Busy-waits for up to `spinUs` microseconds while the 32-bit integer at index `word` of shared buffer `id` equals
+   * `expected`. Returns one of SPIN_* in platform/addon/spinning-waker.
+   */
   spin(id: number, word: number, expected: number, spinUs: number): number;
   wake(id: number, word: number, count: number): void;
-  /** Writes the monotonic time in milliseconds to the Float64 at `index` of the attached buffer `id`. */
+  /**
+   * Writes the monotonic time in milliseconds to the Float64 at `index` of the shared buffer that is registered as
+   * `id`.
+   */
   clockMs(id: number, index: number): void;
   adviseHuge(id: number): void;
   probePath(path: string): PathProbe;
-  /** If `mayUseRing`, the log uses io_uring if the kernel permits it. */
+  /**
+   * Opens a WAL in `directory` and returns its handle. If `mayUseRing` is true and the kernel permits it, the WAL
+   * writes through io_uring.
+   */
   logOpen(directory: string, mode: 'dax' | 'direct' | 'buffered', mayUseRing: boolean): number;
-  /** Describes how writes reach the storage device. */
+  /** Returns the name of the mechanism by which this WAL's writes reach the storage device, for display. */
   logMeans(log: number): string;
   logAttach(log: number, chunk: number, id: number): number;
   logBind(log: number, id: number, durableWord: number, errorWord: number, doorbellWord: number): number;
@@ -302,7 +334,9 @@ export interface NativeBinding extends LinkBinding, MachineBinding {
    * The addon wakes the worker when it has finished.
    */
   logOpenAhead(log: number, base: number, header: Uint8Array): number;
-  /** Allows the segment's file to be recycled. */
+  /**
+   * Declares that the WAL segment that starts at position `base` is no longer needed, so that its file may be recycled.
+   */
   logRetire(log: number, base: number): void;
   logSubmit(log: number, chunk: number, offset: number, size: number, segment: number, alone: boolean): number;
   logRead(log: number, position: number, target: Uint8Array, offset: number, size: number): number;
@@ -316,15 +350,15 @@ export interface NativeBinding extends LinkBinding, MachineBinding {
    * unless `isUrgent` is true. The finished file still needs an fsync. Returns 0 or -errno.
    */
   imageFlush(path: string, from: number, end: number, isUrgent: boolean): number;
-  /** Waits until no write is in flight, then closes the log. It is idempotent. */
+  /** Waits until no write is in flight, then closes the WAL. It is idempotent. */
   logClose(log: number): void;
-  /** Like `logClose`, for a log that any thread of this process left open in `directory`. */
+  /** Closes a WAL that any thread of this process left open in `directory`, after waiting for its writes in flight. */
   logCloseDirectory(directory: string): void;
 }
 
 export interface NativeLoad {
   binding: NativeBinding | undefined;
-  /** The file that was loaded, or the reason why none was. */
+  /** The path of the addon file that was loaded, or the reason why the addon was not loaded. */
   reason: string;
 }
 
@@ -336,7 +370,10 @@ export function linuxPart(binding: NativeBinding | undefined): NativeBinding | u
   return binding !== undefined && 'logOpen' in binding ? binding : undefined;
 }
 
-/** Loads the addon once per thread. With 'required', it throws ERR_SYNOD_CONFIG if that fails. */
+/**
+ * Loads the native addon, unless `mode` is 'off'. If loading fails, mode 'required' throws ERR_SYNOD_CONFIG, and mode
+ * 'auto' returns the reason without a binding.
+ */
 export function loadNative(mode: 'auto' | 'required' | 'off'): NativeLoad {
   if (mode === 'off') return { binding: undefined, reason: "disabled by native: 'off'" };
   const load = tryLoad();
@@ -381,7 +418,10 @@ export function mismatchOf(binding: Pick<NativeBinding, 'abi' | 'layoutVersion'>
   return binding.layoutVersion() === layoutVersion(NATIVE_LAYOUT) ? '' : 'was compiled with different constants';
 }
 
-/** Returns a non-negative fingerprint of a layout: FNV-1a over its names and values. */
+/**
+ * Returns a non-negative hash (FNV-1a) of the names and values of the constants in `layout`. It is used to detect an
+ * addon that was compiled with different constants.
+ */
 export function layoutVersion(layout: Readonly<Record<string, number>>): number {
   let hash = 0x811c9dc5;
   for (const [name, value] of Object.entries(layout))

@@ -12,8 +12,8 @@ import type { Waker } from '../memory/doorbell.ts';
 import type { NativeBinding } from './binding.ts';
 
 /**
- * Sleeps and wakes on the words of one shared buffer through the addon, so that native threads can wake JavaScript
- * threads.
+ * Lets threads sleep on, and wake each other through, the 32-bit integers of one shared buffer. It uses the addon
+ * instead of `Atomics.wait`, so that native threads can wake JavaScript threads too.
  */
 export class NativeWaker implements Waker {
   protected readonly binding: NativeBinding;
@@ -42,7 +42,8 @@ export class NativeWaker implements Waker {
 const WORDS_BYTES_MAX = 128;
 
 /**
- * Buffers of this size or more use huge pages. With small pages, rings and logs miss the TLB about every 50 commands.
+ * Shared buffers of at least this size are backed by huge pages. With 4 KiB pages, access to the ring buffers and the
+ * WAL misses the TLB about once per 50 commands.
  */
 const LARGE_BYTES = 1 << 22;
 
@@ -61,8 +62,9 @@ class NativeBulk implements BulkCopy {
   readonly isNative = true;
   readonly #binding: NativeBinding;
   /**
-   * The id under which each buffer is attached to the addon. Ids are never released, because that would need a
-   * finalizer: group workers never run finalizers, and a buffer with a finalizer survives minor garbage collections.
+   * The id under which each shared buffer is registered with the addon. The registrations are never removed, because
+   * that would need a finalizer for each buffer. Worker threads never run finalizers, and a buffer with a finalizer
+   * survives minor garbage collections.
    */
   readonly #ids = new WeakMap<ArrayBufferLike, number>();
   readonly #attached = new WeakMap<Uint8Array, Attached>();

@@ -12,31 +12,36 @@ import { assert } from '../../base/assert.ts';
 import type { NativeBinding } from './binding.ts';
 import { NativeWaker } from './memory.ts';
 
-/** The results of the addon's `spin`. */
+/**
+ * The results of the addon's busy-wait, `spin`: the awaited value changed (SIGNALED), the wait timed out (IN_VAIN), or
+ * the thread was preempted while it waited (DISPLACED).
+ */
 export const SPIN_SIGNALED = 0;
 export const SPIN_IN_VAIN = 1;
 export const SPIN_DISPLACED = 2;
 
 /**
- * The most sleeps for which spinning is skipped after a spin that timed out (IN_VAIN) or was preempted (DISPLACED). A
- * spin that times out only wastes its own duration. Preemption is worse, because the thread then responds a whole time
- * slice late, whereas the scheduler would have run a sleeping thread at once.
+ * After an unsuccessful busy-wait, the thread goes straight to sleep for a growing number of its next waits. These are
+ * the limits on that number after a busy-wait that timed out (IN_VAIN) or was preempted (DISPLACED). A timeout wastes
+ * only the time spent spinning. Preemption is worse: the thread then responds a whole time slice late, whereas the OS
+ * would have run a sleeping thread at once.
  */
 const IN_VAIN_SKIPS_MAX = 128;
 const DISPLACED_SKIPS_MAX = 8192;
 const DISPLACED_GROWTH = 8;
 
 /**
- * Busy-waits briefly for a word to change in the shared buffer that is registered with the addon as `id`. It skips the
- * wait if recent waits timed out or were preempted.
+ * Busy-waits briefly for a 32-bit integer in shared memory to change, so that the thread may not have to sleep. If
+ * recent busy-waits timed out or were preempted, it backs off and returns at once. `id` identifies the shared buffer to
+ * the addon.
  */
 export class Spinner {
   readonly spinUs: number;
   readonly #binding: NativeBinding;
   readonly #id: number;
   /**
-   * `#skips` is the number of calls that will still skip spinning. It is set to `#inVainSkips` after a spin that timed
-   * out, and to `#displacedSkips` after a spin that was preempted.
+   * Back-off state. `#skips` is the number of upcoming `spin` calls that return at once without busy-waiting. It is set
+   * to `#inVainSkips` after a busy-wait that timed out, and to `#displacedSkips` after one that was preempted.
    */
   #skips = 0;
   #inVainSkips = 0;
@@ -49,7 +54,10 @@ export class Spinner {
     this.spinUs = spinUs;
   }
 
-  /** Returns true if the word stopped being `expected`. On false, the caller should sleep. */
+  /**
+   * Busy-waits briefly while the shared integer at index `word` equals `expected`. Returns true if the integer changed.
+   * Otherwise the caller should sleep.
+   */
   spin(word: number, expected: number): boolean {
     if (this.#skips > 0) {
       this.#skips -= 1;

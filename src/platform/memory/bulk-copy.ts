@@ -13,8 +13,8 @@ export interface BulkCopy {
 }
 
 /**
- * Compares two ranges byte by byte. It runs only if length and checksum already match, which is too rare to need native
- * code.
+ * Compares two byte ranges with a simple loop. Callers use it only after the lengths and checksums have matched, which
+ * happens too rarely to justify native code.
  */
 export function equalBytes(
   left: Uint8Array,
@@ -30,12 +30,15 @@ export function equalBytes(
 /** The signature of `crc32c` in base/crc32c. */
 export type RangeChecksum = (bytes: Uint8Array, offset: number, size: number, seed: number) => number;
 
-/** The implementation without the addon. Each copy allocates a view of about 100 bytes. */
+/**
+ * Returns the BulkCopy implementation that is used without the native addon. Each copy allocates a typed-array view of
+ * about 100 bytes.
+ */
 export function makePortableBulk(crc32c: RangeChecksum): BulkCopy {
   return {
     isNative: false,
     copy(source, sourceOffset, target, targetOffset, size) {
-      // reason: without the addon, a copy needs a view
+      // reason: without the addon, copying a byte range requires allocating a subarray
       target.set(source.subarray(sourceOffset, sourceOffset + size), targetOffset);
     },
     crc32c: (bytes, offset, size) => crc32c(bytes, offset, size, 0),

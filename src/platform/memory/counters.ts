@@ -30,7 +30,8 @@ export function loadNumber(words: Int32Array, word: number): number {
     const high = Atomics.load(words, word + 1);
     if (high < 0) return ~high * TWO_POW_32 - 1;
     const low = Atomics.load(words, word);
-    // HIGH differs only if a complete carry happened between the two loads.
+    // Read the counter's high word again. If it has changed, the writer carried into it meanwhile and `low` may not
+    // match it, so retry.
     if (Atomics.load(words, word + 1) === high) return fromWords(low, high);
   }
 }

@@ -21,13 +21,19 @@ import { DOORBELL_ASLEEP, DOORBELL_AWAKE } from './layout.ts';
  * the addon. `word` is an index into an Int32Array over the buffer.
  */
 export interface Waker {
-  /** Blocks for at most `timeoutUs` while the word equals `expected`. It may return early. */
+  /**
+   * Blocks for at most `timeoutUs` while the shared 32-bit integer at index `word` equals `expected`. It may return
+   * early.
+   */
   park(word: number, expected: number, timeoutUs: number): void;
-  /** Wakes all threads that wait on the word. */
+  /** Wakes the threads that are blocked in `park` on the shared integer at index `word`. */
   wake(word: number): void;
 }
 
-/** Uses `Atomics.wait` and `Atomics.notify`. It is always available, but native threads cannot wake its sleepers. */
+/**
+ * A Waker that uses `Atomics.wait` and `Atomics.notify`. It needs no addon, but native threads cannot wake a thread
+ * that sleeps through it.
+ */
 export class AtomicsWaker implements Waker {
   private readonly words: Int32Array;
 
@@ -39,13 +45,18 @@ export class AtomicsWaker implements Waker {
     Atomics.wait(this.words, word, expected, timeoutUs / 1000);
   }
 
-  /** Notifies all waiters, because an abandoned `waitAsync` stays queued and would consume a single notification. */
+  /**
+   * Wakes all waiters instead of one. An abandoned `Atomics.waitAsync` stays queued, and could otherwise consume the
+   * only notification.
+   */
   wake(word: number): void {
     Atomics.notify(this.words, word);
   }
 }
 
-/** Wakes the thread that sleeps on a shared word. Any number of threads may ring the same word. */
+/**
+ * Wakes a thread that sleeps on a flag in shared memory. Any number of threads may use a Doorbell for the same flag.
+ */
 export class Doorbell {
   private readonly words: Int32Array;
   private readonly word: number;
@@ -58,7 +69,10 @@ export class Doorbell {
     this.waker = waker;
   }
 
-  /** Call this after making work visible to the sleeping thread. Returns true if this call woke that thread. */
+  /**
+   * Wakes the doorbell's thread if it is asleep. Call this after making work visible to that thread. Returns true if
+   * this call woke the thread.
+   */
   ring(): boolean {
     if (Atomics.load(this.words, this.word) !== DOORBELL_ASLEEP) return false;
     if (Atomics.compareExchange(this.words, this.word, DOORBELL_ASLEEP, DOORBELL_AWAKE) !== DOORBELL_ASLEEP)
@@ -69,8 +83,9 @@ export class Doorbell {
 }
 
 /**
- * The sleeping side of a doorbell. Only one thread may sleep on each word. It calls `prepare`, checks all its sources
- * of work again, and then calls `park` if it found none or `cancel` if it found some.
+ * The sleeping side of a doorbell, which is a shared flag through which other threads wake this one. Only one thread
+ * may sleep on each flag. That thread calls `prepare`, checks all its sources of work again, and then calls `park` if
+ * it found no work or `cancel` if it found some.
  */
 export class Sleeper {
   private readonly words: Int32Array;
@@ -98,7 +113,7 @@ export class Sleeper {
   park(timeoutUs: number): boolean {
     assert(timeoutUs > 0, 'a park has a time limit');
     assert(timeoutUs <= IDLE_MS * 1000, 'a thread shows in time that it lives');
-    // Sleep in short steps, because a thread cannot be terminated during a native wait.
+    // Sleep in short steps, because Node.js cannot terminate a thread while it is blocked inside the addon.
     let leftUs = timeoutUs;
     do {
       this.waker.park(this.word, DOORBELL_ASLEEP, leftUs < PARK_US_MAX ? leftUs : PARK_US_MAX);
@@ -107,7 +122,7 @@ export class Sleeper {
     return Atomics.exchange(this.words, this.word, DOORBELL_AWAKE) === DOORBELL_AWAKE;
   }
 
-  /** Ends an asynchronous wait from the sleeper's own thread. */
+  /** Ends a pending `asyncWait` early. The thread that started the wait calls this itself. */
   cancelWait(): void {
     if (Atomics.load(this.words, this.word) !== DOORBELL_ASLEEP) return;
     this.cancel();
@@ -115,9 +130,9 @@ export class Sleeper {
   }
 
   /**
-   * Waits without blocking the event loop. The word must be rung through an AtomicsWaker. Returns a promise that
-   * resolves on a ring or after `timeoutMs`, or undefined if the doorbell has already rung. Call `prepare` before and
-   * `cancel` after. A pending wait does not keep the event loop alive.
+   * Waits for the doorbell without blocking the event loop. Other threads must ring it through an AtomicsWaker, not
+   * through the addon. Returns a promise that resolves on a ring or after `timeoutMs`, or undefined if the doorbell has
+   * already rung. Call `prepare` before and `cancel` after. A pending wait does not keep the event loop alive.
    */
   asyncWait(timeoutMs: number): Promise<string> | undefined {
     assert(timeoutMs > 0, 'a wait has a time limit');

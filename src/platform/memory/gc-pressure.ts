@@ -19,7 +19,10 @@ const SMALL_HEAP_BYTES = 1 << 26;
 let counted = 0;
 let collect: (() => void) | undefined;
 
-/** Call this when a thread drops shared memory, or allocates some that it will drop soon. */
+/**
+ * Encourages V8 to collect `bytes` of shared memory, which V8 does not count as memory pressure by itself. Call this
+ * when a thread drops a SharedArrayBuffer, or allocates one that it will drop soon.
+ */
 export function countShared(bytes: number): void {
   assert(bytes > 0, 'memory has a size');
   assert(counted < COLLECT_BYTES, 'what is counted is looked for in time');
@@ -31,7 +34,10 @@ export function countShared(bytes: number): void {
   collectGarbage();
 }
 
-/** Runs a full garbage collection in this thread without a command-line flag. It does nothing if V8 refuses. */
+/**
+ * Runs a full garbage collection in this thread, even if Node.js was started without `--expose-gc`. It does nothing if
+ * V8's `gc` function cannot be obtained.
+ */
 export function collectGarbage(): void {
   collect ??= findCollector();
   collect?.();

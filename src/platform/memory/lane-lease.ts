@@ -26,8 +26,8 @@ export function clearLease(lane: Int32Array): void {
 }
 
 /**
- * Publishes the leader's lease to the client thread. If the lease expires earlier than one that was published before,
- * the lease is marked as not held instead.
+ * Writes the leader lease into a client thread's shared memory. The published expiry must never decrease, so a lease
+ * that expires earlier than a previously published one is marked as not held instead.
  */
 export function publishLease(lane: Int32Array, lease: Float64Array): void {
   const end = lease[LEASE_END];

@@ -50,11 +50,14 @@ export class LaneReader {
   readonly words: Int32Array;
   readonly bytes: Uint8Array;
   readonly capacity: number;
-  /** LANE_WRITES or one of LANE_READS_*. */
+  /** The kind of requests that this lane carries: LANE_WRITES, or one of the read consistency levels LANE_READS_*. */
   readonly kind: number;
-  /** True while the client's route, as `refresh` last read it, names this worker as the consumer of the lane. */
+  /** True if the client had selected this worker's replica to consume its requests when `refresh` last checked. */
   active = false;
-  /** The value of the lane's ROUTE_CHANGE counter when `refresh` last read the route. It identifies that route. */
+  /**
+   * The client increments the shared ROUTE_CHANGE counter whenever it selects a replica to serve the lane. This is the
+   * counter's value when `refresh` last read that selection.
+   */
   adoptedChange = 0;
   /**
    * The byte offset and size of the contiguous records that `take` found. The range consists of whole records,
@@ -62,17 +65,22 @@ export class LaneReader {
    */
   runOffset = 0;
   runSize = 0;
-  /** While true, `take` finds nothing, because the client has too many replies left to fetch. */
+  /**
+   * While true, `take` returns no requests. This is backpressure for a client that has too many undelivered replies.
+   */
   isPaused = false;
   private readonly mask: number;
   private readonly numbers = new Float64Array(1);
   private cursor = 0;
-  /** All records before this position are completed. Those between it and the cursor are in flight. */
+  /**
+   * The ring position before which all requests have completed. The requests between this position and `cursor` have
+   * been read and are in flight.
+   */
   private settled = 0;
   private runEnd = 0;
   /**
-   * The value of the client's withdrawal counter (LANE_WITHDRAWN) when `take` was called. A later change means that the
-   * client withdrew records.
+   * The value of the shared counter LANE_WITHDRAWN when `take` was called. If the counter changes afterwards, the
+   * client has withdrawn requests, and the records that `take` found may have been overwritten.
    */
   private withdrawn = 0;
   private serial = 0;
@@ -86,7 +94,10 @@ export class LaneReader {
     assert(this.kind >= LANE_WRITES && this.kind <= LANE_READS_STALE, 'a lane carries writes or reads');
   }
 
-  /** The request number of the oldest unanswered record at the time when the client set the current route. */
+  /**
+   * The number of the client's oldest unanswered request at the time when the client selected the replica that now
+   * serves the lane.
+   */
   get routedNumber(): number {
     return this.numbers[0];
   }
@@ -96,7 +107,9 @@ export class LaneReader {
     return loadNumber(this.words, LANE_OLDEST_WORD);
   }
 
-  /** Reads from this lane must wait until all slots below this one are applied. */
+  /**
+   * The minimum log position for the client's session reads: they must wait until all slots below this one are applied.
+   */
   get floor(): number {
     return loadNumber(this.words, LANE_FLOOR_WORD);
   }
@@ -131,16 +144,19 @@ export class LaneReader {
     return this.active;
   }
 
-  /** Returns the published bytes after the cursor, including padding, or 0 if the lane is routed elsewhere. */
+  /**
+   * Returns the number of bytes, including padding, that the client has published and this reader has not read. Returns
+   * 0 if the client has selected another replica to serve the lane.
+   */
   available(): number {
     if (!this.active) return 0;
     return (Atomics.load(this.words, LANE_TAIL_WORD) - this.cursor) | 0;
   }
 
   /**
-   * Finds the longest contiguous run of whole records at the cursor, and sets `runOffset` and `runSize`. The run has at
-   * most `maxBytes`, unless its only record is larger. The caller copies it and then calls `confirm`. Returns false if
-   * there is no run.
+   * Finds the longest contiguous range of unread records, and stores it in `runOffset` and `runSize`. The range has at
+   * most `maxBytes`, unless it is a single larger record. The caller copies the range and then calls `confirm`. Returns
+   * false if no record is available.
    */
   take(maxBytes: number): boolean {
     if (this.isPaused) return false;
@@ -159,7 +175,8 @@ export class LaneReader {
     const remaining = distance - padding;
     const place = start & this.mask;
     const toEnd = this.capacity - place;
-    // Without a wrap, everything up to TAIL is whole records, so their sizes need not be read.
+    // If all unread bytes fit in `maxBytes` and do not wrap around the ring, take them all. They are known to be whole
+    // records, so the record sizes need not be read.
     const single = remaining <= maxBytes && remaining <= toEnd;
     const size = single ? remaining : this.walk(place, Math.min(remaining, toEnd), maxBytes);
     if (size <= 0) return this.rejectInvalid();
@@ -171,9 +188,9 @@ export class LaneReader {
 
   /**
    * Call this after copying the records that `take` found. If the copy is intact, it advances the cursor and returns
-   * true. It returns false if the route changed or the client withdrew records in the meantime, and the copy must then
-   * be dropped. The client writes WITHDRAWN and then reads TAKEN, and the reader writes TAKEN and then reads WITHDRAWN,
-   * so at least one of them sees the other's write.
+   * true. It returns false if the client has meanwhile selected another replica or withdrawn records, and the copy must
+   * then be dropped. A withdrawal cannot go unnoticed: the client writes LANE_WITHDRAWN and then reads LANE_TAKEN,
+   * while this method does the reverse, so at least one side sees the other's write.
    */
   confirm(): boolean {
     this.announceTaken();
@@ -188,8 +205,8 @@ export class LaneReader {
   }
 
   /**
-   * Tells the client how far records have been taken. LANE_TAKEN is only ever raised, because the reader of a deposed
-   * leader may write an older position late.
+   * Tells the client how far its requests have been read, so that it does not withdraw them. The shared position
+   * LANE_TAKEN is only ever raised, because a deposed leader's reader may report an older position late.
    */
   private announceTaken(): void {
     const { words, runEnd } = this;
@@ -201,14 +218,17 @@ export class LaneReader {
     }
   }
 
-  /** Asks the client to record the time of its next publish. */
+  /**
+   * Asks the client to record the time at which it next submits requests, so that their wait in the ring can be
+   * measured.
+   */
   askStamp(): void {
     Atomics.store(this.words, LANE_STAMP_WORD, STAMP_ASKED);
   }
 
   /**
-   * Returns the publish time that `askStamp` requested, once this reader has taken records of that publish. Until then
-   * it returns UNKNOWN_MS.
+   * Returns the time at which the client submitted requests after `askStamp` was called. Returns UNKNOWN_MS until the
+   * client has recorded that time and this reader has read those requests.
    */
   takeStamp(): number {
     const { words } = this;
@@ -233,14 +253,14 @@ export class LaneReader {
     this.runSize = 0;
   }
 
-  /** The bytes that were taken and are not completed yet. */
+  /** The total size in bytes of the requests that this reader has read and that have not completed yet. */
   get outstanding(): number {
     return (this.cursor - this.settled) | 0;
   }
 
   /**
-   * Marks records with numbers below `number` as completed, so that `rewind` skips them. Call it before the client gets
-   * their replies.
+   * Marks the requests with numbers below `number` as completed, so that `rewind` does not read them again. Call it
+   * before the client gets their replies.
    */
   settleBelow(number: number): void {
     while (this.settled !== this.cursor) {
@@ -256,8 +276,8 @@ export class LaneReader {
   }
 
   /**
-   * Moves the cursor back to the first uncompleted record, whose forwarded copy may have been lost. Do not call it
-   * between `take` and `confirm`.
+   * Moves the cursor back to the oldest request that has not completed, so that requests that may have been lost on the
+   * way to the leader are read and forwarded again. Do not call it between `take` and `confirm`.
    */
   rewind(): void {
     this.cursor = this.settled;
@@ -284,16 +304,16 @@ export class LaneReader {
   }
 
   /**
-   * Returns the size of the whole records in [place, place + limit), up to `maxBytes` unless the first is larger. A
-   * result below 1 means that the contents are invalid.
+   * Returns the total size of the whole records in the `limit` bytes from ring offset `place`. The size is at most
+   * `maxBytes`, unless the first record alone is larger. A result below 1 means that the ring's contents are invalid.
    */
   private walk(place: number, limit: number, maxBytes: number): number {
     let run = 0;
     while (run < limit && run < maxBytes) {
       const word = (LANE_DATA_BYTES + place + run) >> 2;
       const size = this.words[word];
-      // Torn bytes may hold any size. A size that fits also fits after alignment, because `place` and `limit` are
-      // aligned.
+      // The client may be overwriting these bytes, so `size` can be garbage and must be checked. A size that passes
+      // still fits after it is rounded up, because `place` and `limit` are aligned.
       if (size < RECORD_HEADER_BYTES || size > limit - run) return -1;
       if (this.words[word + 1] >>> RECORD_TYPE_SHIFT === TYPE_PADDING) return run;
       if (size < COMMAND_HEADER_BYTES) return -1;
@@ -310,7 +330,7 @@ export class LaneReader {
 
   /**
    * Handles an invalid record in the ring, and returns false. Invalid bytes are expected if the client reused the space
-   * after it rerouted the lane or withdrew records. Otherwise the lane is corrupt, and an assertion fails.
+   * after it selected another replica or withdrew requests. Otherwise the ring is corrupt, and an assertion fails.
    */
   private rejectInvalid(): boolean {
     if (this.isWithdrawn()) return false;

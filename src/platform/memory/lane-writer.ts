@@ -99,17 +99,20 @@ export class LaneWriter {
   readonly bytes: Uint8Array;
   readonly capacity: number;
   private readonly mask: number;
-  /** Request numbers may exceed 2^31. In a typed array, V8 does not box them. */
+  /**
+   * The next and the oldest unanswered request number. They may exceed 2^31, so they are kept in a Float64Array, where
+   * V8 does not allocate a heap object for each value.
+   */
   private readonly numbers = new Float64Array(2);
   private tail: number;
   private cursor: number;
   private oldest: number;
-  /** The number of commands claimed since the last publish. */
+  /** The number of commands that have been reserved with `claim` and not yet published. */
   private claimed = 0;
   private session: number;
   /**
-   * The ring position at which each command in flight ends, indexed by request number. With it, `free` need not read
-   * the record, which would be a cache miss.
+   * The ring position at which each unanswered command ends, indexed by request number modulo the array's length. It
+   * saves `free` from reading the record's size in the ring, which would be a cache miss.
    */
   private readonly ends = new Int32Array(SESSION_INFLIGHT_MAX);
   /** The number of records in the ring that open, resume or close the session. They have no request number. */
@@ -131,7 +134,7 @@ export class LaneWriter {
     assert(firstNumber >= 1, 'request numbers begin at 1');
   }
 
-  /** The number that the next published record will get. */
+  /** The request number that the next published command will get. */
   get nextNumber(): number {
     return this.numbers[NEXT];
   }
@@ -147,8 +150,8 @@ export class LaneWriter {
   }
 
   /**
-   * Reserves a record and returns the offset of its payload in `bytes`. Returns -1 if the ring is full or
-   * SESSION_INFLIGHT_MAX commands are unanswered. Records are numbered in the order of their claims.
+   * Reserves a record for a request, and returns the offset of its payload in `bytes`. Returns -1 if the ring is full
+   * or SESSION_INFLIGHT_MAX requests are unanswered. Request numbers are assigned in the order of these calls.
    */
   claim(payloadBytes: number, type: number): number {
     assert(type > TYPE_PADDING && !isUnnumbered(type), 'sessions are opened and closed by claims of their own');
@@ -162,7 +165,10 @@ export class LaneWriter {
     return offset + COMMAND_HEADER_BYTES;
   }
 
-  /** Claims the record that opens or resumes the session. It carries the lane's nonce and has no request number. */
+  /**
+   * Reserves and fills the record that opens or resumes the session. The record carries the nonce that identifies the
+   * session, and has no request number. Returns -1 if the ring is full.
+   */
   claimOpen(): number {
     const isResumed = this.isResumed;
     const size = COMMAND_HEADER_BYTES + (isResumed ? 2 * NONCE_BYTES : NONCE_BYTES);
@@ -178,7 +184,10 @@ export class LaneWriter {
     return offset + COMMAND_HEADER_BYTES;
   }
 
-  /** Claims the record that ends the session. Nothing may be published after it. */
+  /**
+   * Reserves the record that ends the session, or returns -1 if the ring is full. No record may be published after this
+   * one.
+   */
   claimClose(): number {
     assert(this.session !== 0, 'only an open session is closed');
     const offset = this.reserve(COMMAND_HEADER_BYTES);
@@ -195,7 +204,7 @@ export class LaneWriter {
     return !isSameLow || words[LANE_ATTEMPT_WORD + 1] !== words[LANE_NONCE_WORD + 1];
   }
 
-  /** Sets the request number of the next command. Call it before the first command is claimed. */
+  /** Sets the request number of the next command. Call it before the first call of `claim`. */
   beginAt(number: number): void {
     assert(number >= 1 && this.inFlight === 0 && this.claimed === 0, 'numbering begins before the first command');
     this.numbers[NEXT] = number;
@@ -204,8 +213,8 @@ export class LaneWriter {
   }
 
   /**
-   * Makes all claimed records visible to the workers. Their request numbers are now assigned, and only `withdraw` can
-   * release those numbers for reuse (rule S18).
+   * Makes all records reserved with `claim` visible to the workers. Their request numbers are then used up, unless
+   * `withdraw` takes the records back (rule S18).
    */
   publish(): void {
     if (this.cursor === this.tail) return;
@@ -216,7 +225,10 @@ export class LaneWriter {
     if (CONTRACTS) ensures(this.inFlight <= SESSION_INFLIGHT_MAX, 'S18: claim bounds the numbers in flight');
   }
 
-  /** Records the time of the next publish, for a worker that measures how long records wait in the ring. */
+  /**
+   * Records `ms` as the time at which the next requests are published, so that a worker can measure how long they wait
+   * in the ring.
+   */
   stamp(ms: number): void {
     assert(ms >= 0, 'a clock goes on from zero');
     new Float64Array(this.words.buffer, LANE_STAMP_MS_WORD * 4, 1)[0] = ms;
@@ -224,7 +236,7 @@ export class LaneWriter {
     Atomics.store(this.words, LANE_STAMP_WORD, STAMP_GIVEN);
   }
 
-  /** Returns true if any payload claimed since the last `publish` passes `test`. */
+  /** Returns true if `test` is true for the payload of any record that is reserved and not yet published. */
   hasClaimed(test: (payload: Uint8Array) => boolean): boolean {
     for (let position = this.tail; position !== this.cursor; position = this.behind(position)) {
       const word = this.wordOf(this.pastPadding(position));
@@ -236,20 +248,21 @@ export class LaneWriter {
     return false;
   }
 
-  /** Discards all claims since the last `publish`. */
+  /** Discards the records that were reserved with `claim` since the last `publish`. */
   abandon(): void {
     this.cursor = this.tail;
     this.claimed = 0;
   }
 
-  /** True if some published record has not been taken by any worker. */
+  /** True if the lane holds a published request that no worker has read yet. */
   get hasUntaken(): boolean {
     return ((this.tail - Atomics.load(this.words, LANE_TAKEN_WORD)) | 0) > 0;
   }
 
   /**
-   * Withdraws all published commands that no worker has taken, so they are guaranteed to have no effect. `onRecord`
-   * receives each payload, oldest first, and their numbers are reused. There must be no open claims.
+   * Withdraws all published commands that no worker has read, so they are guaranteed to have no effect. `onRecord`
+   * receives each withdrawn payload, oldest first, and the request numbers are reused. All reserved records must have
+   * been published or abandoned before this call.
    */
   withdraw(onRecord: (offset: number, length: number) => void): void {
     const { words } = this;
@@ -257,8 +270,8 @@ export class LaneWriter {
     Atomics.add(words, LANE_WITHDRAWN_WORD, 1);
     const taken = Atomics.add(words, LANE_TAKEN_WORD, 0);
     const end = this.tail;
-    // Round up to a record boundary. A reader that lost the race with an earlier withdrawal may have set TAKEN inside a
-    // newer record.
+    // `taken` is the ring position up to which workers have read. Round it up to a record boundary: a worker that raced
+    // with an earlier withdrawal may have set it to a position inside a record that was written since.
     let first = this.oldest;
     while (first !== end && ((taken - first) | 0) > 0) first = this.behind(first);
     this.tail = first;
@@ -287,8 +300,9 @@ export class LaneWriter {
   }
 
   /**
-   * Frees the oldest `count` records. Their replies must have come from the replica that the lane is currently routed
-   * to.
+   * Frees the ring space of the oldest `count` requests, which have been answered. Their replies must have come from
+   * the replica that is currently selected to serve the lane, because that replica might otherwise still be reading
+   * them.
    */
   free(count: number): void {
     assert(count >= 0, 'records freed are counted');
@@ -313,7 +327,10 @@ export class LaneWriter {
     storeNumber(this.words, LANE_FLOOR_WORD, slot);
   }
 
-  /** Writes the session id into the lane, all unanswered records and all future ones. */
+  /**
+   * Sets the session id once it is known. The id is written to the lane's header and into all unanswered requests, and
+   * is used for all future requests.
+   */
   setSession(session: number): void {
     this.session = session;
     Atomics.store(this.words, LANE_SESSION_WORD, session);
@@ -330,8 +347,9 @@ export class LaneWriter {
   }
 
   /**
-   * Selects `replica` as the consumer of the lane, for as long as its leadership serial is `serial`. That replica's
-   * worker starts reading at the oldest unanswered record, even if the lane was already routed to it.
+   * Selects `replica` to consume the lane's requests, for as long as its leadership has the serial number `serial`.
+   * That replica's worker starts reading at the oldest unanswered request, even if the same replica was selected
+   * before.
    */
   route(replica: number, serial: number): void {
     const words = this.words;
@@ -345,7 +363,7 @@ export class LaneWriter {
     Atomics.add(words, LANE_ROUTE_CHANGE_WORD, 1);
   }
 
-  /** Routes the lane to no worker. */
+  /** Deselects the replica that consumes the lane, so that no worker reads its requests. */
   unroute(): void {
     this.route(0, 0);
   }

@@ -7,7 +7,7 @@
 
 import { GROUPS_MAX } from '../../base/limits.ts';
 
-/** Words that different threads write are kept this many bytes apart, to avoid false sharing. */
+/** Shared values that different threads write are kept this many bytes apart, to avoid false sharing of cache lines. */
 export const LINE_BYTES = 128;
 export const LINE_WORDS = LINE_BYTES / 4;
 
@@ -32,7 +32,10 @@ export const RECORD_HEADER_BYTES = 8;
 export const RECORD_ALIGNMENT = 8;
 export const RECORD_TYPE_SHIFT = 24;
 
-/** Record types. All rings share one list, so that a record read in the wrong context is rejected. */
+/**
+ * The types of the records in shared-memory ring buffers. The values are unique across all kinds of ring, so that a
+ * record that turns up in the wrong kind of ring is rejected.
+ */
 export const TYPE_PADDING = 1;
 export const TYPE_COMMAND = 2;
 export const TYPE_QUERY = 3;
@@ -126,11 +129,20 @@ export const LANE_WRITES = 1;
  * The kind of a lane (a client's request queue) for linearizable reads that the leader confirms with a quorum round.
  */
 export const LANE_READS = 2;
-/** The kind of a lane for linearizable reads that need no quorum round while the leader holds its lease. */
+/**
+ * The kind of a lane (a client's request queue) for linearizable reads that need no quorum round while the leader holds
+ * its lease.
+ */
 export const LANE_READS_LEASE = 3;
-/** The kind of a lane for reads that reflect at least what their client has written or seen; see LANE_FLOOR. */
+/**
+ * The kind of a lane (a client's request queue) for reads that reflect at least what their client has written or seen.
+ * The client stores the minimum log position for its reads in LANE_FLOOR_WORD.
+ */
 export const LANE_READS_SESSION = 4;
-/** The kind of a lane for possibly stale reads, which return whatever state the serving replica has applied. */
+/**
+ * The kind of a lane (a client's request queue) for possibly stale reads, which return whatever state the serving
+ * replica has applied.
+ */
 export const LANE_READS_STALE = 5;
 
 /*
@@ -164,17 +176,23 @@ export const ROUTE_MARK_BYTES = 16;
 export const REPLY_SIZE_WORD = 0;
 export const REPLY_STATUS_WORD = 1;
 export const REPLY_HEADER_BYTES = 8;
-/** The command was applied, and the bytes are the machine's reply. */
+/** Reply status: the command was applied, and the payload is the state machine's reply. */
 export const REPLY_OK = 0;
-/** The command was applied once, but its reply has been evicted. */
+/**
+ * Reply status: the command was applied exactly once, but its reply is lost, because it was evicted from the session's
+ * stored replies.
+ */
 export const REPLY_EVICTED = 1;
 /** The session is unknown or expired. */
 export const REPLY_SESSION_EXPIRED = 2;
 /** The session table is full. */
 export const REPLY_SESSIONS_FULL = 3;
-/** The session was opened or resumed. The bytes are its id, a zero word and the last applied number (2 words). */
+/**
+ * Reply status: the session was opened or resumed. The payload is the session id (4 bytes), 4 zero bytes, and the last
+ * applied request number (8 bytes).
+ */
 export const REPLY_SESSION_OPENED = 4;
-/** The machine's query threw. The bytes are its message in UTF-8. */
+/** Reply status: the state machine threw while it ran the query. The payload is the error message in UTF-8. */
 export const REPLY_QUERY_FAILED = 5;
 /** The machine's reply exceeded REPLY_BYTES_MAX or the available space. */
 export const REPLY_TOO_LARGE = 6;
@@ -257,8 +275,8 @@ export const STATUS_FLUSH_US_WORD = 23;
 export const STATUS_LOG_KEPT_WORD = 24;
 export const STATUS_STATE_FULL_WORD = 26;
 /**
- * This word is 1 while a client's watch waits for the next slot to be applied. The watch sets it, and the worker clears
- * it and wakes the waiters.
+ * The index of a flag in a group's status block. A client that watches keys sets the flag to 1 and waits on it. When
+ * the worker next applies a slot, it clears the flag and wakes the waiting clients.
  */
 export const STATUS_WATCHED_WORD = 31;
 export const STATUS_SNAPSHOT_WORD = LINE_WORDS;
@@ -275,18 +293,27 @@ export const SNAPSHOT_PUBLISHED_COUNT = 4;
 export const SNAPSHOT_INSTALLED_COUNT = 5;
 export const SNAPSHOT_FAILURES = 6;
 export const SNAPSHOT_SENT_BYTES = 7;
-/** The most bytes that the machine held for copy-on-write during a snapshot. */
+/**
+ * The index of the statistic for the peak copy-on-write memory, in bytes, that the state machine held during a
+ * snapshot.
+ */
 export const SNAPSHOT_KEPT_BYTES = 8;
 /** The total size of the group's snapshots. */
 export const SNAPSHOT_DISK_BYTES = 9;
 export const SNAPSHOT_FIGURES = 10;
 export const STATUS_REASON_WORD = STATUS_SNAPSHOT_WORD + 2 * LINE_WORDS;
 export const STATUS_REASON_BYTES = 4 * 3 * LINE_WORDS;
-/** What the machine threw, as UTF-8 followed by zeros. */
+/**
+ * The index in a group's status block at which the description of the state machine's exception starts. The text is
+ * UTF-8, padded with zeros.
+ */
 export const STATUS_FAILURE_WORD = STATUS_REASON_WORD + STATUS_REASON_BYTES / 4;
 export const STATUS_FAILURE_BYTES = 8 * LINE_BYTES;
 export const STATUS_PAYLOADS_WORD = STATUS_FAILURE_WORD + STATUS_FAILURE_BYTES / 4;
-/** Two words that the addon sets once: the id of the replica's read window (native/src/read_window.h). */
+/**
+ * The index of a 64-bit id in a group's status block. The addon sets the id once, and application threads use it to
+ * find the replica's kv state for direct reads (native/src/read_window.h).
+ */
 export const STATUS_WINDOW_WORD = STATUS_PAYLOADS_WORD + LINE_WORDS;
 export const STATUS_WORDS = STATUS_WINDOW_WORD + LINE_WORDS;
 export const ROLE_STARTING = 0;
@@ -304,11 +331,14 @@ export const GROUP_ERROR_NONDETERMINISTIC = 2;
 export const GROUP_ERROR_INVARIANT = 3;
 export const GROUP_ERROR_LOG = 4;
 export const LOG_HEALTHY = 0;
-/** The WAL has no space for values. Hard state, such as promises, can still be written. */
+/**
+ * The WAL has no space for more commands. Small records that elections need, such as Paxos promises, can still be
+ * written.
+ */
 export const LOG_FULL = 1;
 /** This replica's WAL is much slower than those of the other members. */
 export const LOG_SLOW = 2;
-/** The device reported an error and accepts no more writes. */
+/** The WAL's storage device reported an error and accepts no more writes. */
 export const LOG_FAILED = 3;
 
 /*

@@ -23,9 +23,9 @@ import {
 import { dataCapacity, type RecordAlignment } from './ring.ts';
 
 export class RangeConsumer {
-  /** A view of the whole ring. Ranges are offsets into it. */
+  /** A view of the whole ring buffer. `offset` is an index into this view. */
   readonly bytes: Uint8Array;
-  /** The offset and the number of records of the range that `next` found. */
+  /** The byte offset of the range that `next` last returned, and the number of records in that range. */
   offset = 0;
   records = 0;
   private readonly words: Int32Array;
@@ -35,7 +35,10 @@ export class RangeConsumer {
   private head: number;
   private cursor: number;
 
-  /** Starts at the published head, so ranges that an earlier consumer had in flight are read again. */
+  /**
+   * Starts at the ring's oldest unreleased record, so records that an earlier consumer read but did not release are
+   * read again.
+   */
   constructor(ring: SharedArrayBuffer, alignment: RecordAlignment) {
     this.capacity = dataCapacity(ring, RING_DATA_BYTES);
     this.mask = this.capacity - 1;
@@ -48,8 +51,8 @@ export class RangeConsumer {
   }
 
   /**
-   * Takes the next range: as many whole records as fit `target` bytes, but at least one. Returns its size, or 0 if the
-   * ring is empty.
+   * Reads the next contiguous range of records: as many as fit in `target` bytes, but at least one. Sets `offset` and
+   * `records`, and returns the range's size in bytes, or 0 if the ring is empty.
    */
   next(target: number): number {
     assert(target > 0, 'a range has a size');
@@ -72,7 +75,7 @@ export class RangeConsumer {
     return size;
   }
 
-  /** Lets the producer overwrite the oldest `size` bytes in flight. */
+  /** Lets the producer overwrite the oldest `size` bytes that `next` has returned and that are not yet released. */
   release(size: number): void {
     assert(size > 0, 'something is released');
     this.head = this.overPadding(this.head, this.cursor);
@@ -81,7 +84,10 @@ export class RangeConsumer {
     Atomics.store(this.words, RING_HEAD_WORD, this.head);
   }
 
-  /** Drops all published records, including those in flight. Returns how many had not been read. */
+  /**
+   * Drops all records in the ring, including those that were read but not released. Returns the number of dropped
+   * records that had not been read.
+   */
   discard(): number {
     let discarded = 0;
     while (this.next(this.capacity) > 0) discarded += this.records;

@@ -36,7 +36,7 @@ export type RecordHandler = (words: Int32Array, bytes: Uint8Array, offset: numbe
 
 const CAPACITY_MIN = 128;
 const CAPACITY_MAX = 2 ** 30;
-/** `step` returns this for a padding record. */
+/** `RingConsumer.step` returns this value instead of an offset when it has skipped a padding record. */
 const PADDING_PASSED = -2;
 
 /** Allocates a ring. `capacity` must be a power of two. */
@@ -57,7 +57,10 @@ export function dataCapacity(memory: SharedArrayBuffer, controlBytes: number): n
   return capacity;
 }
 
-/** The writing end. On a ring that is in use, a new producer continues at the published tail. */
+/**
+ * The writing end of a ring buffer. If the ring is already in use, a new producer continues after the last published
+ * record.
+ */
 export class RingProducer {
   readonly words: Int32Array;
   readonly bytes: Uint8Array;
@@ -102,7 +105,7 @@ export class RingProducer {
     return offset;
   }
 
-  /** Shrinks the last claimed record, at `offset`, to `size` bytes. */
+  /** Shrinks the most recently reserved record, which starts at `offset`, to `size` bytes. */
   trim(offset: number, size: number): void {
     const word = offset >> 2;
     const claimed = this.words[word];
@@ -124,14 +127,14 @@ export class RingProducer {
     return this.fits(gap < length ? gap + length : length);
   }
 
-  /** Makes all claimed records visible, in order. */
+  /** Makes all records reserved with `claim` visible to the consumer, in order. */
   publish(): void {
     if (this.cursor === this.tail) return;
     this.tail = this.cursor;
     Atomics.store(this.words, RING_TAIL_WORD, this.tail);
   }
 
-  /** Discards all claims since the last `publish`. */
+  /** Discards the records that were reserved with `claim` since the last `publish`. */
   abandon(): void {
     this.cursor = this.tail;
   }
@@ -158,8 +161,8 @@ export class RingProducer {
 }
 
 /**
- * The reading end. On a ring that is in use, a new consumer starts at the published head, and so reads unreleased
- * records again.
+ * The reading end of a ring buffer. If the ring is already in use, a new consumer starts at the oldest unreleased
+ * record, so it may read records that its predecessor had already read.
  */
 export class RingConsumer {
   readonly words: Int32Array;
@@ -184,8 +187,9 @@ export class RingConsumer {
   }
 
   /**
-   * Passes at most `limit` records to `handler`, and then releases them all at once. A record is valid only during its
-   * call. If the handler throws, nothing is released until the next `poll` or `release`.
+   * Passes at most `limit` records to `handler`, then frees their space all at once, and returns their number. A record
+   * is valid only while `handler` runs for it. If the handler throws, no space is freed until the next `poll` or
+   * `release`.
    */
   poll(handler: RecordHandler, limit: number): number {
     let count = 0;
@@ -202,7 +206,8 @@ export class RingConsumer {
   /** Returns the offset of the next record's header, or -1. The record stays valid until `release`. */
   next(): number {
     let record = this.step();
-    // Padding occurs only at the end of the ring, so a real record follows it.
+    // Padding only fills the end of the ring and is published together with the next record, so a real record must
+    // follow.
     if (record === PADDING_PASSED) {
       record = this.step();
       assert(record !== PADDING_PASSED, 'two padding records in a row');
@@ -234,7 +239,7 @@ export class RingConsumer {
     const offset = RING_DATA_BYTES + place;
     const size = this.words[offset >> 2];
     assert(size >= RECORD_HEADER_BYTES, 'a record is smaller than its header');
-    // Check the size before aligning it, because a size near 2^31 would wrap.
+    // Check the record's size before rounding it up to the alignment, because a corrupt size near 2^31 would overflow.
     assert(size <= available, 'a record reaches beyond the published tail');
     const length = align(size, this.alignment);
     assert(length <= available, 'a record reaches beyond the published tail');

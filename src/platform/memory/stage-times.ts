@@ -9,10 +9,10 @@ import { assert } from '../../base/assert.ts';
 import type { StageHistogram } from '../../base/histogram.ts';
 import { STAGE_ROWS, STAGES, WORKER_STAGES_WORD, WORKER_STIRS_WORD } from './layout.ts';
 
-/** The value of a stage that was not timed. */
+/** The placeholder for the duration of a stage that was not timed. */
 export const UNKNOWN_MS = -1;
 
-/** The upper bounds of the buckets. One further bucket counts longer times. */
+/** The upper bounds of the latency histogram's buckets. One further bucket counts longer times. */
 const BOUNDS_MS = Float64Array.of(0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 1000);
 const SUM = BOUNDS_MS.length + 1;
 const HISTOGRAMS = 1 + STAGE_ROWS * STAGES;
@@ -68,7 +68,10 @@ export class StageTimes {
     return { boundsMs: [...BOUNDS_MS], within: within.slice(0, -1), count: within[SUM - 1], sumMs: own[SUM] };
   }
 
-  /** Returns the recent times of one stage in ascending order, without unknown ones. */
+  /**
+   * Returns the durations, in milliseconds and in ascending order, that recently sampled commands spent in `stage`.
+   * Commands for which that stage was not timed are left out.
+   */
   sorted(stage: number): Float64Array {
     assert(stage >= 0 && stage < STAGES, 'there is no such stage');
     const rows = Math.min(this.count, STAGE_ROWS);

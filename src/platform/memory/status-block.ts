@@ -54,7 +54,8 @@ export class StatusWriter {
   constructor(block: SharedArrayBuffer) {
     assert(block.byteLength === STATUS_WORDS * 4, 'a status block has one size');
     this.words = new Int32Array(block);
-    // A worker that died inside `setApplied` left the sequence number odd.
+    // If the previous worker died inside `setApplied`, the seqlock counter is still odd. Make it even, or readers would
+    // think that a write is still in progress.
     if ((Atomics.load(this.words, STATUS_CHANGE_WORD) & 1) !== 0) Atomics.add(this.words, STATUS_CHANGE_WORD, 1);
   }
 
@@ -90,7 +91,10 @@ export class StatusWriter {
     storeNumber(this.words, STATUS_COMMIT_WORD, watermark);
   }
 
-  /** Sets the applied watermark and the digest of all replies below it, and wakes waiting watches. */
+  /**
+   * Sets the applied watermark and the digest of all state machine replies below it. It also wakes the clients that are
+   * watching keys and waiting for the next applied slot.
+   */
   setApplied(watermark: number, digest: number): void {
     const words = this.words;
     const change = words[STATUS_CHANGE_WORD];
@@ -121,7 +125,7 @@ export class StatusWriter {
     storeNumber(this.words, STATUS_LOG_BYTES_WORD, bytes);
   }
 
-  /** Sets the state of the worker's log, one of LOG_*. */
+  /** Sets the health of the group's WAL, as one of the LOG_* constants. */
   setLogState(state: number): void {
     assert(state >= LOG_HEALTHY && state <= LOG_FAILED, 'no such state of a log');
     Atomics.store(this.words, STATUS_LOG_STATE_WORD, state);
@@ -137,12 +141,14 @@ export class StatusWriter {
     Atomics.store(this.words, STATUS_FLUSH_US_WORD, us);
   }
 
-  /** Sets the bytes of the log that have not been truncated. */
+  /** Sets the current size of the WAL in bytes, excluding the part that has been truncated. */
   setLogKept(bytes: number): void {
     storeNumber(this.words, STATUS_LOG_KEPT_WORD, bytes);
   }
 
-  /** Stores what the machine threw, truncated to fit. Call it before `setError`. */
+  /**
+   * Stores the description of the exception that the state machine threw, truncated to fit. Call it before `setError`.
+   */
   setFailureDetails(text: string): void {
     const bytes = new Uint8Array(this.words.buffer, 4 * STATUS_FAILURE_WORD, STATUS_FAILURE_BYTES);
     bytes.fill(0).set(new TextEncoder().encode(text).slice(0, STATUS_FAILURE_BYTES));
@@ -160,14 +166,17 @@ export class StatusWriter {
     bytes.set(encoded.subarray(0, STATUS_REASON_BYTES)); // reason: snapshot failures are not on the hot path
   }
 
-  /** Sets the payload that each member attached to its votes. */
+  /**
+   * Stores, for each member, the application-defined number that the member last sent to this leader with a promise or
+   * heartbeat response.
+   */
   setPayloads(payloads: Int32Array): void {
     for (let m = 0; m < payloads.length; m++) this.words[STATUS_PAYLOADS_WORD + m] = payloads[m];
   }
 
   /**
-   * Records that the group stopped on this replica. `errorMember` is -1 unless a member diverged. The code is stored
-   * last, so a reader that sees it also sees the other fields.
+   * Records that the group stopped on this replica with the error code `error`. `errorMember` is the member that
+   * diverged, or -1. The error code is written last, so a reader that sees it also sees the other fields.
    */
   setError(error: number, slot: number, errorMember: number): void {
     assert(error > 0, 'an error has a code');
@@ -177,7 +186,10 @@ export class StatusWriter {
     Atomics.store(this.words, STATUS_ERROR_WORD, error);
   }
 
-  /** Resets the error, leader and role for a replacement worker. Counters and serials are kept. */
+  /**
+   * Resets the error, the WAL health, the leader and the role when a worker starts or restarts. The statistics and the
+   * leadership serial number are kept.
+   */
   clear(): void {
     Atomics.store(this.words, STATUS_LOG_STATE_WORD, LOG_HEALTHY);
     Atomics.store(this.words, STATUS_ERROR_WORD, 0);
@@ -188,7 +200,7 @@ export class StatusWriter {
 
 /** Reads a group's status from shared memory, on an application thread. */
 export class StatusReader {
-  /** The digest that `sampleApplied` read. */
+  /** The digest of state machine replies that belongs to the watermark returned by the last call of `sampleApplied`. */
   sampledDigest = 0;
   private readonly words: Int32Array;
 
@@ -223,8 +235,8 @@ export class StatusReader {
   }
 
   /**
-   * Returns the applied watermark and stores its digest in `sampledDigest`. Returns -1 while the worker is writing
-   * them.
+   * Reads the applied watermark and its reply digest as a consistent pair. Returns the watermark and stores the digest
+   * in `sampledDigest`. Returns -1 if the worker was updating them.
    */
   sampleApplied(): number {
     const change = Atomics.load(this.words, STATUS_CHANGE_WORD);
@@ -254,7 +266,7 @@ export class StatusReader {
     return loadNumber(this.words, STATUS_LOG_BYTES_WORD);
   }
 
-  /** The state of the worker's log, one of LOG_*. */
+  /** The health of the group's WAL, as one of the LOG_* constants. */
   get logState(): number {
     return Atomics.load(this.words, STATUS_LOG_STATE_WORD);
   }
@@ -267,7 +279,7 @@ export class StatusReader {
     return loadNumber(this.words, STATUS_LOG_KEPT_WORD);
   }
 
-  /** Returns one of the SNAPSHOT_* figures. */
+  /** Returns one of the group's snapshot statistics. `figure` is its SNAPSHOT_* index. */
   snapshot(figure: number): number {
     assert(figure >= 0 && figure < SNAPSHOT_FIGURES, 'there is no such figure');
     return loadNumber(this.words, STATUS_SNAPSHOT_WORD + 2 * figure);
@@ -282,12 +294,18 @@ export class StatusReader {
     return new TextDecoder().decode(end < 0 ? bytes : bytes.subarray(0, end));
   }
 
-  /** Returns the payload that a member attached to its votes. */
+  /**
+   * Returns the application-defined number that `member` last sent to this replica, as leader, with a promise or
+   * heartbeat response.
+   */
   payloadOf(member: number): number {
     return Atomics.load(this.words, STATUS_PAYLOADS_WORD + member);
   }
 
-  /** 0, or one of GROUP_ERROR_*. If it is not 0, `errorSlot` and `errorMember` are set. */
+  /**
+   * The GROUP_ERROR_* code with which the group stopped on this replica, or 0 if it has not stopped. If the code is not
+   * 0, `errorSlot` and `errorMember` are set.
+   */
   get error(): number {
     return Atomics.load(this.words, STATUS_ERROR_WORD);
   }
@@ -308,8 +326,8 @@ export class StatusReader {
 }
 
 /**
- * Returns the two words of a status block that identify the replica's read window, through which the addon lets
- * application threads read the kv state directly.
+ * Returns a view of the 64-bit id, in a replica's status block, by which application threads find that replica's kv
+ * state in the addon in order to read it directly.
  */
 export function windowIdOf(block: SharedArrayBuffer): Int32Array {
   return new Int32Array(block, 4 * STATUS_WINDOW_WORD, 2);

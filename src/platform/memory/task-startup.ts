@@ -11,8 +11,9 @@ import { SynodError } from '../../base/errors.ts';
 import { WORKER_LOADED_WORD, WORKER_OWNER_WORD, WORKER_THREAD_ID_WORD } from './layout.ts';
 
 /**
- * Checks that this task is the one that may use the worker's shared rings (rule S22), and records its thread id. The
- * supervisor writes a task's epoch into the owner word before it starts the task.
+ * Checks that this run of the worker is the one that may use the worker's shared ring buffers (rule S22), and records
+ * its thread id. `epoch` numbers the run, and must equal the number that the supervisor wrote to shared memory before
+ * starting it.
  */
 export function beginTask(words: Int32Array, epoch: number): void {
   checkOwner(words, epoch);
@@ -20,8 +21,8 @@ export function beginTask(words: Int32Array, epoch: number): void {
 }
 
 /**
- * Tells the supervisor that the task has loaded its modules. If the supervisor has abandoned the task meanwhile, this
- * function throws, so that the task opens nothing.
+ * Tells the supervisor that this run of the worker has loaded its modules. If the supervisor has abandoned the run
+ * meanwhile, this function throws, so that the run does not go on to open files or connections.
  */
 export function noteLoaded(words: Int32Array, epoch: number): void {
   checkOwner(words, epoch);

@@ -8,14 +8,19 @@
  */
 import { IMAGE_BYTES_MAX, IMAGE_PLACES, IMAGE_RESERVE_BYTES } from '../../base/limits.ts';
 
-/** The index at which the table that maps segments to memory chunks starts in the control block of an in-memory WAL. */
+/**
+ * The control block of an in-memory WAL contains a table that maps WAL segments to memory chunks. The table starts at
+ * this Float64 index.
+ */
 export const VOLATILE_TABLE = 2;
-/** The number of fields per buffer in a snapshot control block. */
+/**
+ * The number of Float64 fields that describe each in-memory snapshot buffer: the snapshot's size, time and watermark.
+ */
 export const IMAGE_NUMBERS = 3;
 
 const RESERVE_BYTES_MIN = 1 << 24;
 
-/** Allocates the control block of a log with this many chunks. */
+/** Allocates the shared control block of an in-memory WAL that has `chunks` segment-sized buffers. */
 export function makeVolatileControl(chunks: number): SharedArrayBuffer {
   return new SharedArrayBuffer((VOLATILE_TABLE + chunks) * Float64Array.BYTES_PER_ELEMENT);
 }

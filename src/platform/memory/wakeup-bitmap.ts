@@ -17,7 +17,7 @@ import { WORKER_QUIET_WORD, WORKER_STIRS_WORD } from './layout.ts';
 
 const WORDS = GROUPS_MAX / 32;
 
-/** Wakes a worker, and activates one of its groups. */
+/** Lets a client wake a worker thread and make it poll one particular group, which may have gone idle. */
 export class GroupDoorbell {
   readonly #words: Int32Array;
   readonly #word: number;
@@ -45,7 +45,10 @@ export class GroupDoorbell {
 /** The worker's side of the bitmap of idle groups. A worker has one instance for each of its WALs. */
 export class WakeupBitmap {
   readonly #words: Int32Array;
-  /** The bits that this instance has set. */
+  /**
+   * The bits of the shared bitmap that this instance has set to mark its groups as idle. If such a bit is clear in the
+   * shared bitmap, a client has woken the group.
+   */
   readonly #own = new Int32Array(WORDS);
   #wakeups: number;
 

@@ -69,7 +69,10 @@ export class MachineFailure extends Error {
     this.#command = command;
   }
 
-  /** The exception, the command and the stack, in that order because the text may be truncated. */
+  /**
+   * Describes the failure with the exception's message, the command that caused it and the stack trace. The stack comes
+   * last, because the text may be truncated.
+   */
   get details(): string {
     const stack = this.cause instanceof Error ? String(this.cause.stack) : '';
     const frames = stack.includes('\n    at ') ? stack.slice(stack.indexOf('\n    at ')) : '';
@@ -90,13 +93,19 @@ export class Applier {
   readonly #runs: NativeBatch | undefined;
   readonly #number = new Float64Array(1);
   readonly #memory: ReplyMemory;
-  /** Element 0 is the current log time, and element 1 is the log time before the current slot. */
+  /**
+   * Log time is the group's replicated clock, in milliseconds. Element 0 is its current value, and element 1 is its
+   * value before the current slot was applied.
+   */
   readonly #logTime = new Float64Array(2);
   readonly #payloads = new Int32Array(PREFETCH_COMMANDS_MAX);
   readonly #digests = new DigestHistory();
-  /** Order-sensitive digest of all replies so far. */
+  /**
+   * An order-sensitive hash of all replies that the state machine has given so far. Replicas compare it to detect
+   * divergence.
+   */
   digest = 0;
-  /** Commands applied since start. */
+  /** The number of commands that the state machine has applied, including those covered by a restored snapshot. */
   commands = 0;
   /** True while a snapshot is being restored, during which the machine accepts neither commands nor queries. */
   isRestoring = false;
@@ -104,8 +113,8 @@ export class Applier {
   readonly usesCalendar: boolean;
   readonly version: MachineVersion;
   /**
-   * Hashes or encodes the state in steps, if the machine has a `plainState`. While a scan is in progress, the driver
-   * advances the scan instead of applying slots.
+   * Hashes the machine's state, or encodes it for a snapshot, in small steps. It exists only if the state is a plain
+   * JavaScript value (`plainState`). No slots are applied while such a scan is in progress.
    */
   readonly scanner: StateScanner | undefined;
   queryLength = 0;
@@ -134,9 +143,9 @@ export class Applier {
   }
 
   /**
-   * True if this replica's state can be compared with that of other replicas. It is false during a restore, and also
-   * before the first command and before a pending version switch, when replicas may have run different `init`
-   * functions.
+   * True if this replica's state can be compared with that of other replicas. It is false during a snapshot restore. It
+   * is also false before the first command and while a version switch is pending, because replicas may then hold the
+   * results of different `init` functions.
    */
   get isComparable(): boolean {
     return this.commands > 0 && !this.isRestoring && !this.version.isBehind;
@@ -146,20 +155,23 @@ export class Applier {
     return this.#logTime[0];
   }
 
-  /** The log time of the machine's next timed event, or Infinity if there is none. */
+  /**
+   * The time at which the state machine's next timer is due, on the group's replicated clock (log time), or Infinity if
+   * there is no timer.
+   */
   get dueMs(): number {
     return this.isRestoring ? Number.POSITIVE_INFINITY : (this.#machine.dueMs?.() ?? Number.POSITIVE_INFINITY);
   }
 
   /**
-   * True if the machine expires keys by wall-clock time. It receives that time through batches that contain no
-   * commands.
+   * True if the state machine expires keys by wall-clock time. The leader sends that time to the machine in batches
+   * that contain no commands.
    */
   get takesCalendar(): boolean {
     return this.#machine.setCalendar !== undefined;
   }
 
-  /** The reply to the last query: the first `queryLength` bytes. */
+  /** The buffer that holds the reply to the last query in its first `queryLength` bytes. */
   get queryBytes(): Uint8Array {
     return this.#queryReply.bytes;
   }
@@ -220,8 +232,8 @@ export class Applier {
   }
 
   /**
-   * Applies the records of a batch. Commands are collected and applied together when the collection is full, or before
-   * a record of another type.
+   * Applies the records of a batch. Consecutive commands are collected and passed to the state machine together, either
+   * when the collection is full or before a record of another type, such as one that opens a session.
    */
   #applyRecords(words: Int32Array, from: number, end: number): void {
     const batch = this.#batch;
@@ -368,8 +380,8 @@ export class Applier {
   }
 
   /**
-   * Applies a record that switches the machine's version. Such a record is alone in its batch, so a batch never spans
-   * two versions.
+   * Applies a log record that switches the state machine to another version. Such a record is alone in its batch, so
+   * the commands of one batch never run under two versions.
    */
   #switch(record: Uint8Array): void {
     try {
@@ -405,8 +417,9 @@ export class Applier {
   }
 
   /**
-   * Returns the chunks of a snapshot image, which holds the log time, the reply digest, the sessions and the machine's
-   * state, all as of this call (rule S16). Commands may be applied while the chunks are read.
+   * Returns the contents of a snapshot in chunks: the log time, the reply digest, the client sessions and the machine's
+   * state, all as of this call (rule S16). Further commands may be applied while the chunks are read, without affecting
+   * them.
    *
    * requires V6: no restore is in progress
    */
@@ -420,8 +433,8 @@ export class Applier {
     const head = Float64Array.of(this.#logTime[0], this.digest, this.commands);
     const sessions = this.#sessions.image();
     const machine = this.#machine.snapshot()[Symbol.iterator]();
-    // Request the first chunk of each part now. A machine may not freeze its state until its first chunk is requested,
-    // and an iterator runs its cleanup only if it has been started.
+    // Request the first chunk of the session table and of the machine's state now. A machine may capture its state only
+    // when its first chunk is requested, and a generator runs its cleanup only if it has been started.
     const parts = [
       { first: sessions.next(), rest: sessions },
       { first: machine.next(), rest: machine },
@@ -435,9 +448,9 @@ export class Applier {
   }
 
   /**
-   * Restores the state from a snapshot image, in steps. The digest and the log time change only in the last step,
-   * together with the applied watermark. If the restore is abandoned or throws, only another restore makes the applier
-   * usable again.
+   * Restores the client sessions and the state machine from a snapshot's chunks, in steps. The reply digest and the log
+   * time change only in the last step, so that they always match the applied watermark. If the restore is abandoned or
+   * throws, the applier is unusable until another restore completes.
    */
   *restore(image: Iterator<Uint8Array>): Generator<void> {
     this.isRestoring = true;
@@ -459,7 +472,10 @@ export class Applier {
     return this.#digests.has(watermark);
   }
 
-  /** The digest after all slots below `watermark` were applied. Valid only if `knowsDigestAt` is true. */
+  /**
+   * Returns the digest of all state machine replies to the slots below `watermark`. The result is valid only if
+   * `knowsDigestAt(watermark)` is true.
+   */
   digestAt(watermark: Slot): number {
     return this.#digests.get(watermark);
   }
@@ -474,7 +490,8 @@ export class Applier {
   }
 
   /**
-   * Answers the query of `length` bytes at `offset`, with at most `room` bytes. The reply is left in `queryBytes`.
+   * Runs the query of `length` bytes at `offset` on the state machine. The reply may have at most `room` bytes, and is
+   * left in `queryBytes`.
    *
    * requires V6: no restore is in progress
    */

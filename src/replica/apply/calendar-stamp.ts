@@ -13,8 +13,8 @@ const SECONDS_WORD = 1;
 const MS_MASK = 0x3ff;
 
 /**
- * Writes the wall-clock time `nowMs` into a staged batch, and returns the batch's new length. The time takes one extra
- * record header, for which the batch builder always leaves space.
+ * Writes the wall-clock time `nowMs` into a batch that is about to be proposed, and returns the batch's new length. The
+ * batch grows by one record header, for which the batch builder always leaves space.
  */
 export function stampBatch(words: Int32Array, offset: number, length: number, nowMs: number): number {
   const end = (offset + length) >> 2;

@@ -1,6 +1,6 @@
 /**
- * A group's reply digests at its most recent watermarks, kept for comparison with other replicas. The history grows on
- * demand, because a worker may host thousands of groups that apply almost nothing.
+ * Remembers the digest of a group's state machine replies after each recently applied slot, for comparison with other
+ * replicas. The history grows on demand, because a worker may host thousands of groups that apply almost nothing.
  * @hot
  */
 import { doubled } from '../../base/bits.ts';
@@ -10,9 +10,12 @@ const WATERMARKS_FIRST = 16;
 const WATERMARKS_MAX = 4096;
 
 export class DigestHistory {
-  /** A ring buffer of digests, indexed by the watermark's distance from `#first`. */
+  /** A ring buffer of reply digests. The digest for watermark `w` is at index `(w - #first) % length`. */
   #digests = new Int32Array(WATERMARKS_FIRST);
-  /** The watermarks in [#first, #end) were recorded without a gap. Watermark 0 has digest 0. */
+  /**
+   * A digest was recorded for every applied watermark in [#first, #end). Initially the range holds only watermark 0,
+   * whose digest is 0.
+   */
   #first: Slot = 0;
   #end: Slot = 1;
 

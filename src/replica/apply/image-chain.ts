@@ -1,7 +1,7 @@
 /**
- * Joins the applier's header, the session table and the machine's state into one snapshot image, and steps through a
- * machine's restore. Each part is passed with its first chunk already read, because `return` runs a generator's cleanup
- * only if the generator has started.
+ * Helpers that join a header, the session table and the machine's state into one snapshot, and that step through a
+ * machine's restore. `Begun` is an iterator over one of those parts whose first chunk has already been read. The early
+ * read is needed because `return` runs a generator's cleanup only if the generator has started.
  */
 
 export interface Begun {
@@ -10,8 +10,8 @@ export interface Begun {
 }
 
 /**
- * Yields `head` and then the chunks of each part. If the consumer stops early, every part's iterator is closed, which
- * releases its copy-on-write view.
+ * Yields the chunks of a snapshot: `head`, and then the chunks of each part. If the consumer stops early, every part's
+ * iterator is closed, which frees the copy-on-write memory that the part holds.
  */
 export function* chainParts(head: Uint8Array, parts: readonly Begun[]): Generator<Uint8Array> {
   try {
@@ -25,8 +25,8 @@ export function* chainParts(head: Uint8Array, parts: readonly Begun[]): Generato
 }
 
 /**
- * Steps through the value that a machine's `restore` returned. If `restore` is not a generator, it has already
- * finished, and may have returned anything.
+ * Runs a state machine's `restore` to completion, one step at a time, given the value that `restore` returned. If that
+ * value is not iterable, `restore` was an ordinary function and has already finished.
  */
 export function* stepsOf(returned: unknown): Generator<void> {
   const isIterable = typeof returned === 'object' && returned !== null && Symbol.iterator in returned;

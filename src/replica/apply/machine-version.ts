@@ -12,16 +12,17 @@ import { SynodError } from '../../base/errors.ts';
 export const IMAGE_HEAD_BYTES = 24;
 
 /**
- * The content of a record that switches a shard to a machine version. If the machine was added to a cluster with
- * existing kv data, each of its switch records has `beganAsKv` set, and the first such record installs the machine.
+ * The content of a switch record, the log record that moves a shard to another state machine version. If the machine
+ * was added to a cluster with existing kv data, all its switch records have `beganAsKv` set, and the first of them
+ * makes the shard start using the machine.
  */
 type Switch = MachineIdentity;
 
 const parse = (bytes: Uint8Array): MachineIdentity => JSON.parse(new TextDecoder().decode(bytes)) as MachineIdentity;
 
 /**
- * Returns the machine identity stored in the first chunk of a snapshot image. Returns undefined for the kv machine, and
- * for images written by releases that stored no identity.
+ * Returns the state machine's kind, name and version as stored in a snapshot's first chunk, `head`. Returns undefined
+ * for the built-in kv machine, and for snapshots from releases that did not store this information.
  */
 export function machineOfImage(head: Uint8Array): MachineIdentity | undefined {
   return head.length > IMAGE_HEAD_BYTES ? parse(head.slice(IMAGE_HEAD_BYTES)) : undefined;
@@ -33,8 +34,8 @@ export class MachineVersion {
   readonly code: MachineIdentity;
   active = 0;
   /**
-   * False if the machine is being added to a shard with existing kv data and its first switch record has not been
-   * applied yet.
+   * False while a user's state machine is being added to a shard with existing kv data, until the log record that
+   * switches the shard to that machine has been applied.
    */
   isInstalled: boolean;
   /** The number of version switches that this replica has applied. A snapshot is taken after each switch. */
@@ -49,12 +50,15 @@ export class MachineVersion {
     this.isInstalled = !this.#beganAsKv;
   }
 
-  /** True if the shard has yet to switch to the machine of this process. */
+  /** True if the shard has not yet switched to the state machine version that this process has loaded. */
   get isBehind(): boolean {
     return !this.isInstalled || this.active < this.code.version;
   }
 
-  /** The content of the record that switches to the machine of this process. */
+  /**
+   * Returns the payload of the log record that switches the shard to the state machine version that this process has
+   * loaded.
+   */
   switchRecord(): Uint8Array {
     return new TextEncoder().encode(JSON.stringify({ ...this.code, beganAsKv: this.#beganAsKv || undefined }));
   }
@@ -77,15 +81,15 @@ export class MachineVersion {
   }
 
   /**
-   * Appends the machine's identity to the header of a snapshot image. Earlier releases ignore the addition if its
-   * length is a multiple of 8, and reject the image otherwise. Once a version is active they must reject the image, so
-   * one byte is added in that case.
+   * Appends the state machine's identity to a snapshot's header. Earlier Synod releases ignore the appended bytes if
+   * their length is a multiple of 8, and reject the snapshot otherwise. Those releases must not load the snapshot once
+   * a machine version above 0 is active, so one extra byte is then added.
    */
   extendHead(head: Uint8Array): Uint8Array {
     const { code, active } = this;
     if (code.kind === 'kv' || !this.isInstalled) return head;
-    // Keep the previous machine name (which may be none) until the version switch, because the deployment may still be
-    // rolled back to the previous code.
+    // Until the shard switches to this code's version, the snapshot records the previous machine name (possibly none),
+    // so that the previous code can still load it after a rollback.
     const name = active === code.version ? code.name : this.#name;
     const text = JSON.stringify({ kind: code.kind, name, version: active, beganAsKv: this.#beganAsKv || undefined });
     const padding = (-Buffer.byteLength(text) & 7) + (active > 0 ? 1 : 0);
@@ -93,8 +97,8 @@ export class MachineVersion {
   }
 
   /**
-   * Adopts the machine version stored in the header of a snapshot image. Throws ERR_SYNOD_DIRECTORY_MISMATCH if this
-   * process cannot run that version.
+   * Adopts the state machine version stored in a snapshot's header. Throws ERR_SYNOD_DIRECTORY_MISMATCH if this process
+   * cannot run that version.
    */
   restore(head: Uint8Array): void {
     const stored = machineOfImage(head);

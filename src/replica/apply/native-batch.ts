@@ -12,23 +12,26 @@ import { NativeMachine } from '../../machine/native-machine.ts';
 import type { SessionTable } from './session-table.ts';
 
 /**
- * The maximum number of runs that one call of the addon returns. A run is a sequence of consecutive commands from one
- * session.
+ * One call into the addon applies at most this many runs, where a run is a sequence of consecutive commands from one
+ * client session.
  */
 const RUNS_MAX = 1024;
 /**
- * The addon describes each run of one session's commands with three words: the session's index, the number of commands,
- * and the length of their replies in words.
+ * The addon describes each run (consecutive commands from one session) with three 32-bit integers: the session's index,
+ * the number of commands, and the length of their replies in 32-bit words.
  */
 const RUN_WORDS = 3;
 /**
- * Receives the descriptions of the command runs that the addon has applied. All groups of a thread share this buffer,
- * because it is read before the next call.
+ * The buffer in which the addon describes each run (consecutive commands from one session) that it has applied. All
+ * groups of a thread can share the buffer, because it is read right after each call into the addon.
  */
 const runs = new Int32Array(RUN_WORDS * RUNS_MAX);
 const NO_MARK = new Uint8Array(0);
 
-/** A wrapper that passes some commands unchanged to an inner machine. */
+/**
+ * A state machine that wraps an inner machine, `own`. It handles commands with a certain prefix itself, and passes all
+ * others to the inner machine unchanged.
+ */
 export interface Around {
   readonly own: StateMachine;
   /** The prefix of commands that the wrapper handles itself instead of passing them to the inner machine. */
@@ -40,8 +43,8 @@ export class NativeBatch {
   readonly #mark: Uint8Array;
   readonly #sessions: SessionTable;
   /**
-   * The session table's array of ids, as last passed to the addon. The table replaces the array when it grows, and the
-   * new array must then be passed again.
+   * The array of session ids that was last registered with the addon. The session table replaces this array when it
+   * grows, and the new array must then be registered.
    */
   #boundIds: Int32Array | undefined;
   /** The number of commands that the last call of `apply` applied. */
@@ -60,14 +63,14 @@ export class NativeBatch {
     this.#sessions = sessions;
   }
 
-  /** The reply digest after the last call of `apply`. */
+  /** The digest of all state machine replies so far, as the addon updated it in the last call of `apply`. */
   get digest(): number {
     return this.#machine.digest;
   }
 
   /**
-   * Applies the commands of the value in `batch` from byte `from`, and returns the offset of the first record that was
-   * not applied.
+   * Lets the native state machine apply the commands in `batch`, starting at byte `from`, and stores their replies in
+   * the session table. Returns the offset of the first record that was not applied.
    */
   apply(batch: GatheredCommands, replies: ReplyRun, from: number, end: number, digest: number): number {
     const { ids, last } = this.#sessions;

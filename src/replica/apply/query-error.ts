@@ -1,6 +1,9 @@
 /** Converts whatever a machine threw into text for the caller. */
 
-/** Writes at most `capacity` bytes of the message, and returns the number written. */
+/**
+ * Writes the message of `error` to `target` as UTF-8, truncated to at most `capacity` bytes. Returns the number of
+ * bytes written.
+ */
 export function encodeMessage(error: unknown, target: Uint8Array, capacity: number): number {
   const encoded = new TextEncoder().encode(messageOf(error));
   const length = Math.min(encoded.length, capacity, 1024);

@@ -1,6 +1,7 @@
 /**
- * A bounded set of recent two-word ids, in which a new id replaces the oldest. The session table uses it to remember
- * what it rejected. Memory is allocated for the first id, because most tables never reject anything.
+ * A bounded set of recent 64-bit ids, in which a new id replaces the oldest. The session table uses it to remember the
+ * requests that it rejected. Memory is allocated only when the first id is added, because most tables never reject
+ * anything.
  * @hot
  */
 
@@ -8,7 +9,7 @@ const NOTHING = new Int32Array(0);
 
 export class RecentIds {
   readonly #capacity: number;
-  /** The low and high word of each id. Two zeros mark an empty entry. */
+  /** The low and high 32 bits of each id, in pairs. Two zeros mark an empty entry. */
   #words = NOTHING;
   #next = 0;
 

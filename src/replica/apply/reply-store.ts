@@ -36,21 +36,30 @@ const OLDEST = 0;
 const NEXT = 1;
 const CURSOR_NUMBER = 2;
 /**
- * The index in `#numbers` that caches `keeper.wantedNumber`, the lowest request number whose reply the client has not
+ * The index in `#numbers` that caches `owner.wantedNumber`, the lowest request number whose reply the client has not
  * received.
  */
 const WANTED = 3;
 
-/** The lane server that delivers a session's replies, or that may have to if this replica becomes the leader. */
+/**
+ * The object (a LaneServer) that delivers a session's replies to its client, or that would do so if this replica became
+ * the leader.
+ */
 export interface ReplyOwner {
   /** The lowest request number whose reply the client has not received. */
   readonly wantedNumber: number;
-  /** Called before the oldest reply is evicted, if the client has not received it. */
+  /**
+   * Called before `store` evicts a reply that the client has not received, so that the reply can be copied and
+   * delivered later.
+   */
   keep(store: ReplyStore): void;
 }
 
 export class ReplyStore {
-  /** The lane server that saves undelivered replies before they are evicted. This field is not replicated. */
+  /**
+   * The object that delivers this session's replies to the client. It is given the chance to copy undelivered replies
+   * before they are evicted. This field is not replicated.
+   */
   owner: ReplyOwner | undefined;
   bytes = new Uint8Array(CAPACITY_MIN);
   words = new Int32Array(this.bytes.buffer);
@@ -58,15 +67,18 @@ export class ReplyStore {
   /** The byte offsets of the oldest reply and of the next one to be written. */
   #head = 0;
   #tail = 0;
-  /** The offset of the reply with number CURSOR_NUMBER, which makes sequential reads cheap. */
+  /**
+   * The byte offset of the reply whose request number is `#numbers[CURSOR_NUMBER]`. Sequential reads continue from this
+   * offset instead of searching the ring.
+   */
   #cursor = 0;
   #used = 0;
 
-  /** Empties the store for a new session whose first number is 1. */
+  /** Empties the store for a new session, whose first request number is 1. */
   reset(): void {
     this.owner = undefined;
-    // Shrink the ring to its initial size. Eviction depends on the capacity, which must match that of a replica that
-    // restored a snapshot and therefore allocates a new store for this session.
+    // Shrink the ring to its initial size. Which replies are evicted depends on the ring's size, and must be the same
+    // on all replicas, including one that allocates a fresh store for this session because it started from a snapshot.
     this.bytes = new Uint8Array(CAPACITY_MIN);
     this.words = new Int32Array(this.bytes.buffer);
     this.#numbers[OLDEST] = 1;
@@ -179,7 +191,7 @@ export class ReplyStore {
     return this.#numbers[OLDEST];
   }
 
-  /** True if the client has not received all replies below `end`. */
+  /** True if the client is still missing the reply to some request whose number is below `end`. */
   #isWanted(end: number): boolean {
     const { owner } = this;
     if (owner === undefined || this.#numbers[WANTED] >= end) return false;
@@ -201,7 +213,10 @@ export class ReplyStore {
     }
   }
 
-  /** Evicts `count` replies, in one pass if the client has received all of them. */
+  /**
+   * Evicts the oldest `count` replies. If the client has not received all of them, they are evicted one by one, so that
+   * the undelivered ones can be saved first.
+   */
   #evictMany(count: number): void {
     const numbers = this.#numbers;
     const oldest = numbers[OLDEST] + count;
@@ -258,7 +273,10 @@ export class ReplyStore {
     return this.#contiguous(this.#cursor, bytesMax);
   }
 
-  /** Returns the size of the whole replies that are contiguous from `offset`. */
+  /**
+   * Returns the total size of the replies that are stored contiguously from byte `offset`. The size is at most
+   * `bytesMax`, except that it always covers at least one reply.
+   */
   #contiguous(offset: number, bytesMax: number): number {
     const end = this.#tail > offset ? this.#tail : this.bytes.length;
     if (end === this.#tail && end - offset <= bytesMax) return end - offset;
@@ -272,8 +290,9 @@ export class ReplyStore {
   }
 
   /**
-   * Copies the replies that `measure` measured to `target`, and returns their number. If the reply to request `first`
-   * was evicted, a single reply with the status REPLY_EVICTED is written instead.
+   * Copies `bytes` bytes of replies, from request number `first` on, to `target`, and returns the number of replies.
+   * `bytes` must be the result of `measure`. If the reply to request `first` was evicted, a single reply with the
+   * status REPLY_EVICTED is written instead.
    */
   copy(first: number, target: Uint8Array, targetWords: Int32Array, offset: number, bytes: number): number {
     if (first < this.#numbers[OLDEST]) {
@@ -290,8 +309,8 @@ export class ReplyStore {
     const count = start + bytes === this.#tail ? this.#numbers[NEXT] - first : this.#countIn(start, bytes);
     assert(target.length >= offset + bytes, 'the run fits its target');
     this.#numbers[CURSOR_NUMBER] = first + count;
-    // Move the cursor past the unused gap at the end of the ring. A cursor left there would be mistaken for the tail
-    // once the tail reaches the same offset.
+    // If the copied replies end at the unused gap at the end of the ring, wrap the read cursor to offset 0. A cursor
+    // left in the gap would be mistaken for the write position once writing reaches the same offset.
     const next = start + bytes;
     const isBehindGap = next === this.bytes.length || (next !== this.#tail && this.words[next >> 2] === 0);
     this.#cursor = isBehindGap ? 0 : next;
@@ -306,8 +325,8 @@ export class ReplyStore {
   }
 
   /**
-   * Returns the store as words: a header, and then the ring's used bytes. The layout is preserved, because eviction
-   * depends on it (S18).
+   * Serializes the store for a snapshot: a header, and then the ring's used bytes. The ring's size and offsets are
+   * preserved, because they determine which replies are evicted, and that must be the same on every replica (rule S18).
    *
    *   | CAPACITY | HEAD | TAIL | USED | OLDEST (2) | NEXT (2) | the used bytes from the head, wrapping around |
    */
@@ -319,12 +338,14 @@ export class ReplyStore {
     image.set([this.bytes.length, this.#head, this.#tail, this.#used]);
     const numbers = new Float64Array(image.buffer, 16, 2);
     numbers.set([this.#numbers[OLDEST], this.#numbers[NEXT]]);
-    image.set(this.words.subarray(this.#head >> 2, (this.#head + first) >> 2), IMAGE_HEADER_WORDS); // reason: snapshots are not on the hot path
-    image.set(this.words.subarray(0, second >> 2), IMAGE_HEADER_WORDS + first / 4); // reason: snapshots are not on the hot path
+    // reason: allocating is acceptable, because snapshots are not on the hot path
+    image.set(this.words.subarray(this.#head >> 2, (this.#head + first) >> 2), IMAGE_HEADER_WORDS);
+    // reason: allocating is acceptable, because snapshots are not on the hot path
+    image.set(this.words.subarray(0, second >> 2), IMAGE_HEADER_WORDS + first / 4);
     return image;
   }
 
-  /** Restores the store from the words that `image()` returned. */
+  /** Restores the store from its serialized form in a snapshot, as `image()` produced it. */
   restore(image: Int32Array): void {
     const [capacity, head, tail, used] = image as unknown as [number, number, number, number];
     assert(capacity <= SESSION_REPLY_BYTES_MAX && head <= capacity && tail <= capacity, 'a reply store has bounds');
@@ -339,13 +360,16 @@ export class ReplyStore {
     this.#tail = tail;
     this.#cursor = head;
     this.#used = used;
-    const held = image.subarray(IMAGE_HEADER_WORDS); // reason: snapshots are not on the hot path
+    // reason: allocating is acceptable, because snapshots are not on the hot path
+    const held = image.subarray(IMAGE_HEADER_WORDS);
     const first = Math.min(held.length, (capacity - head) >> 2);
-    this.words.set(held.subarray(0, first), head >> 2); // reason: snapshots are not on the hot path
-    this.words.set(held.subarray(first), 0); // reason: snapshots are not on the hot path
+    // reason: allocating is acceptable, because snapshots are not on the hot path
+    this.words.set(held.subarray(0, first), head >> 2);
+    // reason: allocating is acceptable, because snapshots are not on the hot path
+    this.words.set(held.subarray(first), 0);
   }
 
-  /** Moves the cursor to the reply of `number`, which must be stored. */
+  /** Moves the read cursor to the reply to request `number`. That reply must still be in the store. */
   #seek(number: number): void {
     assert(number < this.#numbers[NEXT], 'only what was applied has a reply');
     if (number < this.#numbers[CURSOR_NUMBER]) {

@@ -16,7 +16,10 @@ import { ReplyStore } from './reply-store.ts';
 const INDEX_MASK = (1 << SESSION_INDEX_BITS) - 1;
 const SERIAL_MAX = (1 << (31 - SESSION_INDEX_BITS)) - 1;
 
-/** How a request number relates to the last one that its session applied. */
+/**
+ * How a command's request number relates to the last one that its session applied: it is the next number (FRESH), was
+ * already applied (DUPLICATE), or skips a number (GAP).
+ */
 export const FRESH = 1;
 export const DUPLICATE = 2;
 export const GAP = 3;
@@ -27,10 +30,16 @@ export const GAP = 3;
  */
 const INITIAL_CAPACITY = 4;
 
-/** How many recent session ids that matched no live session are remembered. */
+/**
+ * The number of recently seen ids of closed or unknown sessions that the table remembers, so that their clients can be
+ * told that the session has expired.
+ */
 const UNKNOWN_KEPT = 64;
 
-/** How many rejected requests to open a session are remembered. This is more than one batch can contain. */
+/**
+ * The number of rejected requests to open a session that the table remembers, so that their clients can be told. It
+ * exceeds the number of such requests that fit in one batch.
+ */
 const REFUSED_KEPT = 1024;
 
 /**
@@ -45,8 +54,9 @@ export const IMAGE_SESSION = 9;
 const ATTEMPT_WORDS = 4;
 
 /**
- * The copy-on-write state of a snapshot in progress. `isLive` is 1 for each session whose replies have not been copied
- * yet. `kept` holds the replies that were copied before they changed.
+ * The copy-on-write state of the session table while a snapshot is being taken. `isLive` is 1 for each session whose
+ * stored replies the snapshot still needs and has not copied. `kept` holds the copies that were made because the
+ * replies were about to change.
  */
 interface FrozenSessions {
   readonly isLive: Uint8Array;
@@ -55,7 +65,8 @@ interface FrozenSessions {
 
 export class SessionTable {
   /**
-   * The session ids by index; 0 marks a free index. This array and the other columns are replaced as the table grows.
+   * The session id at each index of the table; 0 marks a free index. This array and the other per-session arrays are
+   * replaced by larger ones as the table grows.
    */
   ids = new Int32Array(INITIAL_CAPACITY);
   #nonceLow = new Int32Array(INITIAL_CAPACITY);
@@ -67,12 +78,16 @@ export class SessionTable {
   /** The log time of each session's last use, in milliseconds. */
   #usedMs = new Float64Array(INITIAL_CAPACITY);
   readonly #replies: (ReplyStore | undefined)[] = [];
-  /** The nonce of the last rejected request to open a session. It is included in snapshots. */
+  /**
+   * The nonce (the client's random identifier) of the last request to open a session that was rejected because the
+   * table was full. It is included in snapshots.
+   */
   #refusedLow = 0;
   #refusedHigh = 0;
   /**
-   * The nonces of recently rejected open requests, and the recent session ids and resume attempts that matched no
-   * session. These three sets are local to this replica and are not replicated.
+   * Recent failures, remembered so that clients can be told: the nonces of rejected requests to open a session, the
+   * session ids that matched no session, and the ids of resume attempts that matched no session. These three sets are
+   * local to this replica and are not in snapshots.
    */
   readonly #refused = new RecentIds(REFUSED_KEPT);
   readonly #unknown = new RecentIds(UNKNOWN_KEPT);
@@ -132,8 +147,8 @@ export class SessionTable {
       id = (this.#serial << SESSION_INDEX_BITS) | index;
     } while (id === this.ids[index]);
     this.ids[index] = id;
-    // The new id may be remembered as unknown from an earlier use, because serial numbers wrap around after half a
-    // million sessions.
+    // Remove the new id from the ids known to be dead. It may be listed there from an earlier session, because ids
+    // repeat after about half a million sessions.
     this.#unknown.delete(id, 0);
   }
 
@@ -168,8 +183,8 @@ export class SessionTable {
     const before = this.ids[index];
     this.noteUnknown(before);
     this.#assignNewId(index);
-    // Detach the lane of the session's previous owner. Request numbers continue after a resume, so that lane would
-    // mistake later replies for its own.
+    // Disconnect the stored replies from the client that used this session before the resume. Request numbers continue
+    // after a resume, so that client would mistake the new client's replies for its own.
     this.replies(index).owner = undefined;
     this.#setAttempt(index, attemptLow, attemptHigh);
     this.#usedMs[index] = logTimeMs;
@@ -212,7 +227,7 @@ export class SessionTable {
     return oldest;
   }
 
-  /** Marks the indices below `end` as used, and grows the columns to fit. */
+  /** Extends the range of session indices in use to [0, end), and grows the per-session arrays to fit. */
   #extend(end: number): void {
     assert(end <= SESSIONS_MAX, 'a table has SESSIONS_MAX places at most');
     this.#end = end;
@@ -232,8 +247,8 @@ export class SessionTable {
     this.noteUnknown(id);
     this.#keep(index);
     this.ids[index] = 0;
-    // Release the session's replies (up to 4 MiB) and its reference to a lane now, because the index may stay unused
-    // for a long time.
+    // Free the session's stored replies (up to 4 MiB), and their reference to the client's channel, now, because this
+    // table index may stay unused for a long time.
     this.#replies[index] = undefined;
     this.count -= 1;
   }
@@ -244,23 +259,26 @@ export class SessionTable {
     return id > 0 && index < this.ids.length && this.ids[index] === id ? index : -1;
   }
 
-  /** Records that a command of an unknown session was skipped, so that its caller can be told. */
+  /**
+   * Remembers that session `id` does not exist, so that a client that still uses the id can be told that its session
+   * has expired.
+   */
   noteUnknown(id: number): void {
     if (!this.isKnownGone(id)) this.#unknown.add(id, 0);
   }
 
   /**
-   * True if this replica recently applied a record which showed that session `id` no longer exists. The result is reset
-   * if the id is issued again.
+   * True if this replica recently learned from the log that session `id` no longer exists. It becomes false again if
+   * the id is reused for a new session.
    */
   isKnownGone(id: number): boolean {
     return id !== 0 && this.#unknown.has(id, 0);
   }
 
   /**
-   * Returns false if session `id` was opened in a slot that this replica has not applied yet. A leader that was deposed
-   * without noticing must not report such a session as expired. The serial numbers in session ids wrap around, so half
-   * of their range counts as not yet issued.
+   * Returns false if session `id` seems to have been opened in a slot that this replica has not applied yet. A leader
+   * that was deposed without noticing must not report such a session as expired. The serial numbers in session ids wrap
+   * around, so the half of their range after the current serial number counts as not yet issued.
    */
   wasIssued(id: number): boolean {
     const behind = this.#serial - (id >> SESSION_INDEX_BITS);
@@ -341,8 +359,8 @@ export class SessionTable {
   }
 
   /**
-   * Restores the table from the chunks that `image()` produced, one session per step. Any later chunks are left in the
-   * iterator.
+   * Restores the session table from the snapshot chunks that `image()` produced, one session per step. The chunks that
+   * follow the table are left unread in the iterator.
    */
   *restore(chunks: Iterator<Uint8Array>): Generator<void> {
     const table = new Float64Array(nextChunk(chunks).slice().buffer);
@@ -374,7 +392,10 @@ export class SessionTable {
     return this.last[index];
   }
 
-  /** Compares the request number in `numbers[at]` with the last one that the session applied. */
+  /**
+   * Compares the request number in `numbers[at]` with the last one that the session at `index` applied. Returns FRESH,
+   * DUPLICATE or GAP.
+   */
   judge(index: number, numbers: Float64Array, at: number): number {
     const expected = this.last[index] + 1;
     if (numbers[at] === expected) return FRESH;
@@ -394,7 +415,8 @@ export class SessionTable {
   }
 
   /**
-   * Stores the replies to the session's next `count` commands: `length` words at `word`, in the reply store's layout.
+   * Stores the replies to the session's next `count` commands. They occupy `length` 32-bit words from index `word` of
+   * `replies`, and already have the format that ReplyStore uses.
    */
   rememberRun(index: number, replies: Int32Array, word: number, length: number, count: number): void {
     if (this.#frozen !== undefined) this.#keep(index);
@@ -420,7 +442,10 @@ export class SessionTable {
     return this.replies(index).measure(first, bytesMax);
   }
 
-  /** Copies the replies that `measureRun` measured to `target`, and returns their number. */
+  /**
+   * Copies `bytes` bytes of a session's stored replies, from request number `first` on, to `target`. `bytes` must be
+   * the result of `measureRun`. Returns the number of replies copied.
+   */
   copyRun(index: number, first: number, target: Uint8Array, words: Int32Array, offset: number, bytes: number): number {
     return this.replies(index).copy(first, target, words, offset, bytes);
   }

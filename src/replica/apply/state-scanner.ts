@@ -17,10 +17,10 @@ const PERIOD_MS_MIN = 1024;
  * about 50 ns, so hashing uses under 0.1 % of the time.
  */
 const PERIOD_MS_PER_VALUE = 0.1;
-/** A shard is idle after this time without a new slot. */
+/** A shard counts as idle, and has its state hashed, once it has applied no slot for this long. */
 const IDLE_MS = 200;
 
-/** The hash of a state with all slots below `watermark` applied. */
+/** The hash of a state machine's state after all slots below `watermark` were applied. */
 export interface StateHash {
   watermark: Slot;
   hash: number;
@@ -32,7 +32,10 @@ export class StateScanner {
   #isForImage = false;
   #periodMs = PERIOD_MS_MIN;
   #hashedAt: Slot = 0;
-  /** The watermark at the last tick, the time at which it changed, and the time of the last hash of an idle state. */
+  /**
+   * Three values for detecting an idle shard: the applied watermark at the last tick, the time at which that watermark
+   * last changed, and the time at which the state was last hashed because the shard was idle.
+   */
   readonly #idle = Float64Array.of(0, 0, Number.NEGATIVE_INFINITY);
   /** The latest hash of the state. It is cleared once the worker has reported it. */
   result: StateHash | undefined;
@@ -45,14 +48,18 @@ export class StateScanner {
     return this.#scan !== undefined;
   }
 
-  /** Runs one step of the current scan. Returns false if no scan is in progress. */
+  /**
+   * Runs one step of the scan that is hashing or encoding the machine's state. Returns false if no scan is in progress.
+   */
   step(): boolean {
     if (this.#scan === undefined) return false;
     if (this.#scan.next().done === true) this.#scan = undefined;
     return true;
   }
 
-  /** Runs the current scan to its end. This must be called before the state changes. */
+  /**
+   * Completes any scan that is hashing or encoding the machine's state. This must be called before the state changes.
+   */
   finish(): void {
     while (this.step());
   }
@@ -61,7 +68,10 @@ export class StateScanner {
     this.#scan = undefined;
   }
 
-  /** True if log time enters a new hashing period when it moves from `times[from]` to `times[to]`. */
+  /**
+   * The state is hashed once per period of the group's replicated clock. Returns true if the clock entered a new period
+   * between `times[from]` and `times[to]`.
+   */
   beginsPeriod(times: Float64Array, from: number, to: number): boolean {
     return Math.floor(times[from] / this.#periodMs) !== Math.floor(times[to] / this.#periodMs);
   }
@@ -89,15 +99,18 @@ export class StateScanner {
     try {
       const { hash, cost } = yield* this.#state.fingerprint();
       this.#periodMs = 2 ** Math.ceil(Math.log2(Math.max(PERIOD_MS_MIN, cost * PERIOD_MS_PER_VALUE)));
-      if (hash !== undefined) this.result = { watermark, hash }; // reason: at most a few times per second
+      // reason: this allocation happens at most a few times per second
+      if (hash !== undefined) this.result = { watermark, hash };
     } catch {
-      // reason: a getter in the state threw. The next snapshot reports that error, so only this hash is skipped.
+      // reason: a getter in the machine's state threw. The next snapshot will hit and report the same error, so this
+      // hash is simply skipped.
     }
   }
 
   /**
-   * Starts encoding the state for a snapshot in steps, and calls `freeze` after the last step. Reading from the
-   * returned iterator first runs all remaining steps.
+   * Starts encoding the machine's state for a snapshot, in steps. After the last step it calls `freeze`, which captures
+   * the snapshot's chunks. The returned iterator yields those chunks; reading from it early runs all remaining steps at
+   * once.
    */
   image(freeze: () => Iterator<Uint8Array>): Iterator<Uint8Array> {
     const state = this.#state;

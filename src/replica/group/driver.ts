@@ -95,8 +95,8 @@ export class GroupDriver {
   readonly #self: MemberIndex;
   readonly index = new SlotIndex();
   /**
-   * The reply digests that recovery found in the WAL, with their watermarks. They are kept until the replay has been
-   * checked against them (replica/worker/replay-check).
+   * The checkpoints that recovery found in the WAL. Each holds the digest of all state machine replies below a slot.
+   * They are kept until the replies of the replayed log have been checked against them (replica/worker/replay-check).
    */
   readonly checkpoints: { watermark: Slot; digest: number }[] = [];
   readonly #held = new PendingSends(HELD_SENDS_MAX);
@@ -126,7 +126,10 @@ export class GroupDriver {
     return this.#appliedWatermark;
   }
 
-  /** Attaches the WAL once recovery has opened it. Nothing may be proposed, voted for or applied before that. */
+  /**
+   * Gives the driver its WAL once recovery has opened the WAL. Nothing may be proposed, voted for or applied before
+   * this call.
+   */
   attachLog(log: Wal): void {
     this.#log = log;
     this.#sender.attachLog(log);
@@ -134,7 +137,7 @@ export class GroupDriver {
     this.border.attachLog(log);
   }
 
-  /** Records that the value of `slot` is at `position`. Recovery calls it in WAL order. */
+  /** Records that the value of `slot` is stored at `position` of the WAL. Recovery calls this method in WAL order. */
   recoverIndex(slot: Slot, position: LogPosition): void {
     this.index.set(slot, position);
   }
@@ -151,7 +154,10 @@ export class GroupDriver {
     this.#observer.onCommit(state.commitWatermark, state.promisedBallot);
   }
 
-  /** Handles the inbound frame at byte `offset`. */
+  /**
+   * Handles the network frame from a peer that starts at byte `offset`. `words` and `bytes` are views of the same
+   * memory.
+   */
   onFrame(words: Int32Array, bytes: Uint8Array, offset: number): void {
     const message = this.#inbound;
     decodeFrame(words, offset >> 2, this.#self, message);
@@ -199,20 +205,29 @@ export class GroupDriver {
     this.#drain();
   }
 
-  /** Requests a read index from the leader for the waiting reads. Returns the request's serial number. */
+  /**
+   * Asks the leader for a read index, which is the slot up to which this replica must apply before it answers the
+   * waiting reads. Returns the request's serial number.
+   */
   requestReadIndex(mode: number): number {
     const serial = this.replica.requestReadIndex(mode);
     this.#drain();
     return serial;
   }
 
-  /** Returns true if this replica still holds its lease, so that the queries that have just run are valid (S21). */
+  /**
+   * Returns true if this replica still holds the leader lease. Call it after running lease reads, whose results are
+   * valid only in that case (rule S21).
+   */
   checkLease(): boolean {
     this.readClock();
     return this.replica.holdsLease;
   }
 
-  /** Starts a heartbeat round that confirms reads, and returns its number. Only the leader may call it. */
+  /**
+   * Starts a heartbeat round, in which a quorum confirms that this replica still leads so that it may answer reads.
+   * Returns the round's number. Only the leader may call this method.
+   */
   beginReadRound(): number {
     const round = this.replica.beginReadRound();
     this.#drain();
@@ -220,8 +235,8 @@ export class GroupDriver {
   }
 
   /**
-   * Called when more of the WAL is durable. Counts this replica's votes and sends the messages that were waiting.
-   * Returns the number of sends.
+   * Called when more of the WAL has become durable. Tells the Paxos core, which can now count this replica's own votes,
+   * and sends the messages that were waiting for those WAL records. Returns the number of messages sent.
    */
   onDurable(): number {
     if (this.#ledger.advance(this.#log.durablePosition)) {
@@ -243,7 +258,8 @@ export class GroupDriver {
   }
 
   /**
-   * Proposes the `length` bytes at `offset` of the WAL's staging area, as a batch or as a stop-sign. Returns the slot.
+   * Proposes the `length` bytes at `offset` of the WAL's staging area, and returns their slot. The bytes are a batch of
+   * commands or, if `isStop` is true, a stop-sign (a membership change).
    */
   propose(offset: number, length: number, isStop = false): Slot {
     const crc = this.#staged.set(offset, length);
@@ -282,11 +298,14 @@ export class GroupDriver {
     this.border.onApplied(slot, length);
   }
 
-  /** Called after each step of the core, before any of its actions is executed. */
+  /**
+   * Called after each step of the Paxos core, before the driver executes the step's actions, such as WAL appends and
+   * sends.
+   */
   beforeActions: (() => void) | undefined = undefined;
-  /** Receives snapshot offers, requests and parts. */
+  /** Handles the frames of a snapshot transfer: offers, fetch requests and data parts. */
   onSnapshotFrame: SideFrameHandler = () => {};
-  /** Receives commands that another node forwards. */
+  /** Handles client commands that another node has forwarded to this replica. */
   onForward: SideFrameHandler = () => {};
   /** Receives the membership changes that another node requests. */
   onChange: SideFrameHandler = () => {};
@@ -298,8 +317,8 @@ export class GroupDriver {
   }
 
   /**
-   * Records that the log was truncated and the snapshot of the truncated slots is missing. While the replica waits for
-   * a peer's snapshot, it keeps voting and serving the slots that it has (rule S16).
+   * Records that this replica's log was truncated but no snapshot of the truncated slots exists. While the replica
+   * waits for a peer's snapshot, it keeps voting and sending peers the slots that it still has (rule S16).
    */
   lackImage(): void {
     const { state, commitWatermark, catchUp } = this.replica;
@@ -310,9 +329,10 @@ export class GroupDriver {
   }
 
   /**
-   * Continues from a local snapshot at `watermark`. The caller must call `restored` once the machine is restored. If
-   * the snapshot is ahead of the WAL's commit watermark, the records in between may hold values that were never chosen,
-   * so slots below the snapshot are not served to peers. Otherwise they can still be served.
+   * Makes the Paxos core continue from a local snapshot at `watermark`. The caller must call `restored` once the state
+   * machine has loaded the snapshot. If the snapshot is ahead of the commit watermark found in the WAL, the WAL records
+   * in between may hold values that were never chosen. In that case only, slots below the snapshot are no longer sent
+   * to peers.
    */
   startFrom(watermark: Slot, bytes: number, members?: MemberSet): void {
     const { state, commitWatermark } = this.replica;
@@ -328,9 +348,10 @@ export class GroupDriver {
   }
 
   /**
-   * Continues from a snapshot received from a peer. The caller must call `restored` once the machine is restored. Local
-   * votes below the snapshot may be for values that were never chosen, so the new truncation point is written to the
-   * WAL before any record that carries the new commit watermark (rule S16).
+   * Makes the Paxos core continue from a snapshot received from a peer. The caller must call `restored` once the state
+   * machine has loaded the snapshot. Local votes below the snapshot may be for values that were never chosen, and
+   * recovery must not take them as chosen. The new truncation point is therefore written to the WAL before any record
+   * that carries the new commit watermark (rule S16).
    */
   install(watermark: Slot, bytes: number, members?: MemberSet): void {
     if (watermark > this.replica.commitWatermark) {
@@ -361,8 +382,8 @@ export class GroupDriver {
   }
 
   /**
-   * Appends a mark, which is a WAL record that repeats the promised ballot and the truncation point. Returns the
-   * record's persist sequence. `canMark` must be true.
+   * Appends a WAL record, called a mark, that restates the group's promised ballot and truncation point. Returns the
+   * record's sequence number, which can be passed to `isDurable`. `canMark` must be true.
    */
   mark(): Sequence {
     assert(this.canMark, 'the persist tracker must have space for a marker');
@@ -371,7 +392,10 @@ export class GroupDriver {
     return this.replica.state.lastSequence;
   }
 
-  /** Returns the position of the oldest value record at or above the truncation point, or Infinity if there is none. */
+  /**
+   * Returns the lowest WAL position that holds the value of a slot that this group has not truncated, or Infinity if
+   * there is none.
+   */
   oldestNeeded(): LogPosition {
     const { truncationPoint, window } = this.replica.state;
     return this.index.oldest(truncationPoint, window.nextSlot);
@@ -419,7 +443,10 @@ export class GroupDriver {
     }
   }
 
-  /** Appends one record, and notes the WAL position at which its persist sequence becomes durable. */
+  /**
+   * Appends one record to the WAL and remembers where the record ends, so that the Paxos core can be told once it is
+   * durable.
+   */
   #persist(words: Float64Array, at: number, kind: number): void {
     const header = this.#header;
     const length = bytesOfValue(words[at + M_VALUE_LENGTH]);

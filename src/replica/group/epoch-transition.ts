@@ -36,8 +36,8 @@ export function configurationOf(set: MemberSet, self: MemberIndex, nodeId: NodeI
 }
 
 /**
- * Returns the kind of WAL record in which this replica repeats its promise and truncation point. The first epoch has
- * its own kind.
+ * Returns the kind of WAL record in which this replica restates its promised ballot and truncation point: KIND_MARK
+ * until the first membership change, and KIND_EPOCH_MARK afterwards.
  */
 export function markKind({ replica }: EpochDriver): number {
   return replica.state.configuration.epoch === 1 ? KIND_MARK : KIND_EPOCH_MARK;
@@ -53,7 +53,7 @@ export class EpochTransition {
   members: MemberSet | undefined;
   /** The members as of the applied watermark. A snapshot taken now must record these members (rule M13). */
   applied: MemberSet | undefined;
-  /** The slots in which recovery found stop-signs. */
+  /** The slots in which WAL recovery found stop-signs (membership changes). */
   readonly #found: Slot[] = [];
 
   constructor(driver: EpochDriver, onMembers: (set: MemberSet) => void = () => {}) {
@@ -66,8 +66,9 @@ export class EpochTransition {
   }
 
   /**
-   * Enters the next epoch once its stop-sign and all earlier slots are learned. The action that persists the new epoch
-   * is left in the outbox for the caller to execute.
+   * Switches to the next epoch's members. Call it once the stop-sign (the log entry that changes the membership) and
+   * all earlier slots are learned. The caller must then execute the Paxos core's outbox, which holds the action that
+   * persists the new epoch.
    */
   enter(): void {
     const { replica, index } = this.#driver;
@@ -79,20 +80,26 @@ export class EpochTransition {
     this.#adopt(set);
   }
 
-  /** Updates `applied` if the applied slot was a stop-sign. */
+  /**
+   * Called after `slot` is applied. If the slot held a membership change (a stop-sign), its members are stored in
+   * `applied`.
+   */
   onApplied(slot: Slot, length: number): void {
     if (isStopSign(length)) this.applied = this.#read(slot);
   }
 
-  /** Notes a stop-sign that recovery found, whether chosen or not. */
+  /**
+   * Notes that WAL recovery found a stop-sign (a membership change) in `slot`. The stop-sign may or may not have been
+   * chosen.
+   */
   note(slot: Slot): void {
     this.#found.push(slot);
   }
 
   /**
-   * Determines the members after recovery. `from` is the snapshot's watermark or the start of the log, and `image` is
-   * the snapshot's member set. If that set is from a later epoch, the replica enters that epoch, and the action that
-   * persists it is left in the outbox.
+   * Determines the group's members after recovery. `from` is the snapshot's watermark, or the first slot of the log,
+   * and `image` is the member set stored in the snapshot. If that set is from a later epoch than the WAL's, the replica
+   * enters that epoch, and the caller must execute the Paxos core's outbox to persist it.
    */
   goOn(from: Slot, image: MemberSet | undefined): void {
     const { replica, index } = this.#driver;
@@ -132,7 +139,10 @@ export class EpochTransition {
     }
   }
 
-  /** Proposes an encoded member set as a stop-sign. Returns false if nothing can be proposed now. */
+  /**
+   * Proposes a membership change (a stop-sign) whose value is the encoded member set `set`. Returns false if nothing
+   * can be proposed now.
+   */
   propose(set: Uint8Array): boolean {
     const driver = this.#driver;
     const at = driver.canPropose(set.length) ? this.#log.stage(set.length) : -1;
@@ -145,8 +155,8 @@ export class EpochTransition {
   #adopt(set: MemberSet): void {
     const { state } = this.#driver.replica;
     this.members = set;
-    // Prefer the first slot that the member set records. If this replica entered the epoch through a snapshot or a
-    // truncated log, the epoch began earlier than `state.firstSlot`.
+    // Take the epoch's first slot from the member set if the set records it. `state.firstSlot` is too high if this
+    // replica entered the epoch through a snapshot or a truncated log.
     state.firstSlot = set.since ?? state.firstSlot;
     state.hasLeft = set.removed.includes(state.configuration.nodeId);
     this.#onMembers(set);

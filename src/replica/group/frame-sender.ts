@@ -35,8 +35,8 @@ import { QuorumWakeup, type QuorumWakeupState } from './quorum-wakeup.ts';
 import type { SlotIndex } from './slot-index.ts';
 
 /**
- * The part of the driver that the sender reads: the applied watermark and digest for heartbeats, and the replica's
- * state.
+ * The parts of the group driver that FrameSender reads: the Paxos state, and the applied watermark and reply digest
+ * that heartbeats carry.
  */
 export interface Applied {
   readonly appliedWatermark: Slot;
@@ -53,9 +53,14 @@ export class FrameSender {
   readonly #outbound = new Float64Array(MESSAGE_FIELDS);
   readonly #quorumWakeup = new QuorumWakeup();
   #log: Wal = undefined as unknown as Wal;
-  /** The mask of members whose last comparable reply digest differed from this replica's. */
+  /**
+   * A bit mask of the members that have diverged: at the last comparison, their digest of state machine replies
+   * differed from this replica's.
+   */
   #diverged = 0;
-  /** The number of frames that were dropped because the link was down or its ring was full. */
+  /**
+   * The number of outgoing frames that were dropped because the link to the peer was down or its send buffer was full.
+   */
   unsent = 0;
 
   constructor(groupId: GroupId, transport: Transport, bulk: BulkCopy, index: SlotIndex, applied: Applied) {
@@ -88,8 +93,8 @@ export class FrameSender {
   }
 
   /**
-   * Locates the value of the message's slot, and fills in length and checksum for LEARNED. Returns false if the slot
-   * now holds a different value.
+   * Finds the value of the message's slot in the WAL. For a LEARNED message, it also fills in the value's length and
+   * checksum. Returns false if the slot now holds a different value than the message describes.
    */
   #locateValue(message: Float64Array): boolean {
     const position = this.#index.get(message[M_SLOT] as Slot);
@@ -128,7 +133,7 @@ export class FrameSender {
     transport.publish(mayWait);
   }
 
-  /** Returns the mask of `members` whose ring has space for `size` bytes. */
+  /** Returns the subset of the bit mask `members` whose send buffers have space for `size` bytes. */
   roomFor(size: number, members: number): number {
     let ready = 0;
     for (let m = 0, left = members; left !== 0; m++, left >>>= 1)
@@ -151,7 +156,10 @@ export class FrameSender {
     return true;
   }
 
-  /** Compares a member's reply digest with this replica's own at the same watermark. */
+  /**
+   * Compares the digest of state machine replies in a member's heartbeat with this replica's digest at the same slot,
+   * and records whether the member has diverged.
+   */
   #compareDigest(message: Float64Array, observer: GroupObserver | undefined): void {
     const { applier } = this.#applied;
     const from = message[M_FROM] as MemberIndex;
@@ -162,7 +170,10 @@ export class FrameSender {
     observer?.onDigest(from, watermark, isEqual);
   }
 
-  /** Puts the applied watermark and digest into fields that heartbeats do not otherwise use. */
+  /**
+   * Adds this replica's applied watermark and reply digest to an outgoing heartbeat, so that the receiver can detect
+   * divergence. They go in message fields that heartbeats do not otherwise use.
+   */
   #addDigest(message: Float64Array): void {
     message[HEARTBEAT_APPLIED] = this.#applied.appliedWatermark;
     message[HEARTBEAT_DIGEST] = this.#applied.applier.digest;

@@ -1,6 +1,6 @@
 /**
- * A FIFO queue of messages that wait for their persist sequence to become durable. It enforces "persist before send"
- * (S1). If it is full, it drops and counts the new message, which the core treats as lost.
+ * A FIFO queue of Paxos messages that may not be sent until the WAL records that they depend on are durable (rule S1).
+ * If the queue is full, a new message is dropped and counted, which Paxos tolerates like any message loss.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -30,7 +30,10 @@ export class PendingSends {
     return this.#count === 0;
   }
 
-  /** Copies the action at offset `at` of `source`. Returns false if the queue is full. */
+  /**
+   * Queues a copy of the Paxos core's SEND action at offset `at` of `source`. Returns false, and drops the message, if
+   * the queue is full.
+   */
   push(source: Float64Array, at: number): boolean {
     if (this.#count === this.#limit) {
       this.dropped += 1;
@@ -78,8 +81,9 @@ export class PendingSends {
   }
 
   /**
-   * Returns true if the messages at offsets `first` and `next` are ACCEPTED messages that can be merged. They must have
-   * the same receiver and ballot, and the second must start at slot `end`, where the range merged so far ends.
+   * Returns true if the messages at offsets `first` and `next` are ACCEPTED messages that can be merged into one vote
+   * for a range of slots. They must have the same receiver and ballot, and the second must start at slot `end`, where
+   * the range merged so far ends.
    */
   continues(first: number, next: number, end: Slot): boolean {
     const words = this.words;
@@ -94,8 +98,8 @@ export class PendingSends {
   }
 
   /**
-   * Sends all messages whose sequence is durable, and merges consecutive ACCEPTED messages to one member. Returns the
-   * number of sends.
+   * Sends the queued messages whose WAL records are now durable. Consecutive ACCEPTED messages to the same member are
+   * merged into one. Returns the number of messages sent.
    */
   release(sender: FrameSender, durable: Sequence): number {
     const words = this.words;

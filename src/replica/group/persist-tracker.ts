@@ -1,6 +1,6 @@
 /**
- * Tracks which of a group's persist sequences are durable, by mapping each to the WAL position at which its record
- * ends.
+ * Tracks which of a group's WAL records are durable. The Paxos core identifies each record by a consecutive sequence
+ * number, and this class maps that number to the WAL position at which the record ends.
  *
  *   sequences   … durable │ q+1 q+2 … last │      ends[q & mask] = position that must be durable for q
  * @hot
@@ -42,7 +42,9 @@ export class PersistTracker {
     return this.#last - this.#durable + count <= this.#limit;
   }
 
-  /** Notes that the record of `sequence` ends at `end`. Sequences must be consecutive. */
+  /**
+   * Notes that the WAL record with number `sequence` ends at WAL position `end`. Sequence numbers must be consecutive.
+   */
   record(sequence: Sequence, end: LogPosition): void {
     assert(sequence === this.#last + 1, 'persist sequences are recorded in order');
     assert(this.hasRoom(1), 'too many sequences are not durable yet');
@@ -58,7 +60,9 @@ export class PersistTracker {
     this.#mask = ends.length - 1;
   }
 
-  /** Reports that the WAL is durable below `position`. Returns true if another sequence has become durable. */
+  /**
+   * Notes that the WAL is durable below `position`. Returns true if this makes any more of the group's records durable.
+   */
   advance(position: LogPosition): boolean {
     const before = this.#durable;
     let durable = before;

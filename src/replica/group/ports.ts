@@ -1,5 +1,6 @@
 /**
- * The interfaces between a group driver and its host: the clock for leases, and the observer of its progress.
+ * The interfaces that a group driver needs from its environment: a clock for leases, and an observer of the group's
+ * progress.
  * @hot
  */
 
@@ -17,28 +18,35 @@ export interface DriverClock {
 export const STILL_CLOCK: DriverClock = { ms: new Float64Array(1), read: () => {} };
 
 /**
- * Returns true for message kinds that grant or rely on a lease. The clock must be read again after such a message
- * arrives, because the process may have been paused (rule S21).
+ * Returns true for message kinds that grant or rely on a leader lease. The clock must be read again before such a
+ * message is handled, because the process may have been paused since the last reading (rule S21).
  */
 export function isTimed(kind: number): boolean {
   return kind === HEARTBEAT || kind === HEARTBEAT_REPLY || kind === READ_INDEX;
 }
 
 /**
- * Handles a frame that bypasses the core, such as a snapshot part or forwarded commands. `offset` is where its value
- * starts.
+ * Handles a network frame that is not for the Paxos core, such as a snapshot part or forwarded commands. The frame's
+ * payload starts at `offset` of `bytes`.
  */
 export type SideFrameHandler = (message: Float64Array, bytes: Uint8Array, offset: number) => void;
 
 /**
- * Receives a driver's progress. In production it writes the status block, and in the simulator it feeds the checkers.
+ * Is notified as a group's role, commit watermark and applied watermark change. In production it writes the group's
+ * status to shared memory, and in the simulator it feeds the correctness checkers.
  */
 export interface GroupObserver {
   onRole(role: number, leadershipSerial: number, leader: MemberIndex): void;
   onCommit(commitWatermark: Slot, ballot: number): void;
   onApplied(appliedWatermark: Slot, digest: number, commands: number): void;
-  /** Called when the current epoch's members become known, except in the first epoch. */
+  /**
+   * Called when the members of the group's current epoch (membership configuration) become known. It is not called for
+   * the initial members.
+   */
   onMembers?(set: MemberSet): void;
-  /** Reports whether a member's replies up to `watermark` equal this leader's. */
+  /**
+   * Called on the leader after comparing its digest of all state machine replies below slot `watermark` with the digest
+   * of `member`.
+   */
   onDigest(member: MemberIndex, watermark: Slot, isEqual: boolean): void;
 }

@@ -13,8 +13,8 @@ import { ACCEPTED_END, bytesOfValue, M_FROM, M_SLOT, M_VALUE_LENGTH } from '../.
 import type { ReplicaState } from '../../paxos/replica-state.ts';
 
 /**
- * These limits bound the ACCEPT messages that can queue up for a member that is not woken: the number of consecutive
- * slots, and the size of each value.
+ * The leader may send an ACCEPT without waking a member whose vote it does not need. To bound that member's backlog, it
+ * does so for at most SPARED_SLOTS_MAX consecutive slots, and only for values up to SPARED_BYTES_MAX.
  */
 export const SPARED_SLOTS_MAX = 15;
 export const SPARED_BYTES_MAX = 2048;
@@ -22,9 +22,15 @@ export const SPARED_BYTES_MAX = 2048;
 export type QuorumWakeupState = Pick<ReplicaState, 'tick' | 'commitWatermark' | 'configuration' | 'selfBit'>;
 
 export class QuorumWakeup {
-  /** The mask of members that have voted for an open slot since the last ACCEPT. */
+  /**
+   * A bit mask of the members whose votes were needed since the last ACCEPT was sent, meaning that their vote arrived
+   * before its slot was chosen.
+   */
   #needed = 0;
-  /** The tick of the last ACCEPT, and the number of slots since all members were woken. */
+  /**
+   * `#tick` is when the last ACCEPT was sent. `#slots` counts the ACCEPT messages since the last one that woke all
+   * members.
+   */
   #tick: Tick = -1;
   #slots = 0;
 
@@ -37,7 +43,8 @@ export class QuorumWakeup {
   }
 
   /**
-   * Returns the mask of members that need not be woken for this ACCEPT, because the remaining members form a quorum.
+   * Returns a bit mask of the members that can be sent this ACCEPT without waking their thread, because the other
+   * members form a quorum.
    */
   spare(accept: Float64Array, state: QuorumWakeupState): number {
     const { configuration, tick } = state;

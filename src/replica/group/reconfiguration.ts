@@ -19,11 +19,11 @@ import type { Transport } from '../../transport/transport.ts';
 import type { GroupDriver } from './driver.ts';
 
 /**
- * A request is dropped unless it is repeated within this many ticks. It must expire before the group quiesces, because
- * ticks then slow down.
+ * A request for a membership change is dropped unless it is repeated within this many ticks. It must expire before the
+ * idle group quiesces, because ticks then slow down.
  */
 const REQUEST_TTL_TICKS = QUIESCE_TICKS / 2;
-/** Ticks between two CHANGE messages to the leader. */
+/** A follower resends a requested membership change to the leader at this interval, in ticks. */
 const ASK_TICKS = 5;
 
 export class ReconfigurationRequest {
@@ -32,7 +32,7 @@ export class ReconfigurationRequest {
   #wanted: MemberSet | undefined;
   #value: Uint8Array = new Uint8Array(0);
   #untilTick: Tick = 0;
-  /** True if this replica forwards the request to the leader. */
+  /** True if this replica, as a follower, must forward the requested membership change to the leader. */
   #isAsking = false;
   #askTick: Tick = -ASK_TICKS;
 
@@ -62,11 +62,15 @@ export class ReconfigurationRequest {
     const length = message[M_VALUE_LENGTH];
     if (!this.#driver.replica.isLeader || crc32c(bytes, offset, length, 0) !== message[M_VALUE_CRC]) return;
     const set = decodeMembers(bytes.slice(offset, offset + length));
-    // Accept only a request for the next epoch, so that an outdated request from a lagging node cannot replace it.
+    // Accept only a membership change for the next epoch, so that an outdated request from a lagging node cannot
+    // replace the pending request.
     if (set.epoch === this.#driver.replica.state.configuration.epoch + 1) this.want(set, false);
   }
 
-  /** Runs one iteration and returns the amount of work done. */
+  /**
+   * Advances the pending membership change: the leader proposes it when it is safe to, and a follower may forward it to
+   * the leader. Returns the amount of work done.
+   */
   work(): number {
     const set = this.#wanted;
     if (set === undefined) return 0;
@@ -81,9 +85,9 @@ export class ReconfigurationRequest {
   }
 
   /**
-   * True if the stop-sign may be proposed: a majority of the next epoch's voters is alive, and no new voter lags far
-   * behind. Group 0 decides a membership change for the whole cluster, so it waits for every new voter (rule M18). The
-   * other groups must follow that decision, so they do not wait for a new voter that has died since.
+   * True if the leader may propose the membership change: a majority of the next epoch's voters is alive, and no new
+   * voter lags far behind. Group 0 decides a membership change for the whole cluster, so it waits for every new voter
+   * (rule M18). The other groups must follow that decision, so they do not wait for a new voter that has died since.
    */
   #isDue({ members }: MemberSet): boolean {
     const { state, catchUp, epochs } = this.#driver.replica;

@@ -41,12 +41,12 @@ import { markKind } from './epoch-transition.ts';
 const RECORDS_PER_ITERATION = 32;
 const BYTES_PER_ITERATION = 1 << 18;
 
-/** `Wal.stage` returns this if it has no space. */
+/** `Wal.stage` returns this value if the WAL has no space for another record. */
 const NO_ROOM = -1;
 
 /**
- * Returns true if the group's records can be rewritten: its outbox is drained, and its in-memory state matches its
- * records.
+ * Returns true if the group's WAL records can be copied to the end of the WAL. The copies are built from the group's
+ * in-memory state, so that state must match the records, and the Paxos core must have no unexecuted actions.
  */
 export function isMovable({ replica }: GroupDriver): boolean {
   const { state, outbox } = replica;
@@ -62,11 +62,11 @@ export class RecordRewriter {
   #isMarked = false;
   #next: Slot = 0;
   /**
-   * The slot at which the rewrite ends. Records of this slot and later ones are appended after the rewrite began, so
-   * they need no copy.
+   * Only the records of slots below this one are copied to the end of the WAL. Any records of later slots are appended
+   * after the copying began, so they are already recent.
    */
   readonly #stop: Slot;
-  /** The number of bytes written so far. */
+  /** The number of bytes that this rewriter has appended to the WAL so far. */
   bytes = 0;
 
   constructor(driver: GroupDriver, log: Wal) {
@@ -76,7 +76,8 @@ export class RecordRewriter {
   }
 
   /**
-   * Does one iteration's work. Returns true once all records are appended, and false if more remain or the WAL is full.
+   * Copies the next few of the group's records to the end of the WAL. Returns true once all are copied, and false if
+   * more remain or the WAL is full.
    */
   work(): boolean {
     if (!this.#isMarked && !this.#mark()) return false;
@@ -90,9 +91,9 @@ export class RecordRewriter {
   }
 
   /**
-   * Appends the record that repeats the promise and the truncation point. It must be written before the copies, because
-   * they carry a commit watermark that may come from a snapshot, and recovery must see that snapshot's truncation point
-   * first (rule S16).
+   * Appends a WAL record that restates the group's promised ballot and truncation point. This record must precede the
+   * copied records. They carry a commit watermark that may come from a snapshot, and recovery must see that snapshot's
+   * truncation point first (rule S16).
    */
   #mark(): boolean {
     if (this.#log.stage(0) === NO_ROOM) return false;
@@ -121,7 +122,7 @@ export class RecordRewriter {
     const size = bytesOfValue(length);
     const at = log.stage(size);
     if (at === NO_ROOM) return false;
-    // Locate the record again, because staging may have reused the memory that held it.
+    // Locate the old record again, because `log.stage` may have reused the buffer that held it.
     log.locate(position);
     const from = log.readOffset + ENTRY_HEADER_BYTES;
     log.stagedBytes.set(log.readBytes.subarray(from, from + size), at);

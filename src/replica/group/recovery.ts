@@ -1,4 +1,4 @@
-/** Feeds a group's recovered WAL records to its core and driver, in order, before the first step. */
+/** Feeds a group's recovered WAL records, in order, to its Paxos core and driver before the group starts running. */
 import { assert } from '../../base/assert.ts';
 import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { Configuration } from '../../paxos/configuration.ts';
@@ -25,9 +25,9 @@ import {
 import type { RecoveredRecord } from '../../storage/wal/wal.ts';
 
 /**
- * A mark is a WAL record that repeats a group's promise and truncation point. Its checksum field has this value while
- * the replica has lost its state and has not rejoined. The mark thereby records the loss again, so the segment that
- * first recorded it can be truncated (rules S12, S14).
+ * A flag in the checksum field of a mark, which is a WAL record that restates a group's promise and truncation point.
+ * The flag says that the replica has lost its state and has not rejoined yet. Because each mark repeats this fact, the
+ * WAL segment that first recorded the loss can be deleted (rules S12, S14).
  */
 const MARK_LOST_STATE = 1;
 
@@ -35,12 +35,18 @@ export function markFlags({ isRejoining, hasLostState }: ReplicaState): number {
   return isRejoining && hasLostState ? MARK_LOST_STATE : 0;
 }
 
-/** The target of recovery: a driver, or an offline tool that inspects a replica's state. */
+/**
+ * The object into which a group's WAL records are recovered: a group driver, or an offline tool that inspects a
+ * replica's state.
+ */
 export interface Recovering {
   readonly groupId: GroupId;
   readonly replica: { readonly state: ReplicaState };
   readonly index: { cut(from: Slot): void };
-  /** Receives the slots of stop-signs. It may be absent if the members are of no interest. */
+  /**
+   * Is told each slot that holds a stop-sign (a membership change). A caller that does not need the group's members may
+   * omit it.
+   */
   readonly border?: { note(slot: Slot): void };
   readonly checkpoints?: { watermark: Slot; digest: number }[];
   recoverIndex(slot: Slot, position: LogPosition): void;
@@ -50,8 +56,8 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
   const state = driver.replica.state;
   assert(record.group === driver.groupId, 'a record is given to its own group');
   if (record.kind === KIND_FLOOR && record.slot > 0) {
-    // This record is a checkpoint of the reply digest. The replica had applied all slots below its watermark, so those
-    // slots are chosen.
+    // This record is a checkpoint of the reply digest. When it was written, the replica had applied all slots below the
+    // record's watermark, so those slots are known to be chosen.
     if (record.epoch === state.configuration.epoch) recoverCommit(state, record.commitWatermark);
     driver.checkpoints?.push({ watermark: record.slot, digest: record.valueCrc });
     return;
@@ -93,7 +99,10 @@ function beginEpoch(driver: Recovering, { epoch, commitWatermark, ballot, sequen
   driver.index.cut(commitWatermark);
 }
 
-/** Records a gap in the WAL. The group must rejoin unless a promise follows the gap. */
+/**
+ * Notes that recovery found a gap in the WAL, so the replica may have lost promises or votes. Unless a promise record
+ * follows the gap, the replica must rejoin its group before it votes again.
+ */
 export function recoverLoss(driver: Recovering): void {
   recoverLostState(driver.replica.state);
 }

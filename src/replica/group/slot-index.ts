@@ -16,19 +16,19 @@ export class SlotIndex {
   /** The chunk number (slot divided by CHUNK_SLOTS) of `#chunks[0]`. */
   #first = 0;
 
-  /** Records that the slot's current value is at `position`. */
+  /** Records that the slot's current value is stored at `position` of the WAL. */
   set(slot: Slot, position: LogPosition): void {
     assert(position > 0, 'a record cannot be at position 0, which holds a segment header');
     this.#chunk(Math.floor(slot / CHUNK_SLOTS))[slot & (CHUNK_SLOTS - 1)] = position;
   }
 
-  /** Returns the position of the slot's value, or 0 if it has none. */
+  /** Returns the WAL position of the slot's value, or 0 if no value is stored for the slot. */
   get(slot: Slot): LogPosition {
     const chunk = this.#chunks[Math.floor(slot / CHUNK_SLOTS) - this.#first];
     return chunk === undefined ? 0 : (chunk[slot & (CHUNK_SLOTS - 1)] as LogPosition);
   }
 
-  /** Frees the chunks that lie entirely below the slot `below`. */
+  /** Frees the chunks of the index that contain only slots lower than `below`. */
   forget(below: Slot): void {
     const gone = Math.floor(below / CHUNK_SLOTS) - this.#first;
     if (gone <= 0) return;
@@ -44,20 +44,25 @@ export class SlotIndex {
     this.#chunks[number]?.fill(0, from & (CHUNK_SLOTS - 1));
   }
 
-  /** Returns true if every slot in [first, end) has a position. */
+  /** Returns true if the WAL has a value for every slot in [first, end). */
   holds(first: Slot, end: Slot): boolean {
     for (let slot = first; slot < end; slot++) if (this.get(slot) === 0) return false;
     return true;
   }
 
-  /** Returns the lowest slot, at least `first`, from which all slots up to `end` have a position. */
+  /**
+   * Returns the lowest slot `start`, at least `first`, such that the WAL has a value for every slot in [start, end).
+   */
   startOf(first: Slot, end: Slot): Slot {
     let start = end;
     while (start > first && this.get(start - 1) > 0) start -= 1;
     return start;
   }
 
-  /** Returns the lowest position of the slots in [first, end), or Infinity. It also frees the chunks below `first`. */
+  /**
+   * Returns the lowest WAL position among the values of the slots in [first, end), or Infinity if there is none. As a
+   * side effect, it frees the index's memory for slots below `first`.
+   */
   oldest(first: Slot, end: Slot): LogPosition {
     this.forget(first);
     let oldest = Number.POSITIVE_INFINITY;

@@ -1,6 +1,7 @@
 /**
- * The value that is staged at the end of the WAL while the core decides about it. It was either copied from a frame and
- * checksummed there (S24), or built there as a batch. If the core does not persist it, the next value overwrites it.
+ * A slot's value that has been written just past the end of the WAL (staged) while the Paxos core decides whether to
+ * persist it. The value was either built there as a batch, or copied there from a peer's frame and then checksummed
+ * (rule S24). If the core does not persist the value, the next value overwrites it.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -13,7 +14,7 @@ import type { Wal } from '../../storage/wal/wal.ts';
 export class StagedValue {
   readonly #bulk: BulkCopy;
   #log: Wal = undefined as unknown as Wal;
-  /** The offset in the WAL's staging area, or -1 if nothing is staged. */
+  /** The byte offset of the value in the WAL's staging area, or -1 if no value is staged. */
   #offset = -1;
   #length = 0;
 
@@ -25,7 +26,10 @@ export class StagedValue {
     this.#log = log;
   }
 
-  /** Stages the `length` bytes that are already at `offset`, and returns their checksum. */
+  /**
+   * Makes the `length` bytes that the caller has written at `offset` of the WAL's staging area the staged value.
+   * Returns their checksum.
+   */
   set(offset: number, length: number): number {
     assert(offset >= 0 && length > 0, 'a staged value must have an offset and a length');
     this.#offset = offset;
@@ -42,7 +46,10 @@ export class StagedValue {
     return this.#offset >= 0 && this.#length === length;
   }
 
-  /** Stages the value of an inbound message. Returns false if the WAL has no space or the checksum is wrong. */
+  /**
+   * Copies the value of a peer's message into the WAL's staging area. Returns false if the WAL has no space or the
+   * checksum is wrong.
+   */
   copyIn(bytes: Uint8Array, offset: number, message: Float64Array): boolean {
     const length = bytesOfValue(message[M_VALUE_LENGTH]);
     assert(this.#offset < 0, 'one value is staged at a time');
@@ -57,8 +64,8 @@ export class StagedValue {
   }
 
   /**
-   * Returns true if the record at `position` has the same bytes as the staged value (S3). Position 0 means that there
-   * is no record.
+   * Returns true if the value in the WAL record at `position` equals the staged value byte for byte (rule S3). Position
+   * 0 means that there is no record.
    */
   equalsRecord(position: LogPosition): boolean {
     if (position === 0 || this.#offset < 0) return false;

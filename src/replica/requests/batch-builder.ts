@@ -30,14 +30,14 @@ import {
 import type { Wal } from '../../storage/wal/wal.ts';
 
 /**
- * Padding makes the source and destination offsets of each copy equal modulo this many bytes, which keeps `memcpy`
- * fast.
+ * Before commands are copied into a batch, the batch is padded so that the source and destination offsets are equal
+ * modulo this many bytes. `memcpy` can be much slower otherwise.
  */
 const COPY_CONGRUENCE = 64;
 
 /**
- * The high word of the nonce of a session that the leader opens itself. It cannot collide with clients' random nonces,
- * which use only 21 bits of that word.
+ * The high 32 bits of the nonce that identifies a session which the leader opens for its own use. Such a nonce cannot
+ * collide with a client's random nonce, which uses only 21 of those bits.
  */
 const OWN_NONCES = 1 << 30;
 
@@ -63,7 +63,7 @@ export class BatchBuilder {
   readonly #log: Wal;
   readonly #bulk: BulkCopy;
   readonly #bytesTarget: number;
-  /** The byte offset of the built value in the log's staged chunk. */
+  /** The byte offset, in the WAL's staging area, of the batch that was built last. */
   offset = 0;
   /** The index of the source that the next batch reads first. It rotates, so that no source starves the others. */
   #turn = 0;
@@ -77,8 +77,8 @@ export class BatchBuilder {
   }
 
   /**
-   * Returns the number of bytes that the next batch may need, or 0 if no command is waiting. The batch exceeds the
-   * target size if the first records taken from a source do.
+   * Returns the number of bytes that the next batch may need, or 0 if no command is waiting. The result can be well
+   * above the target batch size if the first waiting command or forwarded frame is larger than that target.
    */
   next(lanes: readonly RunSource[]): number {
     const count = lanes.length;
@@ -94,7 +94,10 @@ export class BatchBuilder {
     return run + BATCH_HEADER_BYTES + 2 * COPY_CONGRUENCE;
   }
 
-  /** Builds a batch from the sources. Returns its length, or 0 if nothing waits or the log's tail is full. */
+  /**
+   * Builds a batch from the commands waiting in `lanes`. Returns the batch's length, or 0 if no command is waiting or
+   * the WAL's in-memory buffer is full.
+   */
   build(lanes: readonly RunSource[], logTimeMs: Float64Array): number {
     this.#length = 0;
     this.#capacity = 0;
@@ -109,7 +112,10 @@ export class BatchBuilder {
     return this.#length;
   }
 
-  /** Builds a batch that only advances log time. Returns its length, or 0 if the log's tail is full. */
+  /**
+   * Builds a batch without commands, which only advances the group's replicated clock (log time). Returns the batch's
+   * length, or 0 if the WAL's in-memory buffer is full.
+   */
   buildEmpty(logTimeMs: Float64Array): number {
     if (!this.#stage(0)) return 0;
     this.#writeHeader(logTimeMs);
@@ -117,13 +123,14 @@ export class BatchBuilder {
   }
 
   /**
-   * Builds a batch that opens a session, runs one command and closes the session. `session` is the id that the log will
-   * assign next. Returns the batch's length, or 0 if the log's tail is full.
+   * Builds a batch that opens a session, runs one command in it and closes it. `session` must be the id that the
+   * session table will assign next. Returns the batch's length, or 0 if the WAL's in-memory buffer is full.
    */
   buildAlone(command: Uint8Array, session: number, logTimeMs: Float64Array): number {
     const size = COMMAND_HEADER_BYTES + command.length;
     if (!this.#stage(size + 4 * COMMAND_HEADER_BYTES)) return 0;
-    // No client waits for this session, so its id serves as its nonce.
+    // Opening a session requires a unique nonce, which a client would choose at random. The leader opens this session
+    // for itself, so it builds the nonce from the session id.
     const at = this.#writeRecord(TYPE_OPEN_SESSION, COMMAND_HEADER_BYTES + 8, 0, 0);
     this.#log.stagedWords[at] = session;
     this.#log.stagedWords[at + 1] = OWN_NONCES;
@@ -183,7 +190,7 @@ export class BatchBuilder {
       const word = at >> 2;
       log.stagedWords[word + RECORD_SIZE_WORD] = pad;
       log.stagedWords[word + RECORD_TYPE_WORD] = TYPE_PADDING << RECORD_TYPE_SHIFT;
-      // Zero the padding, so that stale bytes of the buffer do not become part of the chosen value.
+      // Zero the padding, so that leftover bytes in the buffer do not become part of the replicated batch.
       for (let i = 2; i < pad >> 2; i++) log.stagedWords[word + i] = 0;
     }
     this.#length += pad + size;

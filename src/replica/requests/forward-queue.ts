@@ -91,8 +91,9 @@ export class ForwardQueue implements RunSource {
   }
 
   /**
-   * Takes all commands of the next forwarded frame, regardless of `maxBytes`. If they do not fit, the batch builder
-   * ends the batch without them.
+   * Selects all commands of the next forwarded frame, by setting `runOffset` and `runSize`, and returns false if the
+   * queue is empty. `maxBytes` is ignored: if the commands do not fit the current batch, the batch builder leaves them
+   * for the next batch.
    */
   take(maxBytes: number): boolean {
     assert(maxBytes > 0, 'a run has room for something');
@@ -113,8 +114,8 @@ export class ForwardQueue implements RunSource {
   }
 
   /**
-   * Empties the queue. When this replica becomes the leader, commands left from an earlier leadership can be dropped,
-   * because their senders resend them.
+   * Empties the queue. It is also called when this replica becomes the leader: commands left from an earlier leadership
+   * can be dropped, because the forwarding nodes resend them.
    */
   clear(): void {
     this.#head = 0;
@@ -130,7 +131,10 @@ function bytesOf(type: number): number {
   return type === TYPE_COMMAND || type === TYPE_CLOSE_SESSION ? COMMAND_HEADER_BYTES : Number.POSITIVE_INFINITY;
 }
 
-/** True if the range consists of whole, valid records. A malformed one would stop every replica that applies it. */
+/**
+ * True if the `size` forwarded bytes at `offset` consist of whole, well-formed records. They must be checked before
+ * they are proposed, because a malformed record would stop every replica that applies it.
+ */
 function isRun(words: Int32Array, offset: number, size: number): boolean {
   let at = offset;
   const end = offset + size;

@@ -50,18 +50,22 @@ export class Forwarder {
   readonly #clockMs: Float64Array;
   readonly #message = new Float64Array(MESSAGE_FIELDS);
   /**
-   * For each client lane, by its position in the `taps` argument: the lowest incomplete request number at the last
-   * check, and the time at which that number last changed.
+   * For each client request queue (lane), indexed as in the `taps` arguments: `#next` is the lowest unanswered request
+   * number at the last check, and `#movedMs` is when that number last changed. A lane without progress resends its
+   * commands.
    */
   readonly #next = new Float64Array(LANES_PER_GROUP_MAX);
   readonly #movedMs = new Float64Array(LANES_PER_GROUP_MAX);
   /**
-   * For each client lane, the time at which it forwarded a command after being idle, or -1 once that command has
-   * completed. This is used to measure the round-trip time.
+   * For each client request queue (lane), the time at which it forwarded its first command after being idle, or -1 once
+   * that command has completed. The command's latency serves as a sample of the round-trip time.
    */
   readonly #firstMs = new Float64Array(LANES_PER_GROUP_MAX).fill(-1);
   readonly #wait = new RetryTimeout(FORWARD_RETRY_MS, FORWARD_RETRY_MS_MAX);
-  /** `sent` counts the frames sent, and `rewinds` counts how often a lane's outstanding commands had to be resent. */
+  /**
+   * `sent` counts the FORWARD frames sent to the leader. `rewinds` counts how often a client's unanswered commands had
+   * to be resent.
+   */
   sent = 0;
   rewinds = 0;
 
@@ -76,15 +80,18 @@ export class Forwarder {
   }
 
   /**
-   * Makes all lanes resend their outstanding commands. It is called when the leader changes, because forwarded commands
-   * may have been lost.
+   * Arranges for the unanswered commands of all local clients to be forwarded again. It is called when the leader
+   * changes, because commands sent to the old leader may have been lost.
    */
   rewind(taps: readonly LaneServer[]): void {
     this.#wait.begin();
     for (let i = 0; i < taps.length; i++) this.#rewindLane(taps[i] as LaneServer, i);
   }
 
-  /** Sends the waiting commands of active lanes to `leader`, as far as there is capacity. Returns the frames sent. */
+  /**
+   * Sends the local clients' waiting commands to `leader`, as far as flow control and the send buffer allow. Returns
+   * the number of frames sent.
+   */
   forward(taps: readonly LaneServer[], leader: MemberIndex): number {
     let sent = 0;
     for (let i = 0; i < taps.length; i++) {
@@ -97,7 +104,10 @@ export class Forwarder {
     return sent;
   }
 
-  /** Makes a lane resend its outstanding commands if the oldest has not completed within the timeout. */
+  /**
+   * Checks one client's forwarded commands for progress. If the oldest has not completed within the retry timeout, all
+   * of that client's unanswered commands are resent.
+   */
   #watch(laneServer: LaneServer, i: number): void {
     const now = this.#clockMs[0];
     const isIdle = laneServer.reader.outstanding === 0;
@@ -120,8 +130,8 @@ export class Forwarder {
   }
 
   /**
-   * Relays the commands that another member forwarded to the leader, and flags the frame as relayed. Returns false if
-   * the link has no capacity.
+   * Relays another member's FORWARD frame to the leader, which that member cannot reach. The frame is flagged so that
+   * it is not relayed again. Returns false if the send buffer to the leader has no space.
    */
   passOn(run: Float64Array, bytes: Uint8Array, start: number, leader: MemberIndex): boolean {
     const transport = this.#transport;

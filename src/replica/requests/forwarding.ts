@@ -14,7 +14,10 @@ import { ForwardQueue } from './forward-queue.ts';
 import { Forwarder, type ForwarderOptions } from './forwarder.ts';
 import type { LaneServer } from './lane-server.ts';
 
-/** Indices into `#served`. */
+/**
+ * Indices into `#served`: the promised ballot at the last leader change, and the commit watermark last announced to
+ * followers.
+ */
 const BALLOT = 0;
 const ANNOUNCED = 1;
 
@@ -22,8 +25,7 @@ export interface ForwardDeskOptions extends ForwarderOptions {
   driver: GroupDriver;
   memberCount: number;
   /**
-   * A number that changes with each start of the worker. A client lane's route must name this number for the worker to
-   * serve the lane.
+   * A number that changes with each start of the worker. The worker serves only clients that address it by this number.
    */
   serial: number;
   /** The capacity for one member's forwarded commands. The default is FORWARD_QUEUE_BYTES. */
@@ -35,7 +37,7 @@ export class Forwarding {
   readonly forwarder: Forwarder;
   /** The queues of forwarded commands, by the member index of the sender. */
   readonly sources: ForwardQueue[];
-  /** Called with the queue of a member that joined later. */
+  /** Called when a queue of forwarded commands is created for a member that joined after this group started. */
   onSource: (runs: ForwardQueue) => void = () => {};
   readonly #makeRuns: () => ForwardQueue;
   /**
@@ -49,8 +51,8 @@ export class Forwarding {
   #leader: MemberIndex = -1;
   #wasLeader = false;
   /**
-   * True if forwarded commands were queued and their commit may not have been announced yet. Clients of followers are
-   * then waiting for the commit watermark.
+   * True if followers have forwarded commands and may not have been told yet that those commands are chosen. The
+   * followers' clients are then waiting, so the leader announces a new commit watermark at once.
    */
   #isAwaited = false;
 
@@ -92,8 +94,8 @@ export class Forwarding {
   }
 
   /**
-   * Detects a leader change, after which the local lanes resend their outstanding commands. It runs once per iteration,
-   * before anything is proposed or forwarded.
+   * Detects a leader change, after which the local clients' unanswered commands are resent. It runs once per iteration
+   * of the event loop, before anything is proposed or forwarded.
    */
   attend(taps: readonly LaneServer[]): void {
     const { state, isLeader } = this.#driver.replica;
@@ -107,9 +109,7 @@ export class Forwarding {
     this.forwarder.rewind(taps);
   }
 
-  /**
-   * Forwards the commands of the local lanes to the leader, if a leader is known. Returns the number of frames sent.
-   */
+  /** Forwards the local clients' commands to the leader, if a leader is known. Returns the number of frames sent. */
   follow(taps: readonly LaneServer[]): number {
     if (this.#leader < 0) return 0;
     return this.forwarder.forward(taps, this.#leader);

@@ -40,10 +40,14 @@ import type { SessionTable } from '../apply/session-table.ts';
 import { ReplyOverflow } from './reply-overflow.ts';
 
 /**
- * The maximum size of the replies in one record of the completion ring. They are also limited to a quarter of the ring.
+ * The maximum total size of the replies that are delivered to a client in one record of its completion ring. A record
+ * is also limited to a quarter of the ring.
  */
 const RUN_BYTES_MAX = 1 << 16;
-/** The size of the reply that opens a session: its id, a zero word and the last applied number. */
+/**
+ * The payload size of the reply to opening a session: the session id (4 bytes), 4 zero bytes, and the last applied
+ * request number (8 bytes).
+ */
 const OPENED_BYTES = 16;
 
 export class LaneServer implements ReplyOwner {
@@ -51,11 +55,14 @@ export class LaneServer implements ReplyOwner {
   readonly reader: LaneReader;
   readonly completions: RingProducer;
   readonly isReads: boolean;
-  /** The doorbell of the application thread that owns the lane, or undefined for the engine's thread. */
+  /**
+   * Wakes the client thread that owns this lane. It is undefined if the client is the thread that opened the engine,
+   * which the event loop wakes separately.
+   */
   doorbell: Doorbell | undefined;
   readonly #runBytesMax: number;
   readonly #next = new Float64Array(1);
-  /** The applied watermark that is reported to the client with each record of replies. */
+  /** The group's applied watermark. It is sent to the client along with its replies. */
   readonly #applied = new Float64Array(1);
   readonly #canRewind: boolean;
   readonly #held = new ReplyOverflow();
@@ -63,7 +70,10 @@ export class LaneServer implements ReplyOwner {
   #isAnnounced = false;
   #hasEnded = false;
 
-  /** `canRewind` is true if forwarded records can be lost, so that the reader must track what has completed. */
+  /**
+   * `canRewind` is true if this replica forwards commands to a remote leader. Forwarded commands can be lost, so the
+   * lane's reader must then track which have completed, in order to resend the others.
+   */
   constructor(laneId: number, lane: SharedArrayBuffer, completions: SharedArrayBuffer, canRewind = false) {
     this.laneId = laneId;
     this.#canRewind = canRewind;
@@ -73,22 +83,23 @@ export class LaneServer implements ReplyOwner {
     this.isReads = this.reader.kind !== LANE_WRITES;
   }
 
-  /** The lowest request number that has not completed. */
+  /** The lowest request number whose reply has not yet been written to the client's completion ring. */
   get nextNumber(): number {
     return this.#next[0];
   }
 
   /**
-   * True if, at the last `refresh`, the client had routed the lane to this replica and this replica had acknowledged
-   * the route.
+   * True if this replica currently serves the lane: as of the last `refresh`, the client had selected this replica, and
+   * this replica had acknowledged the selection.
    */
   get isActive(): boolean {
     return this.reader.active && this.#markedChange === this.reader.adoptedChange;
   }
 
   /**
-   * Reads the lane's current route, and acknowledges a new route with a record in the completion ring. Returns true if
-   * the route names this replica and `leadershipSerial`, and has been acknowledged.
+   * Reads the lane's route, which is the client's choice of the replica that serves it, and acknowledges a new route
+   * with a record in the completion ring. Returns true if the route names replica `self` and `leadershipSerial`, and
+   * has been acknowledged.
    */
   refresh(self: MemberIndex, leadershipSerial: number): boolean {
     if (!this.reader.refresh(self, leadershipSerial)) return false;
@@ -106,9 +117,11 @@ export class LaneServer implements ReplyOwner {
   }
 
   /**
-   * Writes the available replies and returns their number. It may be called only while `refresh` returns true.
+   * Writes the replies to the client's applied commands into its completion ring, and returns their number. It may be
+   * called only while `refresh` returns true.
    *
-   * @param mayJudge True if everything ever acknowledged is applied here, so that a missing session has ended.
+   * @param mayJudge True if this replica has applied every acknowledged command, so that a session that it does not
+   * know must have ended.
    * @param applied The applied watermark.
    */
   complete(sessions: SessionTable, mayJudge: boolean, applied: Slot): number {
@@ -139,7 +152,7 @@ export class LaneServer implements ReplyOwner {
     if (this.#held.end !== 0) return true;
     if (!this.isActive || this.#hasEnded) return false;
     if (this.reader.available() !== 0 || this.reader.isPaused) return true;
-    // Queries that were taken are tracked by the read queue.
+    // For a lane of reads, the ReadQueue tracks the queries that have been read from the lane but not answered.
     if (this.isReads) return false;
     if (this.#canRewind && this.reader.outstanding !== 0) return true;
     const index = sessions.lookup(this.reader.session);
@@ -166,9 +179,9 @@ export class LaneServer implements ReplyOwner {
   }
 
   /**
-   * Registers this lane with its session, so that it can save undelivered replies before they are evicted. This runs in
-   * every iteration before anything is applied. It runs even if another replica serves the lane, because this replica
-   * may serve it next.
+   * Registers this client channel (lane) with its session's reply store, so that undelivered replies can be saved
+   * before the store evicts them. This must run in every iteration of the event loop, before slots are applied. It runs
+   * even if another replica serves the client, because this replica may take over.
    */
   attend(sessions: SessionTable): void {
     if (this.#held.end !== 0) this.#held.settle(this.wantedNumber);
@@ -177,8 +190,8 @@ export class LaneServer implements ReplyOwner {
   }
 
   /**
-   * Unregisters a closed lane from its session. The session may live on, and would otherwise prevent the lane's memory
-   * from being freed.
+   * Unregisters a closed client channel (lane) from its session's reply store. The session may live on, and its
+   * reference would otherwise keep the lane's memory from being freed.
    */
   leave(sessions: SessionTable): void {
     this.#held.clear();
@@ -187,9 +200,9 @@ export class LaneServer implements ReplyOwner {
   }
 
   /**
-   * Saves replies that the session is about to evict and that the client has not received. They are delivered later, by
-   * `complete`. This call happens in the middle of a slot, when the applied watermark does not cover them yet and local
-   * reads cannot see their effects.
+   * Saves replies that the session's store is about to evict and that the client has not received. `complete` delivers
+   * them later. They cannot be delivered now, because their slot is only partly applied, so a read that follows the
+   * reply might not see the command's effect.
    */
   keep(store: ReplyStore): void {
     this.#held.settle(this.wantedNumber);
@@ -206,8 +219,8 @@ export class LaneServer implements ReplyOwner {
   }
 
   /**
-   * Delivers the replies that were saved from eviction, as far as they fit the completion ring. The lane accepts
-   * commands again once all are delivered.
+   * Delivers the replies that were saved before the session's store evicted them, as far as they fit the completion
+   * ring. Once all are delivered, the worker resumes reading this client's commands.
    */
   #copyHeld(): number {
     const ring = this.completions;
@@ -224,8 +237,8 @@ export class LaneServer implements ReplyOwner {
   }
 
   /**
-   * Advances the reader past the requests below `number`. This must happen before their replies are published, because
-   * the client then reuses the requests' memory.
+   * Moves the lane's reader past the requests whose numbers are below `number`. This must happen before their replies
+   * are made visible, because the client then overwrites those requests in the ring.
    */
   #pass(number: number): void {
     this.reader.skipBelow(number);
@@ -233,8 +246,8 @@ export class LaneServer implements ReplyOwner {
   }
 
   /**
-   * Sends the client its session id and last applied request number, once the session has been opened or resumed. This
-   * reply is sent once after each route change.
+   * Sends the client its session id and last applied request number, once the session has been opened or resumed. The
+   * reply is sent again if the client selects a replica anew before it has received the id.
    */
   #announce(sessions: SessionTable): number {
     if (this.#isAnnounced) return 0;
@@ -265,7 +278,10 @@ export class LaneServer implements ReplyOwner {
     return 1;
   }
 
-  /** Writes one reply that reports the end of the session. The client then fails all later commands. */
+  /**
+   * Writes one reply that tells the client that its session has ended. The client then fails all of the session's later
+   * commands.
+   */
   #end(number: number, status: number): number {
     const at = this.completions.claim(RUN_HEADER_BYTES + REPLY_HEADER_BYTES, TYPE_REPLIES);
     if (at < 0) return 0;

@@ -19,15 +19,18 @@ export class LeasePublisher {
   }
 
   /**
-   * Starts publishing the lease in `lane`. The lane is cleared first, because it may still hold the lease of a worker
-   * that died.
+   * Starts publishing the leader lease in `lane`, the shared memory of one client. Any lease already there is cleared
+   * first, because a worker that died may have left it.
    */
   add(lane: Int32Array): void {
     clearLease(lane);
     this.#lanes.push(lane);
   }
 
-  /** Stops publishing the lease in `lane` and clears it there. Does nothing if the lane was not added. */
+  /**
+   * Stops publishing the leader lease in `lane`, the shared memory of one client, and clears the lease there. Does
+   * nothing if the lane was not added.
+   */
   remove(lane: Int32Array): void {
     const at = this.#lanes.indexOf(lane);
     if (at < 0) return;

@@ -51,7 +51,10 @@ import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { LaneServer } from './lane-server.ts';
 
-/** The maximum total size of a batch of queries, which share one read index. */
+/**
+ * The maximum total size of the queries that are served as one batch. All queries of a batch wait for the same log
+ * position (read index) to be applied.
+ */
 const BATCH_BYTES = 1 << 16;
 const SMALL_BYTES = 1 << 10;
 /**
@@ -69,13 +72,16 @@ const NO_WORDS = new Int32Array(0);
 const places = new Int32Array(QUERY_PLACES);
 
 /**
- * What the current batch of queries waits for, besides its read index being applied: a heartbeat round, the leader's
- * response with the read index, or nothing.
+ * What the current batch of queries needs before its read index is confirmed: a quorum's response to the leader's
+ * heartbeat (FOR_ROUND), the leader's answer to this follower's request for the index (FOR_ANSWER), or nothing.
  */
 const FOR_ROUND = 1;
 const FOR_ANSWER = 2;
 const FOR_NOTHING = 3;
-/** The batch waits for nothing, but the lease is checked after its queries. */
+/**
+ * The batch of queries relies on the leader lease. It needs no confirmation from a quorum, but the lease is checked
+ * again after the queries have run.
+ */
 const FOR_LEASE = 4;
 
 export class ReadQueue {
@@ -84,11 +90,14 @@ export class ReadQueue {
   readonly #bulk: BulkCopy;
   readonly #log: Pick<Wal, 'isFull'>;
   readonly #kind: number;
-  /** How a follower requests the read index. */
+  /**
+   * How a follower asks the leader to confirm a read index: by its lease (READ_BY_LEASE) or by a heartbeat round
+   * (READ_BY_ROUND).
+   */
   readonly #mode: number;
   /**
-   * A copy of the current batch of queries. It is allocated on first use, because most replicas never serve most
-   * clients' read lanes.
+   * A copy of the current batch of queries. It is allocated on first use, because every replica has a read queue for
+   * each client, and most of those queues are never used.
    */
   #bytes: Uint8Array = NOTHING;
   #words: Int32Array = NO_WORDS;
@@ -99,12 +108,21 @@ export class ReadQueue {
   /** The serial number of the leadership in which the batch's read index was determined. */
   #leadership = 0;
   #change = -1;
-  /** The read index of the batch. `#serial` identifies its round or request. */
+  /**
+   * The read index of the current batch of queries: all slots below it must be applied before the queries run.
+   * `#serial` identifies the heartbeat round, or the request to the leader, that confirms the index.
+   */
   readonly #index = new Float64Array(1);
   readonly #serial = new Float64Array(1);
-  /** True if the current batch cannot be answered here. */
+  /**
+   * True if the current batch of queries is rejected, because it needs slots that this replica lacks and cannot store
+   * on its full disk.
+   */
   #isRefused = false;
-  /** Counts the batches whose lease had expired when it was checked after the queries. */
+  /**
+   * The number of times that query results were discarded because the leader lease had expired by the time the queries
+   * had run.
+   */
   leasesLost = 0;
 
   constructor(tap: LaneServer, driver: GroupDriver, bulk: BulkCopy, queryBytesMax: number, log: Pick<Wal, 'isFull'>) {
@@ -134,7 +152,10 @@ export class ReadQueue {
     return this.#size > 0;
   }
 
-  /** Takes a new batch or answers one that is ready. Returns the amount of work done. */
+  /**
+   * Reads a new batch of queries from the client if none is pending, and answers the batch once its read index is
+   * applied. Returns the amount of work done.
+   */
   work(): number {
     if (!this.tap.isActive) {
       this.clear();
@@ -144,7 +165,7 @@ export class ReadQueue {
       this.clear();
       this.#change = this.tap.reader.adoptedChange;
     }
-    // This replica has no state to read yet.
+    // Queries must wait while this replica's state machine is missing its snapshot or is being restored.
     if (!this.#driver.replica.state.hasState) return 0;
     let taken = 0;
     if (this.#size === 0) {
@@ -177,15 +198,18 @@ export class ReadQueue {
   }
 
   /**
-   * Allocates the buffer for queries, and keeps it small if `size` allows. A watch has two lanes to each of possibly
-   * thousands of shards, and sends only small batches.
+   * Allocates the buffer for a batch of queries, and keeps it small if `size` allows. This saves memory for clients
+   * that watch keys, which open two read queues to each of possibly thousands of shards and send only small batches.
    */
   #allocate(size: number): void {
     this.#bytes = new Uint8Array(new SharedArrayBuffer(size <= SMALL_BYTES ? SMALL_BYTES : this.#capacity));
     this.#words = new Int32Array(this.#bytes.buffer);
   }
 
-  /** Starts to determine the read index of the batch. */
+  /**
+   * Starts determining the read index of the current batch of queries, which is the log position that must be applied
+   * before they run. If `mayLease` is false, a leader uses a heartbeat round even if it holds a lease.
+   */
   #begin(mayLease: boolean): void {
     const driver = this.#driver;
     const { replica } = driver;
@@ -210,8 +234,8 @@ export class ReadQueue {
   }
 
   /**
-   * Returns true once the batch's read index is confirmed, so that the batch only has to wait until that index is
-   * applied.
+   * Returns true once the read index of the current batch of queries is confirmed. The queries can then run as soon as
+   * all slots below that index are applied.
    */
   #isSettled(): boolean {
     const { replica } = this.#driver;
@@ -253,8 +277,9 @@ export class ReadQueue {
   }
 
   /**
-   * Writes one record of replies to the completion ring, and returns the number of replies. Returns 0 if the ring lacks
-   * space for the largest possible reply or the lease was lost.
+   * Runs queries and writes their replies to the client's completion ring as one record. Returns the number of replies.
+   * Returns 0 if the ring lacks space for the largest possible reply, or if the queries relied on a leader lease that
+   * has expired.
    */
   #answerRun(): number {
     const ring = this.tap.completions;
@@ -281,8 +306,9 @@ export class ReadQueue {
   }
 
   /**
-   * Runs queries and writes their replies into the ring record claimed at offset `run`. Returns the number of replies.
-   * After the first query, a native machine answers many queries per call.
+   * Runs queries and writes their replies into the completion ring record that was reserved at offset `run`. Returns
+   * the number of replies. The first query is run alone; a native state machine then answers many queries per call into
+   * the addon.
    */
   #fillRun(run: number, largest: number, end: number): number {
     const ring = this.tap.completions;

@@ -11,8 +11,8 @@ import { RECORD_ALIGNMENT, REPLY_SIZE_WORD } from '../../platform/memory/layout.
 import type { ReplyStore } from '../apply/reply-store.ts';
 
 /**
- * The maximum size of the replies held for one lane. A lane accepts no new commands while replies are held, so the
- * limit only has to cover the commands in flight.
+ * The maximum total size of the undelivered replies that are saved from eviction for one client. No new commands are
+ * read from the client while such replies exist, so the limit only has to cover the commands in flight.
  */
 const HELD_BYTES_MAX = 1 << 26;
 
@@ -22,7 +22,7 @@ export interface HeldRun {
   readonly words: Int32Array;
 }
 
-/** Returns the replies of `run` from `number` on. */
+/** Returns the part of `run`, a sequence of consecutive replies, that starts with the reply to request `number`. */
 function rest(run: HeldRun, number: number): HeldRun {
   assert(number >= run.first && number < run.first + run.count, 'a run is read from a number that it holds');
   let word = 0;
@@ -34,15 +34,15 @@ export class ReplyOverflow {
   #runs: HeldRun[] = [];
   #bytes = 0;
 
-  /** The request number after that of the last held reply, or 0 if no reply is held. */
+  /** One more than the highest request number whose reply is saved here, or 0 if no reply is saved. */
   get end(): number {
     const last = this.#runs.at(-1);
     return last === undefined ? 0 : last.first + last.count;
   }
 
   /**
-   * Returns the held replies from request `number` to the end of the chunk that contains it, or undefined if the reply
-   * to `number` is not held.
+   * Returns the saved replies from request `number` to the end of the chunk in which they were saved. Returns undefined
+   * if the reply to `number` is not saved.
    */
   from(number: number): HeldRun | undefined {
     const run = this.#runs.find(({ first, count }) => number < first + count);
@@ -51,8 +51,9 @@ export class ReplyOverflow {
   }
 
   /**
-   * Copies about `bytesMax` bytes of the oldest replies in `store`. Does nothing if they are already held, if they do
-   * not directly follow the held replies, or if HELD_BYTES_MAX has been reached.
+   * Saves a copy of about `bytesMax` bytes of the oldest replies in `store`, which are about to be evicted. Does
+   * nothing if those replies are already saved, if they do not directly follow the saved ones, or if HELD_BYTES_MAX has
+   * been reached.
    */
   take(store: ReplyStore, bytesMax: number): void {
     const number = store.oldestNumber;
@@ -65,7 +66,7 @@ export class ReplyOverflow {
     this.#bytes += bytes.length;
   }
 
-  /** Releases the held replies to requests below `number`, which the client has received. */
+  /** Frees the saved replies to requests below `number`, because the client has received them. */
   settle(number: number): void {
     while (this.#runs.length > 0) {
       const { first, count, words } = this.#runs[0] as HeldRun;

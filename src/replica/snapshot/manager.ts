@@ -45,13 +45,15 @@ import { FETCH_FROM, SnapshotSender } from './sender.ts';
 import type { SnapshotThrottle } from './throttle.ts';
 import { isDamage, restoreSnapshot, SnapshotWriter } from './writer.ts';
 
-/** Ticks between the requests of a replica that lacks a snapshot. */
+/**
+ * A replica that is missing the snapshot for its truncated log asks a peer for a snapshot at this interval, in ticks.
+ */
 const SEEK_TICKS = 10;
 /** A member counts as alive for this many election timeouts after its last message. */
 const ALIVE_TIMEOUTS = 2;
 /**
- * The WAL kept for a live, lagging member is limited to this many snapshot intervals or snapshot sizes, whichever is
- * more.
+ * Log truncation is deferred for a member that is alive but lagging. The deferral ends once the WAL has grown by
+ * HELD_INTERVALS snapshot intervals or by HELD_SNAPSHOTS times the snapshot size, whichever is more.
  */
 const HELD_INTERVALS = 4;
 const HELD_SNAPSHOTS = 2;
@@ -59,15 +61,18 @@ const HELD_SNAPSHOTS = 2;
 export interface GroupSnapshotsOptions {
   driver: GroupDriver;
   store: SnapshotStore;
-  /** Receives the outcome of publishing a snapshot. */
+  /**
+   * Called when background task `id` has finished fsyncing, verifying and renaming a snapshot file. `failure` is empty
+   * on success.
+   */
   settle?(id: number, failure: string): void;
   clusterId: number;
   crc: Crc;
   transport: Transport;
   bulk: BulkCopy;
   /**
-   * A snapshot is due after this many WAL bytes, or after `everyMs`. If both are 0, snapshots are taken only on
-   * request.
+   * A snapshot is due once the WAL has grown by this many bytes, or `everyMs` have passed, since the last snapshot. If
+   * both are 0, snapshots are taken only on request.
    */
   everyBytes: number;
   /** Returns the current number of WAL bytes between snapshots. If given, it overrides `everyBytes`. */
@@ -75,22 +80,27 @@ export interface GroupSnapshotsOptions {
   /** An absolute limit on the WAL bytes kept for a lagging member. */
   heldBytesMax?: number;
   /**
-   * Once the WAL reaches this size, truncation is no longer deferred for lagging members. The other limits measure
-   * growth, so a WAL that is full and has stopped growing would never reach them.
+   * Once the WAL reaches this size, truncation is no longer deferred for lagging members. The other limits on the
+   * deferral, such as `heldBytesMax`, measure WAL growth, so a full WAL that has stopped growing would never reach
+   * them.
    */
   forceTruncationBytes?: number;
-  /** Reports the progress of restoring the machine at startup. */
+  /** Called at startup with the progress of restoring the state machine from a snapshot. */
   onRestoring?(bytes: number, total: number): void;
   everyMs: number;
-  /** The number of published snapshots to keep. */
+  /** The number of completed snapshots to keep. */
   kept: number;
-  /** Lets only one group take a snapshot at a time, and limits the send rate. All groups of a worker share it. */
+  /**
+   * The snapshot throttle that all groups of a worker share. It lets only one group take a snapshot at a time, and
+   * limits the rate at which snapshots are sent to peers.
+   */
   turn: SnapshotThrottle;
-  /** The maximum size of a transferred part. The default is SNAPSHOT_BLOCK_BYTES. */
+  /** The maximum number of snapshot bytes sent to a peer in one message. The default is SNAPSHOT_BLOCK_BYTES. */
   partBytes?: number | undefined;
   prng: Prng;
   /**
-   * `warn` informs the operator. `onFailure` sets the reason for the last failure in the status, or clears it with ''.
+   * `warn` sends a warning to the operator. `onFailure` sets the reason for the last snapshot failure in the group's
+   * status; '' clears the reason.
    */
   warn(text: string): void;
   onFailure(reason: string): void;
@@ -150,8 +160,8 @@ export class SnapshotManager {
   }
 
   /**
-   * Restores the machine from the newest snapshot that the recovered log continues without a gap. If the log was
-   * truncated and there is no such snapshot, one is requested from the peers.
+   * Restores the state machine from the newest snapshot that leaves no gap before the recovered log. If the log was
+   * truncated and there is no such snapshot, a snapshot is requested from the peers.
    *
    * @throws {SynodError} `ERR_SYNOD_SNAPSHOT_DAMAGED` if a snapshot is needed and there is no peer.
    */
@@ -200,7 +210,7 @@ export class SnapshotManager {
     this.#describe();
   }
 
-  /** Requests a snapshot as soon as no other is in progress. */
+  /** Requests a snapshot of this group. It starts as soon as no other snapshot is in progress. */
   request(): void {
     this.#isAsked = true;
   }
@@ -223,8 +233,8 @@ export class SnapshotManager {
   }
 
   /**
-   * True if this group is delaying WAL truncation, and calling `work` would help by taking a due snapshot or advancing
-   * the truncation point.
+   * True if this group prevents WAL truncation and could stop doing so if its `work` method ran: either a snapshot is
+   * due, or an existing snapshot already allows more of the group's log to be truncated.
    */
   isBlockingTruncation(position: LogPosition, first: LogPosition): boolean {
     const { state, isLeader } = this.driver.replica;
@@ -234,8 +244,8 @@ export class SnapshotManager {
   }
 
   /**
-   * Stops taking and serving snapshots for a stopped group, and releases the snapshot permit so that other groups can
-   * take theirs.
+   * Stops taking and serving snapshots because the group has stopped. It also releases the permit that lets one group
+   * at a time take a snapshot.
    */
   stop(): void {
     this.#options.turn.release(this.driver.groupId);
@@ -247,7 +257,10 @@ export class SnapshotManager {
     }
   }
 
-  /** Runs one iteration and returns the amount of work done. The WAL spans the positions from `first` to `position`. */
+  /**
+   * Does the group's snapshot work (taking, receiving and sending) for one iteration of the event loop, and returns the
+   * amount of work done. The WAL spans the positions from `first` to `position`.
+   */
   work(position: LogPosition, first: LogPosition = 0): number {
     this.#maybeBegin(first, position);
     if (this.driver.replica.state.lacksImage) this.#seek();
@@ -287,8 +300,8 @@ export class SnapshotManager {
     if (!isDue && !this.#isAsked) return;
     const isReceiving = this.receiver.isBusy && !this.receiver.isSilent;
     if (this.writer.isBusy || isReceiving || replica.state.lacksImage) return;
-    // At startup, the log after the last snapshot has not been applied yet. Wait until it is, instead of skipping the
-    // new snapshot as unnecessary.
+    // Just after startup, the slots that follow the last snapshot are not applied yet, so a new snapshot would look
+    // unnecessary. Wait for them to be applied instead of skipping the snapshot.
     const isBehind = appliedWatermark < replica.commitWatermark && appliedWatermark <= replica.state.snapshotWatermark;
     const canWait = !isDue && replica.isLeader && replica.state.configuration.peers > 0;
     const isNew = appliedWatermark > replica.state.snapshotWatermark;
@@ -304,15 +317,18 @@ export class SnapshotManager {
     if (this.writer.failed > this.#reportedFailures) this.#look();
   }
 
-  /** True if the group has waited so long for other workers' snapshots that its WAL would exceed the documented size. */
+  /**
+   * True if this group's snapshot must start without waiting any longer for other workers' snapshots, because its WAL
+   * would otherwise outgrow the disk space that the manual tells operators to provide.
+   */
   #isOverdue(position: LogPosition): boolean {
     const allowed = Math.max(this.#schedule.everyBytes / 4, LOG_SEGMENT_BYTES) + this.#options.turn.stateBytes;
     return this.#schedule.overdueBytes(position) > allowed;
   }
 
   /**
-   * True if a snapshot is waiting or in progress, and the WAL has meanwhile grown by more than the documented disk
-   * requirement allows for.
+   * True if snapshots cannot keep up with writes: while this group's snapshot was waiting or being written, the WAL
+   * grew by more than the manual's disk sizing allows for.
    */
   #isOutrun(position: LogPosition): boolean {
     const schedule = this.#schedule;
@@ -322,9 +338,9 @@ export class SnapshotManager {
   }
 
   /**
-   * Truncates the log that the retained snapshots cover. Slots that a live, lagging member or the receiver of a
-   * snapshot still needs are kept, up to a size limit. Otherwise that member would need another snapshot, perhaps
-   * repeatedly.
+   * Truncates the part of the log that the retained snapshots cover. Slots are kept, up to a size limit, if a live
+   * member still needs them to catch up, including a member that is receiving a snapshot. Without those slots, the
+   * member would need another snapshot, perhaps repeatedly.
    */
   #release(position: LogPosition, first: LogPosition): void {
     const { replica } = this.driver;
@@ -334,8 +350,8 @@ export class SnapshotManager {
     const interval = intervalOf(this.#options);
     const bound = Math.max(HELD_INTERVALS * interval, HELD_SNAPSHOTS * snapshotBytes, LOG_SEGMENT_BYTES);
     const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax) && position - first < forceTruncationBytes;
-    // Ignore reports of lagging members while the group is quiesced: ticks barely advance then, so an old report would
-    // look current. A leader quiesces only if no member lags.
+    // Do not keep slots for lagging members while the group is quiesced (idle). A leader quiesces only if no member
+    // lags, and ticks barely advance afterwards, so an old report of a lagging member would wrongly look recent.
     const lacked = replica.state.isQuiesced
       ? replica.commitWatermark
       : replica.catchUp.neededBy(ALIVE_TIMEOUTS * timing.electionTimeoutTicks);
@@ -345,7 +361,10 @@ export class SnapshotManager {
     if (point === this.writer.releasable) this.#heldFrom = -1;
   }
 
-  /** Releases the snapshot permit if the snapshot has been written, reports new failures and updates the statistics. */
+  /**
+   * Updates the snapshot statistics and reports new failures. If this group has finished writing its snapshot, it also
+   * releases the permit that lets one group at a time take a snapshot.
+   */
   #look(): void {
     const { writer, receiver } = this;
     const { turn } = this.#options;
@@ -395,7 +414,10 @@ export class SnapshotManager {
     }
   }
 
-  /** Asks the peers, one after another, for a snapshot that is recent enough to leave no gap before the local log. */
+  /**
+   * Asks the peers in rotation for a snapshot, because this replica has no snapshot of its truncated slots. The
+   * snapshot must reach at least to the first slot of the local log.
+   */
   #seek(): void {
     const { tick, truncationPoint } = this.driver.replica.state;
     if ((this.receiver.isBusy && !this.receiver.isSilent) || tick - this.#soughtTick < SEEK_TICKS) return;

@@ -35,14 +35,15 @@ import { FETCH_DOUBTED, FETCH_FROM, FETCH_ON, OFFER_INSTEAD, SNAPSHOT_REPORT_PAR
 import { giveUp, isDamage, membersBehind, restoreSnapshot } from './writer.ts';
 
 /**
- * The bounds of the retry timeout, which follows the round-trip time. After SILENT_TICKS without data another offer is
- * accepted, and after GIVE_UP_TICKS the partial snapshot is discarded.
+ * The bounds of the timeout after which snapshot parts are requested again. The timeout adapts to the round-trip time.
+ * After SILENT_TICKS without data, another peer's snapshot offer is accepted, and after GIVE_UP_TICKS the partial
+ * snapshot is discarded.
  */
 const RETRY_TICKS_MIN = 10;
 const RETRY_TICKS_MAX = 160;
 /**
- * The round-trip time that is assumed until one is measured. It is generous, so that a distant peer does not send parts
- * twice.
+ * The round-trip time that is assumed until it has been measured. It is generous, so that a premature retry does not
+ * make a distant peer send snapshot parts twice.
  */
 const INITIAL_ROUND_TRIP_TICKS = 32;
 const SILENT_TICKS = 100;
@@ -56,23 +57,27 @@ interface Receiving {
   target: SnapshotTarget;
   size: number;
   isPublishing: boolean;
-  /** Parts received since the last request. */
+  /** The number of snapshot parts received since the last request to the sender. */
   parts: number;
   heardTick: Tick;
   askedTick: Tick;
-  /** The part at `timedOffset` was first requested at `timedTick`. */
+  /**
+   * The snapshot part at byte `timedOffset` was first requested at `timedTick`. Its arrival gives the round-trip time.
+   */
   timedOffset: number;
   timedTick: Tick;
 }
 
 /**
- * An installed snapshot that is being restored into the machine. If `steps` is undefined, the restore starts from the
- * beginning.
+ * A received snapshot that the Paxos core has already adopted and that is still being loaded into the state machine. If
+ * `steps` is undefined, loading starts from the beginning.
  */
 interface Restoring {
   readonly watermark: Slot;
   steps: Iterator<void> | undefined;
-  /** The tick at which a step last failed with a system error; -1 if none has. */
+  /**
+   * The tick at which restoring the snapshot last failed with an operating system error, or -1 if it has not failed.
+   */
   refusedTick: Tick;
 }
 
@@ -82,9 +87,12 @@ export interface SnapshotReceiverOptions {
   clusterId: number;
   crc: Crc;
   sendFetch: SendFetch;
-  /** Called before a snapshot is installed, which makes any local snapshot in progress obsolete. */
+  /** Called before a peer's snapshot is installed. Any local snapshot that is being written is then obsolete. */
   onInstall(): void;
-  /** Called if the installed snapshot is lost, so that the log no longer continues any snapshot. */
+  /**
+   * Called if a snapshot received from a peer turns out to be damaged or missing after it was installed. No snapshot
+   * then covers the truncated part of the log.
+   */
   onDamaged(): void;
 }
 
@@ -101,7 +109,7 @@ export class SnapshotReceiver {
   installed = 0;
   /** The number of transfers that resumed after an interruption. */
   resumed = 0;
-  /** The number of failures, and the reason for the last one. */
+  /** The number of failed attempts to receive or restore a snapshot, and the reason for the last failure. */
   failed = 0;
   failure = '';
 
@@ -118,7 +126,10 @@ export class SnapshotReceiver {
     return this.#restoring !== undefined;
   }
 
-  /** True if no part has arrived for SILENT_TICKS, so that a new offer is accepted. */
+  /**
+   * True if the current snapshot transfer has received nothing for SILENT_TICKS. Another snapshot offer may then
+   * replace or resume the transfer.
+   */
   get isSilent(): boolean {
     const receiving = this.#receiving;
     return receiving !== undefined && !receiving.isPublishing && this.#tick - receiving.heardTick >= SILENT_TICKS;
@@ -135,8 +146,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * True if a snapshot at `watermark` is ahead of this replica's commit watermark. If the replica is missing the
-   * snapshot before its truncated log, true if this snapshot fills that gap.
+   * True if this replica would benefit from a peer's snapshot at `watermark`. Normally the snapshot must be ahead of
+   * the commit watermark. If the replica has no snapshot of its truncated slots, the snapshot need only reach the start
+   * of the local log.
    */
   #isUseful(watermark: Slot): boolean {
     const { driver } = this.#options;
@@ -196,7 +208,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Appends the part if it is the next one, and ignores it otherwise. Its data is at `offset` of `bytes`.
+   * Appends a received snapshot part if it is the next in order, and ignores it otherwise. The part's data is at
+   * `offset` of `bytes`.
    *
    * ensures V2: the stored bytes are a prefix of the sender's snapshot, without duplicates, gaps or excess
    */
@@ -250,7 +263,9 @@ export class SnapshotReceiver {
     return 1;
   }
 
-  /** Requests the bytes after those received so far. */
+  /**
+   * Asks the sender for the snapshot bytes after those received so far. `wish` is the kind of request, one of FETCH_*.
+   */
   #requestNext(receiving: Receiving, wish: number): void {
     receiving.askedTick = this.#tick;
     receiving.parts = 0;
@@ -273,7 +288,8 @@ export class SnapshotReceiver {
         this.#setAside(receiving.target.watermark, error);
         return 1;
       }
-      // Try again in the next iteration.
+      // An operating system error may be transient, so read the snapshot's header again in the next iteration of the
+      // event loop.
       if (isRefusal(error)) return 0;
       throw error;
     }
@@ -308,8 +324,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Runs one step of the restore, so that other groups, votes and heartbeats proceed in between. A system error, such
-   * as a lack of descriptors, does not discredit the snapshot: the restore starts over at the next tick.
+   * Runs one step of restoring the state machine from a received snapshot. The restore is split into steps so that
+   * votes, heartbeats and other groups proceed in between. An operating system error, such as running out of file
+   * descriptors, does not mean that the snapshot is damaged, so the restore starts over at the next tick.
    *
    * ensures  V4: the machine reaches the snapshot's watermark at the last step, and not before
    */
@@ -359,12 +376,15 @@ export class SnapshotReceiver {
     try {
       this.#options.store.setAside(watermark);
     } catch {
-      // The damaged file may stay. The next snapshot replaces or removes it, and a restart before then detects the
-      // damage again.
+      // Ignore a failure to quarantine the damaged file. The next snapshot replaces or removes the file, and a restart
+      // before then detects the damage again.
     }
   }
 
-  /** Discards the transfer. It starts over at the next offer. */
+  /**
+   * Records the error and discards the partly received snapshot. The transfer starts over when a peer next offers a
+   * snapshot.
+   */
   #fail(error: unknown): void {
     this.#reportError(error);
     this.#abandon();

@@ -7,8 +7,8 @@ import type { Prng } from '../../base/prng.ts';
 import type { LogPosition, MemberIndex } from '../../base/types.ts';
 
 /**
- * Snapshots are delayed by these fractions of the interval, so that replicas do not take them at once: a delay per
- * member index, an extra delay for the leader, and a random delay.
+ * So that replicas do not all take a snapshot at once, each delays its snapshot by fractions of the snapshot interval:
+ * STAGGER times its member index, LEADER_DELAY if it leads, and a random fraction up to JITTER.
  */
 const STAGGER = 0.05;
 const LEADER_DELAY = 0.25;
@@ -17,7 +17,10 @@ const RETRY_MS_MIN = 2000;
 const RETRY_MS_MAX = 300_000;
 
 export interface ScheduleOptions {
-  /** The WAL bytes and the milliseconds after which a snapshot is due. 0 disables that trigger. */
+  /**
+   * A snapshot is due once the WAL has grown by `everyBytes`, or `everyMs` have passed, since the last snapshot. A
+   * value of 0 disables that trigger.
+   */
   everyBytes: number;
   everyMs: number;
   self: MemberIndex;
@@ -32,7 +35,9 @@ export class SnapshotSchedule {
   #position: LogPosition = -1;
   #atMs = -1;
   #retryAtMs = -1;
-  /** The WAL position at which the snapshot became due; -1 while it is not due. */
+  /**
+   * The WAL position at which the next snapshot became due because of WAL growth, or -1 if that has not happened yet.
+   */
   #duePosition: LogPosition = -1;
 
   constructor(options: ScheduleOptions) {
@@ -44,7 +49,8 @@ export class SnapshotSchedule {
 
   /**
    * True if a snapshot is due. The WAL spans the positions from `first` to `position`, and `nowMs` is monotonic. After
-   * a start the whole existing WAL counts, so that frequent restarts do not accumulate segments.
+   * a restart, the whole existing WAL counts as growth since the last snapshot. Otherwise a process that restarts often
+   * would never take a snapshot, and WAL segments would pile up.
    */
   isDue(first: LogPosition, position: LogPosition, nowMs: number, isLeader: boolean): boolean {
     if (this.#atMs < 0) this.#atMs = nowMs;
@@ -71,8 +77,8 @@ export class SnapshotSchedule {
   }
 
   /**
-   * Records that a due snapshot has started or turned out to be unnecessary. WAL bytes written since it became due
-   * count toward the next snapshot, up to one interval.
+   * Records that a due snapshot has started or turned out to be unnecessary. WAL bytes that were written while this
+   * snapshot was overdue count toward the next snapshot's threshold, up to `everyBytes`.
    */
   begun(position: LogPosition, nowMs: number): void {
     const due = this.#duePosition < 0 ? position : this.#duePosition;
@@ -83,7 +89,10 @@ export class SnapshotSchedule {
     this.#jitter = draw(this.#options.prng);
   }
 
-  /** Schedules a retry after `count` consecutive failures. */
+  /**
+   * Schedules a retry of a failed snapshot. The delay grows exponentially with `count`, the number of consecutive
+   * failures.
+   */
   failed(count: number, nowMs: number): void {
     assert(count > 0, 'the failure count must be positive after a failure');
     this.#retryAtMs = nowMs + Math.min(RETRY_MS_MIN * 2 ** (count - 1), RETRY_MS_MAX);

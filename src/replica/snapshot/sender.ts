@@ -42,7 +42,10 @@ import type { Transport } from '../../transport/transport.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { SnapshotThrottle } from './throttle.ts';
 
-/** A receiver reports its progress after this many parts. */
+/**
+ * The receiver of a snapshot reports its progress to the sender each time that it has received this many parts
+ * (messages).
+ */
 export const SNAPSHOT_REPORT_PARTS = 4;
 /**
  * The kinds of SNAPSHOT_FETCH request. FETCH_ON continues after the bytes already sent. FETCH_FROM sends from the given
@@ -51,21 +54,30 @@ export const SNAPSHOT_REPORT_PARTS = 4;
 export const FETCH_ON = 0;
 export const FETCH_FROM = 1;
 export const FETCH_DOUBTED = 2;
-/** Marks an offer that replaces a requested snapshot which no longer exists. */
+/** Marks a snapshot offer that is sent because the snapshot that the peer requested no longer exists. */
 export const OFFER_INSTEAD = 1;
-/** The capacity that a peer's ring needs before a part is sent. It leaves space for a proposal, which has priority. */
+/**
+ * A snapshot part is sent only if the send buffer to the peer has this many bytes free. The extra space is left for a
+ * Paxos proposal, which has priority.
+ */
 const ROOM_BYTES = FRAME_HEADER_BYTES + SNAPSHOT_BLOCK_BYTES + VALUE_BYTES_MAX;
-/** An open snapshot is closed after this many ticks without use. */
+/** A snapshot that was opened for sending to peers is closed after this many ticks without use. */
 const IDLE_TICKS = 500;
 
 interface Serving {
   readonly watermark: Slot;
   readonly pace: FetchWindow;
   next: number;
-  /** The peer has all bytes below `arrived`, and bytes below `credit` may be sent. */
+  /**
+   * Flow control of a snapshot transfer: the peer has confirmed all bytes below offset `arrived`, and the sender may
+   * send the bytes below offset `credit`.
+   */
   arrived: number;
   credit: number;
-  /** The byte at `timedOffset` was sent at `timedTick`. The first request beyond it measures the round-trip time. */
+  /**
+   * The snapshot byte at `timedOffset` was sent at `timedTick`. The round-trip time is measured when the peer first
+   * confirms that byte.
+   */
   timedOffset: number;
   timedTick: Tick;
 }
@@ -81,13 +93,16 @@ export interface SnapshotSenderOptions {
   transport: Transport;
   bulk: BulkCopy;
   turn: SnapshotThrottle;
-  /** The maximum size of a part. The default is SNAPSHOT_BLOCK_BYTES. */
+  /** The maximum number of snapshot bytes sent in one message. The default is SNAPSHOT_BLOCK_BYTES. */
   partBytes?: number | undefined;
-  /** Called when a damaged snapshot has been quarantined, so that a new one must be taken. */
+  /** Called after a damaged local snapshot has been quarantined. The callee must arrange for a new snapshot. */
   onDamaged(): void;
 }
 
-/** All senders of a thread share this buffer, because a part is read and sent in one step. */
+/**
+ * The buffer for the snapshot part that is being sent. All senders of a thread can share it, because each part is read
+ * and sent in one synchronous step.
+ */
 const PART = new Uint8Array(new SharedArrayBuffer(SNAPSHOT_BLOCK_BYTES));
 
 export class SnapshotSender {
@@ -110,13 +125,16 @@ export class SnapshotSender {
     return this.#options.driver.replica.state.tick;
   }
 
-  /** Requests a peer's snapshot from `offset` on. `wish` is one of FETCH_*. */
+  /** Asks member `to` for the bytes of its snapshot from `offset` on. `wish` is the kind of request, one of FETCH_*. */
   sendFetch(to: MemberIndex, watermark: Slot, offset: number, wish: number): void {
     this.#fill(SNAPSHOT_FETCH, watermark, offset)[SNAPSHOT_FETCH_WISH] = wish;
     this.#send(to, 0);
   }
 
-  /** Offers the newest snapshot to a peer. */
+  /**
+   * Offers the newest local snapshot to member `to`. `isInstead` is true if the snapshot that this member requested no
+   * longer exists.
+   */
   offer(to: MemberIndex, isInstead: boolean): void {
     const { snapshotWatermark, snapshotBytes } = this.#options.driver.replica.state;
     if (snapshotWatermark === 0) return;
@@ -157,7 +175,10 @@ export class SnapshotSender {
     return { watermark, pace, next: offset, arrived: offset, credit: 0, timedOffset: offset, timedTick: this.#tick };
   }
 
-  /** Records that the peer has all bytes below `offset`. */
+  /**
+   * Records that the peer has received all snapshot bytes below `offset`, and updates the flow-control window and the
+   * round-trip time.
+   */
   #goOn(serving: Serving, offset: number): void {
     serving.pace.progress((offset - serving.arrived) / this.#part.length);
     serving.arrived = offset;
@@ -167,7 +188,10 @@ export class SnapshotSender {
     serving.timedTick = this.#tick;
   }
 
-  /** Sends one part to a peer that has credit. Returns the amount of work done. */
+  /**
+   * Sends at most one snapshot part, choosing in rotation among the peers whose flow-control window has space. Returns
+   * the amount of work done.
+   */
   work(): number {
     let work = this.#checks.size > 0 ? this.#watchChecks() : 0;
     for (let i = 0; i < MEMBERS_MAX && work === 0; i++) {
@@ -245,8 +269,8 @@ export class SnapshotSender {
     this.#close(watermark);
     if (store.list().includes(watermark)) store.setAside(watermark);
     const { catchUp, state } = driver.replica;
-    // Skip snapshots on disk that are newer than the one the Paxos core knows. The writer announces those itself once
-    // it sees that they are published.
+    // Fall back on the newest remaining snapshot that the Paxos core already knows. If a newer one is on disk, the
+    // SnapshotWriter has just completed it and will announce it to the core itself.
     const newest = store.list().findLast((one) => one <= state.snapshotWatermark) ?? 0;
     catchUp.withdrawn(newest, 0);
     onDamaged();

@@ -15,38 +15,49 @@ import {
   SNAPSHOT_TURN_HOLDER_WORD,
 } from '../../platform/memory/layout.ts';
 
-/** The burst size of the rate limit, in milliseconds of the rate. */
+/**
+ * The rate limit for sending snapshots is a token bucket. It holds at most the bytes that the rate allows in this many
+ * milliseconds.
+ */
 const SAVED_MS = 100;
-/** A low-priority (`canWait`) group takes the snapshot permit only after the permit has been free for this long. */
+/**
+ * A group with a low-priority snapshot (`canWait`) may start it only after no worker of the process has been taking a
+ * snapshot for this long.
+ */
 const LOW_PRIORITY_WAIT_MS = 50;
 /**
- * If the holder of the snapshot permit shows no progress for this long, its worker is presumed dead and the permit may
- * be taken over.
+ * Only the worker that holds the snapshot permit may take a snapshot. If the holder shows no progress for this long, it
+ * is presumed dead, and another worker may take over the permit.
  */
 const STALE_MS = 10_000;
 /**
- * The group that is next in line for the snapshot permit loses that position if it does not ask again within this time.
+ * A group that is next in line to take a snapshot loses its place if it does not call `isNext` again within this time.
  */
 const QUEUED_MS = 1000;
 /**
- * A worker's report that its snapshots cannot keep up with its WAL expires after this long, so a worker that dies
- * cannot slow the others down.
+ * A worker's report that its snapshots cannot keep up with its WAL makes all workers slow their writes. The report
+ * expires after this long, so that a worker that has died does not slow the others forever.
  */
 const BEHIND_MS = 100;
 const NO_HOLDER = -1;
 
-/** The memory that the workers of a process share, and this worker's index. */
+/**
+ * The shared memory through which the workers of a process take turns at writing snapshots, and this worker's index.
+ */
 export interface SharedTurn {
   block: SharedArrayBuffer;
   worker: number;
 }
 
 export class SnapshotThrottle {
-  /** Total size of the newest snapshots of this worker's groups. Each group adds its own. */
+  /**
+   * The sum, over this worker's groups, of the size of each group's newest snapshot. Each group's SnapshotManager keeps
+   * its share up to date.
+   */
   stateBytes = 0;
   #holder: GroupId = NO_HOLDER;
   readonly #clockMs: Float64Array;
-  /** Bytes per millisecond; 0 means unlimited. */
+  /** The rate limit for sending snapshots, in bytes per millisecond; 0 means unlimited. */
   readonly #rate: number;
   readonly #savedMax: number;
   #saved: number;
@@ -54,26 +65,30 @@ export class SnapshotThrottle {
   readonly #words: Int32Array;
   readonly #self: number;
   /**
-   * `#progress` is the last value seen of the permit holder's progress counter, and `#progressAtMs` is when it changed.
-   * `#freeSinceMs` is when the snapshot permit was first seen free, or -1 while it is held.
+   * The worker that holds the snapshot permit increments a shared counter as it writes. `#progress` is the last value
+   * seen of that counter, and `#progressAtMs` is when the value changed. `#freeSinceMs` is when the permit was first
+   * seen free, or -1 while it is held.
    */
   #progress = 0;
   #progressAtMs = 0;
   #freeSinceMs = -1;
   /**
-   * The group that is next in line for the snapshot permit. `#nextFigures` holds the WAL position at which that group's
-   * last snapshot began, and the time at which it last asked.
+   * The group that is next in line to take a snapshot. `#nextFigures` holds the WAL position at which that group's last
+   * snapshot began, and the time of that group's last call of `isNext`.
    */
   #next: GroupId = NO_HOLDER;
   readonly #nextFigures = new Float64Array(2);
   /**
-   * The last value seen of the shared counter that `reportBehind` increments, and the time at which the latest report
-   * expires.
+   * Workers increment a shared counter to report that their snapshots cannot keep up with their WAL. `#behindReports`
+   * is the last value seen of that counter, and `#behindUntilMs` is when the latest report expires.
    */
   #behindReports: number;
   readonly #behindUntilMs = new Float64Array(1);
 
-  /** `clockMs[0]` is the worker's monotonic clock. The burst size is at least `partBytes`. */
+  /**
+   * `clockMs[0]` is the worker's monotonic clock. `bytesPerSecond` limits the sending of snapshots, but always allows a
+   * burst of one message of `partBytes`.
+   */
   constructor(
     clockMs: Float64Array,
     bytesPerSecond: number,
@@ -112,7 +127,10 @@ export class SnapshotThrottle {
     return true;
   }
 
-  /** Returns true if the group may begin a snapshot now. If `canWait`, other waiting groups go first. */
+  /**
+   * Tries to acquire the permit that lets one group of the process take a snapshot at a time. Returns true if `group`
+   * now holds the permit. If `canWait` is true, other waiting groups go first.
+   */
   take(group: GroupId, canWait = false): boolean {
     if (this.#holder !== NO_HOLDER) return this.#holder === group;
     const holder = Atomics.load(this.#words, SNAPSHOT_TURN_HOLDER_WORD);
@@ -129,8 +147,8 @@ export class SnapshotThrottle {
   }
 
   /**
-   * Like `take`, but does not wait for the snapshots of other workers. It is used for a group whose WAL has grown too
-   * far while the group waited.
+   * Lets `group` begin a snapshot even while another worker is taking one, because the group's WAL has grown too large
+   * to wait any longer. Returns false if another group of this worker is taking a snapshot.
    */
   takeOverdue(group: GroupId): boolean {
     if (this.#holder === NO_HOLDER) this.#holder = group;
@@ -155,7 +173,10 @@ export class SnapshotThrottle {
     return this.nowMs - this.#progressAtMs >= STALE_MS;
   }
 
-  /** Signals to the other workers that the holder of the snapshot permit is still making progress. */
+  /**
+   * Shows the other workers that this worker's snapshot is still making progress, so that they do not take over its
+   * permit to write snapshots.
+   */
   use(): void {
     if (Atomics.load(this.#words, SNAPSHOT_TURN_HOLDER_WORD) !== this.#self) return;
     Atomics.add(this.#words, SNAPSHOT_PERMIT_PROGRESS_WORD, 1);
@@ -192,7 +213,9 @@ export class SnapshotThrottle {
     Atomics.compareExchange(this.#words, SNAPSHOT_TURN_HOLDER_WORD, this.#self, 0);
   }
 
-  /** Returns true, and deducts `bytes` from the budget, if the rate limit allows sending them now. */
+  /**
+   * Returns true if the rate limit allows sending `bytes` bytes of a snapshot now, and deducts them from the budget.
+   */
   spend(bytes: number): boolean {
     if (this.#rate === 0) return true;
     const now = this.nowMs;

@@ -16,20 +16,21 @@ import {
 import type { GroupDriver } from '../group/driver.ts';
 
 /**
- * Each iteration of the event loop writes one snapshot block, plus one for each KEPT_BYTES_PER_BLOCK that the machine
- * has copied on write, up to this maximum. The snapshot thus speeds up as its memory overhead grows.
+ * Each iteration of the event loop writes one snapshot block, plus one more for each KEPT_BYTES_PER_BLOCK of
+ * copy-on-write memory that the state machine holds for the snapshot, up to this maximum. A snapshot thus speeds up as
+ * its memory overhead grows.
  */
 const BLOCKS_PER_TURN_MAX = 64;
 const KEPT_BYTES_PER_BLOCK = 1 << 20;
 /**
- * Above this much copy-on-write memory the writer stops waiting for fsyncs, because the page cache can be reclaimed and
- * the machine's memory cannot.
+ * The snapshot writer normally waits for the disk to keep up. Once the state machine holds this much copy-on-write
+ * memory for the snapshot, the writer stops waiting and fills the page cache instead, which the kernel can reclaim.
  */
 const KEPT_BYTES_MAX = 64 << 20;
 
 /**
- * At least this many snapshot bytes are written per byte appended to the WAL, as far as the limit on blocks per
- * iteration and the disk allow.
+ * To keep up with incoming writes, a snapshot in progress writes at least this many bytes for each byte appended to the
+ * WAL, unless BLOCKS_PER_TURN_MAX or the disk's speed prevents it.
  */
 const IMAGE_BYTES_PER_LOG_BYTE = 2;
 
@@ -39,7 +40,7 @@ interface Taking {
   image: Iterator<Uint8Array>;
   chunk: Uint8Array | undefined;
   from: number;
-  /** Blocks written so far. */
+  /** The number of snapshot blocks written so far. */
   blocks: number;
 }
 
@@ -52,8 +53,8 @@ export class SnapshotWriter {
   #taking: Taking | undefined;
   #publishing: SnapshotTarget | undefined;
   /**
-   * The snapshots published and failed since the start, the failures since the last success, and the last failure's
-   * reason.
+   * `published` and `failed` count the snapshots that completed and failed since the worker started. `failedInRow`
+   * counts the failures since the last success, and `failure` is the reason for the last failure.
    */
   published = 0;
   failed = 0;
@@ -91,7 +92,8 @@ export class SnapshotWriter {
     const { snapshotWatermark } = this.#driver.replica.state;
     if (this.isBusy || watermark === 0) return false;
     if (watermark <= snapshotWatermark) {
-      // An idle group must not block WAL truncation. Its newest snapshot holds its entire state.
+      // Nothing was applied since the newest snapshot, so that snapshot holds the entire state. Allow the log to be
+      // truncated up to it, or an idle group would block WAL truncation.
       this.releasable = snapshotWatermark;
       return false;
     }
@@ -110,7 +112,8 @@ export class SnapshotWriter {
   }
 
   /**
-   * Writes some blocks, and returns 1 if there was something to do.
+   * Writes the next blocks of the snapshot in progress, or checks whether the written snapshot has become durable.
+   * Returns 1 if there was something to do, and 0 otherwise.
    *
    * @param logBlocks How far the WAL has grown since the snapshot began, in units of SNAPSHOT_BLOCK_BYTES.
    */
@@ -134,7 +137,10 @@ export class SnapshotWriter {
     return 1;
   }
 
-  /** Suspends truncation after a snapshot was found damaged, until enough valid snapshots exist again (S16). */
+  /**
+   * Suspends log truncation after a snapshot was found damaged, until the configured number of valid snapshots exists
+   * again (rule S16).
+   */
   withdraw(): void {
     this.releasable = 0;
   }
@@ -146,7 +152,9 @@ export class SnapshotWriter {
     this.#end(this.#taking);
   }
 
-  /** Writes one block. */
+  /**
+   * Writes the next block of the snapshot. After the last block, it starts publishing the file (fsync, verify, rename).
+   */
   #slice(taking: Taking): void {
     if (taking.chunk === undefined) {
       const { value, done } = taking.image.next();
@@ -173,8 +181,8 @@ export class SnapshotWriter {
   }
 
   /**
-   * Checks whether publishing the snapshot has finished. A storage error while older snapshots are deleted counts as a
-   * snapshot failure and does not stop the group.
+   * Checks whether the written snapshot has been published (fsynced, verified and renamed), and if so deletes surplus
+   * older snapshots. A storage error counts as a snapshot failure and does not stop the group.
    */
   #settle(target: SnapshotTarget): number {
     try {
@@ -223,12 +231,15 @@ export class SnapshotWriter {
   }
 }
 
-/** Deletes an unfinished snapshot. If that fails, the store retries when it is next opened. */
+/**
+ * Deletes an unfinished snapshot and ignores errors. The snapshot store removes any leftover file when it is next
+ * opened.
+ */
 export function giveUp(target: SnapshotTarget | undefined): void {
   try {
     target?.abandon();
   } catch {
-    // The caller reports the original error instead.
+    // Ignore a failure to delete the unfinished snapshot, so that it does not hide the error that ended the snapshot.
   }
 }
 
@@ -241,7 +252,10 @@ export function isDamage(error: unknown): error is NodeJS.ErrnoException {
   return code === 'ERR_SYNOD_SNAPSHOT_DAMAGED' || code === 'EIO';
 }
 
-/** Returns the members as of a published snapshot, or undefined in the first epoch. Throws if the header is damaged. */
+/**
+ * Returns the group's members as recorded in the snapshot at `watermark`, or undefined if the membership had never
+ * changed by then. Throws if the snapshot's header is damaged.
+ */
 export function membersBehind(store: SnapshotStore, watermark: Slot): MemberSet | undefined {
   const source = store.open(watermark);
   try {

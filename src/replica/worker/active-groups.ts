@@ -20,11 +20,11 @@ import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupRunner } from './group-runner.ts';
 
 /**
- * Quiesced groups are divided into subsets called phases. This many phases tick in one burst, so that their heartbeats
- * share one wake-up of the thread.
+ * Quiesced (idle) groups tick rarely, and are divided into subsets, called phases, that take turns. This many phases
+ * tick in one burst, so that their heartbeats share one wake-up of the thread.
  */
 const TOGETHER = 100;
-/** The number of ticks between two bursts in which quiesced groups tick. */
+/** Quiesced (idle) groups are ticked in bursts. This is the number of worker ticks between two bursts. */
 const TOGETHER_TICKS = 500;
 /**
  * A sweep looks for quiesced groups that block WAL truncation. It starts when the WAL has grown by SWEEP_BYTES, and
@@ -33,36 +33,45 @@ const TOGETHER_TICKS = 500;
 const SWEEP_BYTES = 1 << 20;
 const SWEPT_PER_TICK = 128;
 /**
- * The maximum number of quiesced groups that may be active to take a snapshot, because each active group lengthens
- * every iteration of the event loop.
+ * The maximum number of idle groups that are activated at the same time only to take a snapshot. The limit exists
+ * because each active group lengthens every iteration of the event loop.
  */
 const SWEPT_BUSY_MAX = 32;
 
 export class ActiveGroups {
-  /** The active groups, in no particular order. */
+  /** The groups that the worker visits in every iteration of its event loop, in no particular order. */
   readonly attended: GroupRunner[] = [];
   readonly #groups: readonly GroupRunner[];
   /** By group id: whether the group is active. */
   readonly #isAttended: boolean[] = [];
   /**
-   * By group id: true if nothing has happened since the last tick. Only active groups report their status, so a group
-   * stays active until its last change is reported.
+   * By group id: true if the group has been idle since the last tick, so that its reported status is current. Only
+   * active groups report their status, so a group is not deactivated until this flag is true.
    */
   readonly #isKnown: boolean[] = [];
   readonly #byId: (GroupRunner | undefined)[] = [];
-  /** The bitmap through which clients wake a group. Without it, a group with lanes is always active. */
+  /**
+   * The shared bitmap through which clients wake an inactive group. If it is undefined, a group that has clients stays
+   * active, so that their request queues are polled.
+   */
   readonly #quiet: WakeupBitmap | undefined;
   readonly #onStirred = (id: GroupId): void => this.activate(this.#byId[id] as GroupRunner);
   /**
-   * The number of subsets (phases) into which quiesced groups are divided to spread their ticks over time. A group is
-   * in the same phase on all members.
+   * The number of subsets, called phases, into which quiesced (idle) groups are divided so that they do not all tick at
+   * once. A group is in the same subset on all members.
    */
   readonly phases: number;
   #phase = 0;
   #ticks = 0;
-  /** The index of the next group that `wake` checks for a missing leader. It returns to 0 when a member is lost. */
+  /**
+   * The index of the next group that the `wake` method checks for a missing leader. The scan restarts at 0 when a
+   * member is suspected to have failed.
+   */
   #woken = 0;
-  /** The number of groups that `sweep` has yet to check, and the WAL position at which the current sweep started. */
+  /**
+   * The `sweep` method scans all groups for those that block WAL truncation. `#unswept` is the number of groups left in
+   * the current scan, and `#sweptAt` is the WAL position at which the scan started.
+   */
   #unswept = 0;
   readonly #sweptAt = new Float64Array(1);
 
@@ -82,14 +91,16 @@ export class ActiveGroups {
   }
 
   /**
-   * Makes `wake` check all groups for a missing leader again. It is called when a member is lost, because the groups
-   * that it led now need an election.
+   * Restarts the scan that wakes leaderless groups. It is called when a member is suspected to have failed, because the
+   * groups that the member led now need an election.
    */
   resetWakeScan(): void {
     this.#woken = 0;
   }
 
-  /** Called once per tick. Wakes a few of the quiesced groups that have no leader. */
+  /**
+   * Called once per tick. Wakes a few of the quiesced (idle) groups that have no leader, so that they hold elections.
+   */
   wake(): void {
     const groups = this.#groups;
     for (let n = 0; this.#woken < groups.length && (n === 0 || this.attended.length < AWAKE_AT_START); n++) {
@@ -100,8 +111,8 @@ export class ActiveGroups {
   }
 
   /**
-   * Called once per tick. Activates groups whose snapshot is due, because their own next tick may be minutes away and
-   * the WAL would be full by then.
+   * Called once per tick. Activates idle groups that must take a snapshot before the WAL can be truncated. Such a
+   * group's own next tick may be minutes away, and the WAL could be full by then.
    */
   sweep(log: Pick<Wal, 'appendedPosition' | 'firstPosition' | 'isFull'>): void {
     if (this.#unswept === 0 && (log.isFull || log.appendedPosition - this.#sweptAt[0] >= SWEEP_BYTES)) {
@@ -127,7 +138,10 @@ export class ActiveGroups {
     return count;
   }
 
-  /** Makes a group active because it may have work. `isKnown` is true if its reported status is still current. */
+  /**
+   * Adds a group to those that the event loop visits, because it may have work. Pass `isKnown` as true if nothing has
+   * happened that would change the group's reported status.
+   */
   activate(group: GroupRunner, isKnown = false): void {
     if (!isKnown) this.#isKnown[group.groupId] = false;
     if (this.#isAttended[group.groupId] === true || !group.isRunning) return;
@@ -141,7 +155,10 @@ export class ActiveGroups {
     this.#quiet?.poll(this.#onStirred);
   }
 
-  /** Called once per tick. Returns how many phases (subsets of the quiesced groups) are due to tick now. */
+  /**
+   * Called once per tick. Quiesced (idle) groups are ticked in subsets called phases, and this returns how many phases
+   * are due now.
+   */
   countPhases(): number {
     this.#ticks = (this.#ticks + 1) % TOGETHER_TICKS;
     return this.#ticks === 0 ? TOGETHER : 0;
@@ -174,8 +191,8 @@ export class ActiveGroups {
       this.attended.pop();
       this.#isAttended[group.groupId] = false;
       this.#quiet?.add(group.groupId);
-      // Check for work again, because a client may have written a request just before the group's bit was set in the
-      // wake-up bitmap.
+      // Check the group for work once more. A client that wrote a request just before the group was marked idle in the
+      // wake-up bitmap did not wake the group.
       if (group.isRunning && !group.isQuiet(true)) this.activate(group);
     }
     assert(this.attended.length <= this.#groups.length, 'a group is attended once');

@@ -30,12 +30,15 @@ export interface BuiltWorker {
   forwards: boolean;
   ports: Omit<AgentPorts, 'onControl'>;
   ready: WorkerMessage;
-  /** Adds the links to a member that joined later. */
+  /** Adds the transport links to a member that joined after this worker started. */
   addPeer(peer: PeerLinkData): void;
   close(): void;
 }
 
-/** `onLoaded` is called once all modules and the addon are loaded, before anything is opened. It may throw. */
+/**
+ * Builds a worker and recovers its WALs. `onLoaded` is called once all modules and the addon are loaded, before any WAL
+ * is opened, and may throw to abort the start.
+ */
 export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): void => {}): Promise<BuiltWorker> {
   const createMachine = await loadHostedMachine(data.machine, data.machineSetup);
   const binding = loadNative(data.native).binding;
@@ -92,7 +95,7 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
     },
     ready: readyMessage(logs, binding !== undefined),
     addPeer: (peer) => {
-      // A worker that restarted in the meantime already has this peer.
+      // The transport may already know this peer, if the worker restarted after the peer was added.
       if (!transport.knows(peer.memberIndex)) transport.add(peer);
     },
     close: () => {
@@ -122,8 +125,9 @@ function makeClock(binding: NativeBinding | undefined, block: SharedArrayBuffer)
 }
 
 /**
- * Returns a function that reads the clock and checks the directory lock. Each iteration of the event loop starts with
- * it, so the worker neither writes nor answers after another process has taken over the directory.
+ * Returns a function that reads the clock and checks that this process still holds the lock on the data directory. Each
+ * iteration of the event loop calls that function first, so the worker neither writes nor answers after another process
+ * has taken over the directory.
  */
 function guarded(clock: WorkerClock, lock: LockOwner | undefined): () => void {
   if (lock === undefined) return clock.read;
@@ -134,28 +138,35 @@ function guarded(clock: WorkerClock, lock: LockOwner | undefined): () => void {
   };
 }
 
-/** The parts of a WAL that the verification monitor reads. */
+/** The parts of a WAL and its groups that `VerificationMonitor` reads. */
 export interface WatchedLog {
   readonly log: { readonly appendedPosition: number; readonly durablePosition: number };
   readonly groups: readonly Pick<GroupRunner, 'driver'>[];
 }
 
 /**
- * Reports, once, that none of a worker's groups is still rejoining or suspected of being a stale copy (rule I24). The
- * report waits until everything written so far is durable. Otherwise a crash could leave a member that counts as
- * verified but has lost the promise on which its verification relied.
+ * Reports, once, that all of a worker's replicas are verified: none is still rejoining after a loss of state, or
+ * suspected of running on a stale copy of its data (rule I24). The report waits until everything written so far is
+ * durable. Otherwise a crash could leave a member that counts as verified but has lost the Paxos promise on which its
+ * verification relied.
  */
 export class VerificationMonitor {
   readonly #notify: () => void;
   #isReported = false;
-  /** The position up to which each WAL must be durable; empty while any group is unverified. */
+  /**
+   * The end position of each WAL at the moment when no replica was suspected of stale or lost data any more. The report
+   * waits until these positions are durable. The array is empty until that moment.
+   */
   #ends: number[] = [];
 
   constructor(notify: () => void) {
     this.#notify = notify;
   }
 
-  /** Called once per tick. Sends the report once all groups are verified and the WALs are durable up to that point. */
+  /**
+   * Called once per tick. Notifies the application thread once no replica is suspected of stale or lost data and the
+   * WAL records written until then are durable.
+   */
   look(logs: readonly WatchedLog[]): void {
     if (this.#isReported) return;
     if (this.#ends.length === 0) {

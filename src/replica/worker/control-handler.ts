@@ -124,8 +124,9 @@ export class ControlHandler {
   }
 
   /**
-   * Requests a snapshot of a group. If it is the final snapshot at close, the machine is told first: that snapshot is
-   * optional, so it must fail rather than omit state that replaying the log would restore.
+   * Requests a snapshot of a group. `isFinal` marks the snapshot at shutdown, and the state machine is warned of it
+   * first. That snapshot is optional, so the machine must fail it rather than omit state that replaying the log would
+   * restore.
    */
   #snapshot(groupId: number, isFinal: boolean): void {
     const group = this.#worker.host.group(groupId);
@@ -140,8 +141,8 @@ export class ControlHandler {
   }
 
   /**
-   * Starts or stops measuring allocations. The groups' status is refreshed first, because the caller reads the status
-   * too and it may be a tick old.
+   * Starts or stops measuring this thread's memory allocations. The groups' shared status is refreshed first, because
+   * the requester reads that status along with the measurement, and it could otherwise be a tick old.
    */
   #measure(phase: 'start' | 'stop'): void {
     this.#worker.ports.report();

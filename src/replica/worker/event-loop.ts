@@ -18,7 +18,10 @@ import {
 } from '../../platform/memory/layout.ts';
 import type { Scheduler } from './scheduler.ts';
 
-/** The thread's facilities that the loop uses. The simulator has none of them. */
+/**
+ * What the event loop needs from its thread: shared memory, a clock, and ways to sleep and to wake other threads. The
+ * simulator does not use this loop.
+ */
 export interface AgentPorts {
   block: SharedArrayBuffer;
   sleeper: Sleeper;
@@ -29,10 +32,10 @@ export interface AgentPorts {
   onControl(): void;
   /** Wakes the application thread. */
   ringClient(): void;
-  /** Publishes the status counters that may lag by a tick. It is called once per tick. */
+  /** Called once per tick to write the groups' statistics to their shared status blocks. */
   report(): void;
   tickMs: number;
-  /** A tick that is this late means that the thread was paused. */
+  /** If a tick runs at least this many milliseconds late, the thread is considered to have been paused. */
   pauseMs: number;
 }
 
@@ -56,7 +59,7 @@ export class WorkerLoop {
     this.#control = Atomics.load(this.#words, WORKER_CONTROL_WORD) - 1;
   }
 
-  /** Runs until the application thread sets STOP. */
+  /** Runs the event loop until the application thread sets the stop flag in the worker's shared memory. */
   run(): void {
     const ports = this.#ports;
     ports.readClock();
@@ -82,7 +85,8 @@ export class WorkerLoop {
   #tick(): number {
     const ports = this.#ports;
     if (ports.clockMs[0] < this.#nextTickMs[0]) return 0;
-    // Report first, because groups that quiesce in this tick are no longer reported afterwards.
+    // Report the groups' status before ticking. Only active groups are reported, and the tick may deactivate idle
+    // groups.
     ports.report();
     let ticks = 0;
     if (ports.clockMs[0] - this.#nextTickMs[0] >= ports.pauseMs) this.#host.paused();
@@ -95,7 +99,10 @@ export class WorkerLoop {
     return ticks;
   }
 
-  /** Sleeps until the doorbell rings or a tick is due. It checks for work again after announcing the sleep. */
+  /**
+   * Sleeps until another thread wakes this one or a tick is due. To avoid a lost wake-up, it first marks itself as
+   * asleep and then checks for work once more.
+   */
   #park(): void {
     const ports = this.#ports;
     ports.sleeper.prepare();
@@ -103,8 +110,8 @@ export class WorkerLoop {
       ports.sleeper.cancel();
       return;
     }
-    // Read `isQuiet` only after the last `doWork`, which may have activated a group that reports no work until it has a
-    // leader.
+    // Read `isQuiet` (all groups are idle) only after the last `doWork`. That call may have activated a group and still
+    // returned 0, because a group without a leader does no work yet.
     const { isQuiet } = this.#host;
     const dueUs = (this.#nextTickMs[0] - ports.clockMs[0]) * 1000;
     const timeoutUs = dueUs < 100 ? 100 : dueUs > PARK_US_MAX ? PARK_US_MAX : dueUs;
@@ -113,8 +120,8 @@ export class WorkerLoop {
   }
 
   /**
-   * Runs the ticks that were missed while the thread slept with all groups quiesced. It stops as soon as a group wakes,
-   * because an active group must not receive a burst of missed ticks.
+   * Runs the ticks that were missed while the thread slept because all groups were quiesced (idle). It stops as soon as
+   * a group becomes active, because a burst of ticks could expire that group's timeouts.
    */
   #runMissedTicks(): void {
     const ports = this.#ports;
@@ -136,5 +143,5 @@ export class WorkerLoop {
   }
 }
 
-/** The index of the clock in a Float64Array over the worker's shared memory. */
+/** The index at which the worker stores the current time, in a Float64Array over its shared memory. */
 export const CLOCK_INDEX = WORKER_CLOCK_WORD / 2;

@@ -51,13 +51,16 @@ import { StageTimer } from './stage-timer.ts';
 import { LogReporter, type StartProgress, StatusObserver } from './status-reporter.ts';
 import { VersionSwitcher } from './version-switcher.ts';
 export interface WorkerClock extends DriverClock {
-  /** False if the clock stops while the host is suspended. Leases must not rely on such a clock (S21). */
+  /**
+   * False if the clock stops while the computer is suspended. Leader leases must not rely on such a clock (rule S21).
+   */
   countsSuspend: boolean;
 }
 
 /**
- * Added to an epoch's number in `#founded` once the epoch is founded, which means that removed members may shut down.
- * The start of the epoch and its founding thus have different values, and each is reported once.
+ * A membership change is reported twice: when the new epoch begins, and when the epoch is "founded", meaning that
+ * removed members may shut down. `#founded` stores the last reported epoch number, plus this fraction after the second
+ * report.
  */
 const FOUNDED = 0.5;
 /**
@@ -72,8 +75,8 @@ type SnapshotPlace = Pick<
 >;
 
 /**
- * Returns the configuration of the first epoch. A node that joined later does not know that epoch's members, so it
- * starts with an unknown configuration and catches up as in any other past epoch.
+ * Returns the group's initial membership (epoch 1). A node that joined later does not know the initial members, so it
+ * starts with an unknown configuration and learns the members as it catches up.
  */
 function firstConfiguration({ memberNodeIds, memberIndex, logs }: WorkerData): Configuration {
   if (memberNodeIds.length > 0) return new Configuration(1, memberNodeIds, memberIndex);
@@ -82,7 +85,7 @@ function firstConfiguration({ memberNodeIds, memberIndex, logs }: WorkerData): C
 
 export type Post = (message: WorkerMessage) => void;
 
-/** Creates the server side of a lane. */
+/** Creates the worker's side of a lane, which is a client's shared-memory channel to a group. */
 export function makeTap({ laneId, lane, completions, doorbell }: LaneData, forwards: boolean): LaneServer {
   const laneServer = new LaneServer(laneId, lane, completions, forwards);
   if (doorbell !== undefined) laneServer.doorbell = new Doorbell(doorbell, 0, new AtomicsWaker(doorbell));
@@ -95,19 +98,24 @@ export interface SimulationPorts {
   timing?: Timing;
   /** Returns the random number generator for a group's Paxos core. */
   prngOf?(groupId: GroupId): Prng;
-  /** Returns an outbox to reuse. */
+  /**
+   * Returns an existing outbox (the Paxos core's buffer of pending actions) for the group to reuse instead of
+   * allocating one.
+   */
   outboxOf?(groupId: GroupId): ReplicaState['outbox'];
   /**
    * Returns the observer of a group. `status` is the default observer, which keeps the group's status block up to date.
    */
   observerOf?(groupId: GroupId, status: GroupObserver): GroupObserver;
-  /** Returns a group's snapshot manager, backed by a simulated disk. The builder calls its `start`. */
+  /**
+   * Returns a group's snapshot manager, backed by a simulated disk. GroupBuilder calls the manager's `start` method.
+   */
   snapshotsOf?(driver: GroupDriver): SnapshotManager;
-  /** The size of the queue for forwarded commands. */
+  /** The capacity, in bytes, of each queue in which a leader holds commands that another node forwarded. */
   forwardQueueBytes?: number;
-  /** Receives the part of a group that forwards commands. */
+  /** Called with each group's newly created `Forwarding` object, which forwards client commands to the leader. */
   onForwarding?(groupId: GroupId, forwarding: Forwarding): void;
-  /** Lets the members change even if all replicas share a process. */
+  /** If true, membership changes are allowed even if all replicas run in one process. */
   isReconfigurable?: boolean;
 }
 
@@ -121,11 +129,14 @@ export interface GroupBuilderOptions {
   notifyClient: () => void;
   post: Post;
   progress: StartProgress;
-  /** The checksum of snapshot blocks. */
+  /** The function that computes the checksums of snapshot blocks. */
   checksum: Crc;
   /** The addon's binding, which native state machines need. */
   addon: MachineBinding | undefined;
-  /** The buffers for replies. They are passed in if several workers share a thread, as in the simulator. */
+  /**
+   * The scratch buffers into which state machines write their replies. The simulator passes them in, so that the
+   * workers that it runs on one thread can share them.
+   */
   replyMemory?: ReplyMemory;
   simulation?: SimulationPorts;
 }
@@ -150,7 +161,10 @@ export class GroupBuilder {
   readonly #status = new Map<GroupId, StatusWriter>();
   readonly #sessions = new Map<GroupId, SessionTable>();
   readonly #machines = new Map<GroupId, StateMachine>();
-  /** The epoch last reported for each group. FOUNDED is added if the report said that removed members may shut down. */
+  /**
+   * For each group, the number of the last membership epoch that was reported to the application thread. FOUNDED (0.5)
+   * is added if the report said that removed members may shut down.
+   */
   readonly #founded = new Map<GroupId, number>();
 
   constructor(options: GroupBuilderOptions) {
@@ -217,8 +231,8 @@ export class GroupBuilder {
   }
 
   /**
-   * Creates a group's runner after recovery. Leadership serial numbers continue from the value in the status block, so
-   * a leadership from before a worker restart is never mistaken for a new one.
+   * Creates a group's runner after WAL recovery. Serial numbers of leaderships continue from the value in the group's
+   * shared status block, so that clients never mistake a leadership from before a worker restart for a new one.
    */
   makeHost(group: GroupData, driver: GroupDriver, log: Wal, logData: LogData): GroupRunner {
     const { tuning } = this.#data;
@@ -265,8 +279,9 @@ export class GroupBuilder {
    */
   #replay(driver: GroupDriver, snapshots: SnapshotManager | undefined): MachineFailure | undefined {
     try {
-      // If changed replies are accepted, take a snapshot, so that the next start does not replay up to the mismatching
-      // checkpoints again.
+      // The operator has accepted that the current code may answer logged commands differently, so the reply digests
+      // are not checked. Take a snapshot, so that the next start does not replay those commands and find the mismatch
+      // again.
       if (this.#data.machineSetup?.acceptChangedReplies === true) snapshots?.request();
       else verifyReplay(driver, () => this.progress.goOn());
       return undefined;
@@ -298,8 +313,8 @@ export class GroupBuilder {
   }
 
   /**
-   * Snapshots are kept in memory for a volatile log, and otherwise in files. Returns undefined if neither is
-   * configured.
+   * Creates a group's snapshot manager. Snapshots are kept in memory if the WAL is in memory, and otherwise in files.
+   * Returns undefined if no snapshot storage is configured.
    */
   #makeSnapshots(group: GroupData, driver: GroupDriver, log: LogData): SnapshotManager | undefined {
     const { snapshots } = this.#data;
@@ -394,14 +409,18 @@ export class GroupBuilder {
     return new LogReporter(statuses, name, this.#clock, (message) => this.#post({ kind: 'warning', message }));
   }
 
-  /** Updates the status blocks and writes reply checkpoints. Called once per tick. */
+  /**
+   * Called once per tick. Updates the groups' status in shared memory, and writes the digests of their state machine
+   * replies to the WAL when that is due.
+   */
   report(hosts: readonly GroupScheduler[]): void {
     for (let i = 0; i < hosts.length; i++) this.#reportLog(hosts[i] as GroupScheduler);
   }
 
-  /** Reports the WAL's figures and the state of each active group. */
+  /** Writes the statistics of one WAL, and the state of each of its active groups, to the shared status blocks. */
   #reportLog({ log, groups, attended }: GroupScheduler): void {
-    // Idle groups keep their previous figures. The WAL's figures are stored in the status of its first group.
+    // The WAL's statistics are stored only in the status block of its first group. Idle groups are not visited below,
+    // so their status keeps its previous values.
     const first = this.#status.get((groups[0] as GroupRunner).groupId) as StatusWriter;
     first.setLog(log.submissions, log.appendedPosition);
     first.setLogKept(log.appendedPosition - log.firstPosition);
@@ -427,7 +446,10 @@ export class GroupBuilder {
     if (isRunning) this.#reportEpoch(driver, status);
   }
 
-  /** An epoch is reported when it begins, and again once removed members may shut down. */
+  /**
+   * Reports a group's membership to the application thread. Each membership change is reported when it takes effect,
+   * and again once the removed members may shut down.
+   */
   #reportEpoch({ groupId, replica, border }: GroupDriver, status: StatusWriter): void {
     const { state, epochs } = replica;
     const isNewlyRemoved = state.hasLeft && status.role !== ROLE_REMOVED;
@@ -444,8 +466,9 @@ export class GroupBuilder {
 }
 
 /**
- * True if the machine uses more than MEMORY_PERCENT_MAX of its state memory. `contract` is checked because a machine
- * written for the first release may have an unrelated method named `memoryShare`.
+ * True if the state machine uses more than MEMORY_PERCENT_MAX of the memory reserved for its state. Only machines that
+ * declare version 2 of the machine interface (`contract`) are asked, because an older machine may have an unrelated
+ * method named `memoryShare`.
  */
 function isStateFull(machine: StateMachine): boolean {
   return (

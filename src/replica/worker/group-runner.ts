@@ -28,21 +28,28 @@ import type { CheckpointWriter } from './replay-check.ts';
 import type { StageTimer } from './stage-timer.ts';
 import type { VersionSwitcher } from './version-switcher.ts';
 
-/** The maximum number of slots proposed and applied per iteration, so that no source of work starves the others. */
+/**
+ * The maximum numbers of slots that a group proposes and applies in one iteration of the event loop, so that neither
+ * activity starves other work.
+ */
 const PROPOSALS_PER_CYCLE = 4;
 const APPLIES_PER_CYCLE = 32;
-/** While snapshots cannot keep up with a WAL, a group proposes one batch per this interval. */
+/**
+ * Backpressure: while a WAL grows faster than snapshots can be written, each leader proposes at most one batch in this
+ * many milliseconds.
+ */
 const BACKPRESSURE_MS = 50;
 /**
- * The leader proposes empty batches to trigger a machine's timed events, and events due at the same time may need
- * several batches. If the machine's due time is unchanged after this many batches, further ones are proposed only once
- * per second.
+ * The leader proposes empty batches to advance the replicated clock and so trigger a state machine's timers. Timers
+ * that are due at the same time may need several batches. If the machine's next due time is still unchanged after this
+ * many batches, the leader slows to one empty batch per EMPTY_BATCH_PAUSE_MS.
  */
 const EMPTY_BATCHES_MAX = 64;
 const EMPTY_BATCH_PAUSE_MS = 1000;
 /**
- * While the machine has a pending timed event, the leader writes the log time and the wall-clock time to the log at
- * this interval. A leader change or restart therefore sets log time back by at most this much.
+ * While the state machine has a pending timer, the leader proposes an empty batch with the current time at this
+ * interval. A leader change or restart therefore sets the group's replicated clock (log time) back by at most this
+ * much.
  */
 const TIME_CHECKPOINT_MS = 1000;
 
@@ -51,13 +58,16 @@ export interface GroupHostOptions {
   sessions: SessionTable;
   log: Wal;
   bulk: BulkCopy;
-  /** This replica's index within its process, by which clients route their lanes to it. */
+  /**
+   * This replica's index among the replicas in its process. A client names this index to choose the replica that serves
+   * its requests.
+   */
   self: MemberIndex;
   batchBytesTarget: number;
   payloadBytesMax: number;
   /** Monotonic milliseconds, updated by the event loop once per iteration. */
   clockMs: Float64Array;
-  /** Undefined if there is nowhere to store snapshots. */
+  /** The group's snapshot manager. It is undefined if there is nowhere to store snapshots. */
   snapshots?: SnapshotManager | undefined;
   /**
    * Forwards commands to the leader. It is set on a node of a networked cluster, where clients use the local replica
@@ -73,12 +83,18 @@ export interface GroupHostOptions {
   checkpoints?: CheckpointWriter | undefined;
 }
 
-/** A pending leadership transfer to `member`, or, if that is -1, to a successor that has every chosen slot. */
+/**
+ * A pending transfer of leadership to `member`. If `member` is -1, leadership goes to the best successor once that
+ * successor has learned every chosen slot.
+ */
 interface PendingTransfer {
   member: MemberIndex;
-  /** The final command of this leadership, if there is one. */
+  /** An optional command that the leader proposes as its last, just before it transfers leadership. */
   command: Uint8Array | undefined;
-  /** The serial of the leadership that the request applies to. */
+  /**
+   * The serial number of the leadership (term as leader) in which the transfer was requested. The transfer is dropped
+   * if the serial number changes.
+   */
   serial: number;
 }
 
@@ -94,7 +110,8 @@ export class GroupRunner {
   readonly checkpoints: CheckpointWriter | undefined;
   readonly reporter: MachineReporter | undefined;
   /**
-   * The error that the machine threw while the log was replayed at startup. It stops the group in its first iteration.
+   * The error that the state machine threw while the log was replayed at startup. It is rethrown when the group first
+   * runs, which stops the group.
    */
   replayFailure: Error | undefined;
   readonly #switcher: VersionSwitcher | undefined;
@@ -112,26 +129,39 @@ export class GroupRunner {
   readonly #sources: RunSource[] = [];
   readonly #writers: LaneServer[] = [];
   readonly #reads: ReadQueue[] = [];
-  /** The next batch's log time, the log time at the start of this leadership, and the clock at that moment (S19). */
+  /**
+   * Log time is the group's replicated clock (rule S19). Element 0 is the log time for the next batch. Element 1 is the
+   * log time from which this leader continues, and element 2 is the monotonic clock reading that corresponds to element
+   * 1.
+   */
   readonly #logTime = new Float64Array(3);
-  /** Publishes the leader lease to clients. On a node, it is created when the first lane for lease reads is added. */
+  /**
+   * Shares the leader lease with client threads, so that they can answer lease reads themselves. It exists only on a
+   * node of a networked cluster, once a client has opened a request queue for lease reads.
+   */
   #leases: LeasePublisher | undefined;
   #timedSerial = 0;
-  /** The clock when this group last proposed a batch of commands. */
+  /** The monotonic time at which this group last proposed a batch of commands. */
   readonly #proposedAtMs = new Float64Array(1);
   #pendingTransfer: PendingTransfer | undefined;
-  /** The commit watermark that a departing leader last announced. */
+  /**
+   * The commit watermark that this leader last announced to its followers while waiting for its successor to catch up.
+   */
   #announcedCommit: Slot = -1;
-  /** The log time of the last empty batch in this leadership. */
+  /**
+   * The log time (the group's replicated clock) in the last empty batch that this leader proposed to advance that
+   * clock.
+   */
   #emptyBatchMs = 0;
   /**
-   * The serial number of the last leadership for which `#openWithTime` has proposed the wall-clock time or found that
-   * unnecessary.
+   * A new leader first proposes the wall-clock time if its state machine needs it (`#openWithTime`). This is the serial
+   * number of the last leadership for which that step is done.
    */
   #openedSerial = -1;
   /**
-   * The machine's `dueMs` when the last empty batch was proposed, and the number of consecutive empty batches proposed
-   * for that due time.
+   * The leader proposes empty batches to trigger the state machine's timers. `#emptyBatchDueMs` is the due time of the
+   * timer that the last empty batch was for, and `#emptyBatches` counts the batches proposed since that timer became
+   * due.
    */
   #emptyBatchDueMs = 0;
   #emptyBatches = 0;
@@ -203,7 +233,8 @@ export class GroupRunner {
 
   /**
    * True if the group has no work until a frame, a client request or a control message arrives. `hearsLanes` is true if
-   * clients wake the group when they write a request. Otherwise a group with client lanes is never idle.
+   * clients wake the group when they write a request. Otherwise their request queues (lanes) must be polled, so a group
+   * with clients is never idle.
    */
   isQuiet(hearsLanes: boolean): boolean {
     const { driver, change, snapshots } = this;
@@ -218,7 +249,10 @@ export class GroupRunner {
     return this.completed === 0;
   }
 
-  /** The first half of an iteration: proposes or forwards the lanes' commands. Returns the amount of work done. */
+  /**
+   * Runs the group's first half of an event loop iteration: proposes the clients' waiting commands, or forwards them to
+   * the leader. Returns the amount of work done.
+   */
   order(): number {
     if (!this.isRunning) return 0;
     if (this.replayFailure !== undefined) throw this.replayFailure;
@@ -228,7 +262,10 @@ export class GroupRunner {
     return this.#forwarding === undefined ? 0 : this.#follow(this.#forwarding);
   }
 
-  /** The second half of an iteration: applies chosen slots, and answers commands and reads. */
+  /**
+   * Runs the group's second half of an event loop iteration: applies chosen slots, and answers commands and reads.
+   * Returns the amount of work done.
+   */
   execute(): number {
     if (!this.isRunning) return 0;
     const driver = this.driver;
@@ -264,7 +301,10 @@ export class GroupRunner {
     return proposed;
   }
 
-  /** Checks the staged batch, adds the calendar time if the machine needs it, and returns the batch's length. */
+  /**
+   * Finalizes a batch before it is proposed: disables premature kv upgrade commands, and adds the wall-clock time if
+   * the state machine needs it. Returns the batch's new length.
+   */
   #stamp(length: number): number {
     this.#switcher?.voidEarlyUpgrades(this.#batch.offset, length);
     if (!this.driver.applier.usesCalendar) return length;
@@ -272,8 +312,8 @@ export class GroupRunner {
   }
 
   /**
-   * Proposes `command` and then transfers leadership to `member`. The command is either the last command of this
-   * leadership or has no effect.
+   * Proposes `command` and then transfers leadership to `member`. If the command is proposed at all, this leader
+   * proposes nothing after it. The call does nothing if this replica does not lead or is already leaving.
    */
   leaveWith(command: Uint8Array, member: MemberIndex): void {
     const { isLeader, state, quiescence } = this.driver.replica;
@@ -321,7 +361,10 @@ export class GroupRunner {
     return 1;
   }
 
-  /** Announces the commit watermark, and transfers leadership once the successor has reached it. */
+  /**
+   * Transfers leadership to the best successor once that member has learned every chosen slot. Until then, it sends
+   * heartbeats that announce the commit watermark.
+   */
   #handOver(): number {
     const { driver } = this;
     const { catchUp, commitWatermark, preferredLeader: place } = driver.replica;
@@ -336,7 +379,10 @@ export class GroupRunner {
     return 1;
   }
 
-  /** Proposes one empty batch at a time to advance log time, so that timed events happen without any client writing. */
+  /**
+   * Proposes an empty batch, if needed, to advance the group's replicated clock (log time). The state machine's timers
+   * thus fire even if no client writes. Returns the number of batches proposed, 0 or 1.
+   */
   #proposeTimeIfDue(): number {
     const driver = this.driver;
     const due = driver.applier.dueMs;
@@ -361,9 +407,9 @@ export class GroupRunner {
   }
 
   /**
-   * Proposes the wall-clock time at the start of a leadership, ahead of all commands and reads. Otherwise they could
-   * still find a key that expired while the group was down. This is also done while earlier slots are unapplied,
-   * because those slots may create such a key.
+   * At the start of a leadership, proposes the wall-clock time ahead of all commands and reads. Otherwise a command or
+   * read could still find a key that expired while the group was down. The time is proposed if the state machine has a
+   * pending timer, or if earlier slots are still unapplied, since they may create an expiring key.
    */
   #openWithTime(): number {
     const { applier, replica, appliedWatermark } = this.driver;
@@ -405,8 +451,8 @@ export class GroupRunner {
   }
 
   /**
-   * Computes the log time for the next batch. Log time continues from the last applied batch, at the rate of this
-   * leader's monotonic clock.
+   * Computes the log time (the group's replicated clock) for the next batch. Log time continues from the last applied
+   * batch, at the rate of this leader's monotonic clock.
    */
   #updateLogTime(): void {
     const time = this.#logTime;
@@ -416,8 +462,9 @@ export class GroupRunner {
       time[0] = -1;
       this.#emptyBatchMs = this.driver.applier.takesCalendar ? Number.NEGATIVE_INFINITY : 0;
     }
-    // A new leader may still be applying its predecessor's batches, which advance the log time. Continue from their
-    // time, or log time would stall until this leader's clock had caught up with them.
+    // A new leader may still be applying its predecessor's batches, whose log time can be ahead of the time that this
+    // leader has computed. Continue from the later time, or log time would stand still until this leader had caught up
+    // with it.
     if (this.driver.applier.logTimeMs > time[0]) {
       time[1] = this.driver.applier.logTimeMs;
       time[2] = this.#clockMs[0];
@@ -426,7 +473,10 @@ export class GroupRunner {
     assert(time[0] >= 0, 'log time is never negative');
   }
 
-  /** Advances log time at once if this replica leads. Application tests use it instead of sleeping. */
+  /**
+   * Moves the group's replicated clock (log time) forward by `ms` if this replica leads. Application tests use this
+   * instead of sleeping.
+   */
   advanceLogTime(ms: number): void {
     if (!this.driver.replica.isLeader) return;
     this.#updateLogTime();
@@ -434,8 +484,9 @@ export class GroupRunner {
   }
 
   /**
-   * Delivers the replies to applied commands, and returns their number. A new leader first applies everything that was
-   * ever acknowledged, because only then is an unknown session certain to be closed.
+   * Delivers the replies to applied commands, and returns their number. A new leader delivers nothing until it has
+   * applied all slots of earlier leaders. Before that, it could report a session as expired whose opening it has merely
+   * not applied yet.
    */
   #complete(): number {
     const { isLeader, recoveryEnd, state } = this.driver.replica;
@@ -460,8 +511,8 @@ export class GroupRunner {
   }
 
   /**
-   * Notifies a lane's client of `count` new replies. The application thread is woken later, once per iteration for all
-   * groups. Other client threads are woken at once.
+   * Notifies the client of a request queue (lane) that it has `count` new replies. If the client is the thread that
+   * opened the engine, that thread is woken later, once for all groups. Any other client thread is woken at once.
    */
   #answered(laneServer: LaneServer, count: number): number {
     if (laneServer.doorbell === undefined) this.completed += count;
@@ -469,7 +520,10 @@ export class GroupRunner {
     return count;
   }
 
-  /** The slot at which the group stopped. */
+  /**
+   * The first slot that was not applied. Once the group has stopped with an error, this is the slot that the error
+   * report names.
+   */
   get stoppedAt(): Slot {
     return this.driver.appliedWatermark;
   }

@@ -1,4 +1,7 @@
-/** Tells the application thread about a group's machine: its active version, lossy snapshots, and state hashes. */
+/**
+ * Reports to the application thread about a group's state machine: its active version, snapshots that could not capture
+ * all of its state, and hashes of its state.
+ */
 import type { GroupDriver } from '../group/driver.ts';
 import type { SnapshotManager } from '../snapshot/manager.ts';
 import type { WorkerMessage } from './protocol.ts';
@@ -7,7 +10,10 @@ export class MachineReporter {
   readonly #driver: GroupDriver;
   readonly #snapshots: SnapshotManager | undefined;
   readonly #post: (message: WorkerMessage) => void;
-  /** The version that was last reported, or -1. */
+  /**
+   * The state machine version that was last reported to the application thread. It starts at 0, or at -1 for a machine
+   * that was added to existing kv data.
+   */
   #version: number;
 
   constructor(driver: GroupDriver, snapshots: SnapshotManager | undefined, post: (message: WorkerMessage) => void) {
@@ -36,8 +42,8 @@ export class MachineReporter {
   }
 
   /**
-   * Reports a change of the machine's active version. After a version switch it also requests a snapshot, so that later
-   * releases of the machine need not repeat `init` or `migrate` when they replay the log.
+   * Tells the application thread if the state machine's active version has changed. After a version switch it also
+   * requests a snapshot, so that a restart does not replay the switch and run the `init` or `migrate` of newer code.
    */
   reportVersion(): void {
     const { active, isInstalled, switches } = this.#driver.applier.version;

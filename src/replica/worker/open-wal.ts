@@ -45,7 +45,10 @@ export interface OpenedLog {
   close(): void;
 }
 
-/** `index` is the WAL's index among those of the worker. */
+/**
+ * Opens and recovers one WAL, and builds the groups that write to it. `index` is the WAL's position in the worker's
+ * list of WALs.
+ */
 export function openHostedLog(
   data: WorkerData,
   hosted: HostedLog,
@@ -133,7 +136,10 @@ function useHugePages(binding: NativeBinding, chunks: readonly SharedArrayBuffer
   }
 }
 
-/** Summarizes all of a worker's WALs once they are open. The worker is durable only if all of them are. */
+/**
+ * Builds the worker's 'ready' message, which summarizes the recovery of all its WALs. The message reports durability
+ * only if every WAL is durable.
+ */
 export function readyMessage(logs: readonly OpenedLog[], native: boolean): WorkerMessage {
   const sum = (figure: (log: WorkerLog) => number): number => logs.reduce((total, { log }) => total + figure(log), 0);
   return {
@@ -160,11 +166,10 @@ export interface WorkerLogOptions {
   /** The groups whose records the WAL may contain. */
   groupIds: ReadonlySet<GroupId>;
   /**
-   * True if the group has enough other members to recover from them the records that are damaged in this WAL (rule
-   * S12).
+   * True if the groups have enough members for this replica to recover damaged WAL records from its peers (rule S12).
    */
   mayRejoin: boolean;
-  /** The directory is known to be lost or rolled back. */
+  /** True if this replica's data directory is known to have been lost or rolled back to an older copy. */
   hasLostState: boolean;
 }
 
@@ -180,7 +185,10 @@ export interface WorkerLog {
 /** Receives the results of recovery in WAL order. */
 export interface LogListener {
   onRecord(record: RecoveredRecord): void;
-  /** Reports that the records before this point may be incomplete for every group. */
+  /**
+   * Called when recovery finds that WAL records were lost. The records delivered so far may then be incomplete for
+   * every group.
+   */
   onStateLost(): void;
   /** Reports the bytes scanned so far, and an upper bound on the total. */
   onProgress?(bytes: number, total: number): void;
@@ -199,9 +207,9 @@ export function openWorkerLog(options: WorkerLogOptions, listener: LogListener):
 }
 
 /**
- * Opens a WAL that exists only in memory. A restarted process has lost its earlier promises (rule S4), so that loss is
- * reported before any record is recovered. If the WAL has been truncated since, the loss is not reported again, because
- * no group was still rejoining at the truncation.
+ * Opens a WAL that exists only in memory. A restarted process has lost its earlier Paxos promises (rule S4), so
+ * `onStateLost` is called before any record is recovered. It is not called if only the worker restarted and the WAL has
+ * been truncated since the loss, because by then no group was still rejoining.
  */
 function openVolatile(
   options: WorkerLogOptions,

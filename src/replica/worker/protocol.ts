@@ -1,6 +1,6 @@
 /**
- * The startup data and the control messages of a group worker. All shared state is in SharedArrayBuffers that the
- * application thread owns, so that it outlives the worker (S22).
+ * The startup data and the control messages of a worker thread that runs Paxos groups. All shared state is in
+ * SharedArrayBuffers that the application thread owns, so that the state survives a restart of the worker (rule S22).
  */
 
 import type { MessagePort } from 'node:worker_threads';
@@ -11,15 +11,18 @@ import type { PublishTask } from '../../storage/snapshot/file-store.ts';
 import type { PeerLinkData } from '../../transport/transport.ts';
 import type { SharedTurn } from '../snapshot/throttle.ts';
 
-/** One lane as this worker sees it: the shared request ring and this replica's completion ring. */
+/**
+ * The shared memory of one lane, which is a client's channel to a group: the ring for the client's requests, and the
+ * ring for this replica's replies.
+ */
 export interface LaneData {
   laneId: number;
   groupId: number;
   lane: SharedArrayBuffer;
   completions: SharedArrayBuffer;
   /**
-   * The shared memory through which the lane's client thread is woken. It is absent if the client is the thread that
-   * opened the engine.
+   * The shared memory through which the worker wakes the client thread when replies are ready. It is absent if the
+   * client is the thread that opened the engine.
    */
   doorbell?: SharedArrayBuffer;
 }
@@ -27,41 +30,53 @@ export interface LaneData {
 /** One WAL of the replica. */
 export interface LogData {
   logNumber: number;
-  /** The directory of the WAL's segments; empty for a volatile log. */
+  /** The directory of the WAL's segment files, or '' if the WAL is kept in memory. */
   directory: string;
-  /** The requested mode. With 'auto', the worker probes the directory. */
+  /**
+   * The requested way of making WAL writes durable. With 'auto', the worker chooses by testing what the directory's
+   * file system supports.
+   */
   durability: 'auto' | 'dax' | 'direct' | 'buffered' | 'fs' | 'memory';
   clusterId: number;
   nodeId: number;
-  /** The directory was lost or rolled back, so its groups rejoin (S12). */
+  /**
+   * True if the data directory was lost or rolled back. Its replicas must then rejoin their groups before they vote
+   * (rule S12).
+   */
   hasLostState: boolean;
-  /** The directory is unverified: it may be a stale copy, or the replacement of a lost one (I24). */
+  /**
+   * True if the data directory may be a stale copy, or a replacement for a lost directory, and the peers have not yet
+   * confirmed that it is current (rule I24).
+   */
   isUnverified: boolean;
   /**
-   * True if the directory is known to be rolled back: healthy members have seen responses from this member that are
-   * newer than its stored state (rule S12).
+   * True if the data directory is known to have been rolled back, because healthy peers have seen responses from this
+   * member that are newer than what the directory stores (rule S12).
    */
   isRolledBack?: boolean;
   /**
-   * The position at which the WAL ended when the directory was closed, or 0 if unknown. If the WAL now ends earlier,
-   * its files were replaced by an older copy, and the replica is treated as unverified.
+   * The position at which the WAL ended at the last shutdown, or 0 if unknown. If the WAL now ends earlier, its files
+   * were replaced by an older copy, and the replica treats its state as possibly stale.
    */
   end?: number;
   /**
-   * The chunks of the in-memory tail, LOG_SEGMENT_BYTES each. They are page-aligned WebAssembly memories if the device
-   * needs that.
+   * The buffers, of LOG_SEGMENT_BYTES each, that hold the newest part of the WAL in memory. If the storage device needs
+   * page-aligned buffers, they are WebAssembly memories.
    */
   chunks: SharedArrayBuffer[];
-  /** For a volatile log, the control block that survives a restart of the worker (S4). */
+  /**
+   * For an in-memory WAL, the shared memory that records the WAL's start, end and segments, so that a restarted worker
+   * can recover it (rule S4).
+   */
   volatileControl: SharedArrayBuffer;
   /**
-   * For a volatile log, the memory for each group's snapshots. Without it no snapshots are taken, and the log is never
-   * truncated.
+   * For an in-memory WAL, the memory for each group's snapshots, by group id. Without it no snapshots are taken, and
+   * the WAL is never truncated.
    */
   images?: ReadonlyMap<number, ImageMemory>;
 }
 
-/** A WAL and the groups that write to it. A group never moves to another WAL (S15). */
+/** A WAL and the groups that write to it. A group never moves to another WAL (rule S15). */
 export interface HostedLog {
   log: LogData;
   groups: GroupData[];
@@ -70,17 +85,17 @@ export interface HostedLog {
 /** The snapshot settings of the replica's groups. */
 export interface SnapshotData {
   /**
-   * The path of the directory that holds one snapshot subdirectory per group. It is the empty string for a volatile
-   * log, whose snapshots are in memory.
+   * The path of the directory that holds one snapshot subdirectory per group. It is '' if the WAL and the snapshots are
+   * kept in memory.
    */
   directory: string;
   /**
-   * The log bytes and the milliseconds after which a group takes a snapshot. If both are 0, it takes one only on
-   * request.
+   * A group takes a snapshot once the WAL has grown by `everyBytes`, or `everyMs` have passed, since its last snapshot.
+   * If both are 0, snapshots are taken only on request.
    */
   everyBytes: number;
   everyMs: number;
-  /** The number of published snapshots kept per group. */
+  /** The number of completed snapshots kept per group. */
   kept: number;
   /** The worker's rate limit for sending snapshots to peers; 0 means no limit. */
   sendBytesPerSecond: number;
@@ -99,8 +114,8 @@ export interface GroupData {
 }
 
 /**
- * What the node knows about whether its view of the membership is outdated. See the fields of the same names in
- * `ReplicaState`.
+ * Tells a worker's replicas whether the node's view of the cluster membership may be outdated. The fields are copied to
+ * the fields of the same names in each group's `ReplicaState`, which documents them.
  */
 export interface EpochStatus {
   announcedEpoch: number;
@@ -109,7 +124,7 @@ export interface EpochStatus {
 
 /** The machine versions that all members have announced support for (engine/machine-rollout). */
 export interface Agreement {
-  /** Every member runs the same machine, version and options as this process. */
+  /** True if every member runs the same state machine, version and options as this process. */
   isAgreed: boolean;
   /** The highest version of the kv machine that every member supports. */
   kvVersion: number;
@@ -117,15 +132,15 @@ export interface Agreement {
 
 /** What a worker needs to know about the deployment of a user machine. */
 export interface MachineSetup {
-  /** The machine was added to a cluster that had kv data. */
+  /** True if the user's state machine was added to a cluster that already had data of the built-in kv machine. */
   beganAsKv?: boolean | undefined;
-  /** The machine already had a version when this directory first used it. */
+  /** True if the user's state machine already declared a version when this data directory first ran it. */
   beganVersioned?: boolean | undefined;
   machineOptions?: unknown;
   agreement?: Agreement;
   /**
-   * If true, the worker writes checkpoints of the reply digest to the WAL. At startup it compares the replayed replies
-   * with them, unless `acceptChangedReplies` is set.
+   * If true, the worker regularly writes a digest of the state machine's replies to the WAL. At startup it checks that
+   * replaying the log gives the same digests, unless `acceptChangedReplies` is set.
    */
   checksReplay?: boolean;
   acceptChangedReplies?: boolean;
@@ -135,14 +150,18 @@ export interface WorkerData {
   /** A counter that increases with each start of this worker. */
   ownerEpoch: number;
   memberIndex: number;
-  /** This replica's index within its process. Clients use it to route their lanes to this replica. */
+  /**
+   * This replica's index among the replicas in its process. A client names this index to choose the replica that serves
+   * its requests.
+   */
   laneReplica: number;
   /**
-   * True on a node of a networked cluster. Clients then always use this replica, which forwards their commands to the
-   * leader, and their lane routes name `ownerEpoch` instead of a leadership.
+   * True on a node of a networked cluster. Local clients then always use this replica, which forwards their commands to
+   * the leader. They address it by `ownerEpoch` instead of a leadership's serial number, so a leader change does not
+   * affect them.
    */
   forwards: boolean;
-  /** The node ids of the first epoch by member index; empty if this node joined later. */
+  /** The node ids of the cluster's initial members, by member index. It is empty if this node joined later. */
   memberNodeIds: number[];
   /** The number of voting members. */
   memberCount: number;
@@ -150,10 +169,16 @@ export interface WorkerData {
   /** The number of shards in the cluster. */
   shards: number;
   block: SharedArrayBuffer;
-  /** The application thread's doorbell (Atomics.waitAsync), rung after completions. */
+  /**
+   * The shared memory through which the worker wakes the application thread when replies are ready. That thread waits
+   * on it with Atomics.waitAsync.
+   */
   clientDoorbell: SharedArrayBuffer;
   control: MessagePort;
-  /** This worker's share of the WALs, whose total number was fixed when the directory was created. */
+  /**
+   * The WALs that this worker hosts. The total number of WALs was fixed when the data directory was created, and they
+   * are divided among the workers.
+   */
   logs: HostedLog[];
   snapshots: SnapshotData;
   peers: PeerLinkData[];
@@ -165,7 +190,10 @@ export interface WorkerData {
   seed: number;
   native: 'auto' | 'required' | 'off';
   tuning: Tuning;
-  /** The directory's lock, if another process could take it over. The worker checks it before it writes. */
+  /**
+   * The lock on the data directory. It is set only if another process could take the lock over. The worker checks that
+   * it still holds the lock before it writes.
+   */
   lock?: LockOwner | undefined;
 }
 
@@ -185,8 +213,8 @@ export interface Tuning {
 }
 
 /**
- * Messages from the application thread to a worker. They are sent on the control port and signaled by
- * WORKER_CONTROL_WORD.
+ * Messages from the application thread to a worker. The sender posts a message on the control port and then increments
+ * the shared counter WORKER_CONTROL_WORD, which the worker polls.
  */
 export type ControlMessage =
   | { kind: 'lane'; lane: LaneData }
@@ -197,37 +225,52 @@ export type ControlMessage =
    * to lead. `last` is a final command to propose before the transfer.
    */
   | { kind: 'transfer'; groupId: number; memberIndex: number; isOffer?: boolean; last?: Uint8Array | undefined }
-  /** Records activity, so that the group does not stay quiesced. */
+  /** Wakes the group if it is quiesced (idle), as if it had received a request. */
   | { kind: 'stir'; groupId: number }
   /**
    * Sets the group's preferred leader, and whether this replica may lead. With `isUrgent`, leadership is transferred to
    * the preferred leader at once.
    */
   | { kind: 'leading'; groupId: number; preferredMember: number; mayLead: boolean; isUrgent?: boolean }
-  /** Sets the payload of this replica's votes in all groups. */
+  /**
+   * Sets the application-defined number that this replica sends with its promises and heartbeat responses, in all
+   * groups.
+   */
   | { kind: 'payload'; payload: number }
   /** This replica is about to stop, so it should transfer its leaderships. */
   | { kind: 'handOver' }
   /** Tells leaders which machine versions all members support, and may therefore be switched to. */
   | { kind: 'machineAgreed'; agreement: Agreement }
   /**
-   * Requests that the group's next epoch have the members `set`. With `isAsking`, the request is also sent to a remote
-   * leader.
+   * Requests that the group's membership change to `set`. If `isAsking` is true and another node leads the group, the
+   * request is forwarded to that leader.
    */
   | { kind: 'change'; groupId: number; set: MemberSet; isAsking: boolean }
   | { kind: 'epochStatus'; epochStatus: EpochStatus }
   /** Adds the transport links to a member that the worker did not know yet. */
   | { kind: 'peer'; peer: PeerLinkData }
-  /** Advances log time at once, for application tests. */
+  /** Moves the group's replicated clock (log time) forward by `ms`. Application tests use this instead of sleeping. */
   | { kind: 'advance'; groupId: number; ms: number }
-  /** The leader found that this replica's replies diverge, so this replica must stop the group. */
+  /**
+   * The leader found that this replica's state machine replies differ from the majority's, so this replica must stop
+   * the group.
+   */
   | { kind: 'deviates'; groupId: number; slot: number }
-  /** Takes a snapshot now. `isFinal` marks the one at close, which must fail rather than lose any state. */
+  /**
+   * Takes a snapshot of the group now. `isFinal` is true for the snapshot at shutdown, which must fail if it cannot
+   * capture the whole state.
+   */
   | { kind: 'snapshot'; groupId: number; isFinal?: boolean }
-  /** A snapshot task has finished. `failure` is empty if it succeeded. */
+  /**
+   * The background task `id`, which fsyncs, verifies and renames a snapshot file, has finished. `failure` is empty if
+   * the task succeeded.
+   */
   | { kind: 'published'; id: number; failure: string }
   | { kind: 'allocation'; phase: 'start' | 'stop' }
-  /** Queries this replica's machine at whatever it has applied. It serves audits, not clients. */
+  /**
+   * Queries this replica's state machine in its current state, with no consistency guarantee. It is meant for auditing
+   * replicas, not for client reads.
+   */
   | { kind: 'inspect'; requestId: number; groupId: number; query: Uint8Array };
 
 /** Messages from a worker to the application thread, on the control port. */
@@ -240,7 +283,10 @@ export type WorkerMessage =
       native: boolean;
       recoveredRecords: number;
       recoveredBytes: number;
-      /** A WAL ends before the position that was recorded at close. */
+      /**
+       * True if one of the worker's WALs ends before the position that was recorded at the last shutdown, which means
+       * that its files were rolled back.
+       */
       isShort?: boolean;
     }
   /** The worker is still starting and making progress. */
@@ -248,25 +294,34 @@ export type WorkerMessage =
   | { kind: 'error'; code: string; message: string; groupId: number | undefined; slot: number | undefined }
   | { kind: 'warning'; message: string }
   /**
-   * A group has entered an epoch with these members. `isFounded` means that removed members may shut down (rule M10).
-   * This message is not sent for the first epoch.
+   * A group's membership has changed to `set`. `isFounded` is true once the removed members may shut down (rule M10).
+   * This message is not sent for the initial members.
    */
   | { kind: 'members'; groupId: number; set: MemberSet; isFounded: boolean }
   /**
-   * None of the worker's groups is still rejoining or suspected of being a stale copy, and the records that establish
-   * this are durable.
+   * All of the worker's replicas are known to be up to date: none is still rejoining after a loss of state, or
+   * suspected of running on a stale copy of its data. The WAL records that establish this are durable.
    */
   | { kind: 'sure' }
   /** The group's active machine version has changed on this replica. */
   | { kind: 'machineVersion'; groupId: number; version: number }
-  /** A hash of the group's plain state, with all slots below `watermark` applied. */
+  /**
+   * A hash of the state of the group's machine after all slots below `watermark` were applied. It is sent only for
+   * machines whose state is a plain JavaScript value.
+   */
   | { kind: 'stateHash'; groupId: number; watermark: number; hash: number }
-  /** Recovery has read `bytes` of `what`, out of at most `total`. */
+  /** At startup, the worker has read `bytes` of its WAL or of a snapshot, out of at most `total`. */
   | { kind: 'progress'; what: 'log' | 'snapshot'; bytes: number; total: number }
-  /** Asks a thread that may block to flush, verify and rename a snapshot. */
+  /**
+   * Asks the application thread to have a written snapshot file fsynced, verified and renamed in the background,
+   * because the worker must not block.
+   */
   | { kind: 'publish'; task: PublishTask }
   /** This leader found that the member's replies differ from those of the majority. */
   | { kind: 'deviates'; groupId: number; memberIndex: number; slot: number }
   | { kind: 'allocation'; bytes: number; commands: number }
-  /** `status` is a REPLY_* constant, and `applied` is the watermark at which the machine answered. */
+  /**
+   * The answer to an 'inspect' query. `status` is a REPLY_* constant, and the answer reflects all slots below
+   * `applied`.
+   */
   | { kind: 'inspected'; requestId: number; status: number; applied: number; reply: Uint8Array };

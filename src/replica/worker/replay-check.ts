@@ -13,8 +13,9 @@ import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../storage/wal/wal.ts'
 import type { GroupDriver } from '../group/driver.ts';
 
 /**
- * The minimum time between two checkpoints of the reply digest. It bounds both the extra writes and the span of
- * commands whose replay cannot be checked after a crash.
+ * The minimum time between two checkpoints, which are WAL records with the digest of all state machine replies so far.
+ * A shorter time means more writes, and a longer time leaves more commands whose replay cannot be checked after a
+ * crash.
  */
 const INTERVAL_MS = 50;
 const SLOTS_PER_STEP = 32;
@@ -34,7 +35,8 @@ export class CheckpointWriter {
   }
 
   /**
-   * Appends a checkpoint of the reply digest if one is due. It never uses the space that a full WAL reserves for votes.
+   * Appends a WAL record with the digest of all state machine replies so far, if such a checkpoint is due. It writes
+   * nothing while the WAL is full, because the remaining space is reserved for votes.
    */
   write(clockMs: Float64Array): void {
     const { appliedWatermark, applier, replica } = this.#driver;
@@ -50,7 +52,10 @@ export class CheckpointWriter {
   }
 }
 
-/** Replays up to the last checkpoint. Throws ERR_SYNOD_REPLAY_DIFFERS at the first digest that differs. */
+/**
+ * Replays the log at startup, and compares the digest of the state machine's replies with each checkpoint stored in the
+ * WAL. Throws ERR_SYNOD_REPLAY_DIFFERS at the first mismatch.
+ */
 export function verifyReplay(driver: GroupDriver, onStep: () => void): void {
   let verified = driver.appliedWatermark;
   for (const { watermark, digest } of driver.checkpoints) {

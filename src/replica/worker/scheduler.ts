@@ -22,23 +22,29 @@ import type { GroupRunner } from './group-runner.ts';
 import { type LogObserver, WalHealthMonitor } from './wal-health.ts';
 import { WalTruncator } from './wal-truncator.ts';
 
-/** The most frames taken from one link per iteration while few groups are active. */
+/**
+ * The maximum number of frames that one iteration of the event loop reads from each peer. `framesPerTurn` raises the
+ * limit if many groups are active.
+ */
 const FRAMES_PER_CYCLE = 64;
-/** If an iteration appends at most this many bytes and no write is in flight, this thread performs the write itself. */
+/**
+ * If an iteration of the event loop appends at most this many bytes to the WAL and no write is in flight, the worker
+ * thread writes them to disk itself, synchronously.
+ */
 const ALONE_BYTES = 8192;
 
 /**
- * Returns the maximum number of frames to take from one link per iteration, which allows a heartbeat and a response for
- * each active group. With a lower limit, frames would wait for many long iterations, arrive after the election timeout,
- * and cause elections.
+ * Returns the maximum number of frames that one iteration of the event loop reads from each peer. The limit allows a
+ * heartbeat and a response for each of the `awake` active groups. With a lower limit, heartbeats could queue for longer
+ * than the election timeout and cause elections.
  */
 export function framesPerTurn(awake: number): number {
   return Math.max(FRAMES_PER_CYCLE, 2 * awake);
 }
 
 /**
- * One phase of an iteration, run for one group. It returns the amount of work done, and must do nothing for a stopped
- * group.
+ * A function that runs one phase of an event loop iteration for one group. It returns the amount of work done, and must
+ * do nothing for a stopped group.
  */
 type Step = (group: GroupRunner) => number;
 
@@ -60,10 +66,16 @@ function countDurable(group: GroupRunner): number {
  */
 export type GroupStopped = (group: GroupRunner, error: unknown) => void;
 
-/** The groups of one or several WALs, as the event loop and the control handler use them. */
+/**
+ * Runs a worker's groups, which may share one WAL or be spread over several. The event loop and the handler of control
+ * messages use this interface.
+ */
 export interface Scheduler {
   readonly groups: readonly GroupRunner[];
-  /** Returns a group and activates it, because the caller has work for it. */
+  /**
+   * Returns the group with this id. The caller is assumed to have work for the group, so the group is also activated if
+   * it was idle.
+   */
   group(id: GroupId): GroupRunner | undefined;
   /** Returns the number of commands completed since the last call. */
   takeCompleted(): number;
@@ -90,9 +102,9 @@ export class GroupScheduler implements Scheduler {
   readonly #watch: WalHealthMonitor;
   readonly #activeGroups: ActiveGroups;
   #logFailed = false;
-  /** The WAL's position at the last tick. */
+  /** The WAL's end position at the last tick. It shows whether anything has been appended since. */
   readonly #tickPosition = new Float64Array(1);
-  /** The WAL's position at the start of this iteration. */
+  /** The WAL's end position at the start of the current iteration of the event loop. */
   readonly #turnPosition = new Float64Array(1);
 
   constructor(
@@ -154,22 +166,25 @@ export class GroupScheduler implements Scheduler {
   }
 
   /**
-   * Starts an iteration. It notes the WAL position, to measure how much the iteration appends, and activates the groups
-   * that clients have woken.
+   * Starts an iteration of the event loop. It notes the WAL's end position, to measure how much the iteration appends,
+   * and activates the idle groups that clients have woken.
    */
   beginTurn(): void {
     this.#turnPosition[0] = this.log.appendedPosition;
     this.#activeGroups.poll();
   }
 
-  /** Runs the part of an iteration that follows the polling of frames. */
+  /**
+   * Finishes an iteration of the event loop after the peers' frames have been handled: proposes commands, submits the
+   * WAL, applies chosen slots and replies. Returns the amount of work done.
+   */
   finishTurn(): number {
     const { log, attended } = this;
     let work = this.#takeDurable();
     work += this.#eachGroup(order);
     this.#transport.flush();
     // Submit a large WAL write now, so that the disk and the peers work while this thread applies slots. A small write
-    // is performed by this thread itself and would delay the replies, so it is submitted after them.
+    // blocks this thread, so it is postponed until the clients have their replies.
     if (!this.#isAlone) work += this.#submit(false);
     work += this.#eachGroup(execute);
     this.#transport.flush();
@@ -191,7 +206,10 @@ export class GroupScheduler implements Scheduler {
     return this.log.submit(isAlone);
   }
 
-  /** Counts the votes that have become durable, and sends the responses that waited for them. */
+  /**
+   * Checks whether more of the WAL has become durable. If so, each group counts its own newly durable votes and sends
+   * the messages that were waiting for the disk.
+   */
   #takeDurable(): number {
     if (!this.log.poll()) return 0;
     this.#watch.onDurable();
@@ -228,8 +246,9 @@ export class GroupScheduler implements Scheduler {
   }
 
   /**
-   * If the WAL has been idle for a tick, appends a floor record, which states how far the WAL is durable. Recovery uses
-   * it to tell damage in the last records from a torn write (rule S11).
+   * If nothing was appended to the WAL since the last tick, appends a record that states how far the WAL is durable (a
+   * floor record). Recovery can then tell corruption of the last durable records from a write torn by a crash (rule
+   * S11).
    */
   #coverIdleLog(): void {
     const position = this.log.appendedPosition;
@@ -255,7 +274,10 @@ export class GroupScheduler implements Scheduler {
     this.#activeGroups.resetWakeScan();
   }
 
-  /** Stops the group on this replica. Everything that it acknowledged is in the WAL and on the other replicas. */
+  /**
+   * Stops a group on this replica after an error. No acknowledged command is lost, because each is in the WAL and on
+   * the other replicas.
+   */
   stop(group: GroupRunner, error: unknown): void {
     if (!group.isRunning) return;
     group.isRunning = false;
@@ -281,7 +303,7 @@ export class GroupScheduler implements Scheduler {
     }
   }
 
-  /** Passes a frame to its group. */
+  /** Passes a frame from a peer to the group that the frame is addressed to. */
   onFrame(words: Int32Array, bytes: Uint8Array, offset: number, size: number): void {
     if (!isFrame(words, offset >> 2, size)) {
       this.refused += 1;
@@ -302,9 +324,9 @@ export class GroupScheduler implements Scheduler {
   }
 
   /**
-   * Stops all groups after a device error, because nothing can become durable any more, and asks other members to lead.
-   * If the device allows recovery from disk, it throws so that the worker restarts. Otherwise the process must be
-   * restarted.
+   * Handles an error of the WAL's storage device: transfers leaderships away and stops all groups, because nothing can
+   * become durable any more. If this kind of device can be reopened within the process, the method throws, so that the
+   * worker restarts and recovers from disk. Otherwise the operator must restart the process.
    */
   #failLog(): void {
     const errno = this.log.device.error();
@@ -333,7 +355,7 @@ function logFailed(errno: number): SynodError {
   );
 }
 
-/** Carries the errno with which a WAL failed. */
+/** The error with which groups stop when their WAL fails. It carries the storage device's errno. */
 export class LogFailure extends Error {
   readonly errno: number;
 
@@ -343,7 +365,10 @@ export class LogFailure extends Error {
   }
 }
 
-/** Stops a group whose replies on this replica differ from those of most others at or below `slot`. */
+/**
+ * The error with which a group stops if this replica's state machine replies, at or below `slot`, differ from those of
+ * most other replicas.
+ */
 export class DivergenceError extends Error {
   readonly slot: number;
 

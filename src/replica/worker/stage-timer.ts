@@ -20,19 +20,31 @@ const LOG = 1;
 const QUORUM = 2;
 const APPLY = 3;
 const REPLY = 4;
-/** The minimum time between two samples, in milliseconds. */
+/** The minimum time, in milliseconds, between two commands that are sampled for latency. */
 const EACH_MS = 10;
-/** How long the timer waits, in milliseconds, for a client to report the time at which it submitted a command. */
+/**
+ * How long to wait, in milliseconds, for a client to report when it submitted a command. After that, a command's
+ * latency is sampled without its time in the request queue.
+ */
 const STAMP_MS = 10;
-/** A sample is abandoned after this long, because its group may have stopped. */
+/**
+ * The latency measurement of a sampled command is abandoned after this long, because the command's group may have
+ * stopped.
+ */
 const SAMPLE_TIMEOUT_MS = 10_000;
 
-/** Indices into `#ms`: the start of the current stage, the start of the sample, and the duration of each stage. */
+/**
+ * Indices into `#ms`, for the command whose latency is being sampled: when its current stage began, when the sampling
+ * began, and the first of the per-stage durations.
+ */
 const STAGE_BEGAN = 0;
 const BEGAN = 1;
 const TOOK = 2;
 
-/** A client lane that can be asked to record the time at which the client next submits a command. */
+/**
+ * A client's request queue (lane), through which the worker can ask the client to record when it next submits a
+ * command.
+ */
 export interface Stamped {
   readonly reader: { askStamp(): void; takeStamp(): number };
 }
@@ -41,7 +53,7 @@ export class StageTimer {
   readonly #clock: DriverClock;
   readonly #times: StageTimes;
   #followed: GroupDriver | undefined;
-  /** The group whose lanes were asked for a timestamp. */
+  /** The group whose clients have been asked to record when they next submit a command. */
   #asked: GroupDriver | undefined;
   #slot = 0 as Slot;
   #sequence = 0 as Sequence;
@@ -53,7 +65,10 @@ export class StageTimer {
     this.#times = times;
   }
 
-  /** Called after the group has proposed commands from these lanes. Samples its newest slot if a sample is due. */
+  /**
+   * Called after a group has proposed commands from the client request queues `lanes`. If a latency sample is due, it
+   * starts timing the slot that was just proposed.
+   */
   proposed(driver: GroupDriver, lanes: readonly Stamped[]): void {
     const ms = this.#ms;
     const sinceMs = this.#clock.ms[0] - ms[BEGAN];
@@ -88,8 +103,9 @@ export class StageTimer {
   }
 
   /**
-   * Advances the latency sample past the stages that have finished. It is called after each step of the group's
-   * iteration. `isAnswered` is true for the last step, which delivers replies.
+   * Records the durations of the stages that the sampled command has finished since the last call. The group calls this
+   * method several times per iteration of the event loop, and passes `isAnswered` as true once it has delivered
+   * replies.
    */
   look(driver: GroupDriver, isAnswered: boolean): void {
     if (driver !== this.#followed) return;

@@ -1,5 +1,6 @@
 /**
- * Keeps the status blocks up to date, through which the application thread sees each group of a replica.
+ * Writes each group's role, progress and health to shared memory (its status block), where the application thread reads
+ * them.
  * @hot
  */
 
@@ -16,8 +17,9 @@ import type { WorkerMessage } from './protocol.ts';
 import type { LogObserver } from './wal-health.ts';
 
 /**
- * After this many digest mismatches for which no majority shows which replica diverged, the mismatch is reported
- * without naming a replica. Normally another member's digest settles the question at the next heartbeat.
+ * When the reply digests of two replicas differ, a majority must show which of them diverged. Normally another member's
+ * next heartbeat settles that. After this many unsettled mismatches, the divergence is reported without naming a
+ * replica.
  */
 const DISPUTES_MAX = 8;
 
@@ -30,8 +32,8 @@ export class StatusObserver implements GroupObserver {
   readonly #ringClient: () => void;
   readonly #onDivergence: (member: MemberIndex, slot: Slot) => void;
   /**
-   * For each member, the watermarks of its first divergence and last agreement during this leadership; 0 if there was
-   * none.
+   * For each member, the applied watermark at which its reply digest first differed from this leader's (`#divergedAt`)
+   * and last matched it (`#agreedAt`). An entry is 0 if that has not happened in this leadership.
    */
   readonly #divergedAt = new Float64Array(MEMBERS_MAX);
   readonly #agreedAt = new Float64Array(MEMBERS_MAX);
@@ -40,8 +42,8 @@ export class StatusObserver implements GroupObserver {
   #elections = 0;
 
   /**
-   * `onDivergence` is called with the member whose replies have diverged. If most other members differ from this
-   * replica, it is called with this replica's own index.
+   * `onDivergence` is called with the member whose state machine replies have diverged. If at least half of the voters
+   * differ from this replica, it is called with this replica's own index.
    */
   constructor(
     status: StatusWriter,
@@ -88,8 +90,9 @@ export class StatusObserver implements GroupObserver {
   }
 
   /**
-   * Records whether a member's replies up to `watermark` equal this leader's. A majority of voters decides which side
-   * diverged, so no member is blamed while there are too few answers.
+   * Records whether a member's digest of state machine replies up to `watermark` equals this leader's. After a
+   * mismatch, no replica is reported as diverged until enough voters have answered to show which side is in the
+   * minority.
    */
   onDigest(member: MemberIndex, watermark: Slot, isEqual: boolean): void {
     if (isEqual) this.#agreedAt[member] = watermark;
@@ -98,8 +101,9 @@ export class StatusObserver implements GroupObserver {
     for (let m = 0; m < MEMBERS_MAX; m++) if (this.#divergedAt[m] > 0 && this.#votes(m)) deviating += 1;
     if (deviating * 2 >= this.#memberCount) this.#blame(this.#self, watermark);
     else for (let m = 0; m < MEMBERS_MAX; m++) this.#judge(m);
-    // The count of unresolved mismatches is reset only when a member is blamed, not when leadership changes. A leader
-    // that ignores a mismatching member's responses may lose its quorum before the count reaches its limit.
+    // `#disputes` counts digest mismatches that no majority has settled. It is reset only when a diverged member is
+    // identified, not on a leadership change. A leader ignores a mismatching member's responses, so it may lose its
+    // quorum before the count reaches DISPUTES_MAX.
     if (this.#blamed !== 0) this.#disputes = 0;
     if (isEqual || ((this.#blamed >>> member) & 1) === 1) return;
     this.#disputes += 1;
@@ -127,7 +131,10 @@ export class StatusObserver implements GroupObserver {
   }
 }
 
-/** Reports a WAL's health in the status block of each of its groups, and warns when it changes. */
+/**
+ * Writes a WAL's health to the shared status of each group that uses the WAL, and warns the operator when the health
+ * changes.
+ */
 export class LogReporter implements LogObserver {
   readonly #statuses: readonly StatusWriter[];
   readonly #name: string;
@@ -136,7 +143,7 @@ export class LogReporter implements LogObserver {
   readonly #flushStartMs = new Float64Array(1);
   readonly #warn: (text: string) => void;
 
-  /** `name` completes the phrase "the log of …". */
+  /** `name` identifies the WAL in warnings, which begin with "the log of <name>". */
   constructor(statuses: readonly StatusWriter[], name: string, clock: DriverClock, warn: (text: string) => void) {
     this.#statuses = statuses;
     this.#name = name;
@@ -176,15 +183,15 @@ function textOf(state: number, device: string): string {
   return 'is healthy again.';
 }
 
-/** The minimum time between progress messages. */
+/** The minimum time between two progress messages from a starting worker to the application thread. */
 const PROGRESS_INTERVAL_MS = 200;
 
 type Progress = Extract<WorkerMessage, { kind: 'progress' }>;
 type Sign = Progress | Extract<WorkerMessage, { kind: 'starting' }>;
 
 /**
- * Reports a starting worker's progress to the application thread, which extends the worker's deadline and informs the
- * operator.
+ * Reports a starting worker's progress to the application thread. That thread then extends the worker's startup timeout
+ * and informs the operator.
  */
 export class StartProgress {
   readonly #post: (message: Sign) => void;
@@ -198,7 +205,7 @@ export class StartProgress {
     this.#progressAtMs = now();
   }
 
-  /** Reports that `bytes` of at most `total` have been read. */
+  /** Reports that recovery has read `bytes` of the WAL or snapshot, out of at most `total`. */
   report(what: Progress['what'], bytes: number, total: number): void {
     assert(bytes >= 0 && bytes <= total, 'nothing is read twice');
     const now = this.#now();
@@ -207,7 +214,10 @@ export class StartProgress {
     this.#post({ kind: 'progress', what, bytes, total });
   }
 
-  /** Signals that startup is progressing although no file is being read. Creating thousands of groups takes a while. */
+  /**
+   * Tells the application thread that the worker's startup is still progressing, during slow phases that read no file,
+   * such as creating thousands of groups.
+   */
   goOn(): void {
     const now = this.#now();
     if (now - this.#progressAtMs < PROGRESS_INTERVAL_MS) return;

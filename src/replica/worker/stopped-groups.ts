@@ -17,7 +17,10 @@ import { isMovable, RecordRewriter } from '../group/record-rewriter.ts';
 
 const NONE = -1;
 
-/** True for a running group that needs only its votes for undecided slots from the WAL. */
+/**
+ * True if a running group has truncated all of its chosen slots, so that it needs the WAL only for its votes in slots
+ * that are not chosen yet.
+ */
 export function isUndecided(driver: GroupDriver): boolean {
   const { truncationPoint, commitWatermark } = driver.replica.state;
   return truncationPoint === commitWatermark && isMovable(driver);
@@ -26,9 +29,15 @@ export function isUndecided(driver: GroupDriver): boolean {
 export class StoppedGroups {
   readonly #log: Wal;
   readonly #stopped: GroupDriver[] = [];
-  /** Set if a group's records are unknown or unreadable. Nothing is truncated from then on. */
+  /**
+   * True if a stopped group's WAL records could not be identified or read, and so cannot be copied to the end of the
+   * WAL. The WAL is then never truncated again.
+   */
   #isHeld = false;
-  /** Every record that a stopped group needs is at or after this position. NONE means that they may be anywhere. */
+  /**
+   * Every WAL record that a stopped group needs is at or after this position. NONE means that such records may be
+   * anywhere in the WAL.
+   */
   #keptFrom: LogPosition = NONE;
   /**
    * One rewriter for each group whose records are being copied to the end of the WAL. They run in order. The list is
@@ -36,9 +45,12 @@ export class StoppedGroups {
    */
   #movers: readonly RecordRewriter[] = [];
   #moved = 0;
-  /** The number of bytes that the last rewrite appended to the WAL. */
+  /** The number of bytes that were appended the last time that records were copied to the end of the WAL. */
   #bytes = 0;
-  /** The WAL positions at the start of the last rewrite and after its last record. */
+  /**
+   * The range of WAL positions into which the latest rewrite copied the groups' old records. `#end` is NONE until all
+   * are copied.
+   */
   #begin: LogPosition = 0;
   #end: LogPosition = NONE;
 
@@ -57,7 +69,7 @@ export class StoppedGroups {
     this.#movers = [];
   }
 
-  /** Segments from this position on must be kept. */
+  /** The WAL must be kept from this position on, because stopped groups may still need its records. */
   get keptFrom(): LogPosition {
     if (this.#isHeld) return this.#log.firstPosition;
     if (this.#stopped.length === 0) return Number.POSITIVE_INFINITY;
@@ -69,15 +81,16 @@ export class StoppedGroups {
   }
 
   /**
-   * Starts copying the records of stopped and undecided groups to the end of the WAL. `oldest` is the oldest position
-   * that the other groups need. The rewrite starts only if it frees at least a segment, and at least as much as the
-   * previous rewrite wrote. The cost of the first rewrite is unknown, but is no more than recovery has already read.
+   * Starts copying the records of stopped groups, and of the `undecided` groups (those that need only their votes for
+   * unchosen slots), to the end of the WAL. `oldest` is the oldest WAL position that the other groups need. Copying
+   * starts only if it lets the WAL free at least one segment, and at least as many bytes as the previous copying wrote.
+   * The first copying has no such estimate, but writes no more than recovery has already read.
    */
   moveBehind(oldest: LogPosition, undecided: readonly GroupDriver[]): void {
     const least = Math.max(LOG_SEGMENT_BYTES, this.#bytes);
     if (this.#isHeld || this.isMoving || oldest - this.#begin < least) return;
     const moved = undecided.filter((driver) => oldest - driver.oldestNeeded() >= least);
-    // Stopped groups are rewritten all together, because they share `keptFrom`.
+    // Copy the records of all stopped groups or of none, because a single WAL position, `keptFrom`, covers them all.
     if (moved.length > 0 || oldest - this.keptFrom >= least) moved.push(...this.#stopped);
     if (moved.length === 0) return;
     this.#movers = moved.map((driver) => new RecordRewriter(driver, this.#log));
@@ -87,7 +100,8 @@ export class StoppedGroups {
   }
 
   /**
-   * Continues the current rewrite of records, and returns the amount of work done, which is 0 while the WAL is full.
+   * Continues copying old records to the end of the WAL. Returns the amount of work done, which is 0 while the WAL is
+   * full.
    */
   work(): number {
     if (!this.isMoving) return 0;
@@ -96,7 +110,8 @@ export class StoppedGroups {
     try {
       if (this.#movers[this.#moved]?.work() === true) this.#moved += 1;
     } catch {
-      // A record that is unreadable or invalid stays where it is, so the WAL can no longer be truncated.
+      // An old record is unreadable or invalid, so it cannot be copied to the end of the WAL. Stop truncating the WAL,
+      // so that the record is not lost.
       this.#isHeld = true;
       this.#movers = [];
       return 1;

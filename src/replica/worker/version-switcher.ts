@@ -25,7 +25,9 @@ import type { GroupDriver } from '../group/driver.ts';
 import type { Agreement, MachineSetup } from './protocol.ts';
 
 const UPGRADE_BYTES = encodeUpgrade().length;
-/** The offset of the version in an upgrade command and in the reply to INFO. */
+/**
+ * The byte offset of the version number, both in the kv machine's upgrade command and in its reply to an INFO query.
+ */
 const VERSION_AT = 4;
 
 export class VersionSwitcher {
@@ -33,7 +35,10 @@ export class VersionSwitcher {
   readonly #log: Wal;
   readonly #beganVersioned: boolean;
   agreement: Agreement;
-  /** The serial number of the leadership in which this replica proposed the version switch, or -1. */
+  /**
+   * The serial number of the leadership (term as leader) in which this replica proposed switching to the new state
+   * machine version, or -1 if it has not proposed the switch.
+   */
   #proposedIn = -1;
 
   constructor(driver: GroupDriver, log: Wal, setup: MachineSetup) {
@@ -55,7 +60,9 @@ export class VersionSwitcher {
     const { applier, replica, appliedWatermark } = this.#driver;
     const { active, isBehind, isInstalled } = applier.version;
     if (!isBehind || this.#proposedIn === replica.state.leadershipSerial) return true;
-    // A cluster that was created with a version must never run a command under version 0.
+    // Not all members have announced the new machine version yet, so commands normally continue under the old one. The
+    // exception is a new cluster whose machine had a version from the start: its first command must wait for the
+    // switch, or it would run under version 0.
     if (!this.agreement.isAgreed)
       return !(this.#beganVersioned && isInstalled && active === 0 && applier.commands === 0);
     // Wait until the slots of earlier leaders are applied, because one of them may already contain the version switch.
@@ -63,9 +70,9 @@ export class VersionSwitcher {
   }
 
   /**
-   * Neutralizes premature kv upgrade commands in a staged batch. If some member may not support the requested version,
-   * the version is overwritten with 0, which every release rejects as malformed. The batch is not scanned once all
-   * members support the latest version.
+   * Disables any command in the batch about to be proposed that would upgrade the kv machine to a version that some
+   * member may not support. The command's version is overwritten with 0, which every release rejects as malformed. The
+   * batch is not scanned once all members support the latest version.
    */
   voidEarlyUpgrades(offset: number, length: number): void {
     const { kvVersion } = this.agreement;
@@ -89,8 +96,8 @@ export class VersionSwitcher {
   }
 
   /**
-   * Returns the kv version that the shard already uses, or 0 if unknown. An upgrade to that version is harmless, so it
-   * is allowed even if some member has not announced its version since this node started.
+   * Returns the version of the kv machine that the shard already runs, or 0 if unknown. An upgrade command for that
+   * version changes nothing, so it is allowed even if some member has not yet announced which versions it supports.
    */
   #kvVersionOfShard(mark: Uint8Array): number {
     const { applier } = this.#driver;

@@ -19,25 +19,28 @@ import { LOG_FAILED, LOG_FULL, LOG_HEALTHY, LOG_SLOW } from '../../platform/memo
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupRunner } from './group-runner.ts';
 
-/** Receives state changes and flush timings. */
+/** Is notified of changes in a WAL's health, and of the start and end of the flushes that are timed. */
 export interface LogObserver {
-  /** `state` is one of LOG_*, and `device` is the name of the WAL's device. */
+  /**
+   * Called when the WAL's health changes. `state` is one of LOG_*, and `device` is the name of the WAL's storage
+   * device.
+   */
   onState(state: number, device: string): void;
-  /** Called just before a WAL flush whose latency is measured is submitted. */
+  /** Called just before the worker submits a WAL flush that is sampled for latency. */
   onFlushStart?(): void;
-  /** Called when the WAL flush whose latency is measured has completed. */
+  /** Called when the WAL flush that is sampled for latency has completed. */
   onFlush(): void;
 }
 
 /**
- * The delay between this worker becoming burdened (unfit to lead) and its first leadership transfer. It is long enough
- * for several heartbeats.
+ * After this worker becomes unfit to lead, it waits this many ticks before it transfers its leaderships. Meanwhile,
+ * heartbeats show which other members are fit to take over.
  */
 const HAND_OVER_TICKS = 4 * HEARTBEAT_TICKS;
 
 /**
- * The worker gives up its leaderships after this many pauses of its thread, each within SLOW_LOG_PAUSE_TICKS of the
- * previous one.
+ * The worker transfers its leaderships away once its thread has stalled this many times, each time within
+ * SLOW_LOG_PAUSE_TICKS of the previous stall.
  */
 const PAUSES = 3;
 
@@ -62,13 +65,13 @@ export class WalHealthMonitor {
   #state = LOG_HEALTHY;
   #tick = 0;
   /**
-   * The tick at which the monitor began to wait for a sampled WAL position to become durable, or -1 if no sample is in
-   * progress.
+   * The monitor detects a slow disk by sampling the WAL's end position and waiting for it to become durable. This is
+   * the tick at which the current wait began, or -1 if there is none.
    */
   #sampleTick = -1;
   /**
-   * Element 0 is the WAL position that the monitor waits to become durable. The other elements hold the next unproposed
-   * slot of each group in `#sampled`, as of the start of the wait.
+   * The sample by which a slow disk is detected. Element 0 is a WAL position that was not yet durable when the sample
+   * was taken. The other elements hold the next slot that each group in `#sampled` would have proposed at that time.
    */
   readonly #sample: Float64Array;
   readonly #attended: readonly GroupRunner[];
@@ -78,14 +81,14 @@ export class WalHealthMonitor {
   /** The WAL counts as slow until this tick. */
   #slowUntil = -1;
   /**
-   * The tick of the worker thread's last pause, the number of consecutive pauses, and the tick until which these pauses
-   * make the worker unfit to lead.
+   * `#pauseTick` is when the worker thread last stalled, and `#pauses` counts the stalls in close succession. After
+   * repeated stalls, the worker is unfit to lead until tick `#haltingUntil`.
    */
   #pauseTick = -SLOW_LOG_PAUSE_TICKS;
   #pauses = 0;
   #haltingUntil = -1;
   #isBurdened = false;
-  /** At most one flush per tick is timed. `#timedEnd[0]` is the position at which it ends. */
+  /** At most one WAL flush per tick is timed. `#timedEnd[0]` is the WAL position that the timed flush makes durable. */
   #mayTime = true;
   #isTiming = false;
   readonly #timedEnd = new Float64Array(1);
@@ -95,7 +98,7 @@ export class WalHealthMonitor {
    */
   #handOverTick = 0;
 
-  /** `attended` is the live list of active groups. */
+  /** `attended` lists the active (not idle) groups. The caller keeps updating that array in place. */
   constructor(log: Wal, groups: readonly GroupRunner[], observer: LogObserver, attended = groups) {
     assert(groups.length > 0, 'a log must serve at least one group');
     this.#log = log;
@@ -123,7 +126,10 @@ export class WalHealthMonitor {
     if (this.#isBurdened && this.#tick >= this.#handOverTick) this.handOver();
   }
 
-  /** Called before the WAL is submitted. Starts timing the flush if one is due. */
+  /**
+   * Called before appended WAL records are submitted to the disk. Starts timing this flush, unless a flush has already
+   * been timed in this tick or is still being timed.
+   */
   beforeSubmit(): void {
     if (!this.#mayTime || this.#isTiming || this.#log.durablePosition >= this.#log.appendedPosition) return;
     this.#mayTime = false;
@@ -146,7 +152,10 @@ export class WalHealthMonitor {
     if (this.#pauses >= PAUSES) this.#haltingUntil = this.#tick + SLOW_LOG_PAUSE_TICKS;
   }
 
-  /** Handles a permanent device failure by transferring leadership before the groups stop here. */
+  /**
+   * Handles a permanent failure of the WAL's storage device. It transfers all leaderships away before the groups stop
+   * on this replica.
+   */
   fail(): void {
     this.#become(LOG_FAILED);
     this.#bear(true);
@@ -181,8 +190,8 @@ export class WalHealthMonitor {
   }
 
   /**
-   * True if slots proposed after the sampled WAL position are already chosen, although that position is not yet durable
-   * on this replica. The other members' WALs are then faster.
+   * True if the other members' disks are faster than this leader's: the WAL position sampled earlier is still not
+   * durable on this replica, yet slots proposed after the sample are already chosen.
    */
   #isOutrun(): boolean {
     for (let i = 0; i < this.#sampledCount; i++) {

@@ -21,20 +21,20 @@ export class WalTruncator {
   /** The drivers of the running groups. */
   #drivers: readonly GroupDriver[];
   readonly #stopped: StoppedGroups;
-  /** Wakes a group so that its hard state is written. */
+  /** Activates an idle group, so that the event loop notices when the group's new WAL record is durable. */
   readonly #attend: (group: GroupId) => void;
   /** Each group's truncation point when a WAL truncation was last planned. */
   readonly #seen: Slot[] = [];
   /** True if a WAL truncation must be planned again. */
   #isDue = false;
   /**
-   * Segments below this position are retired once every group's newly appended hard state is durable. It is -1 if no
-   * truncation is planned.
+   * The WAL position up to which truncation is planned, or -1 if none is planned. The segments below it are released
+   * once every group has durably appended a new record of its promise and truncation point.
    */
   #limit: LogPosition = -1;
   #marks: Sequence[] = [];
   #pauseTicks = 0;
-  /** The number of segments retired since the start. */
+  /** The number of WAL segments that truncation has released since the worker started. */
   retired = 0;
 
   constructor(log: Wal, drivers: readonly GroupDriver[], attend: (group: GroupId) => void) {
@@ -46,8 +46,8 @@ export class WalTruncator {
   }
 
   /**
-   * Removes a stopped group and discards the planned truncation. `isWhole` is true if the group stopped between two
-   * steps of its Paxos core.
+   * Handles a group that has stopped, and discards any planned WAL truncation. `isWhole` is true if the group stopped
+   * between two steps of its Paxos core, so that its in-memory state matches its WAL records.
    */
   stop(driver: GroupDriver, isWhole: boolean): void {
     this.#drivers = this.#drivers.filter((other) => other !== driver);
@@ -58,8 +58,8 @@ export class WalTruncator {
   }
 
   /**
-   * Runs one iteration and returns the amount of work done. `attended` lists the active groups, which are the only ones
-   * whose truncation points can have moved.
+   * Plans or completes a WAL truncation, and returns the amount of work done. `attended` lists the active groups, which
+   * are the only ones whose truncation points can have moved.
    */
   work(attended: readonly { readonly driver: GroupDriver }[]): number {
     const moved = this.#stopped.isMoving ? this.#move() : 0;
@@ -75,7 +75,10 @@ export class WalTruncator {
     if (this.#pauseTicks > 0) this.#pauseTicks -= 1;
   }
 
-  /** Rewrites the records of stopped groups, and plans again once that is finished. */
+  /**
+   * Continues copying the records of stopped groups to the end of the WAL. Once they are all copied, a new truncation
+   * is planned.
+   */
   #move(): number {
     const work = this.#stopped.work();
     if (!this.#stopped.isMoving) this.#isDue = true;
@@ -83,8 +86,9 @@ export class WalTruncator {
   }
 
   /**
-   * Plans a truncation, and makes every group append its hard state again. A rejoining group does not prevent
-   * truncation, because its new record also states that it lost its data.
+   * Determines how far the WAL can be truncated, and makes every group append its promise and truncation point again so
+   * that they survive the truncation. A replica that lost its data and is still rejoining does not prevent truncation,
+   * because its new record also states the loss.
    */
   #plan(): number {
     this.#pauseTicks = Math.floor(this.#drivers.length / GROUPS_PER_TICK);
