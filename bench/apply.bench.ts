@@ -1,6 +1,7 @@
 /**
- * The cost of applying commands at one replica: sessions, machine, stored replies and digest, in one thread without a
- * log or rings. Compare it with the `engine` suite to see which share of a command's cost is applying.
+ * Measures the cost of applying commands at one replica: the session check, the state machine, storing replies and
+ * updating the digest. It runs in one thread, without a log or ring buffers. Compare it with the `engine` suite to see
+ * how much of a command's total cost is spent in applying it.
  */
 
 import type { StateMachine } from '../src/api/state-machine.ts';
@@ -27,7 +28,10 @@ import type { Settings } from './flags.ts';
 import { type BenchCase, type Subject, windowed } from './harness.ts';
 
 const BATCH_COMMANDS = 1024;
-/** The number of batches that are applied in rotation, so that they leave the CPU caches as a log's batches do. */
+/**
+ * The number of prebuilt batches that are applied in rotation. Using many keeps them from staying in the CPU caches,
+ * which the batches of a real log would not do either.
+ */
 const VALUES = 64;
 
 export function applyCases(): BenchCase[] {
@@ -42,7 +46,9 @@ export function applyCases(): BenchCase[] {
   ];
 }
 
-/** One session's puts to random keys, in batches in the log's format. */
+/**
+ * Prebuilt batches of put commands to random keys, all from one client session, encoded as they would be in the log.
+ */
 class Values {
   readonly #words: Int32Array[] = [];
   readonly #bytes: Uint8Array[] = [];
@@ -75,7 +81,7 @@ class Values {
     }
   }
 
-  /** Renumbers the commands of a batch, as if the client had sent them next. */
+  /** Returns a prebuilt batch with fresh request numbers, so that its commands count as new ones and not as retries. */
   next(value: number): { bytes: Uint8Array; words: Int32Array } {
     const [bytes, words] = [this.#bytes[value % VALUES] as Uint8Array, this.#words[value % VALUES] as Int32Array];
     for (let i = 0; i < BATCH_COMMANDS; i++) {

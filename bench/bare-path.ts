@@ -1,7 +1,7 @@
 /**
- * Plain disk writes (bench/bare, in C++) with the same bytes, files and queue depth as the log. They run between the
- * engine's windows. The addon is compiled on first use; without a compiler, the only method is `fs.writeSync` with
- * O_DSYNC | O_DIRECT.
+ * The baseline for the log benchmark: plain disk writes with the same size and queue depth as the write-ahead log uses.
+ * They are made by a C++ addon (bench/bare), which is compiled on first use. Without a compiler, the only write method
+ * is `fs.writeSync` with O_DSYNC | O_DIRECT.
  */
 import { spawnSync } from 'node:child_process';
 import { closeSync, existsSync, openSync, writeSync } from 'node:fs';
@@ -21,7 +21,9 @@ interface BareAddon {
   close(handle: number): void;
 }
 
-/** One write method, with the totals of all its windows. */
+/**
+ * One method of writing directly to disk, with its accumulated measurements. `window` makes and times `count` writes.
+ */
 export interface BarePath {
   readonly name: string;
   readonly latency: Histogram;
@@ -34,7 +36,10 @@ export interface BarePath {
 const ADDON = fileURLToPath(new URL('./bare.node', import.meta.url));
 const BUILD = fileURLToPath(new URL('../native/build.js', import.meta.url));
 
-/** The file spans several segments, as a log does. Stores into fewer pages would miss the TLB less often. */
+/**
+ * The baseline's file is as large as several log segments, like a real log. With a smaller file, memory-mapped writes
+ * would miss the TLB less often and look too fast.
+ */
 const BARE_FILE_BYTES = 6 * LOG_SEGMENT_BYTES;
 
 let addon: BareAddon | undefined;
@@ -49,7 +54,8 @@ function loadBare(): BareAddon | undefined {
 }
 
 /**
- * Opens the `modes` that this machine supports. Each writes `writeBytes` at a time over a zero-filled file at `path`.
+ * Opens each of the write methods in `modes` that this host supports. Each writes `writeBytes` at a time over a
+ * zero-filled file at `path`.
  */
 export function openBarePaths(path: string, modes: readonly BareMode[], writeBytes: number, depth: number): BarePath[] {
   zeroFill(path, BARE_FILE_BYTES);

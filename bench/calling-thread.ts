@@ -1,4 +1,7 @@
-/** An application thread that keeps calls in flight through its own handle, and counts the replies in shared memory. */
+/**
+ * A load-generating worker thread. It opens its own handle on the cluster, keeps a fixed number of puts in flight, and
+ * publishes its count of replies in shared memory.
+ */
 import { workerData } from 'node:worker_threads';
 import { Histogram } from '../src/base/histogram.ts';
 import { kv, openPort } from '../src/index.ts';

@@ -1,6 +1,7 @@
 /**
- * Benchmarks the calls that applications typically make, with the kv history switched on. Each case opens new clusters
- * and alternates with minimal baselines (floors), with other engines and, given `--base`, with an earlier build.
+ * Benchmarks the calls that applications typically make, with the kv store's change history enabled. Each case opens
+ * new clusters. Its measurements alternate with those of minimal baselines, of other engines and, if `--base` is given,
+ * of an earlier Synod build.
  */
 import { closing } from './calls/setup.ts';
 import { CALLERS, type CallsCase, get, increment, latency, put, putMany, singlePut } from './calls/store-cases.ts';
@@ -25,7 +26,7 @@ const CASES: Readonly<Record<string, CallsCase>> = {
   latency,
 };
 
-/** These differ little from another case, so a smoke run leaves them out. */
+/** The benchmark cases that a smoke run skips, because each differs little from another case. */
 const VARIANTS = ['put-ttl', 'increment', 'put-1k', 'put-16k', 'http-64', 'lanes-1k'];
 
 export function callsCases({ smoke }: Settings): BenchCase[] {

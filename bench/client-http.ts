@@ -1,6 +1,6 @@
 /**
- * `PUT /kv` with 64 keep-alive connections to the leader of three durable nodes. If SYNOD_BASELINE names another built
- * checkout, its nodes are measured in alternating rounds.
+ * Measures `PUT /kv` over 64 keep-alive connections to the leader of three durable nodes. If SYNOD_BASELINE names
+ * another built checkout of Synod, a cluster of that build is measured too, in alternating rounds.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -39,7 +39,10 @@ export async function measureHttpPuts({ settings, scratch }: Context): Promise<F
   return { ...figures, baselinePerSecond: middle(([, rate]) => rate), baselineTimes: middle(([a, b]) => a / b) };
 }
 
-/** Resolves with the client port of the leader. */
+/**
+ * Starts three node processes and waits until they are ready. Resolves with the leader's client port and a disposer
+ * that kills them.
+ */
 async function startNodes(program: string, directory: string): Promise<{ port: number } & AsyncDisposable> {
   const ports = await freePorts(6);
   const members = [0, 1, 2].map((i) => `${i + 1}@127.0.0.1:${ports[i]}`).join();
@@ -71,7 +74,10 @@ async function startNodes(program: string, directory: string): Promise<{ port: n
   }
 }
 
-/** Uses bare sockets, because an HTTP client in Node.js costs more than the server does. */
+/**
+ * Sends HTTP puts for `ms` milliseconds and returns their rate. It writes to raw sockets, because Node's HTTP client
+ * would use more CPU than the server being measured.
+ */
 async function putsPerSecond(port: number, valueBytes: number, ms: number): Promise<number> {
   const rest = ` HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${valueBytes}\r\n\r\n${'v'.repeat(valueBytes)}`;
   const start = performance.now();

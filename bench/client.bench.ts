@@ -1,7 +1,7 @@
 /**
- * `synod/client` on three durable node processes, against ioredis on one redis with `appendfsync always`, and against
- * etcd3 on three etcd members. All get the same number of awaiting callers, in alternating rounds. The figures are
- * medians and their ratios. Further cases have 1,000 clients, a paused node, and plain HTTP.
+ * Compares `synod/client` on three durable node processes with ioredis on one Redis server (`appendfsync always`), and
+ * with etcd3 on three etcd members. All get the same number of concurrent callers, in alternating rounds. The results
+ * are median rates and their ratios. Further cases measure 1,000 clients, a paused node, and plain HTTP.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -61,7 +61,7 @@ async function startRedis(directory: string): Promise<Peer> {
     stdio: 'ignore',
   });
   const exited = once(server, 'exit');
-  // It reconnects and queues commands until the server listens.
+  // There is no need to wait for the server: ioredis queues commands and reconnects until the server listens.
   const redis = new Redis(port, '127.0.0.1', { enableAutoPipelining: true }).on('error', () => {});
   return {
     put: (key, value) => redis.set(key, value),
@@ -76,7 +76,7 @@ async function startRedis(directory: string): Promise<Peer> {
 
 async function startEtcdPeer(directory: string): Promise<Peer> {
   const etcd = await startEtcd(directory);
-  // etcd rejects some requests under overload. They count when a repeat succeeds.
+  // etcd rejects some requests under overload. Such a request is retried, and counts once when it succeeds.
   const retry = async (call: () => PromiseLike<unknown>, attempts = 5): Promise<unknown> =>
     call().then(undefined, (error) => (attempts > 1 ? retry(call, attempts - 1) : Promise.reject(error)));
   return {
@@ -122,7 +122,7 @@ async function compare({ settings, scratch }: Context, callers: number, name: ke
   };
 }
 
-/** Each client has its own connection to the leader, and one call in flight. */
+/** Measures put throughput with many clients. Each has its own connection to the leader and one call in flight. */
 async function measureManyClients({ settings, scratch }: Context): Promise<Figures> {
   await using cluster = await startNodes(scratch());
   const url = cluster.urls[Math.max(0, await cluster.nodes.leaderOf(0, 0))];
@@ -143,7 +143,10 @@ async function measureManyClients({ settings, scratch }: Context): Promise<Figur
   }
 }
 
-/** Pauses the node that a client uses, first a follower and then the leader. A failed call fails the case. */
+/**
+ * Measures the slowest call while the node that a client is connected to is paused: first a follower, then the leader.
+ * If any call fails, the benchmark case fails.
+ */
 async function measurePauses({ settings, scratch }: Context): Promise<Figures> {
   await using cluster = await startNodes(scratch());
   const { nodes, urls } = cluster;
@@ -159,7 +162,8 @@ async function measurePauses({ settings, scratch }: Context): Promise<Figures> {
       await (calls++ % 2 === 0 ? store.increment(key) : store.get(key));
       longestMs = Math.max(longestMs, performance.now() - start);
     };
-    // A client moves to the leader soon after its first call, so the follower is paused before that.
+    // A client switches to the leader soon after its first call. To test a paused follower, the pause must therefore
+    // begin before the client makes any call.
     if (role === 'Leader') await callsPerSecond(call, 64, 300 * settings.seconds);
     else await client.routing;
     nodes.node(paused).pause();

@@ -1,11 +1,12 @@
 /**
- * Measures Synod and its floors or peers in alternating rounds, so that a slow period of the machine affects all of
- * them. The result is the median of each, and Synod's ratio to it. A peer that fails is reported and left out.
+ * Measures Synod and its baselines or competing engines in alternating rounds, so that a slow period of the host
+ * affects all of them. The result is the median of each, and the ratio of Synod's median to each of the others. If
+ * another engine fails, its error is reported and that round is ignored.
  */
 import { median } from './repeat.ts';
 import type { Figures } from './row.ts';
 
-/** Runs for about `ms`, and returns a rate or a time. */
+/** Runs a measurement for about `ms` milliseconds, and returns either a rate or a latency. */
 export type Measure = (ms: number) => Promise<number>;
 
 /**
@@ -17,13 +18,19 @@ export type Others = Readonly<Record<string, Measure | string | undefined>>;
 export interface Rounds {
   rounds: number;
   ms: number;
-  /** The suffix of the figures: operations per second, or the median time in microseconds. */
+  /**
+   * What the measurements return: operations per second, or median latency in microseconds. It is also the suffix of
+   * the result fields' names.
+   */
   unit: 'PerSecond' | 'P50Us';
 }
 
 const middle = (values: number[]): number => median(values.sort((a, b) => a - b));
 
-/** The first line of what a peer's process wrote, or else of the error. */
+/**
+ * Returns a one-line description of a failed run: the first line of the child process's stderr, or else of the error
+ * message.
+ */
 export function failureOf(error: unknown): string {
   const { stderr, message } = error as { stderr?: string; message?: string };
   return (stderr?.trim() || message || String(error)).split('\n', 1)[0];

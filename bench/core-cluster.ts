@@ -14,18 +14,26 @@ import { M_SEQUENCE, M_TO, MESSAGE_FIELDS } from '../src/paxos/message.ts';
 import { A_OP, ACTION_FIELDS, type Outbox, SEND } from '../src/paxos/outbox.ts';
 import { Replica } from '../src/paxos/replica.ts';
 
-/** The capacity of each member's message queue and held sends is this plus one, a power of two. */
+/**
+ * The index mask for each member's circular queues of incoming messages and unsent messages. Their capacity is the mask
+ * plus one, a power of two.
+ */
 const QUEUE_MASK = 4095;
 const START_TICKS_MAX = 1000;
 
-/** Messages in delivery order; the fields of paxos/message.ts. */
+/**
+ * A circular queue of one member's incoming messages. Each is stored as the numeric fields that paxos/message.ts
+ * defines.
+ */
 class MessageQueue {
   readonly words = new Float64Array((QUEUE_MASK + 1) * MESSAGE_FIELDS);
   head = 0;
   tail = 0;
 }
 
-/** The sends of one member that wait for its disk. */
+/**
+ * A circular queue of one member's outgoing messages that may not be sent until its earlier log records are persisted.
+ */
 class HeldActions {
   readonly words = new Float64Array((QUEUE_MASK + 1) * ACTION_FIELDS);
   head = 0;
@@ -66,7 +74,7 @@ export class CoreCluster {
     this.#held = ids.map(() => new HeldActions());
   }
 
-  /** Ticks until the first member leads. */
+  /** Advances the simulated clock until member 0 has been elected leader. */
   elect(): void {
     for (let tick = 0; tick < START_TICKS_MAX; tick++) {
       this.tick();
@@ -83,7 +91,10 @@ export class CoreCluster {
     }
   }
 
-  /** Proposes up to `slots` values of `valueBytes` at the leader, as far as its window allows. Returns their number. */
+  /**
+   * Proposes up to `slots` values of `valueBytes` each at the leader, stopping early at its limit of slots in flight.
+   * Returns the number proposed.
+   */
   propose(slots: number, valueBytes: number): number {
     const leader = this.replicas[0];
     let proposed = 0;
@@ -131,7 +142,10 @@ export class CoreCluster {
     return true;
   }
 
-  /** Executes a member's outbox. Only sends have an effect here. */
+  /**
+   * Processes the actions that a member's Paxos core has queued. Messages are sent, or held until the log records that
+   * they depend on are persisted. This benchmark ignores all other actions.
+   */
   #drain(member: number): void {
     const { outbox, state } = this.replicas[member];
     const words = outbox.words;

@@ -1,4 +1,7 @@
-/** A state machine that only counts, and commands for it, so that a case measures the engine alone. */
+/**
+ * Provides a trivial state machine that only counts, and commands for it, so that a benchmark measures the engine
+ * without the cost of a real state machine.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -9,7 +12,10 @@ const SOURCE = ['../native/include/example/tally.c', '../../native/include/examp
   .map((path) => fileURLToPath(new URL(path, import.meta.url)))
   .find((path) => existsSync(path));
 
-/** Returns the `machine` setting: the native example compiled into `directory`, or `counter` if that fails. */
+/**
+ * Compiles the example C state machine into `directory` and returns the library's path, for use as the `machine`
+ * option. Returns the built-in 'counter' if compiling fails.
+ */
 export function countingMachine(directory: string): string {
   if (SOURCE === undefined) return 'counter';
   const library = join(directory, 'tally.so');

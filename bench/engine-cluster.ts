@@ -1,4 +1,7 @@
-/** A cluster that this thread puts under load through cli/load. */
+/**
+ * An in-process cluster for the benchmarks, which the calling thread puts under load with the load generator in
+ * cli/load.
+ */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { groupOfKey } from '../src/api/routing.ts';
@@ -21,9 +24,12 @@ export interface ClusterPlan {
   directory: string;
   durability: string;
   shards: number;
-  /** The default is `kv`. Any other machine gets commands to count. */
+  /**
+   * The state machine to run. If it is omitted, `kv` runs with a mix of kv commands. If it is set, the load consists of
+   * simple counter commands.
+   */
   machine?: string;
-  /** Opens the cluster with another build. The default is this one. */
+  /** The `openCluster` function of another Synod build to measure. The default is the current build's. */
   openCluster?: typeof openCluster;
 }
 
@@ -62,7 +68,10 @@ export class EngineCluster {
     return farthest.reduce((sum, commands) => sum + commands, 0);
   }
 
-  /** Returns keys in an order that visits all shards, with a command and a query for each. */
+  /**
+   * Returns the load's keys, ordered to alternate between the shards, with an encoded write command and read query for
+   * each key.
+   */
   promiseCommands(): PromiseCommands {
     return EncodedCommands.toPromiseCommands(this.#tables);
   }
@@ -109,7 +118,10 @@ export class EngineCluster {
     return this.cluster;
   }
 
-  /** Opens lanes and drives them until every shard has answered and, with `isWarmed`, V8 has compiled the engine. */
+  /**
+   * Opens one lane (a ring buffer for submitting commands) per shard, and sends load until every shard has replied. If
+   * `isWarmed` is true, the load continues until V8 has optimized the engine's code.
+   */
   async openLanes(isWarmed = true): Promise<void> {
     const { machine, settings } = this.plan;
     const counting = (): CountingMix[] =>
@@ -120,7 +132,10 @@ export class EngineCluster {
     if (isWarmed) await warmUp((ms) => this.drive(ms), settings.seconds);
   }
 
-  /** Keeps the lanes full for `ms`, and returns the number of completed commands. */
+  /**
+   * Submits commands as fast as the in-flight limit allows for `ms` milliseconds, and returns the number that
+   * completed.
+   */
   drive(ms: number): Promise<number> {
     return drive(this.#clients, ms);
   }

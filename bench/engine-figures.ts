@@ -1,6 +1,7 @@
 /**
- * The figures that an engine case reports besides its rate: settings, leaders, log bytes, flush size, allocation in the
- * workers, and ratios to the machine's limits, which are measured in the same case.
+ * Collects the results that an engine benchmark reports besides throughput: its settings, leader placement, log bytes,
+ * flush size and allocation in the workers. It also measures baselines for the host's disk and ring buffers, and
+ * reports the engine's ratio to them.
  */
 import { STAGE_NAMES, type WorkerStatus } from '../src/api/status.ts';
 import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
@@ -10,10 +11,16 @@ import { diskBytesOf } from './machine.ts';
 import { median } from './repeat.ts';
 import type { Figures } from './row.ts';
 
-/** Each limit is measured for this share of the case's time. */
+/**
+ * The time spent measuring each baseline (plain ring buffers, plain disk writes), as a fraction of the benchmark case's
+ * duration.
+ */
 const LIMIT_SHARE = 0.3;
 
-/** Returns the median time of each stage at the leading workers, in microseconds. */
+/**
+ * Returns the median microseconds that a command spends in each stage (ring, log, quorum, apply, reply), as measured by
+ * the workers that lead a shard.
+ */
 function stagesOf(workers: readonly WorkerStatus[]): Figures {
   const figures = STAGE_NAMES.map((name, index) => {
     const medians = workers.flatMap(({ stages }) => stages[index]?.p50Ms ?? []).sort((a, b) => a - b);
@@ -35,7 +42,7 @@ export class EngineFigures {
     this.#rawDirectory = rawDirectory;
   }
 
-  /** Starts counting. Call it once the cluster is open and answers. */
+  /** Records the starting values of the counters. Call it once the cluster is open and replies to commands. */
   begin(): void {
     this.#completed = this.#engine.appliedCommands();
     this.#flushes = this.#sum('flushes');
@@ -44,8 +51,9 @@ export class EngineFigures {
   }
 
   /**
-   * Uses the device's counters, so zeroing, snapshots and the file system's journal count too. Call it before measuring
-   * a limit, which also writes.
+   * Returns the write amplification: bytes written to the disk per byte of log. It reads the block device's counters,
+   * so zero-filling, snapshots and the file system's journal are included. Call it before `ratioToLog`, whose baseline
+   * writes to the same disk.
    */
   amplification(): Figures {
     const [before, now] = [this.#mediumBytes, this.#written()];
@@ -96,7 +104,10 @@ export class EngineFigures {
     };
   }
 
-  /** Returns the ratio to one thread that passes the same commands through a ring and a machine per replica. */
+  /**
+   * Compares the engine's throughput with a baseline without Paxos or a log, in which one thread passes the same
+   * commands through one ring buffer and one state machine per replica.
+   */
   async ratioToRing(opsPerSecond: number): Promise<Figures> {
     const { settings } = this.#engine.plan;
     const rawRingOpsPerSecond = await measureRawRing(settings, this.#limitMs());
@@ -104,7 +115,8 @@ export class EngineFigures {
   }
 
   /**
-   * Returns the ratio to plain writes with the engine's threads, files and mean flush size. An in-memory log has none.
+   * Compares the log's write rate with plain disk writes that use the same number of threads and files and the same
+   * mean write size. Returns no figures for an in-memory log.
    */
   async ratioToLog({ logBytesPerSecond, flushBytes }: Figures): Promise<Figures> {
     const { settings, shards, durability } = this.#engine.plan;
@@ -118,7 +130,7 @@ export class EngineFigures {
     await this.#engine.opened().measureAllocation('start');
   }
 
-  /** Returns the bytes per command of the worker that allocated most. */
+  /** Stops measuring heap allocation, and returns the highest number of bytes allocated per command by any worker. */
   async endAllocation(): Promise<number | null> {
     const workers = (await this.#engine.opened().measureAllocation('stop')).filter(({ commands }) => commands > 0);
     return workers.length === 0 ? null : Math.max(...workers.map(({ bytes, commands }) => bytes / commands));

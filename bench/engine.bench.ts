@@ -1,13 +1,13 @@
 /**
- * The whole engine in one process with the `kv` machine and a mix of puts, compare-and-swaps and increments. A command
- * is timed from the call to its reply, which comes after it is durable on a majority and applied.
+ * Benchmarks the whole engine in one process, with the `kv` machine and a mix of puts, compare-and-swaps and
+ * increments. A command is timed from the call to its reply, which comes after it is durable on a majority and applied.
  *
- *   lane-*      one full lane per shard, compared with raw-ring and raw-log
- *               counter: in memory, with a machine that only counts
- *   promise-*   one promise per command, 10,000 in flight
- *               traced: with a subscriber to all traces; two-threads: called by two application threads
- *   lone-*      one command at a time, compared with raw-quorum-append
- *   read-*      one promise per read, by consistency (durable: linearizable)
+ *   lane-*      saturates one lane (a ring buffer for submitting commands) per shard; compared with the baselines
+ *               raw-ring and raw-log. lane-counter runs in memory, with a state machine that only counts.
+ *   promise-*   one promise per command, 10,000 in flight. promise-traced adds a tracing subscriber, and
+ *               promise-two-threads makes the calls from two application threads.
+ *   lone-*      one command at a time, compared with the baseline raw-quorum-append
+ *   read-*      one promise per read, for each consistency level; read-durable is linearizable
  */
 import { tracingChannel } from 'node:diagnostics_channel';
 import { Histogram } from '../src/base/histogram.ts';
@@ -28,7 +28,10 @@ import { warmUp } from './thread-time.ts';
 
 const WINDOW_MS = 50;
 const SINGLE_PER_WINDOW = 16;
-/** The median of this many first commands is reported separately, because V8 has not compiled the engine yet. */
+/**
+ * The number of initial commands whose median latency is reported separately, because they run before V8 has optimized
+ * the engine's code.
+ */
 const SINGLE_FIRST = 1000;
 /** The longest time to wait for V8 to compile the engine's code. */
 const SINGLE_WARM_MS_MAX = 10_000;
@@ -55,7 +58,10 @@ export function engineCases({ durability }: Settings): BenchCase[] {
   ];
 }
 
-/** Keeps one lane per shard full. */
+/**
+ * Creates a workload that submits commands as fast as possible through one lane (a shared-memory ring buffer) per
+ * shard.
+ */
 export async function laneSubject(
   { settings, scratch }: Context,
   durability: string,
@@ -87,7 +93,10 @@ export async function laneSubject(
   };
 }
 
-/** Runs in memory, with a machine that only counts. */
+/**
+ * Creates a maximum-throughput workload with an in-memory log and a state machine that only counts, so that only the
+ * engine's own cost is measured.
+ */
 function countingSubject(context: Context): Promise<Subject> {
   return laneSubject(context, 'memory', context.settings.shards, countingMachine(context.scratch()));
 }
@@ -98,7 +107,10 @@ async function promiseSubject(context: Context, durability: string): Promise<Sub
   return slotSubject(context, durability, inFlight, 'commands', (engine) => engine.proposals());
 }
 
-/** Adds a subscriber to the traces of all calls. */
+/**
+ * Creates the `promise-memory` workload with a subscriber on the `synod:propose` tracing channel, to measure the cost
+ * of tracing.
+ */
 async function tracedSubject(context: Context): Promise<Subject> {
   const subject = await promiseSubject(context, 'memory');
   const traces = tracingChannel('synod:propose');
@@ -134,7 +146,7 @@ async function readSubject(context: Context, durability: string, consistency: Co
 
 type MakeCall = (engine: EngineCluster, cluster: Cluster) => Call;
 
-/** Keeps a fixed number of calls in flight, starting a new one whenever one settles. */
+/** Creates a workload that keeps a fixed number of calls in flight, starting a new one whenever one settles. */
 async function slotSubject(
   { settings, scratch }: Context,
   durability: string,
@@ -167,7 +179,7 @@ async function slotSubject(
   };
 }
 
-/** Like `promise-memory`, but other threads make the calls. */
+/** Creates a workload like the `promise-memory` case, except that separate application threads make the calls. */
 async function threadSubject({ settings, scratch }: Context, durability: string): Promise<Subject> {
   const { shards, payload } = settings;
   const engine = new EngineCluster({ settings, directory: scratch(), durability, shards }, new Histogram());
@@ -187,7 +199,10 @@ async function threadSubject({ settings, scratch }: Context, durability: string)
   };
 }
 
-/** Sends one command at a time, and measures a plain quorum append between the windows. */
+/**
+ * Creates a workload that sends one command at a time. As a baseline, it also times plain durable writes to a majority
+ * of the replicas' files between the timed runs.
+ */
 async function singleCommandSubject({ settings, scratch }: Context, durability: string): Promise<Subject> {
   const latency = new Histogram();
   const raw = new Histogram();

@@ -46,7 +46,10 @@ export interface Settings {
   seconds: number;
   json: boolean;
   smoke: boolean;
-  /** Makes engine cases report the median time of each stage. */
+  /**
+   * Makes the engine benchmarks report the median time that a command spends in each stage (ring, log, quorum, apply,
+   * reply).
+   */
   stages: boolean;
   shards: number;
   replicas: number;
@@ -55,15 +58,21 @@ export interface Settings {
   keys: number;
   inFlight: number;
   durability: string;
-  /** The sizes in MiB of the state, of the log after its snapshot, and of the streamed snapshot. */
+  /**
+   * Sizes in MiB: `stateMb` of the machine's state, `logMb` of the log written after a snapshot, and `streamMb` of the
+   * snapshot that is streamed to another replica.
+   */
   stateMb: number;
   logMb: number;
   streamMb: number;
-  /** The write size for rawLogBytesPerSecond, which should be the engine's median flush size. */
+  /**
+   * The size of each write in the raw-log disk baseline. For a fair comparison, set it to the engine's median flush
+   * size.
+   */
   flushBytes: number;
   sweep: readonly number[];
   directory: string;
-  /** A built checkout of an earlier version, or '' for none. */
+  /** The path of a built checkout of an earlier Synod version to compare with, or '' for no comparison. */
   base: string;
   svg: string | undefined;
   seed: number;
@@ -124,7 +133,10 @@ export const FLAGS: readonly Flag[] = [
   flag('help', false, 'show this help', NO_VALUE),
 ];
 
-/** A smoke run only checks that each case works, so it uses short windows and small data. */
+/**
+ * The flag defaults for `--smoke`. A smoke run only checks that each case works, so it uses a short duration and little
+ * data.
+ */
 const SMOKE: Readonly<Record<string, number | string>> = {
   ...{ seconds: 0.08, keys: 4096, sweep: '2', stateMb: 2, logMb: 1, streamMb: 4 },
 };

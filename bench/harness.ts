@@ -1,10 +1,12 @@
 /**
- * Runs a case: a warm-up, timed windows through tinybench, and then a separate pass that measures allocation.
+ * Runs one benchmark case: a warm-up, a timed phase through tinybench, and then a separate pass that measures heap
+ * allocation.
  *
  *   BenchCase.run ─▶ windowed: Subject ── warm-up ── timed windows ── allocation windows ─▶ Figures ─▶ Row
  *                 └▶ or the case's own measurement
  *
- * A window is thousands of operations and one tinybench sample, because timing each operation would measure the timer.
+ * Operations are timed in batches called windows, often thousands at a time, because reading the clock for each would
+ * distort the result. Each window is one tinybench sample.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -28,35 +30,43 @@ export interface BenchCase {
   run(context: Context): Promise<Figures>;
 }
 
-/** The workload of a windowed case. */
+/** A benchmark workload that the harness runs repeatedly in timed batches of operations, called windows. */
 export interface Subject {
   /** The name of the measured operation, in the plural. */
   operation: string;
-  /** Runs one window, and returns its number of operations. */
+  /** Runs one timed batch of operations, and returns how many it performed. */
   window(): number | Promise<number>;
   isAsync?: boolean;
-  /** Runs before each window and is not measured. */
+  /** Called before each timed batch of operations. Its own duration is not measured. */
   prepare?(): void | Promise<void>;
-  /** Called before the allocation pass, in which latencies need not be recorded. */
+  /**
+   * Called before the final pass that measures heap allocation. The workload may stop recording latencies from then on.
+   */
   beginAllocation?(): void | Promise<void>;
-  /** Returns the bytes per operation that other threads allocated during the allocation pass. */
+  /**
+   * Called after the pass that measures heap allocation. Returns the bytes per operation that threads other than the
+   * main thread allocated during that pass.
+   */
   endAllocation?(): number | null | Promise<number | null>;
-  /** `window` records each operation's microseconds here. */
+  /** The histogram in which the workload records the latency of each operation, in microseconds. */
   latency?: Histogram;
-  /** Returns a hash of the state after the first window, which is equal for equal seeds. */
+  /**
+   * Returns a hash of the workload's state. It is called after the first batch of operations, and must be the same in
+   * all runs with the same seed.
+   */
   hash?(): number;
-  /** Computes further figures from the measured operations and seconds. */
+  /** Returns additional result fields, given the number of operations measured and the seconds that they took. */
   figures?(operations: number, seconds: number): Figures | Promise<Figures>;
   close?(): void | Promise<void>;
 }
 
 /** Allocation is measured over this many operations, unless the time runs out first. */
 const ALLOCATION_OPERATIONS = 10_000_000;
-/** Allocation per operation hardly varies, so a short pass is enough. */
+/** The time limit for measuring heap allocation. It can be short, because allocation per operation hardly varies. */
 const ALLOCATION_MS_MAX = 1000;
 /** The warm-up takes at most this share of the measured time. */
 const WARM_UP_SHARE = 0.3;
-/** V8 has optimized a single thread's code well before this time. */
+/** The time limit for the warm-up. V8 optimizes single-threaded code well within it. */
 const WARM_UP_MS_MAX = 2000;
 
 export async function runCase(benchCase: BenchCase, settings: Settings, machine = describeMachine()): Promise<Row> {
@@ -80,7 +90,7 @@ export async function runCase(benchCase: BenchCase, settings: Settings, machine 
   }
 }
 
-/** Creates a subject, or returns the reason why the case cannot run on this machine. */
+/** Creates a benchmark workload, or returns a string that explains why the case cannot run on this host. */
 export type OpenSubject = (context: Context) => Subject | string | Promise<Subject | string>;
 
 export function windowed(suite: string, name: string, open: OpenSubject): BenchCase {
@@ -126,7 +136,7 @@ interface Timed {
   operations: number;
   seconds: number;
   windows: number;
-  /** The relative margin of error of the windows' means. */
+  /** The relative margin of error of the mean time per operation, in percent. Each timed batch is one sample. */
   spreadPercent: number;
 }
 
@@ -173,7 +183,10 @@ async function runWindows(subject: Subject, timeMs: number): Promise<Timed> {
   return { operations, seconds: elapsedMs / 1e3, windows: samplesCount, spreadPercent: rme };
 }
 
-/** This is a separate pass, so that tinybench and its samples are not counted. */
+/**
+ * Runs the workload again to measure the heap bytes that it allocates. This is separate from the timed pass, so that
+ * tinybench's own allocations are not counted.
+ */
 async function measureAllocation(subject: Subject, timeMs: number): Promise<{ bytes: number; operations: number }> {
   const meter = new HeapMeter();
   const isAsync = subject.isAsync === true;
@@ -181,7 +194,8 @@ async function measureAllocation(subject: Subject, timeMs: number): Promise<{ by
   let operations = 0;
   meter.start();
   do {
-    // Awaiting undefined would allocate a promise, which would be counted.
+    // Await only if `prepare` returned a promise. Awaiting undefined would allocate a promise and inflate the
+    // measurement.
     const pending = subject.prepare?.();
     if (pending !== undefined) await pending;
     operations += isAsync ? await subject.window() : (subject.window() as number);

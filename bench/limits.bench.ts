@@ -1,10 +1,11 @@
 /**
- * The most that this machine could do with the same bytes. These are the denominators of the engine's ratios.
+ * Measures hardware baselines: the best that this host can do with the engine's data but without the engine. The engine
+ * benchmarks report their results as ratios to these.
  *
- *   raw-quorum-append   one thread and file per replica, started together, until a majority is durable
+ *   raw-quorum-append   one thread and file per replica; all write at once, timed until a majority is durable
  *   raw-log             as many files and threads as the engine has, writing flush-sized blocks at full speed
- *   raw-ring            one thread with a ring and a machine per replica; each command passes through all of them
- *   thread-wake         a futex round trip between two threads, the least that waking a parked thread costs
+ *   raw-ring            one thread passes each command through a ring buffer and a state machine per replica
+ *   thread-wake         a futex round trip between two threads, the minimum cost of waking a sleeping thread
  */
 
 import { Histogram } from '../src/base/histogram.ts';
@@ -19,7 +20,7 @@ import { type BenchCase, type Context, type Subject, windowed } from './harness.
 import { RawDisk } from './raw-medium.ts';
 import { RawRing } from './raw-ring.ts';
 
-/** The number of flusher threads of a native log. */
+/** The number of threads that write each write-ahead log to disk in the C++ addon. */
 export const FLUSHERS_PER_LOG = 2;
 const APPENDS_PER_WINDOW = 16;
 const WAKES_PER_WINDOW = 256;
@@ -74,7 +75,7 @@ async function rawQuorumAppend({ settings, scratch }: Context): Promise<Subject>
   };
 }
 
-/** The number of commands in a window of raw-ring. */
+/** The number of commands per timed batch in the raw-ring baseline. */
 const RING_COMMANDS = 50_000;
 
 function openRawRing({ replicas, keys, payload, seed }: Settings): RawRing {
@@ -102,7 +103,10 @@ function rawRing({ settings }: Context): Subject {
   };
 }
 
-/** Returns the commands per second of raw-ring, measured for `ms` after an equally long warm-up. */
+/**
+ * Returns the commands per second of the raw-ring baseline (ring buffers and state machines, without Paxos or a log).
+ * It is measured for `ms` after an equally long warm-up.
+ */
 export function measureRawRing(settings: Settings, ms: number): number {
   const rings = openRawRing(settings);
   const run = (): number => {
@@ -139,7 +143,10 @@ async function rawLog({ settings, scratch }: Context): Promise<Subject> {
   };
 }
 
-/** Returns the bytes per second of raw-log, measured for `ms`. */
+/**
+ * Returns the bytes per second of plain durable writes with as many files and threads as the engine's logs use,
+ * measured for `ms`.
+ */
 export async function measureRawLog(
   settings: Settings,
   shards: number,

@@ -1,6 +1,7 @@
 /**
- * Appends equal values to a log, one per submission, and times each until it is durable. At its queue depth it sleeps
- * on the doorbell, as a worker does. Polling instead would occupy the core on which the kernel completes the writes.
+ * A load generator for the write-ahead log. It appends values of equal size, submits each to the disk separately, and
+ * times each until it is durable. When the maximum number of writes is in flight, it sleeps until the device wakes it,
+ * as an engine worker does. Polling instead would occupy the core on which the kernel completes the writes.
  * @hot
  */
 
@@ -14,17 +15,26 @@ import { KIND_VOTE } from '../src/storage/wal/format.ts';
 import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../src/storage/wal/wal.ts';
 import type { LogTarget } from './log-target.ts';
 
-/** A power of two that exceeds every queue depth. */
+/**
+ * The capacity of the circular buffers that track appends in flight. It must be a power of two and exceed every queue
+ * depth.
+ */
 const PENDING = 64;
 const PENDING_MASK = PENDING - 1;
 const BALLOT = 1 << 20;
 
 export class LogLoad {
-  /** The number of submissions that the device has accepted. */
+  /** The number of write requests that the log device has accepted. */
   submissions = 0;
-  /** Set to false while allocation is measured, because reading the clock allocates. */
+  /**
+   * Whether appends are timed. It is set to false while heap allocation is measured, because reading the clock
+   * allocates.
+   */
   isTimed = true;
-  /** The microseconds spent in `submit`. They include the whole write if the calling thread performs it. */
+  /**
+   * The microseconds spent in each call of `log.submit`. With a synchronous log device, this includes the disk write
+   * itself.
+   */
   readonly submitLatency = new Histogram();
   readonly #value: Uint8Array;
   readonly #depth: number;
@@ -95,7 +105,7 @@ export class LogLoad {
     else sleeper.park(PARK_US_MAX);
   }
 
-  /** Returns true if an append became durable. */
+  /** Polls the log for completed writes and records their latencies. Returns true if an append became durable. */
   #reap(log: Wal): boolean {
     if (!log.poll()) return false;
     const now = this.isTimed ? performance.now() : 0;

@@ -1,4 +1,7 @@
-/** A log with its own device, opened in the same way as a worker's. */
+/**
+ * A standalone write-ahead log for benchmarks, opened with its storage device in the same way as an engine worker opens
+ * it.
+ */
 
 import { NativeChecksum, softwareChecksum } from '../src/base/crc32c.ts';
 import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../src/base/limits.ts';
@@ -21,10 +24,13 @@ export interface LogTarget {
   close(): void;
 }
 
-/** The number of chunks of an in-memory log, which is not truncated here. */
+/**
+ * The capacity of an in-memory log, in segment-sized memory chunks. It must hold everything appended, because the
+ * benchmark does not truncate such a log.
+ */
 const VOLATILE_CHUNKS = 40;
 
-/** All cases share these chunks, so only the first pays for their page faults. */
+/** The memory for the logs. All benchmark cases share it, so only the first case pays for the page faults. */
 const chunks = Array.from({ length: VOLATILE_CHUNKS }, () => alignedMemory(LOG_SEGMENT_BYTES));
 
 export function openLogTarget(durability: string, directory: string): LogTarget {

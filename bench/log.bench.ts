@@ -1,7 +1,7 @@
 /**
- * Measures the log on each device, from append to durable, with one value per submission and up to `depth` in flight.
- * Plain writes (bench/bare-path) with the same bytes and depth run between its windows, and the ratio is to the fastest
- * of them.
+ * Measures the write-ahead log on each kind of log device, from an append until it is durable. Each value is written
+ * separately, with up to `depth` writes in flight. As a baseline, plain disk writes (bench/bare-path) of the same size
+ * and depth alternate with the log's. The reported ratio compares the log with the fastest plain write method.
  */
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +20,10 @@ const SIZES = [64, 4096, 65_536, 1_048_576];
 const SIZES_SMOKE = [4096];
 const DEPTHS = [1, 4, 16];
 const DEPTHS_SMOKE = [1, 16];
-/** These devices complete a submission within the call, so the queue depth does not matter. */
+/**
+ * These log devices finish a write before the submitting call returns, so they are measured only with a queue depth of
+ * 1.
+ */
 const SYNCHRONOUS = ['dax', 'fs', 'memory'];
 const BARE_MODES: Readonly<Record<string, readonly BareMode[]>> = {
   dax: ['store'],
@@ -28,13 +31,22 @@ const BARE_MODES: Readonly<Record<string, readonly BareMode[]>> = {
   buffered: ['fdatasync'],
   fs: ['pwrite'],
 };
-/** Substitutes for persistent memory if the directory has none. The result is then marked as not durable. */
+/**
+ * The `dax` cases use this RAM-backed directory if the benchmark directory is not on persistent memory. Their result is
+ * then marked as not durable.
+ */
 const SHARED_MEMORY = '/dev/shm';
-/** An in-memory log is reopened after this many bytes, because it would be full. Other logs are truncated. */
+/**
+ * An in-memory log is replaced with an empty one after this many bytes, so that it does not fill up. Logs on disk are
+ * truncated instead.
+ */
 const LOG_BYTES_MAX = 1 << 29;
 const WINDOW_BYTES = 1 << 24;
 const WINDOW_APPENDS_MAX = 256;
-/** Devices without system calls need longer windows to be timed. */
+/**
+ * The appends per timed batch for the `memory` and `dax` devices. They make no system calls, so a smaller batch would
+ * be too short to time accurately.
+ */
 const WINDOW_APPENDS_FAST = 8192;
 
 export function logCases({ smoke, durability }: Settings): BenchCase[] {
@@ -54,7 +66,7 @@ export function logCases({ smoke, durability }: Settings): BenchCase[] {
   return cases;
 }
 
-/** Returns a directory in which the device works, or undefined if there is none. */
+/** Returns a directory that supports the log device named by `durability`, or undefined if there is none. */
 function directoryFor(durability: string, context: Context): string | undefined {
   const directories = [context.scratch()];
   if (durability === 'dax' && existsSync(SHARED_MEMORY))

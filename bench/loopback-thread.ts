@@ -1,4 +1,4 @@
-/** The server thread of bench/loopback-echo. */
+/** The worker thread that runs the TCP echo server for bench/loopback-echo. */
 import { createServer } from 'node:net';
 import { parentPort } from 'node:worker_threads';
 

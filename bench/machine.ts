@@ -1,4 +1,7 @@
-/** Describes the machine of a run, and measures how much of it other programs used meanwhile. */
+/**
+ * Describes the host on which the benchmark runs, and measures how much of its CPU time other programs used during a
+ * case.
+ */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
@@ -8,13 +11,16 @@ import { statField } from '../src/platform/os.ts';
 
 /** A case is marked as disturbed if other virtual machines took more than this share of the CPU time. */
 export const STEAL_PERCENT_MAX = 5;
-/** A case is also marked as disturbed if other processes used more than this share. */
+/**
+ * A benchmark result is marked as disturbed if unrelated processes used more than this percentage of the host's CPU
+ * time.
+ */
 export const FOREIGN_PERCENT_MAX = 25;
 
 const BYTES_PER_MB = 1e6;
-/** USER_HZ, the unit of /proc. */
+/** USER_HZ: the clock ticks per second in which /proc reports CPU time. */
 const TICKS_PER_SECOND = 100;
-/** The unit of /proc/diskstats, regardless of the device's sector size. */
+/** /proc/diskstats counts in sectors of this size, regardless of the device's real sector size. */
 const SECTOR_BYTES = 512;
 
 export interface Machine {
@@ -48,7 +54,7 @@ function isDirty(): boolean | null {
   }
 }
 
-/** Jiffies since boot, over all processors. */
+/** CPU time since boot in clock ticks, summed over all processors. */
 export interface Ticks {
   all: number;
   busy: number;
@@ -64,7 +70,7 @@ export function parseProcStat(text: string): Ticks | null {
   return { all: busy + idle + iowait + steal, busy, steal };
 }
 
-/** Returns an empty string if the system has no such file. */
+/** Reads a file under /proc, or returns an empty string if the system has no such file. */
 function readProc(path: string): string {
   try {
     return readFileSync(path, 'utf8');
@@ -109,13 +115,19 @@ export function diskBytesOf(path: string): number | null {
 
 export interface Disturbance {
   cpuSeconds: number;
-  /** A percentage of all CPU time, or null if the system does not report it. */
+  /**
+   * The percentage of CPU time that the hypervisor gave to other virtual machines, or null if the system does not
+   * report it.
+   */
   stealPercent: number | null;
   foreignCpuPercent: number | null;
   disturbed: boolean | null;
 }
 
-/** Computes the percentages between two readings, given this process's own CPU seconds. */
+/**
+ * Computes the shares of CPU time that other virtual machines and other processes took between two readings of
+ * /proc/stat. `cpuSeconds` is the benchmark's own CPU time, which is subtracted.
+ */
 export function disturbanceBetween(
   before: Ticks | null,
   after: Ticks | null,
@@ -133,7 +145,10 @@ export function disturbanceBetween(
   return { cpuSeconds, stealPercent, foreignCpuPercent, disturbed };
 }
 
-/** Returns a function that reports the disturbance since this call. */
+/**
+ * Returns a function that reports how much CPU time other processes and virtual machines have taken since
+ * `watchMachine` was called.
+ */
 export function watchMachine(): () => Disturbance {
   const ticks = readTicks();
   const own = ownSeconds();

@@ -1,11 +1,11 @@
 /**
- * User machines on three durable replicas with one shard. With `--base`, an earlier build runs in the same process, in
- * alternating windows.
+ * Benchmarks user-defined state machines on three durable replicas with one shard. With `--base`, an earlier Synod
+ * build runs in the same process, and the measurements alternate.
  *
- *   ledger           transfers between 100,000 accounts by 4,096 callers, on plain state and store-backed
- *   raw              a raw machine, through promises and through a lane
- *   snapshot-store   the longest wait of a command while ten times as many keys are snapshotted
- *   snapshot-plain   the same for as many entries in a Map, the longest block of a worker, and the number of elections
+ *   ledger           4,096 callers transfer between 100,000 accounts, kept in a Map or in the kv store
+ *   raw              a state machine that works on bytes, called through promises and through the low-level lane API
+ *   snapshot-store   the longest command latency during a snapshot of 1,000,000 keys in the kv store
+ *   snapshot-plain   the same with the entries in a Map; also the longest stall of a worker, and the elections caused
  */
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -42,7 +42,7 @@ const MACHINES = {
 };
 
 type Opened = Awaited<ReturnType<typeof openCluster<Machine<unknown, unknown, unknown>>>>;
-/** Runs for about `ms` and returns the number of commands. */
+/** Runs a load for about `ms` milliseconds and returns the number of completed commands. */
 type Window = (ms: number) => Promise<number>;
 
 export function machinesCases(): BenchCase[] {
@@ -93,7 +93,10 @@ function laneWindow(cluster: Opened): Window {
   };
 }
 
-/** Returns the median rate of each subject. Rounds below 1 warm up. */
+/**
+ * Runs the given loads in alternating rounds, and returns the median commands per second of each. Rounds numbered below
+ * 1 are the warm-up and are not counted.
+ */
 async function inTurns(windows: readonly Window[], { settings }: Context): Promise<number[]> {
   const rounds = settings.smoke ? 1 : ROUNDS;
   const rates = windows.map((): number[] => []);
@@ -155,7 +158,10 @@ async function plainSnapshot(context: Context): Promise<Figures> {
   return { ...own, baseWaitMs: longestWaitMs, baseBlockMs: longestBlockMs, baseElections: elections, ofBaseBlock };
 }
 
-/** Snapshots all replicas, first beside one caller and then beside many. */
+/**
+ * Measures how long commands wait while all replicas take a snapshot. It runs once for each number of concurrent
+ * callers in `loads`.
+ */
 async function snapshotWaits(name: 'largePlain' | 'largeStore', entry: string, context: Context, loads = [1, CALLERS]) {
   const entries = 10 * context.settings.keys;
   await using cluster = await open(name, entry, context);

@@ -14,7 +14,10 @@ import { sweepTable } from './sweep-table.ts';
 
 const EXIT_USAGE = 2;
 
-/** Suites are loaded on demand, so that one does not pay for the modules of another. */
+/**
+ * The loader of each benchmark suite. Suites are imported on demand, so that a run loads only the modules that it
+ * needs.
+ */
 const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<BenchCase[]>>> = {
   calls: async (settings) => (await import('./calls.bench.ts')).callsCases(settings),
   ring: async () => (await import('./ring.bench.ts')).ringCases(),

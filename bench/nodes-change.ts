@@ -1,7 +1,8 @@
 /**
- * Measures the longest time without any reply, and the failed commands, while a cluster is maintained under load.
+ * Measures the longest time without any reply, and the number of failed commands, during maintenance of a cluster under
+ * load.
  *
- *   change    a member becomes a standby and then a voter again, which takes one epoch each
+ *   change    a voter becomes a non-voting member (standby) and then a voter again; each is one reconfiguration
  *   backup    `--state-mb` of state are backed up to a file, and a new directory is restored from it
  *   replace   a new node receives `--state-mb` of state and becomes a voter, and another node is removed
  */
@@ -81,7 +82,7 @@ function replace(context: Context): Promise<Figures> {
     const start = performance.now();
     writers.longestMs = 0;
     const wanted = cluster.members(1, 3, 4);
-    // The change is rejected until the new node is running.
+    // The membership change is rejected until the new node is running, so it is retried until it succeeds.
     const isChanged = async (): Promise<boolean> => {
       const changed = cluster.node(0).change(wanted, { timeout: CHANGE_MS_MAX });
       return changed.then(
@@ -136,7 +137,7 @@ class Writers {
     return { acknowledged: this.acknowledged, failed: this.failed };
   }
 
-  /** Writes `bytes` of state. */
+  /** Writes new keys until their values total `bytes`. */
   async fill(bytes: number): Promise<void> {
     const value = 'x'.repeat(VALUE_BYTES);
     let left = Math.ceil(bytes / VALUE_BYTES);
@@ -173,7 +174,7 @@ class Writers {
     }
   }
 
-  /** Waits for ten replies per writer, on average. */
+  /** Waits until ten more writes per writer, on average, have been acknowledged. */
   async progress(): Promise<void> {
     for (const target = this.acknowledged + 10 * WRITERS; this.acknowledged < target; ) await sleep(1);
   }

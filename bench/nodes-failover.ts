@@ -26,7 +26,10 @@ export function failoverCase(): BenchCase {
   return { suite: 'nodes', name: 'failover', run: (context) => run(context, 'kill') };
 }
 
-/** Measures how long a rolling restart delays clients. */
+/**
+ * Returns the benchmark case that measures how long writes stall when the leader shuts down cleanly, as in a rolling
+ * restart.
+ */
 export function restartCase(): BenchCase {
   return { suite: 'nodes', name: 'restart', run: (context) => run(context, 'close') };
 }
@@ -78,7 +81,10 @@ class Load {
     this.#cluster = cluster;
   }
 
-  /** Stops the leader once, and returns the milliseconds without an acknowledgement. */
+  /**
+   * Kills or closes the leader under load, restarts it, and checks that no write was lost. Returns the milliseconds for
+   * which no write was acknowledged.
+   */
   async round(end: 'kill' | 'close'): Promise<number> {
     const leader = await this.#leader();
     const others = [0, 1, 2].filter((index) => index !== leader);
@@ -144,7 +150,7 @@ class Load {
     }
   }
 
-  /** Waits for `count` acknowledgements, all after `sinceMs`. */
+  /** Waits until `count` more writes are acknowledged, counting only acknowledgements after the time `sinceMs`. */
   async #progress(count: number, sinceMs = 0): Promise<void> {
     const deadline = performance.now() + SILENCE_MS_MAX;
     const isOver = (): boolean => {
@@ -156,7 +162,10 @@ class Load {
     while (this.acknowledged < target && !isOver()) await turn();
   }
 
-  /** Each key must have its last acknowledged value or a later one, since an unanswered write may have followed. */
+  /**
+   * Reads every key back, and counts a write as lost if the key's value is older than its last acknowledged one. A
+   * newer value is allowed, because an unacknowledged write may have been applied.
+   */
   async #verify(node: NodeProcess): Promise<void> {
     for (let key = 0; key < KEYS; key++) {
       const { value } = kv.decodeReply(await node.read(`key-${key}`, kv.get(`key-${key}`)));

@@ -1,5 +1,6 @@
 /**
- * Measures the cost of `--shards` unused shards on three node processes.
+ * Measures the CPU cost of idle shards on three node processes, and the latency of the first command after a shard has
+ * quiesced (slowed its heartbeats).
  *
  *   leaders elected ─▶ commands to some shards ─▶ all shards quiesce ─▶ CPU time over `--seconds`
  *                   ─▶ commands to the same shards again
@@ -13,12 +14,21 @@ import type { NodeProcess } from '../test/support/node-process.ts';
 import type { BenchCase, Context } from './harness.ts';
 import type { Figures } from './row.ts';
 
-/** All quiesced shards together send at most this many frames per second. A single active shard sends as many. */
+/**
+ * The cluster counts as quiesced (idle) once its nodes together receive at most this many messages per second. A single
+ * active shard would already cause that many.
+ */
 const REST_FRAMES_PER_SECOND = 80;
 const LOOK_MS = 5000;
-/** V8 keeps collecting the garbage of the start, and compiling, for about this long. */
+/**
+ * The longest wait before idle CPU time is measured. After startup, V8 keeps collecting garbage and compiling for about
+ * this long.
+ */
 const SETTLE_MS = 60_000;
-/** Each shard gets this many commands first, so that the measured command runs compiled code. */
+/**
+ * Each measured shard first gets this many rounds of warm-up commands, so that V8 has optimized the code before latency
+ * is measured.
+ */
 const WARMING_ROUNDS = 20;
 const REST_MS_MAX = 120_000;
 const START_MS_MAX = 300_000;
@@ -72,8 +82,8 @@ async function run({ settings, scratch }: Context): Promise<Figures> {
 }
 
 /**
- * Sends two commands to each key. Returns the microseconds of the first ones, which wake their shard, and of the second
- * ones.
+ * Sends two puts in a row to each key, and returns two latency histograms in microseconds: one for the first puts,
+ * which wake an idle shard, and one for the second puts.
  */
 async function callEach(node: NodeProcess, keys: readonly string[]): Promise<Histogram[]> {
   const latencies = [new Histogram(), new Histogram()];
@@ -87,7 +97,10 @@ async function callEach(node: NodeProcess, keys: readonly string[]): Promise<His
   return latencies;
 }
 
-/** Resolves with the time until all shards have their preferred leader and have quiesced. */
+/**
+ * Waits until traffic between the nodes has nearly stopped, which shows that all shards have settled on a leader and
+ * gone idle. Resolves with the milliseconds waited.
+ */
 async function untilQuiesced(nodes: readonly NodeProcess[]): Promise<number> {
   const beganMs = performance.now();
   const frames = async (): Promise<number> =>

@@ -20,10 +20,13 @@ export interface NodesPlan {
   settings: Settings;
   directory: string;
   durability: string;
-  /** Whether all shards are moved to the node under load, or away from it. */
+  /**
+   * Where to move the leadership of all shards before measuring: to the node that receives the load ('here'), to the
+   * other nodes ('elsewhere'), or nowhere.
+   */
   leader: 'here' | 'elsewhere' | 'unchanged';
   options: NodeOptions;
-  /** Uses TLS, with certificates that are created for the case. */
+  /** If true, the nodes connect over TLS, with certificates that are created for this benchmark case. */
   isSecret?: boolean;
 }
 
@@ -75,7 +78,10 @@ export class NodesUnderLoad {
     return opened;
   }
 
-  /** Returns keys in an order that visits all shards, with a command and a query for each. */
+  /**
+   * Returns the load's keys, ordered to alternate between the shards, with an encoded write command and read query for
+   * each key.
+   */
   promiseCommands(): PromiseCommands {
     return EncodedCommands.toPromiseCommands(this.tables);
   }
@@ -90,7 +96,10 @@ export class NodesUnderLoad {
     }
   }
 
-  /** Moves every shard to this node, or away from it. */
+  /**
+   * Transfers the leadership of every shard to this process's node if `isHere` is true, and otherwise to the other
+   * nodes.
+   */
   async #lead(isHere: boolean): Promise<void> {
     const end = performance.now() + START_MS_MAX;
     for (let shard = 0; performance.now() < end; ) {

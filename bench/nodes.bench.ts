@@ -1,16 +1,17 @@
 /**
- * Three durable `kv` nodes in three processes on this machine, over TCP, TLS, shared memory or libfabric.
+ * Benchmarks three durable `kv` nodes in three processes on this host, over TCP, TLS, shared memory or libfabric.
  *
- *   lane-*      one full lane per shard, at the node that leads all shards or at one that forwards
+ *   lane-*      saturates one lane (a ring buffer for submitting commands) per shard, either at the node that leads
+ *               all shards or at a node that forwards to the leaders
  *   promise-*   one promise per command, 10,000 in flight
  *   lone-*      one command at a time, compared with a quorum append, a loopback round trip and four thread wake-ups
- *   read-*      linearizable gets of existing keys, with 1,000 promises in flight or with full lanes
+ *   read-*      linearizable gets of existing keys, with 1,000 promises in flight or with saturated lanes
  *   failover    the leader's process is killed repeatedly
- *   restart     the leader's process is closed
+ *   restart     the leader's process is shut down cleanly
  *   change      a member repeatedly loses and regains its vote
  *   replace     a new node replaces one that has `--state-mb` of state
- *   backup      that state is backed up and restored
- *   idle        the CPU time of unused shards, and the first command after they have quiesced
+ *   backup      `--state-mb` of state are backed up and restored
+ *   idle        the CPU time of unused shards, and the latency of the first command to an idle shard
  */
 import { Histogram } from '../src/base/histogram.ts';
 import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
@@ -35,7 +36,10 @@ const SINGLE_PER_WINDOW = 16;
 const READS_IN_FLIGHT = 1000;
 const PROMISES_IN_FLIGHT = 10_000;
 const MAJORITY = 2;
-/** A command wakes the worker and the transport thread, and so does the response. */
+/**
+ * The number of thread wake-ups in the minimum latency of a command. The command wakes a worker thread and a transport
+ * thread, and its response wakes both kinds again.
+ */
 const WAKES = 4;
 
 /** The transports other than sockets. */
@@ -166,7 +170,10 @@ async function callSubject(context: Context, operation: string, slots: number, m
   };
 }
 
-/** Sends one command at a time. Between the windows it measures the floor: disk, loopback and wake-ups. */
+/**
+ * Creates a workload that sends one command at a time. Between the timed runs it measures the unavoidable parts of that
+ * latency for comparison: a disk write, a loopback round trip and thread wake-ups.
+ */
 async function singleCommandSubject(context: Context): Promise<Subject> {
   const { settings, scratch } = context;
   const latency = new Histogram();

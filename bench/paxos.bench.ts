@@ -3,7 +3,8 @@
  * three replicas and the harness that delivers their messages. The core sees only the lengths of values, not their
  * bytes.
  *
- * The same case also runs in child processes with contracts on and with assertions off, to show what each costs.
+ * Child processes repeat the benchmark with the optional contract checks (SYNOD_CONTRACTS) enabled, and with assertions
+ * disabled, to show what each kind of check costs.
  */
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -15,10 +16,13 @@ import type { Figures, Row } from './row.ts';
 
 const COMMANDS_PER_SLOT = 100;
 const WINDOW_SLOTS = 50_000;
-/** At 600,000 slots per second, about this many slots pass in a tick of 10 ms. */
+/**
+ * The Paxos timers are ticked once per this many slots. At about 600,000 slots per second, that approximates the real
+ * tick interval of 10 ms.
+ */
 const SLOTS_PER_TICK = 5000;
 const WINDOW_SLOTS_MAX = 256;
-/** This variable is set in the child that runs without assertions. */
+/** The environment variable that tells a child process that it is the benchmark run with assertions disabled. */
 const NO_ASSERTS = 'SYNOD_BENCH_NO_ASSERTS';
 
 export function paxosCases(): BenchCase[] {
@@ -38,7 +42,10 @@ export function paxosCases(): BenchCase[] {
   ];
 }
 
-/** Keeps `pipeline` slots in flight, and ticks about as often as real time would. */
+/**
+ * Creates a workload that proposes `pipeline` slots at a time, and ticks the Paxos timers about as often as a real
+ * clock would.
+ */
 function core({ settings }: Context, pipeline: number): Subject {
   const cluster = new CoreCluster(settings.replicas, settings.seed, WINDOW_SLOTS_MAX);
   cluster.elect();

@@ -1,4 +1,7 @@
-/** Formats the results of the peers suite as a table, followed by the peers that are missing or have failed. */
+/**
+ * Formats the comparison of Synod with other engines (C raft and Redis) as a table, followed by a line for each engine
+ * that is not installed or has failed.
+ */
 import { grouped, type Row } from './row.ts';
 import { aligned } from './sweep-table.ts';
 

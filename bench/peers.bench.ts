@@ -1,7 +1,7 @@
 /**
- * Compares Synod's lanes with other engines at equal payload, commands in flight and durability. Debian's C raft has a
- * state machine that does nothing, and its replicas are threads of one process that talk over TCP. redis has no
- * replicas.
+ * Compares Synod's low-level command API (lanes) with other engines, called peers here, at equal payload, commands in
+ * flight and durability. Debian's C raft library runs a state machine that does nothing, and its replicas are threads
+ * of one process that talk over TCP. Redis runs without replicas.
  *
  *   round: C raft ── redis ── Synod ── C raft ── …        the result is the medians and their ratios
  */
@@ -20,15 +20,18 @@ import type { Figures } from './row.ts';
 import { warmUp } from './thread-time.ts';
 
 const ROUNDS = 3;
-/** Commands that were in flight during a pause are answered within this time, and are not counted. */
+/**
+ * After the load has paused, it runs for this long before measuring resumes, so that replies to commands sent before
+ * the pause are not counted.
+ */
 const SETTLE_MS = 100;
-/** The commands in flight for a single group. More would not speed up the peers. */
+/** The number of commands in flight for a single consensus group. C raft and Redis get no faster with more. */
 const GROUP_IN_FLIGHT = 4096;
 
 interface Load {
   shards: number;
   inFlight: number;
-  /** The commands in flight at a peer, which has one group. */
+  /** The number of commands in flight for the engines that Synod is compared with, which are not sharded. */
   peerInFlight: number;
 }
 
@@ -50,9 +53,9 @@ function caseOf(name: string, load: Load): BenchCase {
 type Drive = (ms: number) => Promise<number>;
 
 interface Peer {
-  /** The prefix of the peer's figures. */
+  /** The engine's name, used as the prefix of its result fields. */
   name: string;
-  /** The reason if the peer cannot run here. */
+  /** Why this engine cannot run on this host, or undefined if it can. */
   missing?: string | undefined;
   run(directory: string, load: PeerLoad): Promise<PeerRun>;
 }
@@ -111,7 +114,10 @@ async function compare({ settings, scratch }: Context, load: Load): Promise<Figu
   return figures;
 }
 
-/** Keeps the lanes full. With one command in flight, it awaits a promise instead, as an application would. */
+/**
+ * Opens and warms up the cluster, and returns a function that puts it under load. The load uses the low-level lane API,
+ * unless only one command is in flight. In that case it awaits `propose`, as an application would.
+ */
 async function driverOf(engine: EngineCluster, seconds: number, latency: Histogram): Promise<Drive> {
   await engine.open();
   if (engine.plan.settings.inFlight > 1) {

@@ -1,4 +1,6 @@
-/** Loads that use promises: a fixed number of calls in flight, or one call at a time. */
+/**
+ * Load generators for promise-based calls. They keep either a fixed number of calls in flight, or one call at a time.
+ */
 import type { Histogram } from '../src/base/histogram.ts';
 
 /**
@@ -87,7 +89,10 @@ export class PromiseLoad {
     else this.#leave();
   }
 
-  /** Records the latency of the slot's last call, and starts timing its next one. */
+  /**
+   * Records the latency of the call that just completed for concurrent caller number `slot`, and starts timing that
+   * caller's next call.
+   */
   #time(slot: number): void {
     const now = performance.now();
     this.#latency.record((now - this.#starts[slot]) * 1e3);

@@ -1,4 +1,7 @@
-/** Gets of one shard's keys for a lane of reads. They are encoded before the run and copied word by word. */
+/**
+ * Generates a read-only load of kv gets for the keys of one shard. The queries are encoded before the run, so sending
+ * one only copies its bytes.
+ */
 
 import { Prng } from '../src/base/prng.ts';
 import { type PromiseCommands, shuffled } from '../src/cli/load/command-table.ts';
@@ -26,7 +29,8 @@ export class QueryMix implements LoadMix {
   #at = 0;
 
   /**
-   * All queries must have the same length. They are shuffled, so that they do not visit the machine's memory in order.
+   * All `queries` must have the same length. They are shuffled, so that the reads do not benefit from accessing the
+   * state machine's memory sequentially.
    */
   constructor({ keys, queries }: PromiseCommands, seed: number) {
     this.firstKey = keys[0];

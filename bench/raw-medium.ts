@@ -23,7 +23,10 @@ export const FILE_BYTES = 1 << 24;
 const FILL_BYTES = 1 << 20;
 
 export interface RawDiskOptions {
-  /** If undefined, the threads write nothing, which measures their wake-up alone. */
+  /**
+   * The directory for the files. If it is undefined, the threads write nothing, so only the time to wake them is
+   * measured.
+   */
   directory: string | undefined;
   files: number;
   threadsPerFile: number;
@@ -119,7 +122,10 @@ export class RawDisk {
   }
 }
 
-/** Writes durable zeros, because an unwritten extent would double the cost of the first write to it. */
+/**
+ * Creates a file filled with zeros and fsyncs it. In a file that is merely preallocated, the first write to each extent
+ * would cost twice as much.
+ */
 export function zeroFill(path: string, bytes = FILE_BYTES): void {
   const fd = openSync(path, 'w');
   const zeros = new Uint8Array(FILL_BYTES);

@@ -1,6 +1,6 @@
 /**
- * The engine's data path in one thread, without Paxos or a log. Each command is written to every replica's ring, and
- * then published, polled and applied to that replica's machine in batches.
+ * A single-threaded baseline for the engine's data path, without Paxos or a log. Each command is written to one ring
+ * buffer per replica. Batches of commands are then read from each ring and applied to that replica's state machine.
  * @hot
  */
 
@@ -19,7 +19,7 @@ import {
 import { createRing, RingConsumer, RingProducer } from '../src/platform/memory/ring.ts';
 
 const RING_BYTES_MIN = 1 << 16;
-/** Producer and consumer alternate after this many commands, which is one full batch. */
+/** The number of commands, one full batch, that are written to the ring buffers before they are read and applied. */
 const TURN_COMMANDS = BATCH_COMMANDS_MAX;
 
 export class RawRing {
@@ -31,7 +31,7 @@ export class RawRing {
   readonly #replies = new ReplyRun();
   readonly #command = emptyCommand();
   readonly #reply = emptyReply(this.#replies.bytes);
-  /** Counts the commands that the first machine did not answer with OK. */
+  /** The number of commands for which the first replica's state machine returned a status other than OK. */
   refused = 0;
   #replyHash = 0;
 
@@ -50,7 +50,10 @@ export class RawRing {
     return this.#replyHash;
   }
 
-  /** Passes at least `count` commands through all rings, and returns their number. */
+  /**
+   * Passes at least `count` commands through every replica's ring buffer and state machine, and returns the actual
+   * number.
+   */
   run(count: number): number {
     let done = 0;
     while (done < count) {

@@ -1,13 +1,15 @@
 /**
- * What watches, locks, leases and queues cost. Each figure is a ratio within one run, of CPU time unless it says so.
+ * Measures the cost of watches, locks, leases and queues. Most results are ratios between two measurements of the same
+ * run. They compare CPU time unless stated otherwise.
  *
- *   idle-watch-N     percent of a core on N shards with an idle watch and queue worker, and with a lock waiter
- *   watch-delay      wall time from a write's acknowledgement to its watcher, over the time of the write
- *   job-cost         a job behind 100,000 delayed ones, and at concurrency 200, over a job alone
- *   lock-hand-over   a hand-over with 1,000 waiters over one with 10
- *   lease            commands per renewal of a lease with 100,000 keys
- *   queue-bullmq-N   jobs per second, added and processed on N replicas, over BullMQ on redis with `appendfsync always`
- *   memory           peak resident memory over fills of many value sizes, over that of the largest fill alone
+ *   idle-watch-N     percent of a core used by N shards with an idle watch and queue worker, and with a lock waiter
+ *   watch-delay      wall time from a write's acknowledgement to its watch event, divided by the write's latency
+ *   job-cost         cost of a job with 100,000 delayed jobs queued, and at concurrency 200, relative to a lone job
+ *   lock-hand-over   cost of passing a lock to the next of 1,000 waiters, relative to the next of 10
+ *   lease            commands per second needed to keep a lease with 100,000 keys alive
+ *   queue-bullmq-N   jobs per second on N replicas, relative to BullMQ on Redis with `appendfsync always`
+ *   memory           peak resident memory after filling the store with values of many sizes in turn, relative to
+ *                    the single fill that needs the most
  */
 import { execFile } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -29,9 +31,14 @@ const FULL = {
   leaseKeys: 100_000,
   leaseMs: 3000,
   writes: 1000,
-  /** Shards quiesce, and V8 finishes compiling, before idle time is measured. */
+  /**
+   * How long to wait before idle CPU time is measured, so that the shards have gone idle and V8 has finished compiling.
+   */
   settleMs: 6000,
-  /** One renewal period of a lock with the default time to live. */
+  /**
+   * The length of one sample of idle CPU time. It equals the interval at which a lock with the default time to live is
+   * renewed.
+   */
   idleMs: 3334,
   shards: 256,
   fillBytes: 100e6,
@@ -86,7 +93,10 @@ async function repeat(count: number, work: (index: number) => Promise<unknown>):
   await Promise.all(Array.from({ length: IN_FLIGHT }, loop));
 }
 
-/** Runs the measurements in turns, after one round to warm up, and returns the median of each. */
+/**
+ * Runs the measurements in alternation for several rounds, discards the first round as a warm-up, and returns the
+ * median of each measurement.
+ */
 async function interleave({ rounds }: Scale, ...measures: (() => Promise<number>)[]): Promise<number[]> {
   const results = measures.map((): number[] => []);
   for (let turn = 0; turn <= rounds; turn++)
@@ -95,8 +105,9 @@ async function interleave({ rounds }: Scale, ...measures: (() => Promise<number>
 }
 
 /**
- * The figures are of the whole process. A held lock has a time to live, which keeps its shard from quiescing, so a
- * waiter is compared with the holder alone.
+ * Measures the CPU use of the whole process in three idle states: with a watch and a queue worker, with a held lock
+ * added, and with a waiter for that lock added. The held lock is measured separately because its time to live already
+ * keeps its shard active, and that cost should not be attributed to the waiter.
  */
 async function idleWatch({ settleMs, idleMs }: Scale, shards: number): Promise<Figures> {
   await using cluster = await inMemory(shards);
@@ -159,7 +170,7 @@ async function jobCost(scale: Scale): Promise<Figures> {
 async function lockHandOver(scale: Scale): Promise<Figures> {
   await using cluster = await inMemory();
   const turns = 3 * scale.waiters;
-  // Each waiter joins again after its turn, so the queue keeps its length.
+  // Each caller requests the lock again right after releasing it, so the number of waiters stays constant.
   const cost = (waiters: number) => async (): Promise<number> => {
     let left = turns - waiters;
     const loop = async (): Promise<void> => {
@@ -189,11 +200,14 @@ async function leaseRenewal({ leaseKeys, leaseMs, idleMs }: Scale): Promise<Figu
   return { shards: 4, keysKept, heldPercent, commandsPerSecond, releaseMs };
 }
 
-/** Durable replicas against one unreplicated redis server. Both fsync each write before they answer. */
+/**
+ * Compares the throughput of Synod's job queue on durable replicas with BullMQ on one unreplicated Redis server. Both
+ * fsync each write before they answer.
+ */
 async function queueAndPeer(scale: Scale, { scratch }: Context, replicas: number): Promise<Figures> {
   const missing = missingRedis();
   if (missing !== undefined) return { skipped: missing };
-  // Both sides need about this many jobs before V8 has compiled them.
+  // Synod and BullMQ each need about this many jobs before V8 has optimized their code.
   const jobs = 2 * scale.jobs;
   const perSecond = async (run: () => Promise<unknown>): Promise<number> => {
     const since = performance.now();
@@ -221,7 +235,11 @@ async function queueAndPeer(scale: Scale, { scratch }: Context, replicas: number
   });
 }
 
-/** Every fill has the same number of value bytes, so the one with the smallest values needs the most memory. */
+/**
+ * Checks whether freed memory is reused. It compares the peak memory of filling and clearing a store with several value
+ * sizes in turn against a single fill with the smallest values. That single fill needs the most memory, because all
+ * fills write the same total of value bytes.
+ */
 async function memoryAfterFills({ fillBytes, valueSizes }: Scale, { scratch }: Context): Promise<Figures> {
   const program = fileURLToPath(new URL('recipes-memory.js', import.meta.url));
   const peakMb = async (sizes: number[]): Promise<number> => {

@@ -1,6 +1,7 @@
 /**
- * Measures the recovery scan of a log with one vote per submission, in bytes on disk including padding. It is compared
- * with plain reads of the same files that bypass the page cache.
+ * Measures how fast crash recovery scans a write-ahead log in which each disk write holds one Paxos vote record. The
+ * rate counts bytes on disk, including padding. It is compared with plain reads of the same files that bypass the page
+ * cache.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -32,7 +33,7 @@ export function recoveryCases({ smoke }: Settings): BenchCase[] {
   ]);
 }
 
-/** Writes a log of votes, and returns its directory. */
+/** Writes a log of Paxos vote records with values of `size` bytes, and returns its directory. */
 function write({ scratch, settings }: Context, size: number): string {
   const directory = scratch();
   const target = openLogTarget('auto', directory);
@@ -43,7 +44,10 @@ function write({ scratch, settings }: Context, size: number): string {
   return directory;
 }
 
-/** Each byte of the log counts as one operation. */
+/**
+ * Creates a workload that repeatedly runs the recovery scan over the log in `directory`. Each byte scanned counts as
+ * one operation.
+ */
 function scan(directory: string, size: number): Subject {
   const { binding } = loadNative('auto');
   const checksum = binding === undefined ? softwareChecksum : new NativeChecksum(binding);

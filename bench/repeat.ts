@@ -35,7 +35,10 @@ export function withoutRepeat(args: readonly string[]): string[] {
   return args.filter((arg, index) => !arg.startsWith('--repeat') && args[index - 1] !== '--repeat');
 }
 
-/** Formats the median and range of each case's rate. Disturbed runs are left out unless all were disturbed. */
+/**
+ * Formats the median and range of each case's rate. Runs that were disturbed by other programs' CPU use are ignored,
+ * unless all runs of the case were disturbed.
+ */
 export function medianLines(rows: readonly Row[]): string[] {
   const cases = new Map<string, Row[]>();
   for (const row of rows.filter(({ ok, opsPerSecond }) => ok && typeof opsPerSecond === 'number')) {
@@ -52,7 +55,7 @@ export function medianLines(rows: readonly Row[]): string[] {
   });
 }
 
-/** The values must be sorted. */
+/** Returns the median of an array that is already sorted. */
 export function median(sorted: readonly number[]): number {
   const middle = sorted.length >> 1;
   return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;

@@ -7,7 +7,10 @@ export type Step = keyof typeof STEPS;
 export interface StepResult {
   seconds: number;
   peakMb: number;
-  /** The seconds from each progress step of resharding to the next. The last one is the start of the new cluster. */
+  /**
+   * The duration in seconds of each phase that resharding reports in its log messages. The last phase includes starting
+   * the resharded cluster.
+   */
   steps: Record<string, number>;
 }
 

@@ -46,7 +46,8 @@ async function measure(directory: string, keys: number): Promise<Figures> {
     timesBackupAndRestore: reshard.seconds / (backup.seconds + restore.seconds),
     ...reshard.steps,
     replicaStateMb: stateMb,
-    // An open cluster holds three replicas in any case, so only what resharding adds is compared with one replica.
+    // Report only the extra peak memory that resharding needs beyond an open cluster, which already holds three
+    // replicas. Compare it with `replicaStateMb`, the state size of one replica.
     reshardAddsMb: reshard.peakMb - open.peakMb,
     restoreTo7AddsMb: restoreTo7.peakMb - restore.peakMb,
   };

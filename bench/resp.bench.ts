@@ -1,6 +1,7 @@
 /**
- * `redis-benchmark -c 50 -P 64` against three durable nodes over TCP with one shard, and against one redis with
- * `appendfsync always`. The load goes to the leader. The ratio is the median of alternating rounds.
+ * Compares Synod's Redis-protocol endpoint with Redis, using `redis-benchmark -c 50 -P 64`. Synod runs three durable
+ * nodes with one shard over TCP, and the load goes to the leader. Redis is one server with `appendfsync always`. The
+ * reported ratio is the median over alternating rounds.
  */
 import { NodeCluster } from '../test/support/node-cluster.ts';
 import { freePorts } from '../test/support/node-process.ts';

@@ -1,17 +1,20 @@
 /**
- * Writes and reads every word of a record's payload, so that the ring cases really move its bytes.
+ * Helpers that write and read the whole payload of a ring buffer record, so that the ring benchmarks include the cost
+ * of moving the data.
  * @hot
  */
 import { RECORD_HEADER_BYTES } from '../src/platform/memory/layout.ts';
 import type { RecordHandler } from '../src/platform/memory/ring.ts';
 
-/** Fills the payload of a claimed record of `size` bytes. */
+/**
+ * Fills the payload of the ring buffer record that was reserved at byte `offset`. `size` includes the record's header.
+ */
 export function writeRecord(words: Int32Array, offset: number, size: number, seed: number): void {
   const end = (offset + size) >> 2;
   for (let word = (offset + RECORD_HEADER_BYTES) >> 2; word < end; word++) words[word] = seed + word;
 }
 
-/** Reads records into one running hash. */
+/** Reads the payload of each ring buffer record and folds it into a running hash. */
 export class RecordReader {
   hash = 0;
   readonly onRecord: RecordHandler;

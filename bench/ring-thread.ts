@@ -1,11 +1,19 @@
-/** The consumer thread of the two-thread ring cases. It spins, because the limits suite measures parking. */
+/**
+ * The consumer thread of the two-thread ring buffer benchmarks. It busy-polls and never sleeps, because the cost of
+ * waking a thread is measured separately by the limits suite.
+ */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
 import { RingConsumer } from '../src/platform/memory/ring.ts';
 import { RecordReader } from './ring-records.ts';
 
-/** This thread counts the polled records here, as a wrapping 32-bit integer. */
+/**
+ * The index, in the shared control array, at which the consumer thread stores how many records it has read. The count
+ * wraps at 32 bits.
+ */
 export const POLLED_WORD = 0;
-/** The other thread sets this word to 1 to stop this one. */
+/**
+ * The index, in the shared control array, of the flag that the producer thread sets to 1 to stop the consumer thread.
+ */
 export const STOP_WORD = 32;
 export const CONTROL_WORDS = 64;
 

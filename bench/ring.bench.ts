@@ -1,8 +1,8 @@
 /**
- * Measures the shared rings alone. Records of `--payload` bytes are claimed, written, published, polled and read.
+ * Measures the shared-memory ring buffers alone, by writing and reading records of `--payload` bytes.
  *
- *   one thread    producer and consumer alternate every `batch` records, which measures the instructions
- *   lane          both ends of a lane in one thread, without copying any payload
+ *   one thread    producer and consumer alternate every `batch` records, which measures only their CPU work
+ *   lane          both ends of a lane (an application's command ring) in one thread, without copying any payload
  *   two threads   this thread produces and ring-thread consumes, which adds cache traffic; it needs two free cores
  */
 import { once } from 'node:events';
@@ -18,7 +18,9 @@ import { CONTROL_WORDS, POLLED_WORD, STOP_WORD } from './ring-thread.ts';
 import type { Figures } from './row.ts';
 
 const RING_BYTES = 1 << 20;
-/** A window has enough records to make its own allocation negligible. */
+/**
+ * The number of records per timed batch. It is large enough that the harness's own allocation per batch is negligible.
+ */
 const WINDOW_RECORDS = 1 << 19;
 
 export function ringCases(): BenchCase[] {

@@ -1,4 +1,7 @@
-/** The result of one case: the keys of `npm start --json`, the conditions of the run, and the case's own figures. */
+/**
+ * The result of one benchmark case. It has the same fields as the demo's JSON output (`npm start --json`), plus the
+ * conditions of the run and the case's own measurements.
+ */
 import type { Settings } from './flags.ts';
 import type { Disturbance, Machine } from './machine.ts';
 
@@ -10,7 +13,10 @@ export interface LatencyUs {
 }
 
 export interface AllocatedBytes {
-  /** Null if the case has no such thread, or if it cannot be measured. */
+  /**
+   * The heap bytes allocated per operation by the application thread (`coordinator`) and by a worker thread. Each is
+   * null if the case has no such thread or it cannot be measured.
+   */
   coordinator: number | null;
   worker: number | null;
 }
@@ -35,7 +41,7 @@ export interface Row extends Figures {
   case: string;
 }
 
-/** Every line has these keys, in the order of `npm start --json`. */
+/** The fields that every JSON result has, in the same order as in the demo's output (`npm start --json`). */
 const SHARED_KEYS = [
   ...['gitCommit', 'nodeVersion', 'cpus', 'native', 'replicas', 'shards', 'workers', 'payloadBytes', 'keys', 'machine'],
   ...[
@@ -96,9 +102,12 @@ export function toJson(row: Row): string {
   return JSON.stringify(row, (_key, value) => (typeof value === 'number' ? round(value) : value));
 }
 
-/** The shared keys that the text format shows. */
+/** The fields of `SHARED_KEYS` that the text output prints as name and value. */
 const SHOWN = ['device', 'diskBytesPerCommand', 'inFlight'];
-/** These keys have their own column in the text format, or are the same in every line. */
+/**
+ * The result fields that the text output does not print as name and value, because they have their own column or are
+ * the same in every line.
+ */
 const SHOWN_ELSEWHERE = new Set([
   ...SHARED_KEYS.filter((key) => !SHOWN.includes(key)),
   ...[

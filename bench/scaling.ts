@@ -1,11 +1,15 @@
 /**
- * Predicts the rate on a number of cores from each thread's CPU time per command.
+ * Predicts throughput on a given number of cores from each thread's measured CPU time per command. There are two
+ * predictions:
  *
- *   as it runs   one calling thread and one worker per replica, so the busiest thread is also a limit
- *   spread       enough calling threads (`port()`) and workers that the cores are the only limit
+ *   perSecond         with one calling thread and one worker per replica, so the busiest thread may be the limit
+ *   spreadPerSecond   with enough calling threads and workers that only the number of cores is the limit
  */
 export interface Cost {
-  /** Nanoseconds of CPU time per command in all threads, in the calling thread and in the busiest worker. */
+  /**
+   * Nanoseconds of CPU time per command: `allNs` in all threads together, `callerNs` in the calling thread, and
+   * `workerNs` in the busiest worker.
+   */
   allNs: number;
   callerNs: number;
   workerNs: number;

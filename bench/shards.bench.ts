@@ -1,7 +1,7 @@
 /**
- * The effect of the shard count, for each count of `--sweep`.
+ * Measures how the number of shards affects performance, for each shard count listed in `--sweep`.
  *
- *   shards-<count>   the engine suite's workload over raw lanes; main prints these rows as a table
+ *   shards-<count>   maximum throughput through the low-level lane API; these results are also printed as a table
  *   put-<count>      `store.put` on three durable replicas, with 1, 64 and 4,096 callers in turn
  */
 import { Histogram } from '../src/base/histogram.ts';

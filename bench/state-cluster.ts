@@ -1,6 +1,6 @@
 /**
- * A cluster with one shard and a state of a given size, for the snapshots suite. Values fill their blocks exactly, so
- * the state, its image and its memory have about the same size.
+ * A cluster with one shard and a state of a given size, for the snapshot benchmarks. Each key-value entry fills a 1 KiB
+ * allocation block, so the stored data, its snapshot and its memory use are all about the same size.
  */
 import { join } from 'node:path';
 import type { SnapshotStatus } from '../src/api/status.ts';
@@ -11,7 +11,7 @@ import type { Settings } from './flags.ts';
 import { PromiseLoad } from './promise-load.ts';
 
 export const MIB = 2 ** 20;
-/** With its header and key, a value fills a block of 1 KiB. */
+/** The value size is chosen so that an entry, including its header and key, fills a 1 KiB allocation block. */
 const VALUE_BYTES = 960;
 const BLOCK_BYTES = 1024;
 const LOAD_IN_FLIGHT = 4096;
@@ -69,7 +69,7 @@ export class StateCluster {
     });
   }
 
-  /** Writes `bytes` more to existing keys. */
+  /** Overwrites existing keys until about `bytes` have been written. This grows the log but not the state. */
   async overwrite(bytes: number): Promise<void> {
     const value = new Uint8Array(VALUE_BYTES).fill(1);
     let left = Math.floor(bytes / BLOCK_BYTES);
@@ -109,7 +109,7 @@ export class StateCluster {
     return (this.cluster.status().shards[0]?.replicas ?? []).map(({ snapshot }) => snapshot);
   }
 
-  /** Requests a snapshot, and waits until every replica has published it. */
+  /** Requests a snapshot, and waits until every replica has finished writing it. */
   async snapshot(): Promise<SnapshotStatus[]> {
     const before = this.snapshots.map(({ taken }) => taken);
     this.cluster.snapshot(0);

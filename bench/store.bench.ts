@@ -1,7 +1,7 @@
 /**
- * Measures the store on three in-memory replicas, so that disk time does not hide its cost.
+ * Measures the kv store API on three in-memory replicas, so that disk time does not hide its cost.
  *
- *   put, get        the typed store, alternating with the same calls through raw promises
+ *   put, get        `store.put` and `store.get`, compared with sending the same commands by `propose` and `read`
  *   range-1000      a listing of 1,000 keys of one shard
  *   watch-10000     the time from a put until 10,000 watches of one process have received it
  *   memory          the bytes that a kv machine uses per key, including the ordered index
@@ -24,7 +24,8 @@ const WATCHERS = 10_000;
 const VALUE_BYTES = 64;
 const COMMAND_BYTES_MAX = 1024;
 /**
- * The memory case uses this many times the keys of other suites, so that the fixed size of the history matters less.
+ * The memory benchmark stores this multiple of `--keys`, so that the fixed-size change history adds little to the bytes
+ * per key.
  */
 const MEMORY_KEYS = 10;
 const encoder = new TextEncoder();
@@ -84,7 +85,7 @@ function turns(keys: readonly string[]): () => string {
   };
 }
 
-/** Writes all keys first, because a get that finds no key decodes nothing. */
+/** Writes every key before the measurement. A get of a missing key would skip decoding the value and look too fast. */
 async function fill(cluster: Cluster, keys: readonly string[]): Promise<void> {
   const { typed } = putCalls(cluster, keys);
   for (let done = 0; done < keys.length; done += IN_FLIGHT)
@@ -92,7 +93,8 @@ async function fill(cluster: Cluster, keys: readonly string[]): Promise<void> {
 }
 
 /**
- * Measures the typed store handle. For comparison, the same calls run through raw promises before each timed window.
+ * Creates a workload of calls through the kv store API. For comparison, the same operations are sent directly with
+ * `cluster.propose` or `cluster.read` before each timed batch.
  */
 async function besideRaw(
   settings: Settings,
@@ -197,7 +199,8 @@ async function watches(settings: Settings): Promise<Subject> {
 }
 
 /**
- * Measures the machine's memory, including its history. The command and reply buffers are reused, so they do not count.
+ * Measures the memory per key of a kv state machine, including its change history. The command and reply buffers are
+ * allocated beforehand and reused, so they are not counted.
  */
 function memoryPerKey(settings: Settings): Figures {
   const keys = MEMORY_KEYS * settings.keys;

@@ -1,7 +1,7 @@
 /**
- * Sends a snapshot that does not fit in memory to a replica that has lost its state. The first transfer runs without
- * commands and measures memory, which the logs' tails would distort. The second measures the latency of concurrent
- * commands.
+ * Measures sending a snapshot that does not fit in memory to a replica that has lost its state. The first transfer
+ * measures memory use. It runs without commands, whose log buffers would distort the result. The second transfer
+ * measures the latency of concurrent commands.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -71,13 +71,19 @@ async function until(isTrue: () => boolean, what: string, meanwhile: () => void 
   }
 }
 
-/** Writes several segments, so that the log is truncated and only a snapshot can restore the lost replica. */
+/**
+ * Proposes enough data to fill several log segments. After a snapshot, the log is then truncated, so a replica that
+ * loses its state can catch up only from a snapshot.
+ */
 async function fill(cluster: Cluster): Promise<void> {
   for (let done = 0; done < FILL_BYTES; done += FILL_AT_ONCE * FILLER.length)
     await Promise.all(Array.from({ length: FILL_AT_ONCE }, () => cluster.propose(KEY, FILLER)));
 }
 
-/** Lets all replicas write a snapshot, and returns the figures of the first. */
+/**
+ * Requests a snapshot and waits until every replica has taken `count` in total. Returns the size and duration of
+ * replica 0's snapshot, and the process's extra memory use meanwhile.
+ */
 async function writeFigures(cluster: Cluster, count: number): Promise<Figures> {
   const meter = new MemoryMeter();
   const figure = () => cluster.status().shards[0]?.replicas[0]?.snapshot;
@@ -92,7 +98,10 @@ async function writeFigures(cluster: Cluster, count: number): Promise<Figures> {
 
 const lostFigure = (cluster: Cluster) => cluster.status().shards[0]?.replicas[LOST]?.snapshot;
 
-/** Waits until the lost replica has installed the snapshot, and returns the seconds since `start`. */
+/**
+ * Waits until the replica whose data was deleted has installed a snapshot from another replica, and returns the seconds
+ * since `start`.
+ */
 async function untilInstalled(cluster: Cluster, bytes: number, start: number, meanwhile?: () => void): Promise<number> {
   await until(() => (lostFigure(cluster)?.installed ?? 0) > 0, 'the snapshot is installed', meanwhile);
   const got = lostFigure(cluster)?.bytes ?? 0;
@@ -122,7 +131,10 @@ async function transferBesideLoad(cluster: Cluster, bytes: number, start: number
   };
 }
 
-/** Measures the range of the resident memory. It first collects what an earlier cluster left in this thread. */
+/**
+ * Measures the difference between the highest and lowest sampled resident memory. It runs the garbage collector first,
+ * so that garbage from an earlier cluster does not count.
+ */
 class MemoryMeter {
   #least = Number.POSITIVE_INFINITY;
   #most = 0;

@@ -1,14 +1,15 @@
 /**
- * A counter with a large synthetic image. Each chunk is generated on demand and checked when it is restored, so the
- * image needs no memory. Only the receiving replica has a small image.
+ * A counter state machine whose snapshot is padded to a large, configurable size. Each chunk is generated on demand and
+ * checked when it is restored, so the snapshot is never held in memory. The replica that receives the snapshot in the
+ * benchmark does not pad its own.
  */
 
 import type { Command, MachineOptions, Reply, StateMachine } from '../src/api/state-machine.ts';
 import { assert } from '../src/base/assert.ts';
 
-/** The environment variable that holds the size of the image in bytes. */
+/** The environment variable that holds the size in bytes of the synthetic snapshot. */
 export const STREAM_BYTES_VARIABLE = 'SYNOD_BENCH_STREAM_BYTES';
-/** The index of the receiving replica. */
+/** The index of the replica whose data the benchmark deletes, so that it must receive a snapshot. */
 export const LOST = 2;
 const CHUNK_WORDS = 1 << 16;
 const REPLY_BYTES = 8;

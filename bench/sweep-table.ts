@@ -1,7 +1,10 @@
 /** Formats the results of the shards suite as a table. */
 import { grouped, type Row } from './row.ts';
 
-/** Returns one line per shard count, and names the fastest. Disturbed rows can win only if all were disturbed. */
+/**
+ * Returns one table line per shard count, and a last line that names the fastest. Results that were disturbed by other
+ * programs' CPU use are eligible as fastest only if all were disturbed.
+ */
 export function sweepTable(rows: readonly Row[]): string[] {
   const measured = rows.filter((row) => row.suite === 'shards' && row.ok && !row.case.startsWith('put-'));
   if (measured.length === 0) return [];

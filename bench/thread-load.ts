@@ -1,4 +1,7 @@
-/** Application threads that call the cluster concurrently, each through its own port. */
+/**
+ * Generates load from several application threads. Each calls the cluster through its own handle, opened from
+ * `cluster.port()`.
+ */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { Cluster } from '../src/index.ts';

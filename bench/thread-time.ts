@@ -1,10 +1,13 @@
-/** Reads the CPU time of this process's threads from Linux, which also shows whether V8 is still compiling. */
+/**
+ * Reads the CPU time of each thread of this process from Linux's /proc. The warm-up uses it to detect when V8's
+ * background threads have finished compiling.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 
 const TASKS = '/proc/self/task';
 /**
- * The warm-up ends once V8's threads use less than this share of the CPU time, and memory grows by less than
- * GROWING_SHARE, twice in a row.
+ * The warm-up ends after two consecutive intervals in which V8's background threads use less than this share of the
+ * process's CPU time, and resident memory grows by less than GROWING_SHARE.
  */
 const COMPILING_SHARE = 0.03;
 const GROWING_SHARE = 0.01;
@@ -42,12 +45,16 @@ export function usedBetween(
   return { own: used.find(({ id }) => id === process.pid)?.time ?? 0, others: others.sort((a, b) => b - a) };
 }
 
-/** The threads that exist when this module loads are V8's. */
+/**
+ * The ids of V8's background threads, taken to be all threads other than the main thread that exist when this module
+ * loads.
+ */
 const first = [...threadTimes().keys()].filter((id) => id !== process.pid);
 
 /**
- * Runs a load until V8 has compiled it and memory is being reused. Until then, compiling for each thread and zeroing
- * new pages compete with the load. `seconds` is how long the case will be measured.
+ * Runs a load until V8 has finished compiling and resident memory has stopped growing. Before that, compilation and the
+ * zeroing of new pages would slow the measurement. `seconds` is the duration of the measurement that follows, and
+ * limits the length of the warm-up.
  */
 export async function warmUp(drive: (ms: number) => Promise<unknown>, seconds: number): Promise<void> {
   const end = performance.now() + Math.min(WARM_UP_MS_MAX, WARM_UP_TIMES_MAX * seconds * 1e3);

@@ -1,5 +1,6 @@
 /**
- * Runs both ends of the ring transport in one thread, which measures its instructions and the one copy of each value.
+ * Benchmarks the in-memory ring buffer transport with both ends in one thread. This measures only its CPU work,
+ * including one copy of each value.
  */
 import { Histogram } from '../src/base/histogram.ts';
 import { PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../src/base/limits.ts';
@@ -33,7 +34,10 @@ class Pair {
     this.#ends = [end(1, 0), end(0, 1)];
   }
 
-  /** Sends up to `count` frames from one end, as far as there is space, and polls them at the other. */
+  /**
+   * Sends up to `count` frames from end `from`, stopping when its ring buffer is full, and reads them at the other end.
+   * Returns the number received.
+   */
   pass(from: 0 | 1, count: number): number {
     const sender = this.#ends[from];
     const isBulk = this.#size > FRAME_HEADER_BYTES;

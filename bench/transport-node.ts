@@ -1,7 +1,7 @@
 /**
- * One of the two nodes of the transport suite. Its rings, transport worker and group worker's end all run on the
- * caller's event loop, so that the cases differ only in their transport. The other node is the process
- * bench/transport-peer.
+ * One of the two nodes of the transport benchmark; the other runs in the process bench/transport-peer. The transport
+ * code and the code that feeds it frames normally have separate threads. Here both run on the caller's event loop, so
+ * that the cases differ only in their transport.
  */
 import { MessageChannel } from 'node:worker_threads';
 import { PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../src/base/limits.ts';
@@ -65,7 +65,10 @@ export class BenchNode {
     return readLinkStatus(this.#data.linkStatus, this.#peer);
   }
 
-  /** Writes a frame for the peer, and returns false if there is no space. The transport sees it after `flush`. */
+  /**
+   * Queues a frame of `size` bytes for the other node, with `mark` as a tag that the receiver can read. Returns false
+   * if the ring buffer is full. Call `flush` afterwards to wake the transport.
+   */
   offer(mark: number, size: number): boolean {
     const { end } = this;
     const isBulk = size > FRAME_HEADER_BYTES;

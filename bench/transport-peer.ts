@@ -1,6 +1,6 @@
 /**
- * The second process of the transport suite. It runs either a node that answers marked frames or a plain echo socket,
- * as the parent requests over the IPC channel.
+ * The second process of the transport benchmark. At the parent's request over IPC, it runs either a Synod transport
+ * node or a plain TCP server. Both respond only to messages that ask for a response.
  */
 import { createServer, type Socket } from 'node:net';
 import { BenchNode, type Carrier, HOST, markOf, nextTurn } from './transport-node.ts';
@@ -29,7 +29,10 @@ async function runNode(carrier: Carrier, port: number): Promise<void> {
   }
 }
 
-/** A message starts with two 32-bit words: its own size and the size of its answer, which is 0 for none. */
+/**
+ * Runs the plain TCP server that serves as a baseline. Each message starts with two 32-bit integers: its own size, and
+ * the size of the response that it asks for (0 for none).
+ */
 function runEcho(): void {
   const server = createServer({ noDelay: true }, (socket) => echo(socket));
   server.listen(0, HOST, () => {

@@ -1,11 +1,11 @@
 /**
- * Measures round trips and streams of 64-byte and 64 KiB frames on each transport, beside a plain socket and a plain
- * ring.
+ * Measures round trips and one-way streams of 64-byte and 64 KiB frames on each transport. A plain socket and a plain
+ * ring buffer serve as baselines.
  *
  *   this process: rings, transport worker ══ tcp, tls, shm, rdma ══ transport worker, rings: bench/transport-peer
  *
- * Both ends poll. `unbatched` passes one frame per iteration, and a stream passes as many as the rings hold. The memory
- * transport has both ends in one thread.
+ * Both ends busy-poll. The `unbatched` cases send one frame per event loop iteration, and the `stream` cases send as
+ * many as the ring buffers hold. The memory transport has both ends in one thread.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -27,14 +27,20 @@ const SIZES = [64, 64 * 1024];
 const FRAME_HEADER = 64;
 const ROUND_TRIPS = 200;
 const RAW_ROUNDS = 20_000;
-/** A stream's window has at most this many bytes and frames. */
+/** The limits on the bytes and frames sent in one timed batch of a streaming benchmark. */
 const WINDOW_BYTES = 1 << 25;
 const WINDOW_FRAMES = 20_000;
 
-/** The rates of earlier cases in this run, by name, for the ratios of later ones. */
+/**
+ * The throughput of each streaming case that has already run, by name, so that later cases can report their ratio to
+ * it.
+ */
 const rates = new Map<string, number>();
 
-/** Returns the transport settings of this node and of the peer. It may create files in the directory. */
+/**
+ * Returns the transport settings for the local node and for the node in the other process. `directory` creates a
+ * scratch directory, for files such as TLS certificates.
+ */
 type MakeCarriers = (directory: () => string) => Promise<readonly [Carrier, Carrier]>;
 
 function plain(transport: Carrier['transport'], provider: Carrier['provider'] = 'auto'): MakeCarriers {
@@ -84,7 +90,10 @@ function withPeer(caseName: string, make: MakeCarriers, subject: (world: World) 
 
 const name = (size: number): string => (size < 1024 ? `${size}B` : `${size / 1024}KiB`);
 
-/** Measures the mailboxes alone, between two pinned threads of the addon. */
+/**
+ * Returns a baseline case that measures only the shared-memory ring buffers (mailboxes) of the C++ addon, between two
+ * threads that are pinned to cores.
+ */
 function rawRing(binding: NativeBinding | undefined, size: number): BenchCase {
   return {
     suite: 'transport',
@@ -101,7 +110,10 @@ function rawRing(binding: NativeBinding | undefined, size: number): BenchCase {
   };
 }
 
-/** Starts the peer's process, and resolves with it and the first number that it sends. */
+/**
+ * Starts the process at the other end of the connection, and resolves with that process and the port on which it
+ * listens.
+ */
 async function launch(command: PeerCommand): Promise<[ChildProcess, number]> {
   const peer = fork(PEER, { execArgv: [], serialization: 'advanced' });
   peer.send(command);
@@ -164,7 +176,7 @@ function stream(carrierName: string, world: World, size: number, isUnbatched: bo
     isAsync: true,
     async window() {
       for (let sent = 0; sent < count; ) {
-        // Only the last frame of a window is answered.
+        // Only the last frame of the timed batch asks for a response, which confirms that all frames have arrived.
         while (sent < count && node.offer(sent >= count - 1 ? ANSWER_BIT | 1 : 0, frame)) {
           sent += 1;
           if (isUnbatched) break;
@@ -184,7 +196,10 @@ function stream(carrierName: string, world: World, size: number, isUnbatched: bo
   };
 }
 
-/** Records a stream's rate, and returns its ratios to the tcp rates of this run. */
+/**
+ * Records the throughput of a streaming case, and returns it with its ratios to the plain-socket and TCP cases that ran
+ * earlier.
+ */
 function ratios(carrierName: string, size: number, rate: number, isUnbatched: boolean): Figures {
   rates.set(`${carrierName}-${isUnbatched ? 'unbatched' : 'stream'}-${size}`, rate);
   const over = (other: string): number | null => {
@@ -255,7 +270,10 @@ async function socketRoundTrip(size: number): Promise<Subject> {
   };
 }
 
-/** Joins messages into writes of 64 KiB, which shows what a socket achieves with batching. */
+/**
+ * Creates the baseline workload that streams messages over a plain TCP socket. Messages are joined into writes of 64
+ * KiB, to show what a socket achieves with batching.
+ */
 async function socketStream(size: number): Promise<Subject> {
   const [peer, socket] = await openSocket();
   const count = Math.min(WINDOW_FRAMES, Math.ceil(WINDOW_BYTES / size));

@@ -1,18 +1,22 @@
 /**
- * A thread that writes durable blocks to a file on request, which measures the disk and the thread's wake-up.
+ * A worker thread that makes durable writes to a file when the main thread signals it. It is used to measure the disk
+ * plus the cost of waking a thread.
  *
  *   main: GO + 1, notify ─▶ thread: pwrite (once, or until HALT) ─▶ DONE + 1, notify ─▶ main
  *
- * A thread without a file only responds, which measures two wake-ups.
+ * A thread without a file only signals back, which measures two thread wake-ups.
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs';
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
 import { alignedMemory } from '../src/platform/memory/aligned-memory.ts';
 
-/** Each word of the control block has its own cache lines. */
+/**
+ * Indexes into the Int32Array that the main thread shares with the writer threads. They are 128 bytes apart to avoid
+ * false sharing.
+ */
 export const GO_WORD = 0;
 export const DONE_WORD = 32;
-/** Setting this word to 1 ends a round of continuous writes. */
+/** The index of the shared flag that the main thread sets to 1 to stop the threads' continuous writing. */
 export const HALT_WORD = 64;
 export const MODE_WORD = 96;
 /** Thread `t` stores its number of writes in the last round at WRITES_WORD + t * THREAD_WORDS. */
@@ -26,7 +30,7 @@ export const MODE_EXIT = 2;
 export interface WriteThreadData {
   control: SharedArrayBuffer;
   threadIndex: number;
-  /** If undefined, the thread writes nothing. */
+  /** The file to write to. If it is undefined, the thread writes nothing. */
   path: string | undefined;
   writeBytes: number;
   /** The region of the file that this thread overwrites repeatedly. */

@@ -1,9 +1,13 @@
-// The bare paths to a medium, timed in C++: what any log could do at most with the same bytes, files and depth.
+// Times plain disk writes in C++. They give an upper bound on the speed of any log with the same write size and queue
+// depth. The write methods are:
 //
-//   pwrite   O_DIRECT | O_DSYNC, one at a time            fdatasync  write + fdatasync, one at a time
-//   uring    the same, `depth` in flight by one thread    store      non-temporal stores into a mapping, then a fence
+//   pwrite     pwrite with O_DIRECT | O_DSYNC, one write at a time
+//   uring      io_uring with O_DIRECT | O_DSYNC, `depth` writes in flight from one thread
+//   fdatasync  pwrite followed by fdatasync, one write at a time
+//   store      non-temporal stores into a memory-mapped file, followed by a fence
 //
-// The bytes come from as much memory as a log's tail has: it, too, writes others each time, which no cache holds.
+// The source bytes rotate through a buffer as large as a log's in-memory tail, so that, as in a real log, they are not
+// already in the CPU cache.
 #include <cerrno>
 #include <chrono>
 #include <cstdlib>
@@ -63,7 +67,7 @@ class Bare {
     return 0;
   }
 
-  // Returns 0 or an errno, and stores each write's microseconds in `latencies`.
+  // Makes `count` writes and stores the duration of each, in microseconds, in `latencies`. Returns 0 or an errno.
   int run(int count, double* latencies) { return mode_ == "uring" ? runRing(count, latencies) : runAlone(count, latencies); }
 
  private:
@@ -134,7 +138,7 @@ class Bare {
 std::map<int, std::unique_ptr<Bare>> opened;
 int lastHandle = 0;
 
-// Returns a handle, or -errno.
+// Opens a file for one write method. Returns a handle for `Run` and `Close`, or -errno.
 Napi::Value Open(const Napi::CallbackInfo& info) {
   auto bare = std::make_unique<Bare>();
   const std::string path = info[0].ToString();

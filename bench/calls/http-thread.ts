@@ -1,4 +1,7 @@
-/** The HTTP client of the calls suite. Each connection has one request in flight, and the reply is requests per second. */
+/**
+ * The worker thread that generates HTTP load for the calls suite. For each `HttpLoad` message, it keeps one request in
+ * flight per connection, and then posts back the measured requests per second.
+ */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { parentPort } from 'node:worker_threads';
@@ -16,7 +19,7 @@ async function requestsUntil(end: number, port: number): Promise<number> {
   let count = 0;
   do {
     socket.write(REQUEST);
-    // A response without a body arrives in one piece.
+    // The response has no body, so a single 'data' event delivers all of it.
     const status = (await once(socket, 'data'))[0].toString('latin1', 9, 12);
     if (status !== '204') throw new Error(`A put failed with HTTP status ${status}.`);
     count += 1;

@@ -1,4 +1,7 @@
-/** Load generators for the calls benchmark: closed loops, fixed arrival rates, and the floor that promises set. */
+/**
+ * Load generators for the calls benchmark: closed loops, fixed arrival rates, and a baseline that measures the minimum
+ * cost of any promise-based call.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Histogram } from '../../src/base/histogram.ts';
 
@@ -37,10 +40,16 @@ export interface RatePoint {
   p99Us: number;
 }
 
-/** Beyond this backlog, arrivals wait in the generator. Their latency still counts from their scheduled time. */
+/**
+ * The most calls that the fixed-rate generator keeps in flight. Further calls start late, but their latency is still
+ * measured from their scheduled start time.
+ */
 const IN_FLIGHT_MAX = 16_384;
 
-/** Starts calls on a fixed schedule, and measures each from its scheduled time, so that a stall delays no arrival. */
+/**
+ * Starts calls at a fixed rate. Latency is measured from each call's scheduled start time, so that a stall counts
+ * against all the calls that it delays.
+ */
 export async function fixedRate(call: Call, perSecond: number, ms: number): Promise<RatePoint> {
   const latency = new Histogram();
   const total = Math.ceil((perSecond * ms) / 1000);
@@ -64,8 +73,8 @@ export async function fixedRate(call: Call, perSecond: number, ms: number): Prom
 }
 
 /**
- * A baseline (floor P) for the minimum cost of a promise-based call: it writes the key and value to shared memory and
- * awaits a promise that the next event loop iteration resolves.
+ * Returns a dummy call that shows the minimum cost of any promise-based API (reported as "floor P"). It only writes the
+ * key and value to shared memory, and returns a promise that the next event loop iteration resolves.
  */
 export function promiseFloor(keyAt: (n: number) => string, value: string): Call {
   const memory = Buffer.from(new SharedArrayBuffer(1 << 20));

@@ -1,4 +1,7 @@
-/** What the cases of the calls suite share: the builds under test, filled stores, peers and the rounds. */
+/**
+ * Shared setup for the calls benchmark: loading the Synod builds under test, opening prefilled stores, starting other
+ * engines for comparison, and running the measurement rounds.
+ */
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import * as synod from '../../src/index.ts';
@@ -12,26 +15,35 @@ import type { Figures } from '../row.ts';
 export type Build = typeof synod;
 
 const ROUNDS = 3;
-/** V8 needs about this many windows of a second to compile the engine in every thread. */
+/**
+ * The length of the warm-up, as a multiple of one measurement round (a second by default). V8 needs about this long to
+ * optimize the engine's code in every thread.
+ */
 const WARM_UP_WINDOWS = 5;
 const FILL_CALLS = 4096;
 
-/** A flat string. `repeat` would return a rope, which is slower to encode. */
+/**
+ * Returns a string of `bytes` characters. `String.repeat` is avoided because V8 would store its result as a rope, which
+ * is slower to encode.
+ */
 export const textOf = (bytes: number): string => Buffer.alloc(bytes, 'v').toString();
 
-/** The keys of the suite. `at` visits all of them in an order that defeats the cache. */
+/** Returns `count` keys. `at(n)` cycles through all of them in a scattered order, so that CPU caches do not help. */
 export function keysOf(count: number, prefix = 'key-'): { all: string[]; at(n: number): string } {
   const all = Array.from({ length: count }, (_, n) => `${prefix}${n}`);
   return { all, at: (n) => all[(n * 7919) % count] };
 }
 
-/** This build, followed by the one that `--base` names. */
+/** Returns the Synod builds to measure: the current one, followed by the earlier one that `--base` names, if any. */
 export async function buildsOf({ base }: Settings): Promise<Build[]> {
   if (base === '') return [synod];
   return [synod, await import(pathToFileURL(resolve(base, 'dist/src/index.js')).href)];
 }
 
-/** Opens a durable cluster, and writes every key through the store, which switches the kv history on. */
+/**
+ * Opens a cluster and prefills every key through the kv store API. The first such write also enables the store's change
+ * history, so its cost is included in the measurements.
+ */
 export async function openStore(
   { settings, scratch }: Context,
   stack: Closers,
@@ -58,7 +70,7 @@ export async function openStore(
 
 export type Closers = (() => unknown)[];
 
-/** Runs a case, and then the functions that it has pushed, in reverse order. */
+/** Runs a benchmark case, and then calls the cleanup functions that the case pushed onto `stack`, in reverse order. */
 export async function closing(run: (stack: Closers) => Promise<Figures>): Promise<Figures> {
   const stack: Closers = [];
   try {
@@ -68,7 +80,10 @@ export async function closing(run: (stack: Closers) => Promise<Figures>): Promis
   }
 }
 
-/** A smoke run leaves out other programs, which take seconds to start. The peers suite runs them. */
+/**
+ * Returns measurements of the engines that Synod is compared with, C raft and Redis. A smoke run gets none, because
+ * they take seconds to start and the peers suite already runs them.
+ */
 export function peersOf(
   { settings, scratch }: Context,
   load: Omit<PeerLoad, 'seconds'>,
@@ -90,7 +105,10 @@ export async function warmUp(settings: Settings, measures: readonly Measure[]): 
   if (!settings.smoke) for (const measure of measures) await measure(WARM_UP_WINDOWS * windowMs(settings));
 }
 
-/** Compares the first of `builds` with the second, if there is one, and with `others`. */
+/**
+ * Warms up, and then measures `builds` and `others` in alternating rounds. The first entry of `builds` is the current
+ * Synod build, and the optional second is an earlier build to compare with.
+ */
 export async function inRounds(
   settings: Settings,
   builds: readonly Measure[],

@@ -15,7 +15,7 @@ export type CallsCase = (context: Context, stack: Closers) => Promise<Figures>;
 
 export const CALLERS = 4096;
 const BATCH = 256;
-/** Larger values use fewer keys, so that the state stays at about this size. */
+/** The cap on the total size of the stored values. Cases with larger values use fewer keys to stay near it. */
 const STATE_BYTES = 1e8;
 const LOAD_PERCENTS = [10, 50, 90];
 
@@ -54,7 +54,10 @@ export function put(callers: number, bytes?: number, options?: { ttlMs: number }
   };
 }
 
-/** Floor D: values per second if the disk only had to write each one to every replica's existing file. */
+/**
+ * Returns a disk-only baseline (reported as "floor D"): the puts per second that would be possible if the only work
+ * were writing each value to one preallocated file per replica.
+ */
 async function floorD({ settings, scratch }: Context, stack: Closers, bytes: number): Promise<Others> {
   if (settings.smoke) return {};
   const options = { directory: scratch(), files: settings.replicas, threadsPerFile: 2 };
@@ -86,7 +89,7 @@ export const get: CallsCase = async (context, stack) => {
   const { settings, scratch } = context;
   const { all, at } = keysOf(settings.keys);
   const loops = (await storesOf(context, stack)).map((store) => looping((n) => store.get(at(n)), 1));
-  // lmdb is not a dependency, and a variable keeps the compiler from resolving it.
+  // The package lmdb is optional. Importing it through a variable keeps TypeScript from failing if it is not installed.
   const name = 'lmdb';
   const database = (await import(name).catch(() => undefined))?.open({ path: scratch(), encoding: 'string' });
   stack.push(() => database?.close());
@@ -116,7 +119,10 @@ export const singlePut: CallsCase = async (context, stack) => {
   return { inFlight: 1, ...(await inRounds(settings, medians, { floorQ, ...peers }, 'P50Us')) };
 };
 
-/** Latency at fixed shares of each build's maximum rate. `--svg` names the file for the curves. */
+/**
+ * Measures put latency at fixed percentages of each build's maximum throughput. If `--svg` names a file, a chart of the
+ * results is written to it.
+ */
 export const latency: CallsCase = async (context, stack) => {
   const { settings } = context;
   const calls = (await storesOf(context, stack)).map(putsOf(context, settings.payload));

@@ -1,4 +1,7 @@
-/** The calls suite beyond a single store: lanes, an HTTP server with one put per request, and three nodes. */
+/**
+ * Further cases of the calls benchmark: lanes (the low-level API for submitting commands through a ring buffer), an
+ * HTTP server that makes one put per request, and a cluster of three node processes.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -15,7 +18,10 @@ import { buildsOf, type Closers, inRounds, keysOf, openStore, peersOf, textOf, w
 import { CALLERS, type CallsCase } from './store-cases.ts';
 
 const NODE_CALLERS = 64;
-/** Commands that were in flight during a pause are answered within this time, and are not counted. */
+/**
+ * After the load has paused, it runs for this long before measuring resumes, so that replies to commands sent before
+ * the pause are not counted.
+ */
 const SETTLE_MS = 100;
 
 export function lanes(bytes?: number): CallsCase {
@@ -28,7 +34,8 @@ export function lanes(bytes?: number): CallsCase {
       const engine = new EngineCluster(plan, new Histogram());
       stack.push(() => engine.close());
       const cluster = await engine.open();
-      // The first write of a store switches the shard's history on.
+      // Write one key per shard through the kv store API, because the first such write enables the shard's change
+      // history.
       await Promise.all(keysOfShards({ shards, byTag: false }).map((key) => storeOf(cluster).put(key, '')));
       await engine.openLanes(false);
       rates.push(async (ms) => {
@@ -41,7 +48,11 @@ export function lanes(bytes?: number): CallsCase {
   };
 }
 
-/** Shows whether polling costs a server anything. The earlier build polls only in workers, and `noSpin` not at all. */
+/**
+ * Measures an HTTP server that makes one put per request, to show whether the engine's busy-polling slows the server
+ * down. It is compared with `noSpin`, which does not poll at all, and with the earlier build, which polls only in
+ * worker threads.
+ */
 export function httpPut(connections: number): CallsCase {
   return async (context, stack) => {
     const { settings } = context;
@@ -76,7 +87,10 @@ async function listen(store: Store, keyAt: (n: number) => string, value: string,
   return (server.address() as AddressInfo).port;
 }
 
-/** Three processes over TCP with default workers and leaders, and all callers at one node, against one shard. */
+/**
+ * Measures puts on three node processes connected by TCP, with all callers at one node and default worker and leader
+ * placement. The result is compared with the same setup with a single shard.
+ */
 export const threeNodes: CallsCase = async ({ settings, scratch }, stack) => {
   const [{ at }, value] = [keysOf(settings.keys), textOf(settings.payload)];
   const open = async (shards: number): Promise<Measure> => {
@@ -88,7 +102,8 @@ export const threeNodes: CallsCase = async ({ settings, scratch }, stack) => {
   };
   const own = await open(settings.shards);
   const oneShard = settings.smoke ? undefined : await open(1);
-  // `inRounds` warms `own` up a second time, after its leaders have moved to the calling node.
+  // Warm up the multi-shard cluster, so that its leaders move to the calling node. `inRounds` then warms it up again
+  // with the leaders in place.
   if (oneShard !== undefined) await warmUp(settings, [oneShard, oneShard, own]);
   return {
     shards: settings.shards,

@@ -1,4 +1,7 @@
-/** Runs Debian's C raft as a peer. `libraft.c` is compiled on first use, and each run is one process. */
+/**
+ * Runs Debian's C raft library for comparison with Synod. The driver `libraft.c` is compiled on first use, and each
+ * measurement starts a new process.
+ */
 import { execFile, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,9 +23,15 @@ export interface PeerRun {
 }
 
 const REPLICAS = 3;
-/** The most entries passed in one call. C raft is fastest at this size when thousands are in flight. */
+/**
+ * The most log entries passed in one `raft_apply` call. C raft is fastest at this batch size when thousands of entries
+ * are in flight.
+ */
 const ENTRIES_PER_CALL_MAX = 256;
-/** The entries in flight are split into at least this many calls. */
+/**
+ * The log entries in flight are spread over at least this many concurrent `raft_apply` calls, if there are enough
+ * entries.
+ */
 const CALLS_MIN = 16;
 const INSTALL = 'apt install libraft-dev libuv1-dev';
 
@@ -30,7 +39,10 @@ const SOURCE = [new URL('./libraft.c', import.meta.url), new URL('../../../bench
   .map((url) => fileURLToPath(url))
   .find((path) => existsSync(path));
 
-/** Compiles the program into `directory`, or returns the reason why it cannot. */
+/**
+ * Compiles the C raft benchmark driver into `directory`. Returns the executable's path, or the reason why it cannot be
+ * built.
+ */
 export function buildRaft(directory: string): { program: string } | { missing: string } {
   if (SOURCE === undefined) return { missing: 'libraft.c is not there' };
   const program = join(directory, 'libraft');
@@ -41,7 +53,7 @@ export function buildRaft(directory: string): { program: string } | { missing: s
   return { missing: isAbsent ? `its headers are not installed: ${INSTALL}` : build.stderr.split('\n', 1).join('') };
 }
 
-/** Runs the program once, with empty logs in `directory`. */
+/** Runs the compiled C raft benchmark once, with empty logs in `directory`, and returns its throughput and latency. */
 export async function runRaft(program: string, directory: string, load: PeerLoad): Promise<PeerRun> {
   mkdirSync(directory, { recursive: true });
   const { payloadBytes, inFlight, seconds } = load;

@@ -1,4 +1,7 @@
-/** A three-member etcd as a peer. Both the server and its npm client are optional. */
+/**
+ * Runs a three-member etcd cluster for comparison with Synod. Neither the etcd server nor its npm client has to be
+ * installed; without them the comparison is skipped.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
@@ -15,7 +18,7 @@ interface EtcdClient {
 
 const require = createRequire(import.meta.url);
 
-/** Returns the reason if etcd cannot run here. */
+/** Returns why etcd cannot run on this host, or undefined if it can. */
 export function missingEtcd(): string | undefined {
   if (spawnSync('etcd', ['--version']).error !== undefined) return 'etcd is not on the PATH';
   try {
@@ -26,7 +29,7 @@ export function missingEtcd(): string | undefined {
   }
 }
 
-/** Resolves with a client of the leader. */
+/** Starts three etcd members, and resolves with a client that is connected to their leader. */
 export async function startEtcd(directory: string): Promise<{ client: EtcdClient } & AsyncDisposable> {
   const { Etcd3 } = require('etcd3') as { Etcd3: new (options: { hosts: string }) => EtcdClient };
   const urls = (await freePorts(6)).map((port) => `http://127.0.0.1:${port}`);

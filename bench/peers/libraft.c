@@ -1,10 +1,10 @@
-// The C raft library as a peer of the benchmark: three replicas in one process, a thread, a log and a TCP port each, and a load that keeps so many entries in
-// flight at the leader. Its state machine does nothing.
+// Benchmarks the C raft library for comparison with Synod. Three replicas run in one process, each with its own thread,
+// log and TCP port. The load keeps IN_FLIGHT entries in flight at the leader. The state machine does nothing.
 //
 //   cc -O2 -pthread libraft.c -o libraft -lraft -luv
 //   ./libraft DIRECTORY PAYLOAD_BYTES IN_FLIGHT ENTRIES_PER_CALL SECONDS PORT PORT PORT
 //
-// Prints one line of JSON: entries per second, and quantiles of the time from the call to the answer.
+// Prints one line of JSON: entries per second, and quantiles of the time from submitting an entry until it is applied.
 #include <pthread.h>
 #include <raft.h>
 #include <raft/uv.h>
@@ -105,7 +105,7 @@ static void submit(struct raft *raft, struct call *call) {
   finished = 1;
 }
 
-// The leader begins the load once all replicas run.
+// A periodic timer callback that starts the load on the leader once all replicas are running.
 static void on_tick(uv_timer_t *timer) {
   struct replica *replica = timer->data;
   static int is_loaded = 0;

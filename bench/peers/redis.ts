@@ -1,4 +1,7 @@
-/** Redis as a peer: one server without replicas that fsyncs before it answers, measured with `redis-benchmark`. */
+/**
+ * Runs Redis for comparison with Synod: one server without replicas that fsyncs before it answers, measured with
+ * `redis-benchmark`.
+ */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
@@ -10,23 +13,26 @@ const SERVER = 'redis-server';
 const CLIENT = 'redis-benchmark';
 const CONNECTIONS = 50;
 const KEYS = 100_000;
-/** The size of the trial run that estimates how many commands fill the requested time. */
+/**
+ * The number of commands in a trial run. `redis-benchmark` takes a command count, so the trial's rate is used to
+ * convert the requested duration into a count.
+ */
 const TRIAL = 20_000;
 const START_MS_MAX = 5000;
 const MS_PER_US = 1e-3;
 
-/** Returns the reason if Redis cannot run here. */
+/** Returns why Redis cannot run on this host, or undefined if it can. */
 export function missingRedis(): string | undefined {
   const isThere = [SERVER, CLIENT].every((name) => spawnSync(name, ['--version']).error === undefined);
   return isThere ? undefined : 'it is not installed: apt install redis-server';
 }
 
-/** One run of SET over an empty log in `directory`. */
+/** Starts a new Redis server with its data in `directory`, and measures SET commands against it once. */
 export function runRedis(directory: string, load: PeerLoad): Promise<PeerRun> {
   return withRedis(directory, (port) => runBenchmark(port, 'set', load));
 }
 
-/** Runs `use` while a durable server listens on the port that it is given. */
+/** Starts a Redis server that fsyncs every write, calls `use` with its port, and stops the server afterwards. */
 export async function withRedis<T>(directory: string, use: (port: string) => Promise<T>): Promise<T> {
   mkdirSync(directory, { recursive: true });
   const [port] = (await freePorts(1)).map(String) as [string];
@@ -66,7 +72,10 @@ async function ready(output: NodeJS.ReadableStream): Promise<void> {
   output.resume();
 }
 
-/** "test","rps","avg_latency_ms","min_latency_ms","p50_latency_ms","p95_latency_ms","p99_latency_ms","max_latency_ms" */
+/**
+ * Parses the CSV output of `redis-benchmark`. Its columns are the test name, requests per second, and the latencies in
+ * milliseconds: average, minimum, p50, p95, p99 and maximum.
+ */
 function parse(csv: string): PeerRun {
   const row = csv.split('\n').find((line) => /^"[SG]ET"/.test(line)) ?? '';
   const [rate = Number.NaN, , , p50 = Number.NaN, , p99 = Number.NaN] = [...row.matchAll(/"([\d.]+)"/g)].map(

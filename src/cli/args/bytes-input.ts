@@ -2,7 +2,7 @@
 import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import { FlagError } from './flags.ts';
 
-/** Reads standard input if `word` is undefined or '-'. */
+/** Returns the bytes of the command-line argument `word`, or reads standard input if `word` is undefined or '-'. */
 export async function readBytes(
   word: string | undefined,
   isHex: boolean,

@@ -23,7 +23,7 @@ function settingFlag({ name, allowed, doc, isSwitch }: Setting): FlagSetting {
   return isSwitch === true ? { ...flag, bare: 'true' } : flag;
 }
 
-/** Returns the text of each given flag, by setting name. */
+/** Returns the unparsed values of the settings that were given on the command line, keyed by setting name. */
 export function textsOf(settings: readonly Setting[], values: FlagValues): Record<string, string> {
   const texts: Record<string, string> = {};
   for (const { name } of settings) {

@@ -16,7 +16,10 @@ export interface Entry {
 
 export type CommandTable = Readonly<Record<string, Entry>>;
 
-/** Runs the command that the first argument names. `path` is the command line before it, for the help text. */
+/**
+ * Runs the command that the first argument names. `path` is the part of the command line that was already consumed,
+ * such as "synod config", and is shown in the help text.
+ */
 export async function dispatch(path: string, table: CommandTable, args: readonly string[]): Promise<number> {
   const [name, ...rest] = args;
   if (name === undefined || name === '--help' || name === '-h' || name === 'help') {

@@ -82,7 +82,8 @@ export function parseCall(
 }
 
 /**
- * The prefix that disguises a negative number while `parseArgs` runs. A real command-line argument cannot contain NUL.
+ * A prefix that is temporarily added to negative numbers, so that `parseArgs` does not mistake them for flags. It is
+ * NUL because no real command-line argument can contain that character.
  */
 const HIDDEN = '\0';
 

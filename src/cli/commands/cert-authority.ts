@@ -38,7 +38,10 @@ export interface CertificateFiles {
 }
 
 export interface CertificateOptions {
-  /** The nodes' `cluster` setting. If it is '', the certificates' names omit it. */
+  /**
+   * The nodes' `cluster` setting, which becomes part of the DNS name in each node certificate. If it is '', those names
+   * have no cluster part.
+   */
   clusterName?: string;
   /** Puts each node's files and a copy of ca.pem into `node-<id>/`, which can be deployed as a whole. */
   hasFolders?: boolean;
@@ -145,7 +148,9 @@ export async function makeAuthority(name: string): Promise<Signed> {
   return asFiles(cert, key);
 }
 
-/** Ends each file with a newline, so that files can be concatenated. */
+/**
+ * Returns the PEM texts of a certificate and its key, each ending with a newline so that the files can be concatenated.
+ */
 function asFiles(certificate: string, key: string): Signed {
   return { certificate: `${certificate.trimEnd()}\n`, key: `${key.trimEnd()}\n` };
 }
@@ -185,7 +190,7 @@ export function validFor(days: number): Validity {
   return { notBefore: new Date(now - DAY_MS), notAfter: new Date(now + days * DAY_MS) };
 }
 
-/** Loads the optional dependency, which is needed only to create certificates. */
+/** Loads the optional package `selfsigned`, which is needed only to create certificates. */
 async function loadGenerator(): Promise<typeof import('selfsigned').generate> {
   try {
     return (await import('selfsigned')).generate;

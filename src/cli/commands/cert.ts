@@ -89,7 +89,8 @@ function parseNames(flag: '--hosts' | '--client', text: unknown): string[] {
           .split(',')
           .map((name) => name.trim());
   for (const name of names) {
-    // Names of this form identify nodes, so a certificate with one could impersonate that node.
+    // Names that start with `synod-node-<id>` identify nodes, so a certificate with such a name could impersonate a
+    // node.
     if (/^synod-node-\d/i.test(name))
       throw new FlagError(flag, `'${name}' is reserved for a node; choose another name`);
     if (isIP(name) === 0 ? DNS_NAME.test(name) : flag === '--hosts') continue;

@@ -78,8 +78,8 @@ function parse(args: readonly string[]): { values: FlagValues; words: string[] }
 }
 
 /**
- * Names, for the output of `synod config check`, who must supply the required settings that a shared configuration file
- * omits.
+ * The noun for the message "each … must still set …", which `synod config check` prints if a shared configuration file
+ * omits required settings.
  */
 const SUPPLIER = { node: 'node', cluster: 'program' } as const;
 

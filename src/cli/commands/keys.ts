@@ -122,8 +122,8 @@ export async function runWatch(args: readonly string[]): Promise<number> {
 type Ticket = QueueTicket & { token: number };
 
 /**
- * Reads the wait queue of every lock or every election, by name. A queue has one ticket per holder or waiter, in the
- * order in which they are served.
+ * Reads the wait queues of all locks or all elections, depending on `recipe`, and returns them keyed by name. A queue
+ * has one entry (ticket) per holder or waiter, in the order in which they are served.
  */
 async function ticketsOf(client: Client, recipe: string): Promise<Map<string, Ticket[]>> {
   const bound = (last: number): Uint8Array => Uint8Array.of(...RECIPES, ...Buffer.from(recipe), last);

@@ -125,8 +125,9 @@ export async function runIncrement(args: readonly string[]): Promise<number> {
 }
 
 /**
- * Connects to the kv store of a ready node. It first fetches `/routing` to learn whether the store is a sidecar of a
- * user's state machine, because kv commands then need a prefix.
+ * Connects to the kv store of a ready node. It first fetches `/routing` to learn whether the store runs alongside a
+ * user-defined state machine, because kv commands then need a prefix that tells them apart from that machine's
+ * commands.
  */
 async function connect(call: Call): Promise<KvCalls> {
   const client = clientOf(call.values);
@@ -135,7 +136,8 @@ async function connect(call: Call): Promise<KvCalls> {
   const routing = await client.get('/routing').then(
     (body) => JSON.parse(Buffer.from(body).toString()) as Routing,
     (error: SynodError) => {
-      // The first release of Synod has neither `/routing` nor the kv sidecar, so an unknown path is not an error.
+      // A node of Synod's first release rejects `/routing` as an unknown path. That error is ignored, because such a
+      // node never runs the kv store alongside another state machine.
       if (error.code !== 'ERR_SYNOD_CONFIG') throw error;
     },
   );

@@ -39,7 +39,8 @@ interface Change extends CommandHelp {
   /** Returns the members after the change. */
   change(present: Present, words: readonly string[], isStandby: boolean): Present;
   /**
-   * True if the change was already made. No request is sent then, so that the command also succeeds at a removed node.
+   * Returns true if the membership already reflects this change. The command then sends no request, so repeating it
+   * succeeds even against a node that has been removed.
    */
   isMade?(status: NodeStatus, words: readonly string[]): boolean;
 }
@@ -81,7 +82,8 @@ const REPLACE: Change = {
     const member = memberOf(word);
     if (present.some(({ id, votes, isLearning }) => id === member.id && id !== gone.id && votes && !isLearning))
       throw new FlagError('<id@host:port>', `node ${member.id} votes already; use synod member remove ${gone.id}`);
-    // The new node may be a standby, or a learner if this command was interrupted.
+    // Drop any existing entry for the new node. It may already be a non-voting member, or may still be catching up
+    // after an interrupted run of this command.
     const others = present.filter(({ id }) => id !== gone.id && id !== member.id);
     return [...others, { ...member, votes: gone.votes }];
   },
@@ -196,7 +198,10 @@ async function requestChange(
   }
 }
 
-/** Polls until the change is complete, even if the request itself timed out. */
+/**
+ * Polls the node's status until no membership change is in progress. `failure` is the error of the change request, if
+ * any. It is thrown immediately unless the change may still complete.
+ */
 async function settled(client: HttpClient, deadline: number, failure: unknown): Promise<NodeStatus> {
   const isOver =
     failure instanceof SynodError && !['ERR_SYNOD_MEMBERS_BUSY', 'ERR_SYNOD_OUTCOME_UNKNOWN'].includes(failure.code);

@@ -31,7 +31,8 @@ export async function runNode(args: readonly string[]): Promise<number> {
     file: configFileOf(values, process.env),
   });
   const opening = openNode({ ...config, logger: stderrLogger(isJson) });
-  // While a node waits to join or rejoin, there is no handle to close, so a signal exits the process directly.
+  // `openNode` does not resolve while the node waits to join or rejoin a cluster. There is no node to close yet, so a
+  // stop signal during that wait exits the process directly.
   const mayWait = config.join || (config.lostReplicas === 'rejoin' && !config.bootstrap);
   const wasStopped = mayWait && (await Promise.race([opening.then(() => false), stop.then(() => true)]));
   if (wasStopped) process.exit((await stop) === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED);
@@ -53,7 +54,7 @@ function stopSignal(): Promise<NodeJS.Signals> {
   return new Promise((resolve) => {
     let isStopping = false;
     const onSignal = (signal: NodeJS.Signals): void => {
-      // A closing terminal may send SIGHUP more than once.
+      // A closing terminal may send SIGHUP more than once, so a repeated SIGHUP does not force an immediate exit.
       if (isStopping && signal === 'SIGHUP') return;
       if (isStopping) process.exit(EXIT_INTERRUPTED);
       isStopping = true;

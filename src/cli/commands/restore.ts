@@ -87,7 +87,10 @@ export async function withShardProgress<Result>(
   return await withProgress(() => `shard ${at.done} of ${at.shards}, ${sizeOf(at.bytes)} so far`, running);
 }
 
-/** Returns the command that starts a node in the directory. `machine` is '' for a user machine with an unknown path. */
+/**
+ * Returns instructions for starting a node in `directory`. `machine` is the state machine's name or path, or '' if it
+ * is user-defined and its path is unknown.
+ */
 export function startOf(directory: string, machine: string): string {
   const flag = machine === 'kv' ? '' : ` --machine ${machine || '<its module>'}`;
   return `Start it with\n  synod node --id 1 --members 1@host:port --directory ${directory}${flag}`;

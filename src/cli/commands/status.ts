@@ -74,7 +74,7 @@ async function printReadiness(client: HttpClient, isJson: boolean): Promise<numb
   return failure === undefined ? EXIT_OK : EXIT_NO;
 }
 
-/** Polls until the node is ready. At the deadline it throws the last reason why it was not. */
+/** Polls until the node is ready. After `waitMs`, it throws the error from the last readiness check. */
 async function waitUntilReady(client: HttpClient, waitMs: number): Promise<void> {
   const progress = new Progress();
   const deadline = performance.now() + waitMs;

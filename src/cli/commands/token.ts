@@ -37,7 +37,10 @@ const HELP: CommandHelp = {
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
 };
 
-/** Never overwrites a file, because it may hold a token that is still in use. */
+/**
+ * Writes the token to a new file. An existing file is never overwritten, because it may hold a token that is still in
+ * use.
+ */
 function save(path: string, token: string): void {
   try {
     writeFileSync(path, `${token}\n`, { mode: OWNER_ONLY, flag: 'wx' });

@@ -1,5 +1,6 @@
 /**
- * `synod top` is the dashboard in a terminal. It polls a node once a second and assesses health as the dashboard does.
+ * `synod top` is a terminal version of the web dashboard. It polls a node once a second and applies the same health
+ * checks.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Monitor } from '../../server/monitor/monitor.ts';

@@ -30,7 +30,10 @@ const RECORD_BYTES = 24;
 const UNEVEN = 1.5;
 
 export class DemoCluster {
-  /** One sentence for each replica that stopped or shard whose replicas did not converge. */
+  /**
+   * Error messages for the final report: one for each replica that stopped, and one for each shard whose replicas did
+   * not reach the same applied slot.
+   */
   readonly problems: string[] = [];
   readonly #cluster: Cluster;
   readonly #shards: number;
@@ -50,7 +53,7 @@ export class DemoCluster {
     });
   }
 
-  /** `commandsMax` is the number of commands that in-memory logs must be able to hold. */
+  /** Opens the demo's cluster. With `durability: 'memory'`, the logs are sized to hold `commandsMax` commands. */
   static async open(options: DemoOptions, directory: string, commandsMax: number): Promise<DemoCluster> {
     const { replicas, shards, workers, payload, durability, seed } = options;
     const payloadBytesMax = Math.max(PAYLOAD_BYTES_DEFAULT, payload);
@@ -151,7 +154,10 @@ export class DemoCluster {
     return openDashboard(this.#cluster, figures, directory);
   }
 
-  /** Counts the acknowledged commands of these clients that a linearizable read does not find applied. */
+  /**
+   * Returns how many commands were acknowledged to these clients but are missing from the state machine, according to a
+   * linearizable read.
+   */
   async missingOf(clients: readonly LoadClient[]): Promise<number> {
     let missing = 0;
     for (const { id, shard, ledger } of clients) {
@@ -185,10 +191,13 @@ export class DemoCluster {
     return highest;
   }
 
-  /** Returns the report of every replica's machine, once all replicas have applied the same slots. */
+  /**
+   * Waits until the replicas of each shard have applied the same slots, and returns each replica's report of the
+   * commands that it applied per client.
+   */
   async reports(): Promise<ReplicaReport[]> {
-    // The linearizable reads of this call return only once each leader has applied every command that may have been
-    // acknowledged, including those from before a restart.
+    // `highestClient` is called only for its linearizable reads. They return once each leader has applied every command
+    // that may have been acknowledged, including those from before a restart.
     await this.highestClient();
     const endMs = performance.now() + SETTLE_MS_MAX;
     const reports: ReplicaReport[] = [];
@@ -197,7 +206,8 @@ export class DemoCluster {
   }
 
   /**
-   * Polls until all replicas of a shard report the same watermark. After `endMs`, it returns the reports that it has.
+   * Polls the replicas of a shard until all have applied the same number of slots, and returns their reports. At the
+   * deadline `endMs`, it records a problem and returns the reports that it has.
    */
   async #reportsOf(shard: number, endMs: number): Promise<ReplicaReport[]> {
     for (;;) {
@@ -250,7 +260,8 @@ function laneBytes({ inFlight, shards, payload }: DemoOptions, payloadBytesMax: 
 }
 
 /**
- * Returns the size of one in-memory log: the most that its shards are expected to write, rounded up to whole segments.
+ * Returns the capacity in bytes for each in-memory log: the most that the shards sharing that log are expected to
+ * write, rounded up to whole segments.
  */
 function memoryLogBytes({ payload, shards, workers }: DemoOptions, commandsMax: number): number {
   const logs = workers === 'per-group' ? shards : workers;

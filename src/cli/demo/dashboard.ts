@@ -18,7 +18,7 @@ export interface LoadFigures {
 
 const LISTEN = { host: '127.0.0.1', port: 0 };
 
-/** Resolves with the URL of the page, which closes with the cluster. */
+/** Starts serving the dashboard page and resolves with its URL. The server stops when the cluster closes. */
 export async function openDashboard(cluster: Cluster, figures: () => LoadFigures, directory: string): Promise<string> {
   const free = watchFreeSpace(directory);
   const unlinkedOf = (replica: number) => cluster.unlinkedOf(replica);

@@ -28,7 +28,9 @@ const EXIT_OK = 0;
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
 const EXIT_INTERRUPTED = 130;
-/** How long to wait for commands in flight when the load ends. The second, shorter limit applies after SIGINT. */
+/**
+ * How long to wait for commands in flight when the load ends. After SIGINT, the shorter DRAIN_INTERRUPTED_MS applies.
+ */
 const DRAIN_MS = 10_000;
 const DRAIN_INTERRUPTED_MS = 1000;
 const BYTES_PER_MB = 1e6;
@@ -91,8 +93,8 @@ class DemoRun {
   #isLineOpen = false;
   #acknowledgedBefore = 0;
   /**
-   * The baseline for computing log bytes per command. It is taken before the load starts, because under load some
-   * commands are always logged but not yet applied.
+   * The counts of applied commands and log bytes before the load starts, from which the log bytes per command are
+   * computed. A baseline taken under load would be skewed by commands that are logged but not yet applied.
    */
   #unloaded = { applied: 0, logBytes: 0 };
   #steadyFrom = 0;
@@ -144,7 +146,10 @@ class DemoRun {
     return this.#cluster;
   }
 
-  /** Runs the load until it ends. */
+  /**
+   * Creates the load clients and runs the load to its end. Returns the clients, whose records are needed for
+   * verification.
+   */
   async #drive(cluster: DemoCluster): Promise<LoadClient[]> {
     const { replicas, shards, durability, seconds, inFlight } = this.#options;
     this.#print(
@@ -201,8 +206,9 @@ class DemoRun {
     this.#steady = { acknowledged: load.acknowledged - this.#steadyFrom, coordinatorBytes };
     const applied = Math.max(1, cluster.applied - this.#unloaded.applied);
     const perCommand = (): number => (cluster.logBytes - this.#unloaded.logBytes) / applied;
-    // The figure is computed twice. Workers refresh their log byte counts when they answer `stopAllocation`, but a
-    // worker that is killed first never answers.
+    // Compute the log bytes per command both before and after `stopAllocation`. The second value is more accurate,
+    // because workers refresh their byte counts when they answer. The first is the fallback if a worker is killed
+    // before it answers.
     this.#logBytesPerCommand = perCommand();
     this.#workerBytes = await cluster.stopAllocation();
     this.#logBytesPerCommand = perCommand();
@@ -235,7 +241,10 @@ class DemoRun {
     }
   }
 
-  /** Checks every replica against the clients. A durable cluster is first closed and reopened from disk. */
+  /**
+   * Checks that every replica applied exactly the commands that the clients issued. A durable cluster is first closed
+   * and reopened from disk.
+   */
   async #verify(clients: readonly LoadClient[]): Promise<Verdict> {
     const loaded = this.#cluster as DemoCluster;
     let cluster = loaded;
@@ -306,8 +315,7 @@ class DemoRun {
   }
 
   /**
-   * Removes the demo's directory, unless it holds the evidence of a violation. In that case the next demo run removes
-   * it.
+   * Removes the demo's directory. If verification failed, the directory is kept for inspection until the next demo run.
    */
   async #leaveDirectory(): Promise<void> {
     if (!this.#hasViolations) await this.#directory.remove();

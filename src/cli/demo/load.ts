@@ -15,7 +15,8 @@ export interface LoadEvents {
   /** Called when the warm-up ends and measurement starts. */
   onSteady(): void;
   /**
-   * Called when the steady phase ends. The kill waits for the promise, because a dead worker cannot report its figures.
+   * Called when the measured phase before the fault injection ends. Killing the leader's worker waits for the returned
+   * promise, because a dead worker cannot report its measurements.
    */
   onSteadyEnd(): Promise<void>;
   /** Kills the worker of a leader. Returns undefined if none can be killed. */
@@ -35,8 +36,7 @@ export interface Kill {
 export interface LoadPlan {
   seconds: number;
   /**
-   * The load ends early after this many commands, because more might not fit in the disk space or memory that was
-   * checked at the start.
+   * The load ends early after this many commands, because the free disk space or memory was checked for only this many.
    */
   commandsMax: number;
   /** The maximum number of commands in flight over all clients. */
@@ -108,7 +108,10 @@ export class DemoLoad {
     this.gaps = new GapTracker(shards, this.#now);
   }
 
-  /** Resolves when every command is acknowledged or the drain times out. */
+  /**
+   * Runs the load. Resolves once it has ended and every command is acknowledged, or the wait for the last replies has
+   * timed out.
+   */
   run(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#settle = { resolve, reject };
@@ -181,7 +184,10 @@ export class DemoLoad {
     return filled;
   }
 
-  /** Makes the phase transitions that are due at `nowMs`. */
+  /**
+   * Moves the run to its next phase (steady load, killing a leader, waiting for the last replies) if that is due at
+   * `nowMs`.
+   */
   #advance(nowMs: number): void {
     const elapsed = (nowMs - this.#startMs) / 1e3;
     const { seconds, commandsMax } = this.#plan;

@@ -37,7 +37,7 @@ export interface DemoOptions {
  * The smallest command size. It fits the audit header, the kv header, a key, an expected revision and an 8-byte value.
  */
 export const PAYLOAD_BYTES_MIN = 64;
-/** The minimum number of keys per shard: three for puts and swaps, and one counter. */
+/** The minimum number of keys per shard: three for puts and compare-and-swaps, and one for increments. */
 export const KEYS_PER_SHARD_MIN = 4;
 
 const SHARDS_MAX = Math.min(GROUPS_MAX, 64);
@@ -47,7 +47,10 @@ const IN_FLIGHT_DEFAULT = 16_384;
 const SEED_MAX = 2 ** 32 - 1;
 const IN_FLIGHT_MAX = SHARDS_MAX * SESSION_INFLIGHT_MAX;
 
-/** The default duration with a dashboard, which leaves time to use its buttons. */
+/**
+ * The default duration of the demo with `--dashboard`. It is long enough for the user to try the fault-injection
+ * buttons.
+ */
 const DASHBOARD_SECONDS = 120;
 
 export const DEMO_SETTINGS: readonly FlagSetting[] = [

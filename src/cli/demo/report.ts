@@ -45,7 +45,8 @@ export interface DemoResult {
   /** The time in microseconds from submitting a command until its reply is read. */
   latencyUs: LatencyUs;
   /**
-   * The time from the kill to the next acknowledgement of the slowest affected shard, or null if nothing was killed.
+   * The milliseconds from killing a leader's worker until every shard that it led had acknowledged a command again, or
+   * null if nothing was killed.
    */
   failoverMs: number | null;
   otherShardsMaxGapMs: number | null;

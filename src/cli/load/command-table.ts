@@ -35,7 +35,9 @@ import {
 import { KEY_BYTES, type KeyTable, makeKeyTables } from './key-table.ts';
 import type { LoadMix } from './load-client.ts';
 
-/** In each group of this many keys, the last is a counter. */
+/**
+ * One key in this many is a counter, which receives only increments. The other keys receive puts and compare-and-swaps.
+ */
 const KEYS_TOGETHER = 4;
 const KEY_WORDS = KEY_BYTES / 4;
 const TEMPLATE_WORDS = (KV_HEADER_BYTES + KV_OPERAND_BYTES + KEY_BYTES) / 4;
@@ -74,18 +76,21 @@ export class EncodedCommands implements LoadMix {
   conflicts = 0;
   readonly #keys: KeyTable;
   readonly #client: number | undefined;
-  /** The length of a command in words, without the audit header. */
+  /**
+   * The length of a command in 32-bit words, excluding the client id and request number that precede it in an audited
+   * load.
+   */
   readonly #commandWords: number;
   readonly #templates: Int32Array;
   /**
-   * For each pre-encoded command, the index in `#templates` at which to store the revision from its reply. That word is
-   * the expected revision of the same key's compare-and-swap. Counter keys have no compare-and-swap, so they point to
-   * an unused entry.
+   * For each pre-encoded command, the index in `#templates` of the expected-revision field of the compare-and-swap for
+   * the same key. The revision in the command's reply is stored there, so that the next compare-and-swap can succeed.
+   * Counter keys have no compare-and-swap, so they point to an unused entry.
    */
   readonly #revisionAt: Int32Array;
   /**
-   * The indexes in `#templates` of the last command sent and of the last command answered. Replies arrive in the order
-   * of the commands.
+   * The positions, in the list of pre-encoded commands, of the last command sent (`#template`) and the last one
+   * answered (`#learned`). Two positions suffice because replies arrive in the order of the commands.
    */
   #template = 0;
   #learned = 0;
@@ -108,11 +113,11 @@ export class EncodedCommands implements LoadMix {
       this.#writeTemplate(this.#templates, template * TEMPLATE_WORDS, op, key);
       if (op === KV_SWAP) swapOf[key] = template;
     }
-    // reason: made once, before the run
+    // reason: this allocation happens once, before the load starts.
     this.#revisionAt = order.map((n) => swapOf[Math.floor(n / perKey)] * TEMPLATE_WORDS + KV_OPERAND_WORD);
   }
 
-  /** Creates one table per shard, with `keys` keys in total. */
+  /** Creates one command generator per shard, and divides `keys` keys among them. */
   static perShard(
     keys: number,
     shards: number,
@@ -157,8 +162,8 @@ export class EncodedCommands implements LoadMix {
   }
 
   /**
-   * Writes the current command into `words` at index `to`. If the load is audited, the filler includes the running
-   * digest, so every value depends on all earlier commands.
+   * Writes the current command into `words` at index `to`, and pads it to the payload size. If `auditedClient` is set,
+   * the padding includes the digest of the earlier commands, so every written value depends on all of them.
    */
   write(words: Int32Array, to: number): void {
     const templates = this.#templates;
@@ -169,7 +174,10 @@ export class EncodedCommands implements LoadMix {
     for (let word = to + TEMPLATE_WORDS; word < end; word++) words[word] = filler;
   }
 
-  /** Records the reply at byte `offset`, which belongs to the oldest unanswered command. */
+  /**
+   * Processes the reply at byte `offset`, which belongs to the oldest unanswered command. It counts the outcome, and
+   * stores the key's revision for the next compare-and-swap of that key.
+   */
   learn(_number: number, bytes: Uint8Array, offset: number, length = KV_REPLY_BYTES): void {
     this.#learned = this.#learned + 1 === this.#revisionAt.length ? 0 : this.#learned + 1;
     if (length < KV_REPLY_BYTES) {
@@ -188,18 +196,18 @@ export class EncodedCommands implements LoadMix {
   }
 
   /**
-   * Returns one write and one get for each key of these tables, alternating between the shards. The write is an
-   * increment for a counter key, and otherwise a put.
+   * Returns one write and one get for each key of the given per-shard command generators, alternating between the
+   * shards. The write is an increment for a counter key, and otherwise a put.
    */
   static toPromiseCommands(tables: readonly EncodedCommands[]): PromiseCommands {
     const result: PromiseCommands = { keys: [], commands: [], queries: [] };
     const decoder = new TextDecoder();
-    // reason: made once, before the run
+    // reason: this allocation happens during setup, before the load starts.
     const most = Math.max(...tables.map((table) => table.#keys.count));
     for (let key = 0; key < most; key++) {
-      // reason: made once, before the run
+      // reason: this allocation happens during setup, before the load starts.
       for (const table of tables.filter((one) => key < one.#keys.count)) {
-        // reason: made once, before the run
+        // reason: this allocation happens during setup, before the load starts.
         const name = decoder.decode(table.#keys.bytes.slice(key * KEY_BYTES, (key + 1) * KEY_BYTES));
         const words = new Int32Array(table.#commandWords).fill(FILLER);
         table.#writeTemplate(words, 0, isCounter(key) ? KV_INCREMENT : KV_PUT, key);

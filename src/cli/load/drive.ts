@@ -46,8 +46,8 @@ export class Turns {
   }
 
   /**
-   * True if `napsMax` consecutive short sleeps brought no progress. The caller should then wait asynchronously for a
-   * reply.
+   * True if the load loop has slept `napsMax` times in a row without sending a command or receiving a reply. The caller
+   * should then wait asynchronously for a reply.
    */
   get isStalled(): boolean {
     return this.#idlePasses > this.#napsMax;

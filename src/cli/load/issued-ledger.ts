@@ -41,7 +41,10 @@ export class IssuedLedger {
     return this.#digests[this.#counts[0] & this.#mask];
   }
 
-  /** Records the next command. `digest` covers it and all earlier ones. */
+  /**
+   * Records that one more command was issued. `digest` is the running digest of all commands up to and including this
+   * one.
+   */
   issue(digest: number): void {
     const issued = this.#counts[0] + 1;
     assert(issued - this.#counts[1] <= this.#mask, 'the ledger has room for what is in flight');

@@ -4,7 +4,7 @@
  */
 import { assert } from '../../base/assert.ts';
 
-/** The length of every key. It is a multiple of 4, so that keys can be copied as words. */
+/** The length of every key in bytes. It is a multiple of 4, so that keys can be copied as 32-bit words. */
 export const KEY_BYTES = 16;
 
 export interface KeyTable {
@@ -12,7 +12,7 @@ export interface KeyTable {
   count: number;
   /** Key i is bytes[i * KEY_BYTES, (i + 1) * KEY_BYTES). */
   bytes: Uint8Array;
-  /** The same memory as words. */
+  /** A 32-bit view of the same memory as `bytes`. */
   words: Int32Array;
   /** The first key of the table. Callers pass it to `cluster.lane(key)` to select this shard. */
   first: string;
@@ -22,7 +22,10 @@ export function keyName(number: number): string {
   return `key-${String(number).padStart(KEY_BYTES - 4, '0')}`;
 }
 
-/** Spreads `keys` keys evenly. Each shard takes the first keys that `shardOf` assigns to it until it has its share. */
+/**
+ * Generates `keys` keys, divided evenly among the shards. Key names are tried in numeric order, and each goes to the
+ * shard that `shardOf` returns unless that shard already has its share.
+ */
 export function makeKeyTables(keys: number, shards: number, shardOf: (key: string) => number): KeyTable[] {
   assert(keys >= shards, 'every shard has a key');
   const encoder = new TextEncoder();

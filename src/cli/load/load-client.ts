@@ -85,7 +85,10 @@ export class LoadClient {
     return this.#mix.failed;
   }
 
-  /** Issues up to `limit` commands, within the in-flight limit and the lane's capacity, and returns their number. */
+  /**
+   * Submits up to `limit` commands, stopping early at the in-flight limit or when the ring buffer is full. Returns the
+   * number submitted.
+   */
   fill(limit: number): number {
     const lane = this.lane;
     const ledger = this.ledger;

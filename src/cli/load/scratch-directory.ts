@@ -27,7 +27,8 @@ export class ScratchDirectory {
   }
 
   /**
-   * Removes what an earlier demo left. Throws DirectoryError if the directory is not the demo's, is in use or cannot be
+   * Returns the directory that the user named, or else creates the default one after removing any leftover from an
+   * earlier demo. Throws DirectoryError if the default directory was not created by the demo, is in use, or cannot be
    * created.
    */
   static async prepare(named: string | undefined, parent = process.cwd()): Promise<ScratchDirectory> {

@@ -7,7 +7,7 @@ export interface Alert {
   expression: string;
   /** How long the expression must hold before the alert fires. */
   for: string;
-  /** A page needs attention at once; a ticket can wait a day. */
+  /** An alert with severity 'page' needs attention at once. One with 'ticket' can wait a day. */
   severity: 'page' | 'ticket';
   meaning: string;
   command: string;

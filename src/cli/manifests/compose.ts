@@ -58,7 +58,8 @@ function serviceOf(id: number, { image }: Deployment, environment: Record<string
     ulimits: { nofile: FILES_MAX, memlock: -1 },
     volumes: [
       `node-${id}:${DATA_PATH}`,
-      // Mount the directory, because a mounted file would not follow a renewal that replaces it.
+      // Mount the whole certificate directory. With single files mounted, the container would keep seeing the old ones
+      // after a renewal replaces them.
       {
         type: 'bind',
         source: `./certs/node-${id}`,

@@ -3,7 +3,7 @@
 export interface Deployment {
   /** The name of the cluster and of its services. */
   name: string;
-  /** The number of founding nodes, all of which vote. */
+  /** The number of nodes at the cluster's first start. All of them vote. */
   nodes: number;
   shards: number;
   image: string;
@@ -23,14 +23,14 @@ export const FORMER_CLIENT_PORT = 7201;
 export const MONITOR_PORT = 7301;
 export const DATA_PATH = '/data';
 export const TLS_PATH = '/tls';
-/** `nobody` on Debian and in most images. */
+/** The user id of `nobody` on Debian and in most container images. */
 export const NOBODY_UID = 65534;
 
 export function idsOf(nodes: number): number[] {
   return Array.from({ length: nodes }, (_, index) => index + 1);
 }
 
-/** The ids of the founding nodes, then those of the nodes that joined. */
+/** Returns the ids of the cluster's initial nodes, followed by those of the nodes that were added later. */
 export function allIdsOf({ nodes, join = [] }: Deployment): number[] {
   return [...idsOf(nodes), ...join];
 }
@@ -47,7 +47,7 @@ export function connectionFlags(directory: string, stem: string): string {
   return `--url https://127.0.0.1:${CLIENT_PORT} ${files}`;
 }
 
-/** `1@host:7101,2@host:7101,…` for the setting `members`. */
+/** Returns the value of the `members` setting, in the form `1@host:7101,2@host:7101,…`. */
 export function membersOf(nodes: number, host: (id: number) => string): string {
   return idsOf(nodes)
     .map((id) => `${id}@${host(id)}:${PEER_PORT}`)

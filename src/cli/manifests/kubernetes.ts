@@ -202,7 +202,7 @@ function containerOf(deployment: Deployment): Container {
     imagePullPolicy: 'IfNotPresent',
     command: ['sh', '-c'],
     args: [startScriptOf(deployment)],
-    // A starting point: `synod tune` measures what a node needs.
+    // These resource requests are only a starting point. `synod tune` measures what a node really needs.
     resources: { requests: { cpu: '1', memory: '1Gi' } },
     env: Object.entries(settings).map(([key, value]) => ({ name: key, value })),
     ports: [

@@ -97,7 +97,7 @@ function parseDeployment(kind: string, values: FlagValues): Deployment {
   return deployment;
 }
 
-/** The image runs as the user `nobody` and works with a read-only root file system. */
+/** Returns a Containerfile for an image that runs as the user `nobody` and works with a read-only root file system. */
 export function containerFile(): string {
   return `# Build it in the directory of the package tarball: npm run binaries && npm pack, then docker build -t synod -f Containerfile .
 FROM node:22-bookworm-slim
@@ -112,8 +112,9 @@ CMD ["node"]
 }
 
 /**
- * A unit for one node per machine, started as synod@<id>. The node reads its certificates in place through a group,
- * because LoadCredential would make copies that only a restart renews.
+ * Returns a systemd template unit that runs one node per machine, started as synod@<id>. The node reads its certificate
+ * files directly, with access granted by the group synod-tls. LoadCredential is avoided because it copies the files, so
+ * renewed certificates would need a restart.
  */
 export function systemdFile({ name }: Deployment): string {
   return `# Save it as /etc/systemd/system/synod@.service. /etc/synod/synod.yaml is the same on all machines: cluster, members, shards, tls.ca.

@@ -1,6 +1,6 @@
 /**
- * Fetches a node's health for `synod top` and `synod status`, from its monitor if it has one and otherwise from its
- * status.
+ * Fetches a node's health for `synod top` and `synod status`. It uses the node's `/overview` route if monitoring is
+ * enabled there, and otherwise derives the health from `/status`.
  */
 
 import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
@@ -25,14 +25,14 @@ export async function viewOf(client: HttpClient): Promise<NodeView> {
   return { kind, self, hasServed: level !== 'wait', observation: observeOverview(overview) };
 }
 
-/** Creates a monitor that observes the result of `view`. */
+/** Creates a local health monitor that evaluates the node data returned by `view`. */
 export function monitorOf(view: () => NodeView): Monitor {
   const { kind, self, hasServed } = view();
   const started = hasServed ? { startedAt: 0 } : {};
   return new Monitor({ cluster: '', kind, self, canBreak: false, ...started, observe: () => view().observation });
 }
 
-/** Returns the health summary that heads the dashboard. */
+/** Returns the one-line health summary, the same text that appears at the top of the dashboard. */
 export async function sentenceOf(client: HttpClient, status: ClusterStatus | NodeStatus): Promise<string> {
   const { title, text } = (await overviewOf(client)) ?? monitorOf(() => viewOfStatus(status)).look(Date.now());
   return `${title}. ${text}`;
@@ -48,7 +48,10 @@ function viewOfStatus(status: ClusterStatus | NodeStatus): NodeView {
   return { kind: 'id' in status ? 'node' : 'replica', self: 0, hasServed, observation: observeStatus(status) };
 }
 
-/** Returns undefined if the node has no monitor, or its version lacks this route. */
+/**
+ * Fetches the node's health overview. Returns undefined if monitoring is not enabled on the node, or if its version has
+ * no `/overview` route.
+ */
 async function overviewOf(client: HttpClient): Promise<Overview | undefined> {
   try {
     return await jsonOf<Overview>(client, '/overview');

@@ -42,7 +42,10 @@ export function screenOf(now: Overview, past: PastOverview, { width, height, has
   return lines.slice(0, Math.max(1, height)).join('\n');
 }
 
-/** Shows the median latency of each stage, if any command was timed. */
+/**
+ * Returns a line with the median time that commands spend in each stage (ring, log, quorum, apply, reply), or no line
+ * if no command was timed.
+ */
 function stagesOf({ stages }: Pick<Overview, 'stages'>): string[] {
   if (stages === null) return [];
   const medians = Object.fromEntries(stages.map(([median], stage) => [STAGE_NAMES[stage], median]));

@@ -1,6 +1,7 @@
 /**
- * The search of `synod tune`. It starts from the defaults and optimizes one setting at a time. A machine's speed drifts
- * over minutes, so each value is compared with a fresh trial of the best settings, and must win by more than the noise.
+ * The search algorithm of `synod tune`. It starts from the defaults and optimizes one setting at a time. A host's speed
+ * drifts over minutes, so the best settings so far are measured again before each setting is varied. A new value is
+ * kept only if its gain exceeds the measurement noise.
  *
  *   repeat the best settings ─▶ try each other value of one setting ─▶ keep the best ─▶ next setting
  */
@@ -25,7 +26,7 @@ export interface Found {
   best: Tuning;
   /** One line per setting, which explains the choice. */
   reasons: string[];
-  /** The gain in percent that a change needed at the end of the search. */
+  /** The final noise threshold: the throughput gain in percent below which a change of settings was ignored. */
   noisePercent: number;
 }
 

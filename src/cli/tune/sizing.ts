@@ -34,7 +34,7 @@ const THREAD_BYTES = 25e6;
  * out.
  */
 const GROWTH = 1.5;
-/** The log written between two snapshots, as a multiple of `snapshotLogBytes`. */
+/** The assumed amount of log written between two snapshots, as a multiple of the setting `snapshotLogBytes`. */
 const INTERVAL = 1.5;
 /** The number of snapshots on disk: the retained ones, plus one that is being written or received. */
 const SNAPSHOTS_ON_DISK = SNAPSHOTS_KEPT + 1;

@@ -28,7 +28,10 @@ export interface Measured {
   durable: boolean;
 }
 
-/** The warm-up, as a share of the measured time. V8 compiles the hot functions during it. */
+/**
+ * The length of the warm-up, as a fraction of the measured time. It lets V8 optimize the hot functions before measuring
+ * starts.
+ */
 const WARM_SHARE = 0.25;
 const LANE_BYTES = 1 << 22;
 const US_PER_MS = 1000;

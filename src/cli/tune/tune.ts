@@ -84,7 +84,7 @@ export async function runTune(args: readonly string[]): Promise<number> {
   }
   const asked = values as unknown as Load & { seconds: number; json: boolean; directory?: string };
   const existing = asked.directory === undefined ? undefined : readExistingCluster(asked.directory);
-  // The load generator copies commands in 8-byte words.
+  // Round the payload size up to a multiple of 8 bytes, because the load generator copies commands in whole words.
   const load = { ...asked, payload: Math.ceil(asked.payload / 8) * 8, keys: Math.min(asked.keys, KEYS_TRIED_MAX) };
   await checkSpace(load, asked.seconds);
   const directory = await ScratchDirectory.prepare(undefined);
