@@ -1,7 +1,7 @@
 /**
- * Assertions are always on. Contracts (`requires` and `ensures`) are on in tests and in the simulator, and off in
- * production. Messages must be constant strings, because an interpolated one allocates 24 bytes per call even if the
- * condition holds.
+ * Runtime checks. `assert` is always on. The contract checks `requires` and `ensures` are on in tests and in the
+ * simulator, and off in production. The message of a check must be a constant string, because an interpolated string
+ * allocates 24 bytes per call even if the condition holds.
  */
 import { SynodError } from './errors.ts';
 
@@ -14,12 +14,18 @@ export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) fail(message);
 }
 
-/** Checks a numbered precondition. Write `if (CONTRACTS) requires(…)`, so that production skips the check. */
+/**
+ * Throws ERR_SYNOD_INVARIANT unless a precondition holds. The message gives the contract's number, such as C4. Write
+ * `if (CONTRACTS) requires(…)`, so that production skips the check.
+ */
 export function requires(condition: boolean, message: string): asserts condition {
   if (!condition) fail(message);
 }
 
-/** Checks a numbered postcondition. Write `if (CONTRACTS) ensures(…)`, so that production skips the check. */
+/**
+ * Throws ERR_SYNOD_INVARIANT unless a postcondition holds. The message gives the contract's number, such as C4. Write
+ * `if (CONTRACTS) ensures(…)`, so that production skips the check.
+ */
 export function ensures(condition: boolean, message: string): asserts condition {
   if (!condition) fail(message);
 }

@@ -48,8 +48,8 @@ export function doubled<Numbers extends Int32Array | Float64Array>(numbers: Numb
 }
 
 /**
- * Reads a little-endian 32-bit integer at any offset. A DataView would be slower, because reading `.buffer` of a short
- * array makes V8 allocate one.
+ * Reads a little-endian 32-bit integer at any offset. A DataView would be slower: creating it needs `bytes.buffer`, and
+ * for a short array V8 allocates that ArrayBuffer on first access.
  */
 export function wordAt(bytes: Uint8Array, at: number): number {
   return bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16) | (bytes[at + 3] << 24);

@@ -1,14 +1,14 @@
 /**
- * CRC-32C (Castagnoli), the checksum of log records, segments and frames.
+ * CRC-32C (Castagnoli), the checksum of log records, log segments and network frames.
  *
  * Checksums chain as in zlib: pass the checksum of one range as the `seed` of the next to get the checksum of both. The
- * first seed is 0, and results are signed 32-bit integers. `softwareChecksum` works everywhere. `NativeChecksum` passes
- * long ranges of attached shared memory to the addon.
+ * first seed is 0, and results are signed 32-bit integers. `softwareChecksum` works everywhere. `NativeChecksum` uses
+ * the C++ addon for long ranges of shared memory that was registered with `attach`.
  * @hot
  */
 import { assert } from './assert.ts';
 
-/** Computes checksums of byte ranges. The ranges may be in any buffer, attached or not. */
+/** Computes checksums of byte ranges. Any buffer works, but buffers registered with `attach` are faster. */
 export interface Checksum {
   crc32c(bytes: Uint8Array, offset: number, length: number, seed: number): number;
   /** Registers a buffer that is checksummed often. `bytes` must cover the whole buffer. Idempotent. */
@@ -17,7 +17,7 @@ export interface Checksum {
   detach(bytes: Uint8Array): void;
 }
 
-/** The addon's functions. They identify a buffer by the id that `attach` returned. */
+/** The checksum functions of the C++ addon. They identify a buffer by the id that `attach` returned. */
 export interface ChecksumBinding {
   attach(view: Uint8Array): number;
   detach(id: number): void;
@@ -27,15 +27,23 @@ export interface ChecksumBinding {
 /** Reflected Castagnoli polynomial. */
 const POLYNOMIAL = 0x82f63b78;
 const TABLE_ENTRIES = 256;
-/** The number of bytes processed per step (slicing-by-8). Each has its own table. */
+/**
+ * The number of bytes that the CRC loop processes per step (slicing-by-8). Each byte position has its own lookup table.
+ */
 const SLICES = 8;
-/** Shorter ranges are checksummed in JavaScript, because calling the addon would cost more than it saves. */
+/**
+ * Ranges of fewer bytes than this are checksummed in JavaScript, because calling the C++ addon would cost more than it
+ * saves.
+ */
 const NATIVE_BYTES_MIN = 256;
 
 /** Ranges shorter than this are read byte by byte instead of in 32-bit words. */
 const WORDS_BYTES_MIN = 32;
 
-/** TABLE[s * 256 + b] is the contribution of byte b when it is s bytes before the end of a step. */
+/**
+ * The lookup tables for slicing-by-8. TABLE[s * 256 + b] is what the byte value b contributes to the CRC if s more
+ * bytes follow it in an 8-byte step.
+ */
 const TABLE = buildTable();
 
 assert(new Uint8Array(new Uint32Array([1]).buffer)[0] === 1, 'Synod needs a little-endian processor');
@@ -76,7 +84,10 @@ export function crc32c(bytes: Uint8Array, offset: number, length: number, seed: 
   return ~crc;
 }
 
-/** Returns the checksum of `count` words from `index`. It equals the checksum of their bytes, with fewer loads. */
+/**
+ * Returns the checksum of `count` 32-bit words, starting at `words[index]`. The result equals the checksum of the same
+ * bytes, but needs fewer memory reads.
+ */
 export function crc32cWords(words: Int32Array, index: number, count: number, seed: number): number {
   assert(index >= 0 && count >= 0 && index + count <= words.length, 'crc32c: the range must lie inside the words');
   const end = index + count;
@@ -95,7 +106,7 @@ export function crc32cWords(words: Int32Array, index: number, count: number, see
   return crc;
 }
 
-/** Checksum of the eight bytes of two words. */
+/** Returns the checksum of the eight bytes that make up the 32-bit integers `first` and `second`. */
 export function crc32cPair(first: number, second: number, seed: number): number {
   const low = ~seed ^ first;
   return ~(
@@ -110,11 +121,20 @@ export function crc32cPair(first: number, second: number, seed: number): number 
   );
 }
 
-/** The portable implementation. It reads attached buffers word by word, which is twice as fast. */
+/**
+ * CRC-32C in pure TypeScript. Buffers registered with `attach` are read 32 bits at a time, which is twice as fast as
+ * byte by byte.
+ */
 export class SoftwareChecksum implements Checksum {
-  /** The 32-bit view of each attached buffer. The map is weak, so a buffer that is never detached does not leak. */
+  /**
+   * An Int32Array view of each buffer registered with `attach`. The map is weak, so a buffer that is never detached
+   * does not leak.
+   */
   readonly #views = new WeakMap<ArrayBufferLike, Int32Array>();
-  /** The buffer that was looked up last. It is cached because most calls use one of very few buffers. */
+  /**
+   * The buffer of the most recent lookup in `#views`. Remembering it saves most lookups, because calls use very few
+   * different buffers.
+   */
   #lastBuffer: ArrayBufferLike | undefined;
   #lastWords: Int32Array | undefined;
 
@@ -152,11 +172,17 @@ export class SoftwareChecksum implements Checksum {
 
 export const softwareChecksum: Checksum = new SoftwareChecksum();
 
-/** Checksums long ranges of attached buffers in the native addon, and all other ranges in TypeScript. */
+/**
+ * Uses the C++ addon to checksum long ranges of buffers registered with `attach`. All other ranges are checksummed in
+ * TypeScript.
+ */
 export class NativeChecksum implements Checksum {
   readonly #binding: ChecksumBinding;
   readonly #ids = new Map<ArrayBufferLike, number>();
-  /** The buffer that was looked up last. It is cached because most calls use one of very few buffers. */
+  /**
+   * The buffer of the most recent lookup in `#ids`. Remembering it saves most lookups, because calls use very few
+   * different buffers.
+   */
   #lastBuffer: ArrayBufferLike | undefined;
   #lastId = -1;
 

@@ -1,7 +1,7 @@
 /** The errors that users see. Each has a stable code and says whether a retry can succeed. */
 
 export const ERROR_CODES = {
-  /** The handle has been closed. Open a new one. */
+  /** The cluster, node or client on which the call was made has been closed. Open a new one. */
   ERR_SYNOD_CLOSED: { retryable: false },
   /** An option has the wrong type or is out of range. */
   ERR_SYNOD_CONFIG: { retryable: false },
@@ -12,8 +12,8 @@ export const ERROR_CODES = {
   /** The key is empty or longer than KEY_BYTES_MAX. */
   ERR_SYNOD_KEY: { retryable: false },
   /**
-   * The request ring of the lane (the shared-memory queue from a client to a shard) is full. Poll for completions, then
-   * retry.
+   * The shared-memory queue that carries this client's requests to the shard is full. Poll for the replies to earlier
+   * requests, then retry.
    */
   ERR_SYNOD_FULL: { retryable: true },
   /** The call was aborted before the command was submitted. The command was not applied. */
@@ -34,24 +34,24 @@ export const ERROR_CODES = {
   ERR_SYNOD_NONDETERMINISTIC: { retryable: false },
   /** The machine module cannot be loaded or does not implement StateMachine. */
   ERR_SYNOD_MACHINE_MODULE: { retryable: false },
-  /** The directory cannot be created, read or written. */
+  /** The data directory cannot be created, read or written. */
   ERR_SYNOD_DIRECTORY: { retryable: false },
-  /** The directory belongs to another cluster, node or shard count. */
+  /** The data directory was created for another cluster, another node or another shard count. */
   ERR_SYNOD_DIRECTORY_MISMATCH: { retryable: false },
-  /** Another process holds the directory. */
+  /** Another process has locked the data directory. */
   ERR_SYNOD_DIRECTORY_LOCKED: { retryable: true },
   /** The disk has too little free space. */
   ERR_SYNOD_DISK_FULL: { retryable: true },
   /** The state machine has no memory left for more state. The command was not applied. */
   ERR_SYNOD_STATE_FULL: { retryable: false },
-  /** A write or fsync of the log failed. The log rejects all writes until the replica restarts. */
+  /** A write or fsync of the write-ahead log failed. The log rejects all writes until the replica restarts. */
   ERR_SYNOD_LOG_FAILED: { retryable: true },
-  /** The log is damaged before its end. It has been left unchanged. */
+  /** The write-ahead log is corrupt in the middle, not just torn at its end. Its files have been left unchanged. */
   ERR_SYNOD_LOG_DAMAGED: { retryable: false },
   ERR_SYNOD_SNAPSHOT_DAMAGED: { retryable: false },
   /** The file is not a backup, or it is damaged or truncated. */
   ERR_SYNOD_BACKUP: { retryable: false },
-  /** The data cannot be moved to another shard count. Nothing was changed. */
+  /** The stored data cannot be redistributed over a different number of shards. Nothing was changed. */
   ERR_SYNOD_RESHARD: { retryable: false },
   /** The requested `durability` mode does not work on this path or machine. */
   ERR_SYNOD_DURABILITY: { retryable: false },
@@ -70,21 +70,21 @@ export const ERROR_CODES = {
   ERR_SYNOD_TLS: { retryable: false },
   /** No node answers at the address. */
   ERR_SYNOD_UNREACHABLE: { retryable: true },
-  /** A worker could not be started in time. */
+  /** A worker thread could not be started in time. */
   ERR_SYNOD_WORKER_START: { retryable: true },
   /** The keys of one command belong to different shards. Nothing was done. */
   ERR_SYNOD_CROSS_SHARD: { retryable: false },
-  /** A watch was asked to start at a revision that is no longer in the history. */
+  /** A watch was asked to start at a revision so old that the store no longer keeps the changes since then. */
   ERR_SYNOD_REVISION_GONE: { retryable: false },
-  /** A lock, lease or leadership is no longer held. */
+  /** The caller no longer holds a lock, lease or leadership that it had acquired. */
   ERR_SYNOD_LOST: { retryable: false },
-  /** The codec rejected a value, or `increment` found a value that is not a number. */
+  /** A value could not be encoded or decoded, or `increment` found a value that is not a number. */
   ERR_SYNOD_VALUE: { retryable: false },
   /** A state machine that keeps its state in the key-value store threw in `apply`. The command was rolled back. */
   ERR_SYNOD_REJECTED: { retryable: false },
   /** Over HTTP: the key does not exist. */
   ERR_SYNOD_NOT_FOUND: { retryable: false },
-  /** Over HTTP: `If-Match` or `If-None-Match` does not hold. Nothing was changed. */
+  /** Over HTTP: the condition in the request's `If-Match` or `If-None-Match` header is false. Nothing was changed. */
   ERR_SYNOD_PRECONDITION: { retryable: false },
   /**
    * During WAL replay after a crash, the state machine gave different replies than when the commands were first
@@ -103,7 +103,10 @@ export type ErrorCode = keyof typeof ERROR_CODES;
 
 /** The class of every error that Synod throws or rejects with. Branch on `code`; the message may change. */
 export class SynodError extends Error {
-  /** Also accepts errors from another copy of this module, because a program may load several copies. */
+  /**
+   * Makes `instanceof SynodError` also true for errors from another copy of this module, because a program may load
+   * several copies.
+   */
   static override [Symbol.hasInstance](value: unknown): value is SynodError {
     return value instanceof Error && value.name === 'SynodError' && 'retryable' in value;
   }
@@ -124,7 +127,8 @@ type Globals = Pick<typeof globalThis, 'setTimeout' | 'clearTimeout'> & { TextEn
 
 /**
  * Returns an error message if the globals are not those of Node.js. Test runners that imitate a browser remove features
- * that threads and timers need. This module is loaded first, so its message appears before a more confusing one.
+ * that Synod's threads and timers need. The check runs in this module because it is loaded first, before other modules
+ * can fail with a more confusing error.
  */
 export function environmentProblem(globals: Globals): string | undefined {
   const timer = globals.setTimeout(() => {}, 0);
@@ -137,5 +141,8 @@ export function environmentProblem(globals: Globals): string | undefined {
 const problem = environmentProblem(globalThis);
 if (problem !== undefined) throw new Error(problem);
 
-/** Why `inspect` fails while a replica installs a snapshot. Unlike other failures of a query, this one passes by itself. */
+/**
+ * The error message of an `inspect` query that reaches a replica while it installs a snapshot. Unlike other query
+ * failures, this failure is temporary.
+ */
 export const REPLICA_IS_RESTORING = 'the replica is restoring a snapshot; try again';

@@ -1,34 +1,43 @@
 /**
- * Generation stamps detect a disk that was rolled back. A stamp holds the number of the member's start, a random nonce
- * for that start (`mark`) and a counter that rises while the member runs (`beat`). Peers store the newest stamp that
- * they have seen. If a peer reports a stamp that its owner does not know, the owner has lost state.
+ * Generation stamps detect that a member's disk was rolled back to an older state. A stamp says how often the member
+ * has started (`start`), and has a random nonce for that start (`mark`) and a counter that rises while the member runs
+ * (`beat`). Peers store the newest stamp that they have seen from each member. If a peer reports a stamp that the
+ * member itself does not remember, the member has lost state.
  */
 export interface GenerationStamp {
   start: number;
-  /** The random nonce of this start, or 0 if the member ran Synod's first release, which had no nonces. */
+  /**
+   * A random nonce that the member picks each time it starts. It is 0 if the member ran Synod's first release, which
+   * had no nonces.
+   */
   mark: number;
   beat: number;
 }
 
-/** A peer's data directory that was excluded from the cluster because the peer was absent after `synod accept`. */
+/**
+ * Identifies the data directory of an excluded peer. A peer is excluded from the cluster if it stays absent after an
+ * operator has run `synod accept` to let a restored member vote without it.
+ */
 export interface ExcludedMember {
   incarnation: number;
   /**
-   * True if the member on which `synod accept` was run is known to have lost responses that it had sent. If false, such
-   * a loss can be detected only from a generation stamp that the excluded peer reports.
+   * True if the restored member (on which the operator ran `synod accept`) may have forgotten votes that it had sent.
+   * The excluded peer is then always rejected. If false, that peer is rejected only if it reports a generation stamp
+   * that the restored member does not remember.
    */
   hasForgotten: boolean;
 }
 
 /**
- * Returns true if a member's own history includes the stamp that a peer reports for it. `starts` lists the member's
- * stamps, oldest first. Stamps older than that list count as known.
+ * Returns true if a member remembers the generation stamp that a peer last saw from it; false means that the member's
+ * disk was rolled back. `starts` lists the member's own stamps, oldest first. A stamp that is older than the whole list
+ * counts as remembered.
  */
 export function remembers(starts: readonly GenerationStamp[], reported: GenerationStamp): boolean {
   const oldest = starts[0];
   if (reported.start === 0 || oldest === undefined) return true;
   const present = starts[starts.length - 1];
-  // Without a nonce, only the start numbers can be compared.
+  // A stamp from Synod's first release has no nonce (`mark` is 0), so only the start counts can be compared.
   if (reported.mark === 0) return reported.start <= present.start;
   if (reported.start < oldest.start) return true;
   return starts.some(

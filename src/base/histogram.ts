@@ -10,9 +10,12 @@
  */
 import { assert } from './assert.ts';
 
-/** Smaller values are counted in the first bucket. */
+/** The lower bound of the histogram's range. Smaller values are counted in the first bucket. */
 export const VALUE_MIN = 2 ** -5;
-/** Values from this one up (over an hour, in microseconds) share the last bucket, whose quantile is the maximum. */
+/**
+ * The upper bound of the histogram's range (over an hour, in microseconds). All values from this bound up share the
+ * last bucket. A quantile that falls into that bucket is reported as the largest recorded value.
+ */
 export const VALUE_MAX = 2 ** 32;
 
 const MANTISSA_BITS = 5;
@@ -20,7 +23,10 @@ const COUNT = 0;
 const SUM = 1;
 const MAX = 2;
 const BUCKETS = 3;
-/** Shifting a double's high word by this much leaves its exponent and MANTISSA_BITS of its mantissa. */
+/**
+ * Shifting the upper 32 bits of a double right by this amount leaves its exponent and the top MANTISSA_BITS bits of its
+ * mantissa, which together select the bucket.
+ */
 const KEY_SHIFT = 20 - MANTISSA_BITS;
 const EXPONENT_BIAS = 1023;
 const KEY_MIN = (Math.log2(VALUE_MIN) + EXPONENT_BIAS) << MANTISSA_BITS;
@@ -43,7 +49,7 @@ export class Histogram {
     return this.#words[COUNT];
   }
 
-  /** The exact maximum. */
+  /** The largest recorded value. It is exact, not rounded to a bucket. */
   get max(): number {
     return this.#words[MAX];
   }
@@ -101,7 +107,10 @@ function middleOf(bucket: number): number {
   return low * (1 + ((bucket % perOctave) + 0.5) / perOctave);
 }
 
-/** A cumulative histogram of all timed commands: `within[i]` of them took at most `boundsMs[i]`. */
+/**
+ * A cumulative histogram of the latencies of sampled commands: `within[i]` commands took at most `boundsMs[i]`
+ * milliseconds.
+ */
 export interface StageHistogram {
   boundsMs: number[];
   within: number[];

@@ -1,8 +1,11 @@
 /** Suppresses repeated log messages, so that a flood of the same event does not flood the log. */
 
-/** A message is logged again after this long. */
+/** Repeats of a logged message are suppressed for this long. */
 const QUIET_MS = 5000;
-/** At most this many distinct messages are tracked. All further messages share one entry. */
+/**
+ * At most this many distinct messages are throttled separately. Any further messages are throttled together, as if they
+ * were the same message.
+ */
 const REMEMBERED_MAX = 256;
 
 export class LogThrottle {

@@ -21,16 +21,16 @@ export class Prng {
       hash = mix(hash, i);
       this.#state[i] = hash;
     }
-    // The state cannot be all zeros (the generator's fixed point), because a zero is followed by mix(0, i), which is
-    // not zero.
+    // xoshiro must not start from an all-zero state. That cannot happen here: if one state word is zero, the next is
+    // mix(0, i), which is not zero.
   }
 
-  /** Uniform in [0, 2^32). */
+  /** Returns a uniformly distributed integer in [0, 2^32). */
   next32(): number {
     return this.#step() >>> 0;
   }
 
-  /** Uniform in [0, 1), 53 bits. */
+  /** Returns a uniformly distributed number in [0, 1), with 53 random bits. */
   float(): number {
     const high = this.#step() >>> 11;
     return (high * TWO_POW_32 + (this.#step() >>> 0)) / TWO_POW_53;
@@ -55,8 +55,8 @@ export class Prng {
   }
 
   /**
-   * Returns an independent generator that depends only on this one's seed and on `label`. Adding a draw in one part of
-   * a simulation therefore leaves the other parts unchanged.
+   * Returns an independent generator that depends only on this generator's seed and on `label`. If each part of a
+   * simulation has its own fork, drawing more numbers in one part does not change the numbers of the others.
    */
   fork(label: string): Prng {
     let low = mix(lowWord(this.seed), 0x5eed);
@@ -84,7 +84,7 @@ export class Prng {
   }
 }
 
-/** Mixes a word into a hash, using the block and finalization steps of MurmurHash3. */
+/** Mixes the 32-bit integer `word` into `hash`, using the block and finalization steps of MurmurHash3. */
 function mix(hash: number, word: number): number {
   let k = Math.imul(word, 0xcc9e2d51);
   k = Math.imul((k << 15) | (k >>> 17), 0x1b873593);

@@ -1,6 +1,7 @@
 /**
- * An adaptive retry timeout. It is twice the last response time, and doubles with each consecutive loss. A slow link or
- * a busy peer is therefore not mistaken for a loss, while a loss on a fast link is detected quickly.
+ * An adaptive retry timeout. It is twice the last response time, and doubles each time a request goes unanswered. A
+ * slow link or a busy peer is therefore not mistaken for a lost message, while a lost message on a fast link is
+ * detected quickly.
  * @hot
  */
 import { assert } from './assert.ts';
@@ -17,7 +18,7 @@ export class RetryTimeout {
     this.#timeMax = timeMax;
   }
 
-  /** The last response time, or 0 before the first response. */
+  /** How long the most recently answered request took, or 0 before the first response. */
   get answerTime(): number {
     return this.#answerTime;
   }
@@ -42,7 +43,10 @@ export class RetryTimeout {
     if (this.time < this.#timeMax) this.#losses += 1;
   }
 
-  /** Resets the backoff for a new request, to which earlier losses do not apply. */
+  /**
+   * Resets the exponential backoff when a new request begins, so that the timeouts of earlier requests do not lengthen
+   * its timeout.
+   */
   begin(): void {
     this.#losses = 0;
   }

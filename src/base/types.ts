@@ -1,6 +1,6 @@
 /**
- * Names for the numbers that all layers share. Each is a plain JavaScript number below 2^53, because a bigint or an
- * object would allocate 40 to 88 bytes per value.
+ * Type aliases for the numbers that are used throughout Synod, such as ballots and slots. Each is a plain JavaScript
+ * number below 2^53, because a bigint or an object would allocate 40 to 88 bytes per value.
  */
 
 /** A (round, node) pair, totally ordered, packed in one number by `paxos/ballot`. */
@@ -9,7 +9,7 @@ export type Ballot = number;
 export type Slot = number;
 /** The unit of logical time: `tickMs` milliseconds in production, and one step in the simulator. */
 export type Tick = number;
-/** The serial number of a group's membership configuration. */
+/** The version number of a Paxos group's set of members. It rises with each membership change. */
 export type Epoch = number;
 /** The index of a Paxos group. Each shard is replicated by one group. */
 export type GroupId = number;
@@ -20,7 +20,7 @@ export type MemberIndex = number;
 /** A byte position in a write-ahead log. Positions only grow, and stay below 2^53. */
 export type LogPosition = number;
 /**
- * The serial number of a record that a group persists. The replica code that drives the Paxos core maps this number to
- * a position in the write-ahead log.
+ * The serial number that the Paxos core gives to each record that it wants persisted. The code that performs the write
+ * maps this number to a position in the write-ahead log.
  */
 export type Sequence = number;

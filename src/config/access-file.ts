@@ -8,7 +8,7 @@
 import { SynodError } from '../base/errors.ts';
 import { readPlainFile } from './config-file.ts';
 
-/** Each role includes the roles before it. */
+/** The client roles, from least to most privileged. Each role has all the rights of the roles listed before it. */
 export const ROLES = ['read', 'write', 'operate'] as const;
 export type Role = (typeof ROLES)[number];
 
@@ -26,7 +26,10 @@ const FIELDS = ['role', 'token', 'certificate'];
 const DIGEST = /^sha256:([0-9a-f]{64})$/i;
 const DNS_NAME = /^[\w.*-]{1,253}$/;
 
-/** Throws ERR_SYNOD_CONFIG with the file name and line number if the file is invalid. */
+/**
+ * Reads the file that assigns roles to clients. Throws ERR_SYNOD_CONFIG with the file name and line number if it is
+ * invalid.
+ */
 export async function readAccessFile(path: string): Promise<readonly AccessEntry[]> {
   const { content, sourceOf } = await readPlainFile(path);
   if (!isObject(content))

@@ -20,8 +20,8 @@ const HOST_BYTES_MAX = 253;
 const LOOPBACK = '127.0.0.1';
 
 /**
- * The value type of an address setting. Pass 0 as `portMin` to allow port 0, for which the operating system picks a
- * free port.
+ * Returns the parser and validator for a setting that holds a network address. Pass 0 as `portMin` to allow port 0, for
+ * which the operating system picks a free port.
  */
 export function address(portMin: 0 | 1): Range {
   return {

@@ -3,7 +3,7 @@
  * they are rejected with the position of the first invalid byte.
  */
 
-/** UTF-16 without a byte order mark is recognized by a zero among this many leading bytes. */
+/** A file without a byte order mark is read as UTF-16 if a zero byte occurs within this many bytes of its start. */
 const DETECTION_BYTES = 4;
 const REPLACEMENT = '\ufffd';
 
@@ -33,7 +33,8 @@ function describeInvalidByte(bytes: Uint8Array): string {
   do {
     at = text.indexOf(REPLACEMENT, at + 1);
     offset = Buffer.byteLength(text.slice(0, at));
-    // Skip U+FFFD characters that the file really contains.
+    // The decoder turns invalid bytes into U+FFFD. Keep searching if this U+FFFD is instead validly encoded in the file
+    // (EF BF BD).
   } while (bytes[offset] === 0xef && bytes[offset + 1] === 0xbf && bytes[offset + 2] === 0xbd);
   const line = text.slice(0, at).split('\n').length;
   const byte = bytes[offset].toString(16);

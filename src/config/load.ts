@@ -26,7 +26,7 @@ export interface ConfigSources<Options> {
 export interface LoadedConfig<C> {
   /** The complete, frozen settings. Pass them to `openCluster` or `openNode`. */
   config: Readonly<C>;
-  /** Value and source of every setting by its dotted name. */
+  /** The value of every setting and where it came from, keyed by the setting's full name, such as `tls.ca`. */
   resolved: Resolved;
 }
 
@@ -84,8 +84,8 @@ async function layersOf(settings: readonly Setting[], sources: ConfigSources<obj
 }
 
 /**
- * Rejects `bootstrap: true` in a configuration file. The file applies to every start, but a cluster must be created
- * only once (rule S13).
+ * Rejects `bootstrap: true` in a configuration file. That setting creates a new cluster, which must happen only once,
+ * but the file is read at every start (rule S13).
  */
 function refuseStandingBootstrap(file: Layer): void {
   const given = file.get('bootstrap');

@@ -29,7 +29,10 @@ export async function hiddenWarning(
   );
 }
 
-/** Returns the member's address in the settings if it differs from the address that the cluster has stored. */
+/**
+ * Returns the address that the local settings give for a member if it differs from the address that the cluster has
+ * stored for that member. Otherwise returns undefined.
+ */
 export function elsewhereIn(settings: readonly Member[], { id, host, port }: Member): Address | undefined {
   const configured = settings.find((member) => member.id === id);
   if (configured === undefined || (configured.host === host && configured.port === port)) return undefined;
@@ -37,8 +40,8 @@ export function elsewhereIn(settings: readonly Member[], { id, host, port }: Mem
 }
 
 /**
- * After a membership change the cluster stores the members' addresses. Returns a warning if the settings disagree with
- * them.
+ * Returns a warning if the members' addresses in the local settings differ from `known`, the addresses that the cluster
+ * stored at its last membership change.
  */
 export function movedWarning(settings: readonly Member[], known: readonly Member[]): string | undefined {
   const moved = known.flatMap((member) => {

@@ -1,6 +1,6 @@
 /**
- * Picks each setting's value from the layer with the highest precedence, and records its source. Errors name the
- * setting, its source, the value and the allowed range.
+ * Picks each setting's value from the configuration source with the highest precedence, and records that source. A
+ * `Layer` holds the values of one source. Errors name the setting, its source, the value and the allowed range.
  *
  *   options ─┐
  *   flags ───┤  Layer: dotted name → { value, source }     ┌ value, source
@@ -23,7 +23,10 @@ export interface Given {
 
 export type Layer = ReadonlyMap<string, Given>;
 
-/** The final values by dotted name. `source` is 'default' if no layer sets the value. */
+/**
+ * The final value of each setting, keyed by its full name, such as `tls.ca`. `source` is 'default' if no option, flag,
+ * environment variable or file sets the value.
+ */
 export type Resolved = Map<string, Given>;
 
 const DEFAULT = 'default';

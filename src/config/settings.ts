@@ -51,7 +51,7 @@ import {
 export type Scope = 'cluster' | 'node' | 'both';
 
 export interface Setting extends Range {
-  /** A dot separates a group from a setting in it, as in `tls.ca`. */
+  /** The setting's name. The name of a nested setting contains a dot, as in `tls.ca`. */
   name: string;
   scope: Scope;
   default: string | number | boolean | undefined;
@@ -60,8 +60,8 @@ export interface Setting extends Range {
 
 const LANE_BYTES_MAX = 1 << 28;
 /**
- * The default time that a worker polls for work before it sleeps. It exceeds the gaps between the steps of replicating
- * one command, so the worker stays awake until that command is done.
+ * The default time, in microseconds, that a worker thread polls for work before it sleeps. It is longer than the waits
+ * between the steps of replicating a command, so the worker does not fall asleep in the middle of a command.
  */
 const SPIN_US = 300;
 const SPIN_US_MAX = 5000;
@@ -97,7 +97,7 @@ const PAYLOAD_BYTES_MIN = 64;
 
 /** Every setting with its default, allowed values and description, for tools that generate help or forms. */
 export const SETTINGS: readonly Setting[] = [
-  // identity and location
+  // Settings for the node's identity, addresses and data directory.
   node('id', undefined, integer(1, NODE_ID_MAX), "this node's id, which must be in members"),
   node('members', undefined, members(), 'every node, with the address at which the others reach it'),
   node(
@@ -120,7 +120,7 @@ export const SETTINGS: readonly Setting[] = [
   ),
   node('bootstrap', false, yesOrNo(), 'create a new cluster; set it on every member, for the first start only'),
   node('join', false, yesOrNo(), 'wait until a running cluster adds this new node'),
-  // topology
+  // Settings for the replicas, shards, worker threads and state machine.
   cluster('replicas', 3, odd(1, MEMBERS_MAX), 'number of replicas of each shard; a majority must be running'),
   both('shards', 4, integer(1, GROUPS_MAX), 'number of independent Paxos groups that the keys are spread over'),
   cluster(
@@ -149,7 +149,7 @@ export const SETTINGS: readonly Setting[] = [
     oneOf('auto', 'dax', 'direct', 'buffered', 'fs', 'memory'),
     'how the log is written; auto picks the fastest durable mode that works on the directory',
   ),
-  // network
+  // Settings for TLS, the transport between nodes and the client endpoints.
   node('tls.ca', undefined, text('a path'), 'certificate authority (PEM) that signs the node certificates'),
   node('tls.cert', undefined, text('a path'), "this node's certificate (PEM)"),
   node('tls.key', undefined, text('a path'), "this node's private key (PEM)"),
@@ -209,7 +209,7 @@ export const SETTINGS: readonly Setting[] = [
     wordOr(['off'], address(0)),
     'address of the read-only, unauthenticated HTTP endpoint for the dashboard, probes and metrics',
   ),
-  // sizes
+  // Settings for the sizes of commands, buffers and logs, and for snapshots.
   both(
     'payloadBytesMax',
     PAYLOAD_BYTES_DEFAULT,
@@ -266,7 +266,7 @@ export const SETTINGS: readonly Setting[] = [
     zeroOr(SNAPSHOT_SEND_MIN, MEMORY_LOG_BYTES_MAX),
     'rate limit per worker for sending snapshots to lagging replicas; 0 means no limit',
   ),
-  // timing
+  // Settings for protocol timers and timeouts.
   both('tickMs', TICK_MS, integer(1, TICK_MS_MAX), 'length of a tick, the unit of the protocol timers'),
   both('heartbeatTicks', HEARTBEAT_TICKS, integer(1, TICKS_MAX), 'ticks between heartbeats'),
   both(
@@ -306,7 +306,7 @@ export const SETTINGS: readonly Setting[] = [
     integer(0, TIMER_MS_MAX),
     'how long close waits for commands in flight',
   ),
-  // other
+  // Miscellaneous settings.
   both('native', 'auto', oneOf('auto', 'required', 'off'), 'whether to use the native addon'),
   both(
     'compileEarly',

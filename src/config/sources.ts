@@ -1,6 +1,6 @@
 /**
  * Converts command-line flags and environment variables into the maps of setting values that `resolveSettings` merges.
- * Each setting's value type parses the text. An empty variable counts as unset.
+ * Their text is parsed according to each setting's type. An empty environment variable counts as unset.
  */
 import { SynodError } from '../base/errors.ts';
 import { suggestName } from '../base/suggest.ts';
@@ -8,7 +8,10 @@ import type { Given, Layer } from './resolve.ts';
 import { flagOf, SETTINGS, type Setting, variableOf } from './settings.ts';
 
 const PREFIX = 'SYNOD_';
-/** Synod's own variables that are not settings. */
+/**
+ * The environment variables that Synod uses for purposes other than settings. They must not be reported as misspelled
+ * settings.
+ */
 const OTHER_VARIABLES = ['SYNOD_CONFIG', 'SYNOD_CONTRACTS', 'SYNOD_THREAD_OPTIONS', 'SYNOD_TOKEN', 'SYNOD_URL'];
 
 /**
@@ -18,8 +21,8 @@ const OTHER_VARIABLES = ['SYNOD_CONFIG', 'SYNOD_CONTRACTS', 'SYNOD_THREAD_OPTION
 const OF_SERVICES = /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_\w+)?$/;
 const SERVICE_ADDRESS = /^(tcp|udp|sctp):\/\//;
 /**
- * A setting is suggested as the correction of an unknown variable only if its name has at least this many characters.
- * Shorter names resemble too many others: SYNOD_UID is not a misspelled SYNOD_ID.
+ * A setting is suggested as the correction of an unknown environment variable only if the setting's name has at least
+ * this many characters. Shorter names resemble too many others: SYNOD_UID is not a misspelled SYNOD_ID.
  */
 const SUGGESTION_LENGTH_MIN = 4;
 
@@ -35,7 +38,10 @@ export function layerOfFlags(settings: readonly Setting[], texts: Readonly<Recor
   return layer;
 }
 
-/** Throws ERR_SYNOD_CONFIG if a variable looks like a misspelled setting. Other SYNOD_ variables are ignored. */
+/**
+ * Reads settings from the SYNOD_* environment variables. Throws ERR_SYNOD_CONFIG if a variable looks like a misspelled
+ * setting, and ignores other unknown variables.
+ */
 export function layerOfEnvironment(settings: readonly Setting[], environment: Environment): Layer {
   const layer = new Map<string, Given>();
   for (const { name, parse } of settings) {

@@ -35,30 +35,37 @@ export interface CommonConfig {
    */
   shards: number;
   /**
-   * Worker threads per replica; auto is 1 in a cluster; in a node it is one per core, or one per four cores for a new kv
-   * directory, and at most shards. Default: `'auto'`.
+   * Number of worker threads per replica. Default: `'auto'`, which is 1 for an in-process cluster. For a node it is one
+   * per CPU core, or one per four cores if the node starts the `kv` machine on a new data directory, but never more
+   * than `shards`.
    */
   workers: number | 'per-group';
   /** The state machine: 'kv', 'counter', 'audit', or the path or URL of a module. Default: `'kv'`. */
   machine: string;
-  /** JSON data that is passed to a user machine. It must be equal on all nodes. */
+  /** JSON data that is passed to the application's own state machine. It must be equal on all nodes. */
   machineOptions: object | undefined;
   /**
-   * Starts even if the machine answers logged commands differently than before, which changes outcomes that were
-   * already acknowledged. Default: false.
+   * Lets a replica start even if, while it replays its log, the state machine gives different replies than it
+   * originally did. This changes outcomes that were already acknowledged to clients. Default: false.
    */
   acceptChangedReplies: boolean;
-  /** How the log is written; auto picks the fastest durable mode that works on the directory. Default: `'auto'`. */
+  /**
+   * How the write-ahead log is written. Default: `'auto'`, which picks the fastest durable mode that works on the data
+   * directory.
+   */
   durability: Durability;
   /** Maximum size of a command or query in bytes, up to 1 MiB. Default: 64 KiB. */
   payloadBytesMax: number;
-  /** Size of a lane's request ring. Default: 1 MiB. */
+  /** Size in bytes of the ring buffer that carries requests from one client to a shard. Default: 1 MiB. */
   laneBytes: number;
-  /** Size of each of a lane's completion rings. Default: 4 MiB. */
+  /** Size in bytes of each ring buffer that carries replies from a shard's replica back to a client. Default: 4 MiB. */
   completionBytes: number;
-  /** Size at which a batch of commands is closed. Default: 128 KiB. */
+  /**
+   * Size in bytes at which no more commands are added to a batch. Each batch is replicated as one log entry. Default:
+   * 128 KiB.
+   */
   batchBytes: number;
-  /** Maximum number of batches in flight per shard. Default: 256. */
+  /** Maximum number of command batches per shard that the leader has proposed but not yet committed. Default: 256. */
   windowSlots: number;
   /** Length of a tick in milliseconds. All protocol timers count in ticks. Default: 10. */
   tickMs: number;
@@ -76,47 +83,54 @@ export interface CommonConfig {
   leaseMs: number;
   /** Maximum clock rate error, in parts per million, under which lease reads stay correct. Default: 1,000. */
   clockDriftPpm: number;
-  /** Maximum size of a worker's log with durability memory. Default: 1 GiB. */
+  /** Maximum size in bytes of a worker thread's log if `durability` is `'memory'`. Default: 1 GiB. */
   memoryLogBytes: number;
   /**
-   * Log bytes per worker after which its shards take snapshots and the log is truncated; 0 turns this trigger off.
-   * Default: 256 MiB.
+   * Each time a worker thread has written this many bytes to its log, its shards take snapshots and the log is
+   * truncated. 0 turns off snapshots by log size. Default: 256 MiB.
    */
   snapshotLogBytes: number;
   /**
-   * Milliseconds after which a shard with new commands takes a snapshot; 0 turns this trigger off. Default: one hour.
+   * A shard that has applied new commands takes a snapshot after this many milliseconds. 0 turns off snapshots by time.
+   * Default: one hour.
    */
   snapshotIntervalMs: number;
   /**
-   * Snapshots kept per shard, with the log since the oldest; with 1, even a slightly lagging replica needs a whole
-   * snapshot. Default: 2.
+   * Number of snapshots kept per shard. The log is kept back to the oldest of these snapshots. With 1, even a slightly
+   * lagging replica may have to be sent a whole snapshot instead of log entries. Default: 2.
    */
   snapshotsKept: number;
-  /** Rate limit per worker for sending snapshots to lagging replicas; 0 means no limit. Default: 128 MiB. */
+  /**
+   * Maximum bytes per second at which a worker thread sends snapshots to lagging replicas; 0 means no limit. Default:
+   * 128 MiB.
+   */
   snapshotSendBytesPerSecond: number;
   /** Default time limit of a call in milliseconds; 0 means no limit. Default: 30,000. */
   timeoutMs: number;
-  /** Maximum number of calls per shard that are queued while the lane is full. Default: 1,000,000. */
+  /**
+   * Maximum number of calls per shard that may wait for space while the shard's request buffer is full. Default:
+   * 1,000,000.
+   */
   waitersMax: number;
-  /** Milliseconds that a starting worker may go without reporting progress. Default: 60,000. */
+  /** Startup fails if a worker thread reports no progress for this many milliseconds. Default: 60,000. */
   startTimeoutMs: number;
   /** Milliseconds that `close` waits for commands in flight. Default: 5,000. */
   closeTimeoutMs: number;
   /** Whether to use the native addon. Default: `'auto'`. */
   native: NativeUse;
   /**
-   * Make V8 optimize functions eleven times sooner in the whole process, which speeds up the first thousand commands;
-   * no effect from Node.js 22 on. Default: false.
+   * Makes V8 optimize a function after about an eleventh of the usual warm-up, which speeds up the first thousand
+   * commands. It affects the whole process, and has no effect on Node.js 22 or later. Default: false.
    */
   compileEarly: boolean;
   /**
-   * Measure the latency by stage of up to 100 commands per second, for status, metrics and the dashboard. Default:
-   * true.
+   * Samples up to 100 commands per second and measures how long each spends in each stage, such as the disk write or
+   * replication. The results appear in the status, the metrics and the dashboard. Default: true.
    */
   timeStages: boolean;
   /**
-   * Microseconds that a busy worker polls for work before it sleeps (Linux with the addon); a sequential caller polls
-   * twice as long; 0 turns polling off. Default: 300.
+   * Microseconds that a busy worker thread polls for more work before it sleeps (only on Linux with the native addon).
+   * A caller that sends one command at a time polls twice as long for its reply. 0 turns polling off. Default: 300.
    */
   spinUs: number;
   /**
@@ -140,7 +154,10 @@ export interface CommonConfig {
 export interface Config extends CommonConfig {
   /** Number of replicas of each shard; a majority must be running. Default: 3. */
   replicas: number;
-  /** Move the data at startup if the directory has another shard count, or fewer logs than workers. Default: false. */
+  /**
+   * Allows startup to redistribute the stored data if the data directory was created with a different shard count, or
+   * has fewer write-ahead logs than there are workers. Default: false.
+   */
   reshard: boolean;
 }
 
@@ -158,9 +175,9 @@ export interface ClientEndpointConfig {
   listen: Address | undefined;
   /** Allows plain HTTP on addresses other than loopback. */
   insecure: boolean;
-  /** The path of the file that assigns roles. Without it, every client that can connect has all roles. */
+  /** The path of the file that assigns roles to clients. Without it, every client that can connect has all roles. */
   access: string | undefined;
-  /** The maximum number of open `/watch` and `/news` requests. */
+  /** The maximum number of open requests that wait for changes (`/watch` event streams and `/news` long polls). */
   streamsMax: number;
 }
 
@@ -178,7 +195,9 @@ export interface NodeConfig extends CommonConfig {
   bootstrap: boolean;
   /** Makes this new node wait until a running cluster adds it. */
   join: boolean;
-  /** The ids of the nodes that should lead. Shards are assigned to them round-robin. */
+  /**
+   * The ids of the nodes that should be leaders. The leadership of the shards is spread over these nodes round-robin.
+   */
   preferredNodes: readonly number[] | undefined;
   /** The certificates. They are required for addresses other than loopback, unless `insecure` is set. */
   tls: Readonly<TlsFiles> | undefined;
@@ -186,7 +205,10 @@ export interface NodeConfig extends CommonConfig {
   insecure: boolean;
   /** The HTTP endpoint for clients. It is off by default. */
   client: Readonly<ClientEndpointConfig>;
-  /** The address for Redis clients, if any, and the connection limit that they share with `synod/client`. */
+  /**
+   * The address on which Redis clients connect, if any, and the maximum number of connections from Redis clients and
+   * the `synod/client` library together.
+   */
   resp: Readonly<{ listen: Address | undefined; connectionsMax: number }>;
   /** How nodes exchange messages. Default: `'auto'`, which prefers shared memory, then RDMA, then TCP. */
   transport: TransportChoice;

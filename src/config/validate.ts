@@ -13,7 +13,10 @@ import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from 
 import { type Setting, settingsOf } from './settings.ts';
 import type { ClusterOptions, Config, NodeConfig, NodeOptions, TlsFiles } from './types.ts';
 
-/** A copy of the constant in platform/memory/layout, which `config` may not import. */
+/**
+ * The size of the header before each command in a request buffer. It duplicates the constant in platform/memory/layout,
+ * which `config` may not import.
+ */
 const COMMAND_HEADER_BYTES = 16;
 
 export const CLUSTER_SETTINGS = settingsOf('cluster');
@@ -21,14 +24,14 @@ export const NODE_SETTINGS = settingsOf('node');
 const PLAIN_NODE_SETTINGS = NODE_SETTINGS.filter(({ name }) => !name.includes('.'));
 
 /**
- * Validates a cluster's options and fills in defaults. Throws ERR_SYNOD_CONFIG with the name, the value and the allowed
- * range.
+ * Validates the options of an in-process cluster and fills in defaults. For an invalid option it throws
+ * ERR_SYNOD_CONFIG, whose message gives the option's name, its value and the allowed range.
  */
 export function validateOptions(options: ClusterOptions = {}): Readonly<Config> {
   return clusterConfig(resolveSettings(CLUSTER_SETTINGS, [optionsLayer(CLUSTER_SETTINGS, options)]));
 }
 
-/** Like `validateOptions`, for a node. */
+/** Validates a node's options and fills in defaults. Throws ERR_SYNOD_CONFIG for an invalid option. */
 export function validateNodeOptions(options: NodeOptions = {}): Readonly<NodeConfig> {
   return nodeConfig(resolveSettings(NODE_SETTINGS, [optionsLayer(NODE_SETTINGS, options)]));
 }
@@ -82,15 +85,17 @@ function pick(resolved: Resolved, settings: readonly Setting[]): Record<string, 
 }
 
 /**
- * A new kv node gets one worker per this many cores. More would not help, because one kv worker applies commands faster
- * than a calling thread and the transport thread together can supply them.
+ * By default, a new node with the `kv` state machine gets one worker thread per this many CPU cores. More workers would
+ * not help, because one worker applies kv commands faster than the application thread and the network thread can supply
+ * them.
  */
 const CORES_PER_KV_WORKER = 4;
 
 /**
- * Returns a node's default number of workers. Each worker has its own write-ahead log (WAL), and shards in different
- * WALs cannot share an fsync, so a new kv node gets few workers. An existing node keeps one worker per WAL, because a
- * worker with several WALs syncs them one after another.
+ * Returns a node's default number of worker threads: at most one per core and per shard. A new node with the `kv`
+ * machine gets fewer, because each worker has its own write-ahead log (WAL), and shards in different WALs cannot share
+ * an fsync. An existing `kv` node gets one worker per stored WAL, because a worker with several WALs would sync them
+ * one after another.
  */
 function nodeWorkers(resolved: Resolved): number {
   const cores = availableParallelism();
@@ -108,7 +113,10 @@ function takeStoredShards(resolved: Resolved): void {
   if (shards !== undefined) replace(resolved, 'shards', shards);
 }
 
-/** Fills in the values that depend on other settings or on the host. */
+/**
+ * Fills in the defaults that must be computed: the worker count, the lease time, the random seed and the size of the
+ * request buffer.
+ */
 function complete(resolved: Resolved, workers: number): void {
   if (get(resolved, 'workers') === 'auto') replace(resolved, 'workers', workers);
   if (get(resolved, 'leaseMs') === 'auto') replace(resolved, 'leaseMs', electionTimeoutMs(resolved) >> 1);
@@ -138,8 +146,8 @@ function checkRelations(resolved: Resolved): void {
 }
 
 /**
- * Returns the smallest size of a request ring for payloads of `payloadBytesMax`. A command with its header may fill at
- * most half of the ring.
+ * Returns the smallest size of a request ring buffer that can carry payloads of `payloadBytesMax`. A command with its
+ * header may fill at most half of the buffer.
  */
 function laneBytesFor(payloadBytesMax: number): number {
   return 2 ** Math.ceil(Math.log2(2 * (payloadBytesMax + COMMAND_HEADER_BYTES)));
@@ -196,8 +204,8 @@ function failAt(resolved: Resolved, name: string, allowed: string): never {
 }
 
 /**
- * Freezes the configuration and its nested settings. Members and addresses are already frozen, and the user's logger
- * must stay mutable.
+ * Freezes the configuration and its nested groups of settings. It is not a deep freeze, because the user's logger must
+ * stay mutable, and members and addresses are frozen already.
  */
 function freeze<T extends Config | NodeConfig>(config: T): Readonly<T> {
   if ('tls' in config && config.tls !== undefined) Object.freeze(config.tls);
@@ -211,7 +219,7 @@ const IDENTITY_FILES = ['node.json', 'cluster.json', 'restored.json'];
 
 /**
  * Returns the shard count stored in a data directory, which is the default if `shards` is not set. Returns undefined if
- * no metadata file is readable. Opening the directory reports any damage to these files.
+ * no metadata file is readable. Damaged metadata is reported later, when the directory is opened.
  */
 export function storedShards(directory: string): number | undefined {
   return storedCount(directory, 'shards');
@@ -253,8 +261,9 @@ export function fillPerNode(resolved: Resolved): string[] {
 }
 
 /**
- * Rejects wildcard addresses such as 0.0.0.0 in `members`, because a node that dials one reaches itself. The node
- * `self` may use one as its own listen address.
+ * Rejects wildcard addresses such as 0.0.0.0 in `members`, because a node that connects to such an address reaches
+ * itself instead of its peer. The entry of the local node, whose id is `self`, is exempt, because that node only
+ * listens on it.
  */
 export function refuseUnspecified(resolved: Resolved, members: readonly Member[], self: number | undefined): void {
   const member = members.length < 2 ? undefined : members.find(({ id, host }) => id !== self && isUnspecified(host));

@@ -12,7 +12,10 @@ export interface Range {
   allowed: string;
   /** Returns the normalized value, or undefined if the value is invalid. */
   read(value: unknown): unknown;
-  /** Converts text to a value that `read` then validates. It is absent for settings that only code can give. */
+  /**
+   * Converts the text of a flag or environment variable to a value, which `read` then validates. It is absent for
+   * settings that can be given only in code.
+   */
   parse?: (text: string) => unknown;
   /** True if the setting's command-line flag may be given without a value, which then means true. */
   isSwitch?: boolean;
@@ -43,7 +46,10 @@ export function multiple(unit: number, min: number, max: number): Range {
   return numberLike(`a multiple of ${unit}, ${min} to ${max}`, accepts);
 }
 
-/** Accepts one value, an array, or a comma-separated string. */
+/**
+ * Returns a setting type for a list whose items have the type `one`. The list may be written as a single item, an
+ * array, or a comma-separated string.
+ */
 export function listOf(one: Range): Range {
   return {
     allowed: `a list in which each item is ${one.allowed}`,
@@ -57,7 +63,7 @@ export function listOf(one: Range): Range {
   };
 }
 
-/** Accepts one of `words`, or anything that `other` accepts. */
+/** Returns a setting type that accepts one of the strings in `words`, or any value that the type `other` accepts. */
 export function wordOr(words: readonly string[], other: Range): Range {
   const quoted = words.map((word) => `'${word}'`).join(', ');
   return {
@@ -79,7 +85,7 @@ export function text(allowed: string): Range {
   return { allowed, read: (value) => (isText(value) ? value : undefined), parse: (words) => words };
 }
 
-/** Like `text`, but also accepts a URL object and converts it to its `href`. */
+/** Returns a setting type that accepts a non-empty string, or a URL object, which is converted to its `href`. */
 export function textOrUrl(allowed: string): Range {
   const read = (value: unknown): unknown => (value instanceof URL ? value.href : isText(value) ? value : undefined);
   return { allowed, read, parse: (words) => words };
@@ -152,7 +158,8 @@ const SHOWN_MAX = 200;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: reason: they are what is looked for.
 const CONTROLS = /[\x00-\x1f]/g;
 /**
- * Names for the control characters that "C:\temp" and "C:\new" turn into when a file treats the backslash as an escape.
+ * Readable names for control characters in error messages. These characters appear by accident when the backslash in a
+ * Windows path such as "C:\temp" or "C:\new" is read as an escape.
  */
 const NAMED: Readonly<Record<string, string>> = { '\t': 'tab', '\n': 'line end', '\r': 'line end' };
 

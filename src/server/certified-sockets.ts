@@ -37,9 +37,9 @@ export class CertifiedSockets {
 }
 
 /**
- * True if the DER-encoded revocation lists contain the certificate or one of its issuers. An entry is recognized as a
- * serial number followed by a time. A false match with a serial number from another authority only makes the client
- * reconnect.
+ * True if the DER-encoded revocation lists contain the certificate or one of its issuers. The lists are not parsed,
+ * only searched for the serial number followed by a time field. This may match the same serial number from another
+ * authority, but such a false match only makes the client reconnect.
  */
 function isListed(certificate: DetailedPeerCertificate | null | undefined, lists: Buffer): boolean {
   if (certificate?.serialNumber === undefined) return false;

@@ -1,10 +1,13 @@
-/** Maps a node's TLS settings to its certificate files, for the client endpoint, the peer links and startup checks. */
+/**
+ * Finds and loads the certificate files named in a node's TLS settings. They are used by the client endpoint, the
+ * connections between nodes and the startup checks.
+ */
 import type { NodeConfig } from '../config/index.ts';
 import { TlsCertificates } from '../transport/tls/certificates.ts';
 
 type Files = Parameters<typeof TlsCertificates.load>[0];
 
-/** Returns undefined if the node has no TLS settings. */
+/** Returns the paths and names needed to load the node's certificates, or undefined if the node has no TLS settings. */
 export function tlsFilesOf({ tls, cluster, id }: NodeConfig): Files | undefined {
   if (tls === undefined) return undefined;
   const { ca, cert, key, revoked = '' } = tls;

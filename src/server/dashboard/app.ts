@@ -1,6 +1,6 @@
 /**
- * The dashboard's entry point. It renders each cluster overview that the node sends. Fixed elements are created once
- * and then only updated.
+ * The dashboard's entry point. It renders each cluster overview that the node sends. Page elements that are always
+ * present are created once and then updated in place.
  */
 import type { Overview } from '../monitor/overview.ts';
 import { byId, element, fill, inside, setSign } from './dom.ts';
@@ -170,8 +170,8 @@ interface Shown {
 }
 
 /**
- * Shows the throughput and latency of the second that the user points at in the plots, or the current values if none is
- * selected.
+ * Shows the throughput and latency at the time that the user points at in the plots, or the current values if the user
+ * points at nothing.
  */
 function readMoment(now: Overview, { seconds, from, rate, p99 }: Shown): void {
   const { cursor } = state;

@@ -1,4 +1,7 @@
-/** The table of nodes, with their shards and figures. In the demo it also has the fault injection buttons. */
+/**
+ * The dashboard's table of nodes, which shows the shards that each node leads and its statistics. In the demo it also
+ * has buttons that inject faults.
+ */
 import type { Level, MemberOverview, Order, Overview } from '../monitor/overview.ts';
 import { byId, element, fill, inside, makeSign, setSign } from './dom.ts';
 import { ago, bytes, milliseconds, short, whole } from './format.ts';
@@ -9,7 +12,7 @@ import { state } from './state.ts';
 
 const FIGURES = ['leads', 'slots behind', 'flush', 'disk free'];
 const COLOURS = ['leads', 'follows', 'away', 'none', 'fresh', 'ink', 'paper'];
-/** A member that is this many slots behind is highlighted. */
+/** A member is highlighted if it has more than this many committed log slots left to apply. */
 const BEHIND_SLOTS = 1000;
 
 export function buildNodes(now: Overview, show: () => void): void {
@@ -139,8 +142,8 @@ function nameOrders(now: Overview, selected: number | undefined): void {
 }
 
 /**
- * Sets up the button that disconnects the two members that lead the most shards. If a link is already cut, the button
- * reconnects that link instead.
+ * Sets up the demo's button that cuts the network link between the two members that lead the most shards. If any link
+ * is already cut, the button restores that link instead.
  */
 function nameCut({ nodes }: Overview, leads: (index: number) => number): void {
   const cut = nodes.findIndex(({ unlinked }) => unlinked.length > 0);

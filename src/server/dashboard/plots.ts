@@ -1,5 +1,6 @@
 /**
- * Two plots that are independent of the data source: a value over time (SVG), and the leader of each shard (canvas).
+ * Draws the dashboard's two kinds of plot: a line chart of a value over time (SVG), and a strip that shows which shards
+ * a node leads (canvas).
  */
 import { columnsOf } from './scale.ts';
 
@@ -29,7 +30,7 @@ interface ShardMap {
   leaders: readonly number[];
   self: number;
   isUp: boolean;
-  /** The shards whose leader changed recently. */
+  /** Maps each shard whose leader changed recently to the time of that change. */
   moved: ReadonlyMap<number, number>;
   selected: number | undefined;
   colours: Readonly<Record<string, string>>;
@@ -114,8 +115,8 @@ export function drawClock(svg: SVGElement, { from, seconds, every, format, end }
 }
 
 /**
- * Draws a node's shards: filled if it leads, pale if it follows, outlined if there is no leader, and as a line if the
- * node is down.
+ * Draws one node's row of shards, with a box for each shard. A box is filled if the node leads the shard, pale if it
+ * follows, and outlined if the shard has no leader. If the node is down, the boxes shrink to a thin line.
  */
 export function drawMap(canvas: HTMLCanvasElement, map: ShardMap): void {
   const { leaders, self, isUp, moved, selected, colours } = map;

@@ -1,5 +1,6 @@
 /**
- * Computes the scales of the dashboard's plots: the upper limit of a value axis, and the number of shards per column.
+ * Computes the scales of the dashboard's plots: the upper limit of a chart's value axis, and how many shards share one
+ * column in the plot of shard leaders.
  */
 const SCALE_STEPS = [1, 1.5, 2, 3, 4, 5, 6, 8, 10];
 
@@ -14,7 +15,10 @@ export function scaleFor(values: readonly (number | null)[], before = 0): number
   return power * (SCALE_STEPS.find((step) => step * power >= most) ?? 10);
 }
 
-/** Assigns one column per shard, or one per `size` adjacent shards if they do not all fit. */
+/**
+ * Lays out the plot of shard leaders. Returns its number of columns, and the number of adjacent shards in each column
+ * (`size`), which is 1 if all shards fit the width.
+ */
 export function columnsOf(shards: number, width: number): { size: number; columns: number } {
   const size = Math.ceil(shards / (width < 600 ? 64 : 128));
   return { size, columns: Math.ceil(shards / size) };

@@ -1,4 +1,4 @@
-/** The page's data source: server-sent events from the node that served it. */
+/** Receives the dashboard's data as server-sent events from the node that served the page. */
 import type { Order, Overview, PastOverview } from '../monitor/overview.ts';
 
 export interface SourceListener {
@@ -16,7 +16,8 @@ export function open(listener: SourceListener): void {
 }
 
 export async function act(order: Order): Promise<void> {
-  // A form cannot send this content type, which prevents cross-site requests.
+  // The server requires this content type because an HTML form cannot send it. That prevents cross-site request
+  // forgery.
   const headers = { 'content-type': 'application/octet-stream' };
   await fetch('orders', { method: 'POST', headers, body: JSON.stringify(order) });
 }

@@ -1,4 +1,7 @@
-/** Latency by stage: where a command spends its time at the leader. */
+/**
+ * The dashboard's table of command latency at the leader, broken down into stages such as the disk write and
+ * replication.
+ */
 import type { Overview } from '../monitor/overview.ts';
 import { byId, element } from './dom.ts';
 import { milliseconds } from './format.ts';

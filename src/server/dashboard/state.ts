@@ -11,9 +11,12 @@ export interface PageState {
   /** The index of each shard's leader, or -1 if it has none. */
   leaders: number[];
   movedAt: Map<number, number>;
-  /** When the connection was lost. */
+  /** When the page lost its connection to the node; undefined while it is connected. */
   goneAt: number | undefined;
-  /** The index of the second that the user points at in the plots. If undefined, the page shows the current values. */
+  /**
+   * The time that the user points at in the plots, as an index into the plotted per-second values. If undefined, the
+   * page shows the current values.
+   */
   cursor: number | undefined;
 }
 
@@ -27,8 +30,8 @@ export const state: PageState = {
 };
 
 /**
- * Records a new overview in the page's state. The history keeps the lowest rate and the highest p99 of each second, so
- * that a short dip stays visible.
+ * Records a new cluster overview in the page's state. If several overviews arrive within one second, the plots keep the
+ * lowest throughput and the highest p99 latency, so that a short slowdown stays visible.
  */
 export function remember(overview: Overview): void {
   const { past, movedAt } = state;

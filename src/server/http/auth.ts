@@ -12,7 +12,7 @@ import { type AccessEntry, ROLES, type Role } from '../../config/index.ts';
 import { dnsNamesOf, nodeName } from '../../transport/tls/identity.ts';
 import { AccessDenied } from './rejections.ts';
 
-/** The role that a route requires. 'anybody' needs no credentials. */
+/** The role that a client needs in order to use a route. 'anybody' means that the route needs no credentials. */
 export type RequiredRole = Role | 'anybody';
 
 export type Identity = Pick<AccessEntry, 'name' | 'role'>;
@@ -33,7 +33,7 @@ export class Authorizer {
     this.#certificates = by('certificate');
   }
 
-  /** @throws {AccessDenied} Unless the sender of the request has the role. */
+  /** @throws {AccessDenied} Unless the sender of the request has the role `needed` or a higher one. */
   admit(request: IncomingMessage, needed: RequiredRole): void {
     if (needed !== 'anybody') requireRole(this.identify(request.socket, bearerTokenOf(request)), needed);
   }
@@ -54,7 +54,8 @@ export class Authorizer {
     const known = names.map((name) => this.#certificates.get(name)).find((entry) => entry !== undefined);
     if (known !== undefined) return known;
     const node = names.find((name) => this.#isNode(name));
-    // A node certificate gets the highest role, because a node's private key already allows more than any role does.
+    // A client with the certificate of a cluster node gets the highest role. Its private key already lets it act as
+    // that node, which is more than any client role allows.
     if (node !== undefined) return { name: node, role: 'operate' };
     if (names.length > 0)
       throw new AccessDenied(401, 'certificate', `The certificate of ${names.join(', ')} is not in client.access.`);
@@ -71,7 +72,7 @@ export class Authorizer {
   }
 }
 
-/** @throws {AccessDenied} Unless the client has this role or a higher one. */
+/** @throws {AccessDenied} Unless the client has the role `needed` or a higher one. */
 export function requireRole({ name, role }: Identity, needed: Role): void {
   if (ROLES.indexOf(role) >= ROLES.indexOf(needed)) return;
   throw new AccessDenied(
@@ -81,7 +82,10 @@ export function requireRole({ name, role }: Identity, needed: Role): void {
   );
 }
 
-/** Returns undefined without an Authorization header, and '' if the header holds no bearer token. */
+/**
+ * Returns the request's bearer token. The result is undefined if there is no Authorization header, and '' if that
+ * header holds no bearer token.
+ */
 export function bearerTokenOf({ headers: { authorization } }: IncomingMessage): string | undefined {
   return authorization === undefined ? undefined : (/^Bearer +(\S+) *$/i.exec(authorization)?.[1] ?? '');
 }
@@ -92,8 +96,8 @@ export function digestOf(token: string): string {
 }
 
 /**
- * Returns the DNS names in the client's verified certificate, or an empty list. `authorized` alone does not identify a
- * client, because Node.js also sets it for a resumed TLS session without a certificate.
+ * Returns the DNS names in the client's verified certificate, or an empty list. `socket.authorized` does not prove that
+ * there is a certificate, because Node.js also sets it for a resumed TLS session that has none.
  */
 function namesOf(socket: Socket): readonly string[] {
   const { authorized, getPeerCertificate } = socket as Partial<TLSSocket>;

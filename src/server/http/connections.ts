@@ -1,7 +1,7 @@
 /**
  * Limits the number of HTTP connections that have no request in progress. At the limit, the connection that has been
- * idle longest is closed and the new one is accepted, so silent peers cannot lock out health probes. Busy connections
- * are bounded by the server's limits on calls and streams.
+ * idle longest is closed and the new one is accepted, so clients that connect and send nothing cannot lock out health
+ * probes. Busy connections are not counted, because the server limits the requests in progress separately.
  */
 import type { Socket } from 'node:net';
 
@@ -12,11 +12,14 @@ interface Connection {
   requests: number;
 }
 
-/** Identifies a TCP connection, whether it is seen through its own socket or through the TLS socket on top of it. */
+/**
+ * Returns a key that identifies a TCP connection. The key is the same for the raw socket and for the TLS socket that
+ * wraps it.
+ */
 const addressOf = (socket: Socket): string => `${socket.localAddress} ${socket.remoteAddress} ${socket.remotePort}`;
 
 export class Connections {
-  /** The number of idle connections that were closed to make room. */
+  /** The number of idle connections that were closed because there were more than IDLE_CONNECTIONS_MAX. */
   evicted = 0;
   readonly #byAddress = new Map<string, Connection>();
   readonly #bySocket = new WeakMap<Socket, Connection>();
@@ -49,7 +52,10 @@ export class Connections {
     if (connection.requests === 0 && !connection.socket.destroyed) this.#markIdle(connection);
   }
 
-  /** Keeps a connection that was upgraded from HTTP to RESP from ever being closed as idle. */
+  /**
+   * Marks a connection that was upgraded from HTTP to the Redis protocol (RESP) as permanently busy, so that it is
+   * never closed as idle.
+   */
   detach(socket: Socket): void {
     this.beginRequest(socket);
   }

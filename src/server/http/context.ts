@@ -1,4 +1,7 @@
-/** What an HTTP route handler receives, and what it needs from the cluster or node that it serves. */
+/**
+ * The types of the context that is passed to HTTP route handlers, including the interface of the cluster or node that
+ * they serve.
+ */
 
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
@@ -9,9 +12,12 @@ export interface RouteContext {
   sessions: HttpSessions;
   payloadBytesMax: number;
   timeoutMs: number;
-  /** Extracts the key from a command or query. It is set only if the machine's format is known. */
+  /**
+   * Extracts the key from a command or query. It is set only if the server knows the state machine's command format, as
+   * it does for `kv`.
+   */
   keyOfCommand?: ((command: Uint8Array) => string | undefined) | undefined;
-  /** Returns the endpoint's own metrics as Prometheus text. */
+  /** Returns the metrics of the HTTP endpoint itself, such as request counts, as Prometheus text. */
   ownMetrics(): string;
 }
 
@@ -22,20 +28,27 @@ export interface ClientTarget {
   session?: OpenSession;
   status(): TargetStatus;
   /**
-   * `gate` validates payloads before they are submitted. It is set if the state machine was made by `defineMachine`.
+   * Holds `gate`, which validates commands and queries before they are submitted. `gate` is set only if the state
+   * machine was created with `defineMachine`.
    */
   readonly rollout?: { readonly gate: PayloadGate | undefined } | undefined;
   shardOf(key: string): number;
   /** How keys map to shards. On a new node, this is a promise until the node has first connected to its peers. */
   readonly routing: Routing | Promise<Routing>;
-  /** The monitor's latest overview, if there is a monitor. */
+  /**
+   * The latest summary of the cluster's health, as shown on the dashboard. It is undefined unless `monitorListen` is
+   * set.
+   */
   readonly overview?: object | undefined;
   /** Returns Prometheus text. */
   metrics(): string;
-  /** `to` is a replica index in a cluster, and a node id on a node. */
+  /**
+   * Asks the shard's leader to transfer its leadership to `to`, which is a replica index for an in-process cluster and
+   * a node id otherwise.
+   */
   transferLeadership(shard: number, to: number): void;
   snapshot(shard: number): void;
-  /** Yields a backup of all shards in parts. */
+  /** Yields a backup of all shards as a sequence of byte chunks. */
   backupParts(options: { timeout: number; signal: AbortSignal }): AsyncGenerator<Uint8Array>;
   /** Replaces the cluster's members. An in-process cluster does not have this method. */
   changeMembers?(
@@ -50,8 +63,8 @@ interface PayloadGate {
 }
 
 /**
- * Validates a command or query for the shard of `key`, and returns the bytes to submit. If the target has no
- * `PayloadGate`, the payload is returned unchanged.
+ * Validates a command or query for the shard of `key`, and returns the bytes to submit. If the state machine has no
+ * validator (`PayloadGate`), the payload is returned unchanged.
  */
 export function admit(target: ClientTarget, key: string, payload: Uint8Array, isCommand: boolean): Uint8Array {
   const isShardOf = (other: string): boolean => target.shardOf(other) === target.shardOf(key);
@@ -65,13 +78,13 @@ export interface TargetStatus {
    * as `leader: 0`. Replica indexes start at 0, so an in-process cluster reports it as `leader: -1`.
    */
   id?: number;
-  /** Shards in which a node should vote but does not yet. */
+  /** The shards in which this node is a voting member but cannot vote yet. */
   withoutVote?: readonly number[];
   shards: readonly {
     shard: number;
     leader: number;
     error: string | undefined;
-    /** Why the shard currently rejects commands. */
+    /** The reason why the shard currently rejects commands, such as a full disk; undefined if it accepts them. */
     refusal?: string | undefined;
   }[];
 }

@@ -1,11 +1,13 @@
 /**
- * The ids of server-sent events. An id is normally the watch's cursor, which has one position per shard. With hundreds
- * of shards, such an id would exceed the header limits of proxies. A long cursor is therefore stored as records in the
- * kv store, where every node can read it, and the id holds only the positions that have changed since.
+ * Builds the ids of the server-sent events of a watch. An id is normally the watch's cursor: a string with the position
+ * reached in each shard, from which a client can resume. With hundreds of shards, such an id would exceed the header
+ * limits of proxies. A long cursor is therefore stored as numbered records in the kv store, where every node can read
+ * it. The id then names these records, and lists only the positions that have changed since they were written.
  *
- *   ~<stream>.<first>.<end>,7:120.0,912:33.0      records first to end - 1 of the stream, then these positions
+ *   ~<stream>.<first>.<end>,7:120.0,912:33.0      records first to end - 1, then new positions in shards 7 and 912
  *
- * The first records hold a whole cursor. Each later record holds changed positions that no longer fitted in the id.
+ * The first records together hold a whole cursor. Each later record holds changed positions that no longer fitted in
+ * the id.
  */
 import { randomBytes } from 'node:crypto';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
@@ -17,30 +19,33 @@ import { StoreHandle } from '../../client/store/store.ts';
 import type { ClientTarget } from './context.ts';
 
 /**
- * The longest cursor that is sent as an event id directly. This is half of what nginx and this endpoint accept in a
- * header.
+ * A watch cursor (the position reached in each shard) of up to this length is used directly as an event id. Clients
+ * send the id back in a header, so the limit is half of the header size that nginx and this endpoint accept.
  */
 const PLAIN_LENGTH_MAX = 4096;
 /**
- * The maximum number of changed shard positions in an event id. A position takes at most 33 characters, and usually 10
- * to 15.
+ * The most per-shard watch positions that an event id lists itself; more are written to the kv store instead. A
+ * position takes at most 33 characters, and usually 10 to 15.
  */
 const MOVES_MAX = 100;
 const RECORD_LENGTH_MAX = 1 << 15;
-/** The bytes of `payloadBytesMax` that are reserved for the key and the headers of a stored cursor record. */
+/**
+ * A long watch cursor is stored in the kv store in pieces. Each piece leaves this many bytes of `payloadBytesMax` free
+ * for its key and the command headers.
+ */
 const RECORD_OVERHEAD_BYTES = 160;
 const KEPT_MS = 86_400_000;
 /**
- * A node deletes its oldest cursor records when their total size exceeds this limit, so that watch clients cannot fill
- * the cluster's memory.
+ * A node deletes the oldest watch cursors that it has saved in the kv store when their total size exceeds this limit,
+ * so that watch clients cannot fill the cluster's memory.
  */
 const KEPT_BYTES_MAX = 1 << 25;
 const READS_AT_ONCE = 32;
 const STORED_ID = /^~([\da-f]{16})\.(\d{1,12})\.(\d{1,12})(?:,(.+))?$/;
 
 /**
- * The part of a watch from which event ids are built: its whole cursor, and the shard positions that changed since the
- * last call.
+ * The part of a watch from which event ids are built. `cursor` has the position reached in every shard, and `takeMoves`
+ * returns only the positions that have changed since its last call.
  */
 export interface Positions {
   readonly cursor: string;
@@ -48,8 +53,8 @@ export interface Positions {
 }
 
 /**
- * The watch cursors that this node has stored in the kv store. Each record has its own name, so that the records spread
- * over the shards.
+ * Saves and loads watch cursors that are too long for an event id, as records in the kv store. Each record has a
+ * different key, so that the records spread over the shards.
  */
 export class CursorRecords {
   static readonly #all = new WeakMap<ClientTarget, CursorRecords>();
@@ -81,7 +86,7 @@ export class CursorRecords {
       if (this.#bytes <= this.#bytesMax) break;
       this.#sizes.delete(oldest);
       this.#bytes -= size;
-      // A failed delete is ignored, because the record also has a time to live.
+      // A failed delete is ignored, because the record will expire by itself.
       this.#storeOf(oldest)
         .delete('id')
         .catch(() => {});
@@ -90,8 +95,8 @@ export class CursorRecords {
   }
 
   /**
-   * Returns the watch cursor that an event id refers to, or undefined if the stored records of that cursor are gone. An
-   * id that refers to no records is itself the cursor, and is returned unchanged.
+   * Converts an event id back into the watch cursor from which a client resumes. A short cursor is its own id, and is
+   * returned unchanged. A long cursor is loaded from the kv store; the result is undefined if it is no longer stored.
    */
   async cursorOf(id: string): Promise<string | undefined> {
     const [, stream, first, end, moves] = STORED_ID.exec(id) ?? [];
@@ -123,8 +128,8 @@ export class EventIds {
   #end = 0;
   readonly #moves = new Map<string, string>();
   /**
-   * How many more characters of changed positions may be stored before the whole cursor is stored again. 0 or less
-   * means that the next id cannot build on the stored records.
+   * A long watch cursor is saved in the kv store once in full, and afterwards as increments. This is the number of
+   * characters that the increments may still take. At 0 or below, the next event id starts from a full cursor again.
    */
   #lengthLeft = 0;
   #storedAt = 0;
@@ -137,16 +142,16 @@ export class EventIds {
   }
 
   /**
-   * Called when the watch has restarted. The stored positions no longer apply, so the next id starts from the whole
-   * cursor.
+   * Called when the watch has restarted. The positions saved so far no longer apply, so the next event id is built from
+   * the watch's full cursor instead of from increments.
    */
   reset(): void {
     this.#lengthLeft = 0;
   }
 
   /**
-   * Captures the watch's current position synchronously. Resolves with the event id for that position once the records
-   * that the id refers to are durable.
+   * Captures the watch's current position synchronously, and resolves with an event id for that position. If the id
+   * refers to a cursor saved in the kv store, the promise resolves only once that cursor is durable.
    */
   async next(): Promise<string> {
     addParts(this.#moves, this.#positions.takeMoves());
@@ -181,8 +186,8 @@ export class EventIds {
 }
 
 /**
- * Adds the comma-separated positions in `text` to `parts`, keyed by shard. A later position of a shard replaces an
- * earlier one.
+ * Adds the comma-separated `shard:position` entries of a watch cursor in `text` to the map `parts`, keyed by shard. A
+ * later entry for a shard replaces an earlier one.
  */
 function addParts(parts: Map<string, string>, text: string): Map<string, string> {
   for (const part of text.split(',')) if (part !== '') parts.set(part.slice(0, part.indexOf(':')), part);

@@ -27,14 +27,14 @@ const STATUS_OF: Partial<Record<ErrorCode, number>> = {
 
 const MESSAGE_LENGTH_MAX = 1000;
 /**
- * How long the server reads and discards the remaining body of a rejected request before it closes the connection.
- * Closing earlier would lose the response, because a client does not read while it is still sending.
+ * How long the server reads and discards the remaining body of a rejected request before it closes the connection. If
+ * it closed earlier, the client might never see the response, because clients do not read while they are still sending.
  */
 const UNWANTED_BODY_MS_MAX = 2000;
 
 /**
- * The abort signal of each connection. Requests share it, because creating and aborting a signal per request would take
- * longer than a kv put.
+ * The abort signal of each connection. All requests on a connection share it, because creating and aborting a signal
+ * per request would take longer than writing a key to the kv store.
  */
 const socketSignals = new WeakMap<Socket, AbortSignal>();
 
@@ -52,7 +52,10 @@ function signalOf(socket: Socket): AbortSignal {
 
 let turn: Promise<void> | undefined;
 
-/** Resolves after the event loop has read all sockets, so that their commands enter the log as one batch. */
+/**
+ * Resolves once the current iteration of the event loop has read all sockets. Requests wait for this so that their
+ * commands are replicated together as one batch.
+ */
 function endOfTurn(): Promise<void> {
   turn ??= new Promise((resolve) => {
     setImmediate(() => {
@@ -69,7 +72,7 @@ const COMMON_HEADERS = {
   'content-security-policy': "default-src 'self'; img-src data:; frame-ancestors 'none'",
 };
 
-/** An invalid request, with the HTTP status of its response. */
+/** An error that rejects an invalid request. It carries the HTTP status to respond with. */
 export class HttpError extends Error {
   readonly status: number;
   /** The value of the Allow header, for status 405. */
@@ -86,7 +89,10 @@ export class HttpError extends Error {
 
 export class HttpExchange {
   readonly request: IncomingMessage;
-  /** The host and port from an absolute request target, or else from the Host header. */
+  /**
+   * The host and port that the client addressed. They come from the request line if it has an absolute URL, and
+   * otherwise from the Host header.
+   */
   readonly authority: string;
   readonly path: string;
   readonly parameters: URLSearchParams;
@@ -179,7 +185,7 @@ export class HttpExchange {
     return this.integer('timeout', 1, TIMER_MS_MAX, preset);
   }
 
-  /** Begins a streaming response with status 200. */
+  /** Begins a streaming response with status 200 and the content type `type`. */
   stream(type: string): ServerResponse {
     // Without the `x-accel-buffering` header, nginx would buffer the stream.
     this.#response.writeHead(200, { 'content-type': type, 'x-accel-buffering': 'no', ...COMMON_HEADERS });
@@ -198,7 +204,10 @@ export class HttpExchange {
     else response.end(content);
   }
 
-  /** Responds while the client is still sending. Closing at once would reset the connection and lose the response. */
+  /**
+   * Sends the response while the client is still sending its request body, and discards the remaining body for a
+   * limited time. Closing the connection at once would reset it, and the client could lose the response.
+   */
   #answerEarly(content: Uint8Array | string): void {
     const { request } = this;
     const response = this.#response;

@@ -90,10 +90,12 @@ async function remove(exchange: HttpExchange, { target, timeoutMs }: RouteContex
 }
 
 /**
- * Translates `If-Match` and `If-None-Match` into write conditions, which the caller tries in order until one holds. An
- * empty list means that the precondition has failed. The separate steps are safe because a key's revision only rises:
- * trying the `If-Match` revisions in ascending order cannot miss a match, and a key cannot return to an earlier
- * revision listed in `If-None-Match`.
+ * Translates the `If-Match` and `If-None-Match` headers into a list of write conditions. The caller attempts the write
+ * with each condition in turn until an attempt succeeds. An empty list means that the precondition has already failed.
+ *
+ * These steps are not atomic, but they are safe because a key's revision only rises. Trying the `If-Match` revisions in
+ * ascending order therefore cannot miss a match, and a key cannot return to an earlier revision listed in
+ * `If-None-Match`.
  */
 async function conditionsOf(
   { request }: HttpExchange,

@@ -1,6 +1,6 @@
 /**
- * Opens the HTTP and Redis listeners that a node's settings request. They use the node's certificates. The certificates
- * and the access file are reloaded when they change.
+ * Opens a node's HTTP and Redis listeners, if its settings enable them. The listeners use the node's TLS certificates.
+ * The certificates and the file of client roles are reloaded when they change.
  */
 import { isLoopback, type NodeConfig, readAccessFile } from '../../config/index.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
@@ -85,7 +85,7 @@ export async function openNodeEndpoint(
   };
 }
 
-/** The `client.access` file and its last valid content. */
+/** Tracks the `client.access` file, which assigns roles to clients, and keeps the rules from its last valid version. */
 class AccessFile {
   access: Authorizer;
   readonly #path: string;
@@ -104,7 +104,10 @@ class AccessFile {
     return new AccessFile(path, cluster, version, new Authorizer(await readAccessFile(path), cluster));
   }
 
-  /** Reloads the file if it has changed. An invalid file throws once and is not read again until it changes. */
+  /**
+   * Reloads the access file if it has changed, and returns whether it did. If the new content is invalid, this throws
+   * once, and the file is not read again until it changes again.
+   */
   async hasChanged(): Promise<boolean> {
     const version = await versionOf(this.#path);
     if (version === this.#version) return false;

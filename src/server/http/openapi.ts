@@ -1,4 +1,4 @@
-/** The OpenAPI 3.1 description of the client endpoint. A test compares it with the server. */
+/** The OpenAPI 3.1 description of the HTTP API for clients. A test checks that it matches what the server does. */
 import { BOOLEAN, INTEGER, INTEGERS, object, ref, SCHEMAS, STRING } from './schemas.ts';
 
 const text = (name: string, description: string, isRequired = false) => ({

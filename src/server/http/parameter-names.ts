@@ -1,4 +1,7 @@
-/** Rejects misspelled query parameters. Unrelated ones are ignored, because browsers and caches add their own. */
+/**
+ * Rejects a query parameter whose name looks like a misspelling of a known parameter. Other unknown parameters are
+ * ignored, because browsers and caches add parameters of their own.
+ */
 import { suggestName } from '../../base/suggest.ts';
 import { HttpError, type HttpExchange } from './exchange.ts';
 import { OPENAPI } from './openapi.ts';

@@ -2,7 +2,10 @@
 import type { IncomingMessage } from 'node:http';
 import { HttpError } from './exchange.ts';
 
-/** `*`, or the listed revisions in ascending order. Tags that are not revisions can never match and are left out. */
+/**
+ * A parsed `If-Match` or `If-None-Match` header: `*`, or the key revisions that it lists, in ascending order. Entity
+ * tags that are not revision numbers can never match, and are left out.
+ */
 export type Tags = '*' | readonly number[];
 
 export interface Preconditions {

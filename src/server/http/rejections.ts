@@ -1,4 +1,7 @@
-/** Counts access rejections at the client endpoint by reason, and logs them unless the same one was just logged. */
+/**
+ * Counts the client requests that were denied access, by reason. Each denial is also logged, unless an identical denial
+ * was logged in the last few seconds.
+ */
 import { LogThrottle } from '../../base/log-throttle.ts';
 import type { Sample } from '../metrics/prometheus.ts';
 import { HttpError } from './exchange.ts';
@@ -27,7 +30,10 @@ export class AccessDenied extends HttpError {
 
 export class AccessRejections {
   readonly #warn: (text: string) => void;
-  /** Counters start at 0, so that Prometheus sees the first increase. */
+  /**
+   * The number of denied requests per reason. Every reason is exported with 0 from the start, because Prometheus would
+   * otherwise miss its first increase.
+   */
   readonly #counts = new Map<RefusalReason, number>(REASONS.map((reason) => [reason, 0]));
   readonly #recent = new LogThrottle(() => performance.now());
 
@@ -36,8 +42,8 @@ export class AccessRejections {
   }
 
   /**
-   * Counts and logs one rejection. `what` is the request's method and path. It must not contain keys or other text
-   * chosen by the client.
+   * Counts and logs one denied request. `what` names the request for the log, such as its method and route. `what` must
+   * not contain keys or other text chosen by the client.
    */
   add(reason: RefusalReason, address: string | undefined, what: string, why: string): void {
     this.#counts.set(reason, (this.#counts.get(reason) ?? 0) + 1);

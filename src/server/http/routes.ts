@@ -39,7 +39,9 @@ export type Routes = ReadonlyMap<string, RouteEntry>;
 export interface RouteEntry {
   method: 'GET' | 'POST';
   run: Route;
-  /** The role that is required if `client.access` is set. Default: `operate`. */
+  /**
+   * The role that a client needs for this route if access control (`client.access`) is configured. Default: `operate`.
+   */
   role?: RequiredRole;
   /**
    * True if requests on this route stay open. Such a request counts against `client.streamsMax`, and ends when the
@@ -100,8 +102,9 @@ export function routeOf(
     const allow = route.method === 'GET' ? 'GET, HEAD' : route.method;
     throw new HttpError(405, `${exchange.path} accepts only ${allow}.`, allow);
   }
-  // A browser sends this content type only after a CORS preflight, which is never granted. Without the check, any web
-  // page could send commands to a loopback address.
+  // POST requests must have the content type application/octet-stream. A browser sends that type across origins only
+  // after a CORS preflight, which this server never grants. Without the check, any web page could send commands to a
+  // node on the user's machine.
   if (route.method === 'POST' && exchange.mediaType !== BINARY) {
     throw new HttpError(415, `${exchange.path} requires the header content-type: ${BINARY}.`);
   }
@@ -111,8 +114,8 @@ export function routeOf(
 function ready(exchange: HttpExchange, { target }: RouteContext): void {
   const status = target.status();
   const [withoutLeader, withoutSpace] = [unreadyShards(status), fullShards(status)];
-  // An operator takes readiness as permission to stop the next node, so this node is ready only if it can vote in every
-  // shard.
+  // During a rolling restart, an operator stops the next node once this node is ready. To preserve the quorum, this
+  // node is therefore ready only if it can vote in every shard.
   const { withoutVote = [] } = status;
   const isReady = withoutLeader.length + withoutSpace.length + withoutVote.length === 0;
   const body = { ready: isReady, withoutLeader, withoutSpace, ...(withoutVote.length > 0 && { withoutVote }) };
@@ -149,8 +152,8 @@ async function read(exchange: HttpExchange, context: RouteContext): Promise<void
 }
 
 /**
- * Rejects a payload that names a key from another shard than the routing key `key`. The wrong shard would accept the
- * write, but no read would find the key there.
+ * Rejects a command or query whose own key belongs to a different shard than `key`, the URL parameter by which the
+ * request is routed. The wrong shard would accept the write, but no read would find the key there.
  */
 function checkKey({ target, keyOfCommand }: RouteContext, key: string, command: Uint8Array): void {
   const named = keyOfCommand?.(command);
@@ -163,8 +166,8 @@ function checkKey({ target, keyOfCommand }: RouteContext, key: string, command: 
 }
 
 /**
- * Rejects a request whose `shards` parameter differs from the current shard count. `synod/client` sends the count that
- * it used to group keys by shard.
+ * Rejects a request whose `shards` parameter differs from the cluster's shard count. The `synod/client` library sends
+ * the count that it assumed when it grouped keys by shard, so a mismatch means that its grouping is outdated.
  */
 function checkShards({ parameters }: HttpExchange, { target }: RouteContext): void {
   const assumed = parameters.get('shards');
@@ -173,7 +176,10 @@ function checkShards({ parameters }: HttpExchange, { target }: RouteContext): vo
   throw new SynodError('ERR_SYNOD_CROSS_SHARD', message);
 }
 
-/** A query changes nothing, so an unknown outcome is reported as a retryable timeout. */
+/**
+ * Rethrows the error of a read, but turns ERR_SYNOD_OUTCOME_UNKNOWN into a retryable timeout, because a read changes
+ * nothing and is always safe to repeat.
+ */
 function asTimeout(error: unknown): never {
   if (!(error instanceof SynodError) || error.code !== 'ERR_SYNOD_OUTCOME_UNKNOWN') throw error;
   throw new SynodError('ERR_SYNOD_TIMEOUT', 'The read timed out. Check that the shard has a leader.', { cause: error });
@@ -195,7 +201,7 @@ function snapshot(exchange: HttpExchange, { target }: RouteContext): void {
 
 /**
  * Streams a backup. An error before the first chunk is reported with an HTTP status. After a later error, the stream
- * ends without the backup's final line.
+ * ends without the line that terminates a backup, so the client can tell that it is incomplete.
  */
 async function backup(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   const parts = target.backupParts({ timeout: exchange.timeout(timeoutMs), signal: exchange.signal });

@@ -14,7 +14,10 @@ export const object = (properties: Record<string, object>, optional: Record<stri
 });
 const words = (...values: readonly string[]) => ({ type: 'string', enum: values });
 const orNull = (schema: object) => ({ oneOf: [schema, { type: 'null' }] });
-/** Gives each of the space-separated names the same schema. */
+/**
+ * Builds the `properties` of a JSON schema in which every property named in the space-separated list `names` has the
+ * type `schema`.
+ */
 const each = (names: string, schema: object) => Object.fromEntries(names.split(' ').map((name) => [name, schema]));
 
 const LOG = words('sound', 'full', 'slow', 'failed');

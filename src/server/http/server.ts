@@ -50,14 +50,17 @@ export interface ClientEndpointOptions {
   ownMetrics?: (() => string) | undefined;
   /** The routes to serve. Default: the client routes. */
   routes?: Routes;
-  /** The name of the setting that holds `listen`, for error messages. */
+  /**
+   * The name of the configuration setting that the listen address came from, such as `client.listen`. It is used in
+   * error messages.
+   */
   setting?: string;
   /**
-   * The RESP server that takes over connections after an HTTP Upgrade. By default, an endpoint with the client routes
-   * creates its own. `false` disables upgrades.
+   * The Redis-protocol (RESP) server that takes over a connection after an HTTP Upgrade request. If this option and
+   * `routes` are both omitted, the endpoint creates such a server itself. `false` disables upgrades.
    */
   upgrade?: RespServer | false;
-  /** The maximum number of open `/watch` and `/news` requests. */
+  /** The maximum number of open requests that wait for changes (`/watch` event streams and `/news` long polls). */
   streamsMax?: number | undefined;
 }
 
@@ -94,7 +97,10 @@ export class HttpServer {
   readonly #options: ClientEndpointOptions;
   readonly #context: RouteContext;
   readonly #routes: Routes;
-  /** Request counts by `path status`. Only the paths of the route table appear, so the map stays small. */
+  /**
+   * The number of requests for each combination of path and response status, keyed like `/read 200`. Unknown paths are
+   * counted together, so the map stays small.
+   */
   readonly #requests = new Map<string, number>();
   readonly #rejections: AccessRejections;
   /** The latest response on each connection. */
@@ -102,13 +108,16 @@ export class HttpServer {
   readonly #resp: RespServer | undefined;
   #access: Authorizer | undefined;
   readonly #connections = new Connections();
-  /** The open streams, with the role that each requires. */
+  /** The open long-running requests, such as watches, each with the client role that it requires. */
   readonly #streams = new Map<HttpExchange, RequiredRole>();
   readonly #overloads = new LogThrottle(() => performance.now());
   #calls = 0;
   #malformed = 0;
 
-  /** Rejects with ERR_SYNOD_CONFIG if the address requires TLS, and with ERR_SYNOD_LISTEN if it cannot be bound. */
+  /**
+   * Starts the HTTP server. Rejects with ERR_SYNOD_CONFIG if the address requires TLS and none is configured, and with
+   * ERR_SYNOD_LISTEN if the address cannot be bound.
+   */
   static async open(options: ClientEndpointOptions): Promise<HttpServer> {
     const { listen, tls, insecure, setting = 'client.listen' } = options;
     if (tls === undefined && insecure !== true && !isLoopback(listen.host)) {
@@ -128,7 +137,8 @@ export class HttpServer {
     this.#resp = (options.upgrade ?? (options.routes === undefined && new RespServer(options))) || undefined;
     this.#rejections = this.#resp?.rejections ?? new AccessRejections(options.warn ?? (() => {}));
     this.#access = options.access;
-    // With an access file, a client may use a token instead of a certificate. An unverified certificate is ignored.
+    // A client certificate is mandatory only if there are no access rules. With access rules, a client may use a token
+    // instead, and a certificate that fails verification is ignored.
     this.#server = makeServer(options.tls, options.access === undefined);
     this.#certified = options.tls && new CertifiedSockets(this.#server as TlsServer);
     this.#server.on('connection', (socket: Socket) => this.#connections.add(socket));
@@ -175,7 +185,10 @@ export class HttpServer {
     this.#certified?.closeRevoked(tls);
   }
 
-  /** Applies new access rules to future requests, and ends the open streams that they no longer allow. */
+  /**
+   * Applies new access rules to future requests, and ends the long-running requests (such as watches) that the new
+   * rules do not allow.
+   */
   renewAccess(access: Authorizer): void {
     this.#access = access;
     this.#resp?.renewAccess(access);
@@ -296,7 +309,10 @@ export class HttpServer {
     );
   }
 
-  /** Returns the path for metrics and logs, without any text chosen by the client. */
+  /**
+   * Returns the name under which a request path appears in metrics and logs. Keys are left out and unknown paths become
+   * 'other', so the name contains no text chosen by the client.
+   */
   #nameOf(path: string): string {
     if (this.#routes.has(path)) return path;
     return this.#routes === ROUTES && path.startsWith(KV_PATH) ? KV_PATH : 'other';
@@ -328,11 +344,13 @@ export class HttpServer {
       socket.destroy();
       return;
     }
-    // The invalid bytes may be the rest of a request that was already answered. It must not get a second response.
+    // The malformed bytes may be the remaining body of a request that was already answered. That request must not get a
+    // second response.
     const answer = this.#responses.get(socket);
     const isAnswered = answer?.headersSent === true && answer.getHeader('connection') === 'close';
     socket.end(isAnswered ? '' : `HTTP/1.1 ${status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`);
-    // A silent peer may never close its side, and would hold the connection forever.
+    // Destroy the socket after a delay, because a client that never closes its side would otherwise hold the connection
+    // forever.
     const timer = setTimeout(() => socket.destroy(), LINGER_MS);
     socket.once('close', () => clearTimeout(timer));
     socket.resume();

@@ -23,8 +23,8 @@ export async function openSession(exchange: HttpExchange, context: RouteContext)
   const { sessions, target, timeoutMs } = context;
   const timeout = exchange.timeout(timeoutMs);
   const token = exchange.parameters.get('token');
-  // This call throws until the node knows how keys map to shards. A session must not be opened before its key's shard
-  // is certain.
+  // `knownRouting` throws if this node does not know yet how keys map to shards. Without that mapping, the session
+  // could be opened on the wrong shard.
   knownRouting(target);
   const opening = token === null ? sessions.begin(exchange.text('key'), timeout) : sessions.resume(token, timeout);
   await opening.then(
@@ -40,7 +40,8 @@ export async function proposeInSession(exchange: HttpExchange, context: RouteCon
   const timeout = exchange.timeout(context.timeoutMs);
   const body = await exchange.body(context.payloadBytesMax);
   let key = keyOfCommand?.(body);
-  // The session's shard is not known yet, so this callback only records the key. `checkShard` verifies the key later.
+  // Validating the command calls this function to ask whether a key is in the session's shard. That shard is not known
+  // yet, so the function only records the key, and `checkShard` verifies it later.
   const isShardOf = (named: string): boolean => {
     key = named;
     return true;

@@ -1,8 +1,8 @@
 /**
- * Engine sessions for HTTP clients. A request carries a session token and a sequence number, and its command is
- * proposed only under that number. The command is therefore applied at most once, whichever nodes receive the request.
- * This module's cache avoids resuming the session for every request and remembers the last reply; safety does not
- * depend on it.
+ * Gives HTTP clients sessions, which deduplicate retried commands. A request carries a session token and a sequence
+ * number, and its command is proposed only under that number. The command is therefore applied at most once, whichever
+ * nodes receive the request. A node must resume a session (take it over through the replicated log) before it can use
+ * it. This module caches each resumed session and its last reply, but safety does not depend on the cache.
  *
  *   number ─▶ the last one cached here? ─▶ its reply
  *          └▶ resume if needed ─▶ already applied │ the next number: propose │ a gap: reject
@@ -36,27 +36,28 @@ interface CachedSession {
 
 const LIMITS = {
   /**
-   * The maximum number of cached sessions. Each occupies a lane (a channel for submitting commands to a shard), and
-   * half of a shard's lanes are left to the application.
+   * The maximum number of sessions that this node keeps open for HTTP clients. Each session occupies one of a shard's
+   * limited request queues (lanes), and half of those must remain for the application.
    */
   sessionsMax: LANES_PER_GROUP_MAX / 2,
   /**
-   * The maximum number of sessions that were opened at this node and have been neither closed here nor expired. Without
-   * this limit, clients that abandon sessions would fill the replicated session table, which every other proposer also
-   * needs.
+   * The maximum number of sessions that HTTP clients have opened at this node and not closed; expired sessions do not
+   * count. Without this limit, clients that abandon sessions would fill the replicated session table, and no other
+   * client could open a session.
    */
   unclosed: SESSIONS_MAX / 16,
   unclosedMs: SESSION_EXPIRY_MS,
 };
 /**
- * The maximum number of attempts per request. If several nodes receive the same request, each resumes the session and
- * thereby takes it from the others, which see it as expired. They retry after random, growing pauses.
+ * The maximum number of attempts per request. Only one node can use a session at a time, so nodes that receive the same
+ * request take the session from each other. A node that loses the session sees it as expired, and retries after a
+ * random, growing pause.
  */
 const TRIES = 6;
 const PAUSE_MS = 4;
 /**
- * The timeout for resuming a session. It is separate from the command's timeout, because a resume request is never
- * answered if two later ones overtake it.
+ * The timeout for resuming (taking over) a session at this node. It is separate from the command's timeout, because a
+ * resume request is never answered if two later resume requests for the same session overtake it.
  */
 const RESUME_MS = 5000;
 
@@ -65,7 +66,7 @@ export class HttpSessions {
   readonly #limits: typeof LIMITS;
   /** Cached sessions by token, least recently used first. */
   readonly #cache = new Map<string | symbol, CachedSession>();
-  /** The opening time of each unclosed session. */
+  /** When each session was opened, for the sessions that were opened at this node and not closed yet. */
   readonly #unclosed = new Map<string | symbol, number>();
   #isClosed = false;
 
@@ -98,7 +99,10 @@ export class HttpSessions {
     }
   }
 
-  /** Resumes a session through the log and returns its last applied number. */
+  /**
+   * Takes over an existing session at this node, by an entry in the replicated log. Returns the sequence number of the
+   * session's last applied command.
+   */
   async resume(token: string, timeout: number): Promise<SessionState> {
     const cacheEntry = this.#take(token);
     const { lastApplied } = await this.#work(token, cacheEntry, () => this.#attach(cacheEntry, { token, timeout }));
@@ -109,7 +113,8 @@ export class HttpSessions {
   async end(token: string, timeout: number): Promise<void> {
     const cacheEntry = this.#take(token);
     try {
-      // Resume first: another node may have taken the session, and closing the cached handle would then do nothing.
+      // Resume the session before closing it. Another node may have taken the session over, and closing this node's
+      // outdated handle would then do nothing.
       await this.#work(token, cacheEntry, async () => {
         (await this.#attach(cacheEntry, { token, timeout })).close();
         this.#cache.delete(token);
@@ -128,7 +133,8 @@ export class HttpSessions {
       if (last.digest === digest) return last.reply;
       throw new SynodError('ERR_SYNOD_CONFIG', `Number ${number} was used for another command. Use the next number.`);
     }
-    // A delayed request with an older number must not replace the cached reply of a newer command.
+    // Reject a delayed request whose sequence number is older than that of the cached reply, so that it does not
+    // replace that reply.
     if (last !== undefined && !isBusy && number < last.number) throw appliedBefore(number);
     const cacheEntry = this.#take(token);
     const reply = this.#work(token, cacheEntry, () => this.#send(token, cacheEntry, request, timeout));
@@ -158,8 +164,8 @@ export class HttpSessions {
   }
 
   /**
-   * Runs `attempt`, retrying if another node took the session, and then marks the cache entry as idle. A failure drops
-   * the entry, so that the next request resumes the session.
+   * Runs `attempt`, and retries it if another node has taken over the session. On success, the session's cache entry is
+   * marked idle. On failure, the entry is dropped, so that the next request resumes the session afresh.
    */
   async #work<Result>(token: string, cacheEntry: CachedSession, attempt: () => Promise<Result>): Promise<Result> {
     for (let tries = 1; ; tries++) {
@@ -174,7 +180,8 @@ export class HttpSessions {
           continue;
         }
         this.#cache.delete(token);
-        // An earlier attempt may have been applied before the other node took the session.
+        // After a retry, the outcome must be reported as unknown: an earlier attempt may have been applied before
+        // another node took over the session.
         throw tries > 1 && (error as SynodError).retryable ? overtaken(error) : error;
       }
     }
@@ -233,7 +240,10 @@ const appliedBefore = (number: number): SynodError =>
     `Command ${number} was applied once, but this node does not have its reply. Read the state, and continue with the next number.`,
   );
 
-/** The error for a command whose session was taken by another node before the reply arrived. */
+/**
+ * Creates the error for a command whose outcome is unknown because another node took over its session before the reply
+ * arrived.
+ */
 const overtaken = (cause: unknown): SynodError =>
   new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'The session was resumed at another node. Send the same request again.', {
     cause,

@@ -1,8 +1,8 @@
 /**
- * The routes that wait for changes.
+ * The HTTP routes that wait for changes in the kv store.
  *
- *   GET /news?after=<shard>:<revision>,…[&timeout=]     long poll; answers { "<shard>": <revision> }, or {} in time
- *   GET /watch[?prefix=][&cursor=][&initial=true]       server-sent events, whose ids are cursors (event-ids.ts)
+ *   GET /news?after=<shard>:<revision>,…[&timeout=]     long poll; answers { "<shard>": <revision> }, or {} on timeout
+ *   GET /watch[?prefix=][&cursor=][&initial=true]       server-sent events; a client can resume at any id (event-ids.ts)
  */
 import { isUtf8 } from 'node:buffer';
 import { once } from 'node:events';
@@ -22,8 +22,8 @@ import { knownRouting, storeOf } from './kv-routes.ts';
 const KEEP_ALIVE_MS = 15_000;
 const CHECK_MS = 1000;
 /**
- * A stream ends if one of its shards has no leader at this many consecutive checks. Together they last longer than an
- * election.
+ * A watch's event stream is ended if a watched shard has no leader at this many consecutive checks. That many checks
+ * take longer than a normal election, so an election alone does not end the stream.
  */
 const LEADERLESS_CHECKS_MAX = 3;
 
@@ -68,11 +68,12 @@ export async function watchKeys(exchange: HttpExchange, context: RouteContext): 
     await followKeys(exchange, context, stream);
   } catch (error) {
     const { code, message, retryable } = error as SynodError;
-    // An EventSource gives up on any status but 200, so a transient failure is reported as an event.
+    // A browser's EventSource stops reconnecting after any status but 200. A transient failure is therefore sent as an
+    // event in a 200 response.
     const isTransient = retryable || code === 'ERR_SYNOD_CLOSED' || code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
     if (!stream.isOpen && !isTransient) throw error;
-    // The failure is sent under two event names. `failure` exists because EventSource also fires `error` for connection
-    // problems, and `error` remains for existing clients.
+    // The failure is sent twice, as an `error` event and as a `failure` event. Existing clients listen for `error`, but
+    // that name is ambiguous because EventSource also fires it for connection problems.
     const data = JSON.stringify({ code, message });
     stream.open().write(`event: error\ndata: ${data}\n\nevent: failure\ndata: ${data}\n\n`);
   } finally {
@@ -137,8 +138,9 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
   const iterator = changes[Symbol.asyncIterator]();
   const leaders = checkLeaders(exchange, target, () => changes.cursor);
   let hasStarted = false;
-  // A watch of thousands of shards can take longer to start than a proxy waits for the headers. Until the watch has a
-  // position, the keep-alive message is a comment without an id.
+  // A watch of thousands of shards can take longer to start than a proxy waits for the response headers, so keep-alive
+  // messages begin before the watch does. Until the watch has started there is no event id to send, and the message is
+  // an empty SSE comment.
   const keepAlive = setInterval(
     () => (hasStarted ? stream.send(ids.next(), '') : stream.open().write(':\n\n')),
     KEEP_ALIVE_MS,
@@ -179,8 +181,9 @@ async function resolveId(target: ClientTarget, id: string, initial: boolean): Pr
 }
 
 /**
- * Checks a cursor before the response begins, and rejects if it is malformed or the changes after it are no longer
- * available. `first` is the promise of the watch's first event.
+ * Validates the cursor (the position in each shard) from which a client wants to resume a watch, before the response
+ * begins. Rejects if the cursor is malformed or the changes after it are no longer available. `first` is the promise of
+ * the watch's first event.
  */
 async function checkCursor(target: ClientTarget, cursor: string, first: Promise<unknown>): Promise<void> {
   first.catch(() => {});
@@ -199,8 +202,8 @@ async function checkCursor(target: ClientTarget, cursor: string, first: Promise<
 const leaderless = new WeakMap<ClientTarget, { at: number; shards: Set<number> }>();
 
 /**
- * Starts a timer that ends the stream if a watched shard stays without a leader, or has stopped, on this node. The
- * client can then reconnect to another node.
+ * Starts a timer that ends a watch's event stream if, for several checks in a row, a watched shard has no leader known
+ * to this node or has stopped on this node. The client can then reconnect to another node.
  */
 function checkLeaders(exchange: HttpExchange, target: ClientTarget, cursor: () => string): NodeJS.Timeout {
   let checks = 0;

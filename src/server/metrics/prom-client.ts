@@ -15,10 +15,10 @@ export interface MetricsRegistry {
 export const healthSamples = new WeakMap<object, () => Sample[]>();
 
 /**
- * Registers the metrics of an open cluster or node, including all that the rules of `synod manifests alerts` use. The
- * values are read at each scrape.
+ * Registers the metrics of an open cluster or node. They include every metric needed by the alert rules that `synod
+ * manifests alerts` generates. The values are read at each scrape.
  *
- * @param registry A prom-client registry. It can hold the metrics of only one handle.
+ * @param registry A prom-client registry. It can hold the metrics of only one cluster or node.
  * @param handle The result of `openCluster` or `openNode`.
  * @example
  * import { register } from 'prom-client';

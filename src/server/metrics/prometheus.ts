@@ -1,6 +1,7 @@
 /**
- * Renders a status as Prometheus text. An item's identifying fields become labels, its numbers become values, and its
- * strings become labels on a constant 1. A new status field is therefore a metric automatically.
+ * Renders the result of `status()` as Prometheus text. Fields that identify a list item, such as `shard`, become
+ * labels. Other numbers become metric values, and each string becomes a label on a metric whose value is 1. A new
+ * status field therefore becomes a metric automatically.
  *
  *   shards: [{ shard: 2, leader: 1, replicas: [{ replica: 0, role: 'follower', commands: 7 }] }]
  *   ──▶ synod_shard_leader{shard="2"} 1
@@ -38,7 +39,10 @@ interface Description {
   help: string;
 }
 
-/** The type and help text of each metric, by item and field. An unlisted metric is a gauge without help text. */
+/**
+ * The type and help text of each metric, keyed by the status object and field that it comes from, such as
+ * `shard.leader`. An unlisted metric is a gauge without help text.
+ */
 export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'shard.leader': { type: 'gauge', help: 'the leading replica or node; -1 (cluster) or 0 (node) = no known leader' },
   'shard.preferred': { type: 'gauge', help: 'replica or node that should lead' },
@@ -219,8 +223,8 @@ function inSeconds(kind: string, field: string, labels: Labels, value: number | 
 }
 
 /**
- * True if the field identifies an item of this kind and so becomes a label. For example, a shard's `shard` field does,
- * but its `leader` field is a metric value.
+ * True if a status field identifies the object that contains it, and so becomes a Prometheus label instead of a metric.
+ * For example, in a shard's status, `shard` is a label but `leader` is a metric.
  */
 function isIdentity(kind: string, field: string): boolean {
   if (kind === 'member') return field === 'id';
@@ -231,7 +235,10 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null;
 }
 
-/** Returns the metric name of a field. */
+/**
+ * Returns the Prometheus metric name for a status field. For example, kind `shard` and field `leader` give
+ * `synod_shard_leader`.
+ */
 export function nameOf(kind: string, field: string): string {
   const isCounter = DESCRIPTIONS[`${kind}.${field}`]?.type === 'counter';
   return `synod_${snakeCase(kind)}_${snakeCase(field)}${isCounter ? '_total' : ''}`;
@@ -280,7 +287,10 @@ const DESCRIBED = new Map<string, Description>([
   ['process_cpu_seconds_total', { type: 'counter', help: 'processor time of this process, in seconds' }],
 ]);
 
-/** The metrics that may have no sample yet just after a cluster or node is opened. They must be registered anyway. */
+/**
+ * The names of the metrics that may get their first sample only some time after a cluster or node is opened. They are
+ * listed so that they can be registered with prom-client in advance.
+ */
 export const LATE_METRICS = [...DESCRIBED.keys()].filter((name) =>
   /^synod_(?:stage_|cluster_|calls_|node_|endpoint_refusals_)/.test(name),
 );

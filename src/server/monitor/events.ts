@@ -41,7 +41,10 @@ function memberChanges(before: MemberOverview | undefined, now: MemberOverview):
   return words;
 }
 
-/** Describes changed links between members that are up. Each link appears once, whichever end reports it. */
+/**
+ * Describes the network links that broke or recovered between members that are up. Each link is described once, even if
+ * both of its ends report the change.
+ */
 function linkChanges(before: readonly MemberOverview[], now: readonly MemberOverview[]): Change[] {
   const isCut = (nodes: readonly MemberOverview[], one: number, other: number): boolean =>
     nodes[one]?.unlinked.includes(other) === true || nodes[other]?.unlinked.includes(one) === true;

@@ -10,7 +10,7 @@ export interface HealthInput {
   /** The number of shards without a leader. */
   leaderless: number;
   shards: number;
-  /** True until every shard has had a leader. */
+  /** True while the cluster is starting, which ends when all shards have had a leader or a time limit has passed. */
   isStarting: boolean;
   /** True if the reporting node is no longer a member. */
   isRemoved?: boolean;
@@ -52,7 +52,8 @@ export function assessHealth(cluster: HealthInput): Verdict {
   const missing = nodes.filter(({ state }) => state !== 'up').map(({ name }) => name);
   const title = missing.length > 0 ? `Serving without ${joined(missing)}` : 'Serving';
   if (leaderless === shards) {
-    // If a member has sent no status report, this node knows only that it is connected, and not whether it votes.
+    // The message says that the members "vote" only if all of them have sent a status report. Without a report, this
+    // node knows only that a member is connected.
     const verb = nodes.every((node) => node.isHeard || !isVoting(node)) ? 'vote' : 'are connected';
     return say('bad', 'Not serving', `No shard has a leader, although ${voting} ${kind}s ${verb}.`);
   }
@@ -112,13 +113,17 @@ function describeFaultTolerance(kind: string, spare: number, nodes: readonly Mem
   if (spare === 0) return `No other ${voter} may fail now.`;
   const bridges = findSinglePointsOfFailure(nodes);
   if (bridges.length > 0) return `Writes will block if ${bridges.join(' or ')} fails.`;
-  // If links are broken, the cluster may not survive every pair of failures, so the text promises to tolerate only one.
+  // If network links are broken, some combinations of two failed members may cost the quorum. The message then promises
+  // to survive only one failure.
   return spare === 1 || findBrokenLinks(nodes).length > 0
     ? `Any one ${voter} may fail.`
     : `Any ${spare} ${voter}s may fail.`;
 }
 
-/** Returns the names of the members whose failure would leave no remaining member connected to a majority. */
+/**
+ * Returns the names of the members that are single points of failure because of broken links. If such a member failed,
+ * none of the other members could reach a majority.
+ */
 function findSinglePointsOfFailure(nodes: readonly MemberOverview[]): string[] {
   const needed = majorityOf(nodes);
   const voting = nodes.filter(isVoting);
@@ -161,7 +166,7 @@ function problemsOf(member: MemberOverview): Problem[] {
   return advice === undefined ? [] : [{ ...advice, since, what: `${name}: disk ${log}`, where }];
 }
 
-/** Returns the members that are up but that the given member has no link to. */
+/** Returns the members that are running, but to which the given member has no network link. */
 function unreachablePeers({ state, unlinked }: MemberOverview, nodes: readonly MemberOverview[]): MemberOverview[] {
   return unlinked.flatMap((other) => (state === 'up' && nodes[other]?.state === 'up' ? [nodes[other]] : []));
 }
@@ -186,7 +191,7 @@ function checkCertificateExpiry(node: MemberOverview, at: number): Problem[] {
   ];
 }
 
-/** Reports each broken link once. */
+/** Returns one problem for each broken network link between two running members, even if both of them report it. */
 function findBrokenLinks(nodes: readonly MemberOverview[]): Problem[] {
   return nodes.flatMap((node, index) =>
     unreachablePeers(node, nodes).flatMap((other): Problem[] => {

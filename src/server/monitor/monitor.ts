@@ -1,9 +1,10 @@
 /**
- * Turns observations of a cluster or node into overviews, keeps 15 minutes of history, and notifies listeners.
+ * Turns raw observations of a cluster or node into overviews (the health and statistics that the dashboard shows),
+ * keeps 15 minutes of history, and notifies listeners.
  *
  *   source.observe() ─▶ rates, events, health ─▶ Overview ─▶ listeners
  *
- * It has no timer: its owner calls `look`, normally once a second.
+ * The monitor has no timer: its owner calls `look`, normally once a second.
  */
 import { changesBetween } from './events.ts';
 import { assessHealth } from './health.ts';
@@ -35,7 +36,10 @@ export interface MonitorSource {
   readonly kind: 'node' | 'replica';
   readonly self: number;
   readonly canBreak: boolean;
-  /** The start time in milliseconds since 1970. The default is the time of the first observation. */
+  /**
+   * When the monitored cluster or node started, in milliseconds since 1970. The default is the time of the first
+   * observation.
+   */
   readonly startedAt?: number;
   observe(): Observation;
 }
@@ -46,7 +50,10 @@ const EVENTS_SHOWN = 8;
 const SECOND_MS = 1000;
 /** A cluster that still lacks leaders after this time is reported as failing rather than starting. */
 const START_MS_MAX = 60_000;
-/** Replaces `START_MS_MAX` while a member is down. It is shorter because waiting is then unlikely to help. */
+/**
+ * If a member is down, a cluster that still lacks leaders is reported as failing already after this time. The time is
+ * shorter than `START_MS_MAX` because waiting longer is then unlikely to help.
+ */
 const DEGRADED_START_MS_MAX = 10_000;
 
 type Listener = (overview: Overview) => void;
@@ -126,14 +133,14 @@ export class Monitor {
   }
 
   /**
-   * Adds an overview to the history, which has one value per second. The lowest rate and the highest p99 of each second
-   * are kept, so that a short dip stays visible.
+   * Adds throughput and p99 latency to the history, which has one value per second. If there are several samples in a
+   * second, the lowest throughput and the highest p99 are kept, so that a short slowdown stays visible.
    */
   #remember({ at, rate, p99 }: Pick<Overview, 'at' | 'rate' | 'p99'>): void {
     const past = this.#past;
     const second = Math.floor(at / SECOND_MS) * SECOND_MS;
     const isAway = Math.abs(second - past.from) > 2 * PAST_SECONDS * SECOND_MS || second < past.from;
-    // If the clock has jumped, the history no longer fits the time axis.
+    // If the system clock has jumped, discard the history, because its timestamps no longer line up with the new time.
     if (isAway) Object.assign(past, { from: second, rate: [], p99: [] });
     const index = (second - past.from) / SECOND_MS;
     while (past.rate.length <= index) {

@@ -1,4 +1,7 @@
-/** Converts `status()` into the monitor's observation, with one row per replica or node. */
+/**
+ * Converts the result of `status()` into an `Observation`, the monitor's input, which has one entry per replica or
+ * node.
+ */
 
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -8,12 +11,18 @@ import type { Observation } from './monitor.ts';
 import type { LogState, Overview } from './overview.ts';
 
 export type Member = Observation['nodes'][number];
-/** The figures that `status()` lacks: call latencies, free disk space and the demo's count of lost commands. */
+/**
+ * The measurements that the monitor needs but `status()` lacks: calls in flight, call latencies, free disk space and
+ * the demo's count of lost commands.
+ */
 export type Extras = Pick<Observation, 'inFlight' | 'p50' | 'p99' | 'lost'> & { free: number | null };
 
 const LOG_STATES: readonly LogState[] = ['sound', 'slow', 'full', 'failed'];
 const BASE_36 = 36;
-/** The reasons for a rejected peer connection that restarting the peer would not fix. */
+/**
+ * The reasons for a failed handshake with a peer that restarting the peer would not fix. For these, the monitor shows
+ * the reason instead of advising a restart.
+ */
 const REFUSALS: readonly Reason[] = [
   'wireVersion',
   'wrongCluster',
@@ -30,7 +39,10 @@ const REFUSALS: readonly Reason[] = [
   'machine',
 ];
 
-/** `unlinkedOf` returns the replicas that fault injection has disconnected from the given one. */
+/**
+ * Converts the status of an in-process cluster into the monitor's input. `unlinkedOf(replica)` returns the replicas
+ * that fault injection has disconnected from `replica`.
+ */
 export function observeCluster(
   status: ClusterStatus,
   extras: Extras,
@@ -64,7 +76,8 @@ export function observeCluster(
 }
 
 /**
- * A peer's status report: its own figures for the table of members, and the ids of the nodes to which it has no link.
+ * A peer's status report: its statistics for the dashboard's table of members, and the ids of the nodes to which it has
+ * no network link.
  */
 export interface PeerStatus {
   member: Partial<Member>;
@@ -72,10 +85,10 @@ export interface PeerStatus {
 }
 
 /**
- * Combines a node's own status with its peers' reports.
+ * Combines this node's own status with the status reports of its peers into the monitor's input.
  *
- * @param reports The reports in the order of `ids`; undefined for a peer without a recent one.
- * @param isSeen True for a node that this one cannot reach but others can.
+ * @param reports The reports in the order of `ids`; undefined for a peer without a recent report.
+ * @param isSeen Returns true for a node that this node cannot reach but other nodes can.
  */
 export function observeNode(
   status: NodeStatus,
@@ -116,7 +129,7 @@ export function observeNode(
   return { ...measured, ...deviceOf(status.workers), stages, nodes, commands, leaders, isRemoved };
 }
 
-/** Ids of the nodes that this one has no link to. */
+/** Returns the ids of the nodes to which this node has no working connection. */
 export function unlinkedIds({ links }: Pick<NodeStatus, 'links'>): number[] {
   return links.filter(({ state }) => state !== 'up').map(({ node }) => node);
 }
@@ -171,8 +184,9 @@ function deviceOf(workers: readonly WorkerStatus[]): { device: string; durable: 
 }
 
 /**
- * Combines the per-stage command latencies of the workers that lead shards. Each stage gets the mean of their medians
- * and their highest p99. Older versions of Synod report no stage latencies.
+ * Combines the command latencies of the workers that lead shards, separately for each processing stage (such as the
+ * disk write or replication). The result for a stage is the mean of the workers' medians and the highest of their p99
+ * values. Workers of older Synod versions report no such latencies and are skipped.
  */
 function stagesOf(leading: readonly Partial<WorkerStatus>[]): Overview['stages'] {
   const timed = leading.flatMap(({ stages = [] }) => (stages.length > 0 ? [stages] : []));
@@ -189,7 +203,10 @@ function lettersOf(leaders: readonly number[]): string {
   return leaders.map((leader) => (leader < 0 ? '-' : leader.toString(BASE_36))).join('');
 }
 
-/** Builds an observation from another process's status alone, for `synod status` and `synod top`. */
+/**
+ * Builds the monitor's input from nothing but the status fetched from another process, so call latencies and free disk
+ * space are unknown. `synod status` and `synod top` use it.
+ */
 export function observeStatus(status: ClusterStatus | NodeStatus): Observation {
   const unknown = { inFlight: 0, p50: null, p99: null, lost: null, free: null };
   if (!('id' in status)) return observeCluster(status, unknown);
@@ -198,7 +215,10 @@ export function observeStatus(status: ClusterStatus | NodeStatus): Observation {
   return observeNode(status, ids, [], { address: `${host}:${port}` }, unknown);
 }
 
-/** Converts another monitor's overview into an observation. */
+/**
+ * Converts a cluster summary produced by another process's monitor back into an `Observation`, so that a local monitor
+ * can use it as input.
+ */
 export function observeOverview(overview: Overview): Observation {
   const { acknowledged, nodes, ...rest } = overview;
   return { ...rest, commands: acknowledged, nodes: nodes.map((node) => ({ ...node, logBytes: 0 })) };

@@ -13,7 +13,7 @@ export type LogState = 'sound' | 'full' | 'slow' | 'failed';
 /** A node, or a replica of an in-process cluster. */
 export interface MemberOverview {
   name: string;
-  /** The member's peer address; '' for a replica. */
+  /** The address at which other nodes reach this member; '' for a replica of an in-process cluster. */
   address: string;
   /** The URL of the member's dashboard, or null if it has none. */
   url: string | null;
@@ -32,9 +32,9 @@ export interface MemberOverview {
    */
   refusal?: string;
   flushMs: number | null;
-  /** The slots that the member has not applied yet, over all shards; null if unknown. */
+  /** The number of committed log slots that the member has not applied yet, summed over all shards; null if unknown. */
   behind: number | null;
-  /** The indices in `nodes` of the members to which this member has no link. */
+  /** The members to which this member has no network link, as indices into `Overview.nodes`. */
   unlinked: number[];
   /** The free bytes on the member's disk; null if unknown. */
   free: number | null;
@@ -43,11 +43,11 @@ export interface MemberOverview {
   kept: number;
   /** When the member's certificate expires; null if it has none or the time is unknown. */
   certificateEnd: number | null;
-  /** False if the member has sent no recent report, in which case its figures are placeholders. */
+  /** False if the member has sent no recent status report. Its statistics are then placeholders. */
   isHeard: boolean;
   restarts: number;
   /**
-   * The age of the latest snapshot of whichever shard was snapshotted longest ago on this member; null if there is no
+   * The age of this member's stalest snapshot, considering only the latest snapshot of each shard; null if there is no
    * snapshot.
    */
   snapshotAgeMs: number | null;
@@ -69,18 +69,24 @@ export interface HappenedEvent {
   level: Level;
 }
 
-/** An action of the demo's page, which injects or repairs a fault. Members are given by their index in `nodes`. */
+/**
+ * An action requested on the demo's dashboard: kill a member, transfer a shard's leadership, or cut or restore a
+ * network link. Members are given by their index in `Overview.nodes`.
+ */
 export type Order =
   | { kind: 'kill'; node: number }
   | { kind: 'transfer'; shard: number; node: number }
   | { kind: 'cut' | 'join'; node: number; other: number };
 
-/** The health summary and the figures behind it. */
+/**
+ * The assessment of a cluster's health: a severity, a headline and explanation, the quorum counts, and the current
+ * problems.
+ */
 export interface Verdict {
   level: Level;
   title: string;
   text: string;
-  /** The number of members that can vote now, and the size of a majority. */
+  /** `voting` is the number of members that can vote now, and `needed` is the size of a majority. */
   voting: number;
   needed: number;
   problems: Problem[];
@@ -92,11 +98,11 @@ export interface Overview extends Verdict {
   since: number;
   cluster: string;
   kind: 'node' | 'replica';
-  /** The index in `nodes` of the reporting node. */
+  /** The index in `nodes` of the node that produced this overview. */
   self: number;
   /** True if the reporting node was removed from the cluster. It then knows nothing about the cluster's health. */
   isRemoved?: boolean;
-  /** True if the page may inject faults, which only the demo allows. */
+  /** True if the dashboard may inject faults, which only the demo allows. */
   canBreak: boolean;
   device: string;
   durable: boolean;
@@ -105,9 +111,15 @@ export interface Overview extends Verdict {
   p50: number | null;
   p99: number | null;
   acknowledged: number;
-  /** The number of lost commands. Only the demo counts them; otherwise it is null. */
+  /**
+   * The number of acknowledged commands that were later found missing. Only the demo checks for them; otherwise it is
+   * null.
+   */
   lost: number | null;
-  /** The median and p99 latency of each stage of a command, or null if none was timed. */
+  /**
+   * The median and p99 latency of each stage of processing a command, such as the disk write or replication; null if no
+   * command was timed.
+   */
   stages: [number, number][] | null;
   /** One character per shard: its leader's index in `nodes` in base 36, or '-' if it has no leader. */
   leaders: string;
@@ -116,7 +128,10 @@ export interface Overview extends Verdict {
   events: HappenedEvent[];
 }
 
-/** Recent history with one value per second; null if nothing was measured in that second. */
+/**
+ * The recent history of throughput and p99 latency, with one value per second. A value is null if nothing was measured
+ * in that second.
+ */
 export interface PastOverview {
   from: number;
   rate: (number | null)[];

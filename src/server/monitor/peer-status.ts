@@ -1,35 +1,38 @@
 /**
- * Exchanges status reports between nodes, so that one node's dashboard shows all of them. Reports are sent only on
+ * Exchanges status reports between nodes, so that one node's dashboard can show every node. Reports are sent only on
  * request, and a node with a monitor requests them once a second.
  *
- *   local monitor ── request ──▶ each other node ── its row ──▶ local monitor
+ *   local monitor ── request ──▶ each other node ── its report ──▶ local monitor
  *
- * The messages are small and rare, so they are JSON. Reports are read field by field, because another version may send
- * more or fewer fields.
+ * The messages are small and rare, so they are JSON. Reports are read field by field, because another version of Synod
+ * may send more or fewer fields.
  */
 import type { NodeStatus } from '../../api/status.ts';
 import { describeMember, type Member, type PeerStatus, unlinkedIds } from './observe.ts';
 import type { LogState, MemberState } from './overview.ts';
 
-/** A report older than this is ignored. */
+/** A peer's status report is ignored once it is older than this. */
 const REPORT_AGE_MS_MAX = 3500;
 /**
- * The time within which every member notices that a node has died. If a peer still reports a link to a node this long
- * after the local link was lost, that node is alive.
+ * The time within which every member notices that a node has died. If this node lost its link to node X at least this
+ * long ago, and a peer still reports a link to X, then X is alive.
  */
 const NOTICED_MS = 2500;
 /** This node's encoded status report is cached for this long and sent to every peer that requests it. */
 const FRESH_MS = 500;
 const PORT_MAX = 65_535;
 
-/** A node's numbers of chosen and of applied slots, each summed over all shards. */
+/**
+ * How many log slots a node knows to be chosen (committed), and how many it has applied. Both are summed over all
+ * shards.
+ */
 interface Slots {
   chosen: number;
   applied: number;
 }
 
 export interface PeerStatusPorts {
-  /** The number of members, and this node's member index. */
+  /** `members` is the number of cluster members, and `self` is this node's index among them. */
   members: number;
   self: number;
   status(): NodeStatus;
@@ -47,7 +50,7 @@ export interface PeerStatusPorts {
 
 interface PeerReport extends PeerStatus {
   atMs: number;
-  /** The number of slots by which the peer is ahead of this node. */
+  /** The number of log slots that the peer knows to be committed but this node has not applied yet. */
   ahead: number;
 }
 
@@ -63,7 +66,10 @@ export class PeerStatusExchange {
     this.#ports = ports;
   }
 
-  /** Requests a report from every other node. The responses are compared with this node's state at this moment. */
+  /**
+   * Requests a status report from every other node. It also records this node's current log progress, against which the
+   * reports are compared to find out which node lags.
+   */
   requestReports(own: Pick<NodeStatus, 'shards' | 'links'>): void {
     this.#asked = slotsOf(own);
     const apart = unlinkedIds(own);
@@ -74,7 +80,10 @@ export class PeerStatusExchange {
       if (member !== this.#ports.self) this.#ports.send(member, request);
   }
 
-  /** Handles a member's request or report. */
+  /**
+   * Handles a message from another member: answers a request for this node's status report, or stores that member's
+   * report.
+   */
   take(member: number, bytes: Uint8Array): void {
     const message = decode(bytes);
     if (message['ask'] === true) {
@@ -97,7 +106,10 @@ export class PeerStatusExchange {
     return Array.from({ length: this.#ports.members }, (_, member) => this.#recentReport(member));
   }
 
-  /** The slots that other nodes know to be chosen and this node has not applied. */
+  /**
+   * How far this node lags: the number of log slots that the most advanced peer knows to be committed but this node has
+   * not applied.
+   */
   get behind(): number {
     return Math.max(0, ...this.reports().map((received) => received?.ahead ?? 0));
   }
@@ -135,7 +147,7 @@ export class PeerStatusExchange {
   }
 }
 
-/** Returns a node's progress, summed over its shards. */
+/** Returns a node's numbers of committed and of applied log slots, each summed over its shards. */
 function slotsOf({ shards }: Pick<NodeStatus, 'shards'>): Slots {
   const slots = { chosen: 0, applied: 0 };
   for (const { commitWatermark, appliedWatermark } of shards) {

@@ -1,6 +1,6 @@
 /**
- * The routes of the monitor's address: the dashboard, its event stream, probes and metrics. They are read-only, except
- * for the demo's fault injection.
+ * The HTTP routes served on the `monitorListen` address: the dashboard, its event stream, health probes and metrics.
+ * They are read-only, except for the demo's fault injection.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -71,7 +71,10 @@ interface PageFile {
 }
 
 const SCRIPTS = ['app', 'dom', 'format', 'nodes', 'plots', 'scale', 'source', 'stages', 'state'];
-/** Scripts are served from the build output, and files that need no compilation from the sources. */
+/**
+ * The dashboard's scripts are served from the build output. Its HTML and CSS need no compilation, and are served from
+ * the source directory.
+ */
 const COMPILED = 'dist/src/server/dashboard/';
 const SOURCES = 'src/server/dashboard/';
 

@@ -28,7 +28,10 @@ export interface MonitorServerOptions {
 }
 
 const POLL_MS = 1000;
-/** The delay before a change is reported, which merges bursts of changes. */
+/**
+ * After the cluster's state changes, the dashboard is updated after this delay, so that a burst of changes causes only
+ * one update.
+ */
 const EARLY_UPDATE_MS = 250;
 const DISK_MS = 10_000;
 const TIMEOUT_MS = 5000;
@@ -66,14 +69,16 @@ export class MonitorServer {
     this.#timer = setInterval(() => monitor.look(Date.now()), POLL_MS).unref();
   }
 
-  /** An overview that is at most EARLY_UPDATE_MS old. */
+  /** The summary of the cluster's health. It is recomputed if the cached summary is older than EARLY_UPDATE_MS. */
   get overview(): Overview | undefined {
     const { overview } = this.monitor;
     const now = Date.now();
     return overview !== undefined && Math.abs(now - overview.at) < EARLY_UPDATE_MS ? overview : this.monitor.look(now);
   }
 
-  /** Schedules an early update after a change. */
+  /**
+   * Schedules an update of the dashboard ahead of the next regular poll. Call it when the cluster's state has changed.
+   */
   scheduleEarlyUpdate(): void {
     this.#hurried ??= setTimeout(() => {
       this.#hurried = undefined;
@@ -90,8 +95,8 @@ export class MonitorServer {
 }
 
 /**
- * Returns a getter for the free bytes of a directory's disk, which refreshes them in the background. It returns null
- * until the first result, and if there is no directory.
+ * Returns a function that reports the free bytes on the disk of `directory`. The function returns a cached value and
+ * refreshes it in the background. It returns null before the first measurement, and if `directory` is undefined.
  */
 export function watchFreeSpace(directory: string | undefined): () => number | null {
   let free: number | null = null;
@@ -133,8 +138,8 @@ export function overviewSamples(overview: Overview): Sample[] {
     ['node', 'diskFreeBytes', own?.free],
     ['node', 'certificateEndSeconds', inSeconds(own?.certificateEnd)],
   ];
-  // A removed node omits the cluster-wide metrics. It can no longer see the cluster, so its values would raise false
-  // alerts.
+  // A node that was removed from the cluster omits the cluster-wide metrics. It can no longer see the cluster, so its
+  // values would raise false alerts.
   const known = figures.filter(([group]) => group !== 'cluster' || overview.isRemoved !== true);
   return known.flatMap(([group, field, value]) =>
     typeof value === 'number' ? [{ name: nameOf(group, field), labels: {}, value }] : [],

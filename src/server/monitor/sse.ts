@@ -1,6 +1,6 @@
 /**
- * Streams a monitor's history and then each overview as server-sent events. A slow reader is disconnected so that no
- * backlog builds up; browsers reconnect automatically.
+ * Streams the dashboard's data to browsers as server-sent events: first the recent history, then each new cluster
+ * overview. A slow reader is disconnected so that no backlog builds up; browsers reconnect automatically.
  */
 import type { Monitor } from './monitor.ts';
 import type { Overview } from './overview.ts';

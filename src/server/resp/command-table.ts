@@ -1,4 +1,7 @@
-/** The table of Redis commands, and the commands that concern only the connection. */
+/**
+ * The table of all supported Redis commands. This file also implements the commands that touch no keys, such as AUTH,
+ * HELLO and PING.
+ */
 import { AccessDenied } from '../http/rejections.ts';
 import { type Client, type Command, command, int64, MANY, word } from './command.ts';
 import { KEY_COMMANDS } from './key-commands.ts';
@@ -80,9 +83,9 @@ function describeCommands([action]: Buffer[]): string {
 }
 
 /**
- * Defines a transaction command (MULTI, EXEC, DISCARD, WATCH or UNWATCH). The connection executes these itself, so the
- * handler only returns OK. It runs only for an UNWATCH inside MULTI, which has nothing to do because EXEC clears the
- * watches.
+ * Creates the table entry for MULTI, EXEC, DISCARD, WATCH or UNWATCH. `RedisConnection` implements these commands
+ * itself, so the entry's handler only returns OK. The handler is called only for an UNWATCH queued inside MULTI, which
+ * needs no action because EXEC clears the watched keys anyway.
  */
 const control = (least: number, most: number): Command => command('read', least, most, () => OK);
 

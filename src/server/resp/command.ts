@@ -1,4 +1,4 @@
-/** The form of a Redis command, and the parsing of arguments that several commands share. */
+/** The types that define a Redis command, and the argument parsers that several commands share. */
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import type { Role } from '../../config/index.ts';
 import type { ItemResult } from '../../machine/kv/protocol/decode.ts';
@@ -7,8 +7,8 @@ import type { Keyspace } from './keyspace.ts';
 import { NOT_AN_INTEGER, reject } from './replies.ts';
 
 /**
- * A compiled Redis command: the operations to run on the kv machine, and a function that turns their results into the
- * reply. A MULTI transaction concatenates the plans of its commands.
+ * A Redis command translated for the key-value state machine: the operations to run, and a function that turns their
+ * results into the Redis reply. A MULTI transaction concatenates the plans of its commands.
  */
 export interface Plan {
   /** Every key that the operations use. */
@@ -16,13 +16,13 @@ export interface Plan {
   operations: Item[];
   checks?: readonly Item[];
   /**
-   * True if there is one operation per key and atomicity is not required, so that the operations may be sent as several
-   * transactions.
+   * True if the command may be split into several transactions, for example one per shard. This requires that it has
+   * one operation per key and need not be atomic, as for MGET.
    */
   maySplit?: boolean;
   /**
-   * True if the plan needs the current time, as TTL does. It is then sent through the log, because a query sees only
-   * the timestamp of the last applied batch.
+   * True if the command needs the current time, as TTL does. It is then sent through the replicated log to get a fresh
+   * timestamp. A read that bypasses the log would see only the time of the last applied write.
    */
   needsClock?: boolean;
   decode(results: ItemResult[], hasPassedChecks: boolean): string;
@@ -34,7 +34,7 @@ export interface Plan {
  */
 export type Steps = (keyspace: Keyspace) => Promise<string>;
 
-/** What a command can see of its connection. */
+/** The part of a client's connection that the implementation of a Redis command may use. */
 export interface Client {
   protocol: 2 | 3;
   name: string;
@@ -48,14 +48,14 @@ export interface Client {
 }
 
 export interface Command {
-  /** The fewest and the most arguments after the name. */
+  /** The minimum and maximum number of arguments, not counting the command name. */
   arity: readonly [number, number];
   /** The role that a client needs for the command; undefined if the command is allowed before authentication. */
   role: Role | undefined;
   notInMulti?: true;
   /**
-   * Returns either the finished reply or the work to execute. If it returns work, it must have no side effects, because
-   * a request that has to wait is compiled again.
+   * Translates the command's arguments into either the finished reply (a string) or work to execute. In the second case
+   * it must have no side effects, because it is called again if the request has to wait.
    */
   compile(args: Buffer[], client: Client): string | Plan | Steps;
 }
@@ -65,7 +65,8 @@ export const RESERVED = Buffer.from('\xffsynod\0', 'latin1');
 export const RESERVED_END = Buffer.from('\xffsynod\x01', 'latin1');
 const INT64_LIMIT = 2n ** 63n;
 /**
- * The longest time to live, about 4,000 years. Longer times are clamped to it, which keeps every expiry a safe integer.
+ * The longest time to live of a key, about 4,000 years. Longer times are clamped to this value, so that every expiry
+ * time is a safe JavaScript integer.
  */
 const TTL_MS_MAX = 2 ** 47;
 
@@ -75,7 +76,7 @@ export const command = (role: Role | undefined, least: number, most: number, com
   compile,
 });
 
-/** An argument as a lower-case word, shortened so that it can be shown in an error. */
+/** Returns a command argument as a lower-case string, cut to 128 characters so that it can be quoted in an error. */
 export const word = (bytes: Buffer): string => bytes.toString('latin1', 0, 128).toLowerCase();
 
 export function checkKey(bytes: Buffer, from = 0, to = bytes.length): void {

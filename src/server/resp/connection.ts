@@ -1,8 +1,9 @@
 /**
- * The part of a RESP connection that does not depend on its commands: parsing, backpressure, deadlines, identity and
- * shutdown. There is no request queue. A request that must wait stays in the parser, and the socket is paused.
+ * The base class of connections that speak RESP, the Redis wire protocol. It handles parsing, backpressure, deadlines,
+ * authentication and shutdown, and subclasses execute the commands. There is no request queue. A request that must wait
+ * stays in the parser, and the socket is paused.
  *
- *   socket ─▶ parser ─▶ (end of the turn) execute ─▶ engine ─▶ wake ─▶ (end of the tick) writeReady ─▶ socket
+ *   socket ─▶ parser ─▶ (setImmediate) execute ─▶ engine ─▶ wake ─▶ (process.nextTick) writeReady ─▶ socket
  */
 import type { Socket } from 'node:net';
 import { REQUEST_SLACK_BYTES } from '../../api/resp-runs.ts';
@@ -14,12 +15,16 @@ import type { DisconnectReason, RespContext } from './context.ts';
 import { ProtocolError, RequestParser } from './parser.ts';
 
 const UNAUTHENTICATED_BYTES_MAX = 4096;
-/** No request is executed while more output than this is waiting for the peer. */
+/**
+ * A connection executes no further requests while more than this many bytes of replies are waiting to be sent to its
+ * client.
+ */
 const OUTPUT_BYTES_MAX = 1 << 20;
-/** The memory that a connection may hold even when the server as a whole is over its limit. */
+/** The bytes that each connection may buffer even when all connections together exceed the server's memory limit. */
 const SHARE_BYTES = 1 << 17;
 /**
- * Replies up to this size are never dropped to save memory, because the error that would replace them is no shorter.
+ * When memory is short, large replies are replaced with an error. Replies up to this size are always kept, because the
+ * error message would be no shorter.
  */
 const SMALL_REPLY_BYTES = 256;
 /**
@@ -45,9 +50,12 @@ function executeInput(): void {
 export abstract class Connection {
   readonly context: RespContext;
   readonly socket: Socket;
-  /** Undefined until the client has authenticated. */
+  /** The client's name and role; undefined until the client has authenticated. */
   identity: Identity | undefined;
-  /** The bytes of requests that the engine has not answered, and of replies that are not written yet. */
+  /**
+   * `requestBytes` is the size of the requests that are still being executed. `replyBytes` is the size of the replies
+   * that have not been written to the socket yet.
+   */
   protected requestBytes = 0;
   protected replyBytes = 0;
   readonly #parser = new RequestParser();
@@ -64,8 +72,9 @@ export abstract class Connection {
   #isEnding = false;
   #lingerTimer: NodeJS.Timeout | undefined;
   /**
-   * These times advance by a fixed step in each periodic `sweep` call instead of following a clock, so that a pause of
-   * this process does not make the client time out.
+   * The connection's age, and how long its input and its output have been stalled. Each periodic `sweep` call adds a
+   * fixed step to these counters instead of reading a clock, so that a pause of this process does not make the client
+   * time out.
    */
   #ageMs = 0;
   #inputStallMs = 0;
@@ -98,13 +107,16 @@ export abstract class Connection {
   /** Writes the replies that are complete. */
   protected abstract writeReady(): void;
 
-  /** Queues the error that explains why the connection ends. */
+  /** Queues an error message that tells the client why the server is closing the connection. */
   protected abstract sendFatal(error: ProtocolError | AccessDenied): void;
 
   /** True if every accepted request has been answered and written. */
   protected abstract get isIdle(): boolean;
 
-  /** Called after the available requests have been offered to `execute`. */
+  /**
+   * A hook that is called after each round of `execute` calls, when the buffered requests are used up or one of them
+   * has to wait.
+   */
   protected onExecuted(): void {}
 
   protected onClose(): void {}
@@ -123,14 +135,20 @@ export abstract class Connection {
     this.wake();
   }
 
-  /** Schedules a flush. Replies that arrive in the same tick share one write. */
+  /**
+   * Schedules a flush, which writes the finished replies and retries a waiting request. Replies that finish before the
+   * next `process.nextTick` callback share one socket write.
+   */
   protected wake(): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
     process.nextTick(this.#flush);
   }
 
-  /** False if a reply of this size must be replaced with an error, because the peer is not reading its replies. */
+  /**
+   * Returns whether there is memory to buffer a reply of this size. If not, the client has left too many replies
+   * unread, and the caller must send an error instead of the reply.
+   */
   canHoldReply(bytes: number): boolean {
     if (bytes <= SMALL_REPLY_BYTES) return true;
     if (this.socket.destroyed) return false;
@@ -146,14 +164,23 @@ export abstract class Connection {
 
   // --- identity -----------------------------------------------------------------------------------------------------
 
-  /** @throws {AccessDenied} If the token is unknown. The connection then keeps its identity. */
+  /**
+   * Authenticates the client with a token.
+   *
+   * @throws {AccessDenied} If the token is unknown. The client then keeps its previous identity and role.
+   */
   authenticate(token: string): void {
     const { access } = this.context;
     this.identity = this.#audited('AUTH', () => access?.identify(this.socket, token) ?? ANYONE);
     this.#token = token;
   }
 
-  /** @throws {AccessDenied} Unless the client has the role. `command` must not be text from the client. */
+  /**
+   * Checks that the client may run a command. `command` is written to the log, so it must not be arbitrary text from
+   * the client.
+   *
+   * @throws {AccessDenied} Unless the client has `role` or a higher role.
+   */
   authorize(command: string, role: Role): void {
     this.#audited(command, () => {
       if (this.identity === undefined) throw new AccessDenied(401, 'nobody', 'Authentication required.');
@@ -161,7 +188,10 @@ export abstract class Connection {
     });
   }
 
-  /** Applies changed access rules: updates the role, or closes the connection if its credentials were revoked. */
+  /**
+   * Called when the access rules have changed. Updates the client's role, or closes the connection if the client's
+   * credentials were revoked.
+   */
   renewAccess(): void {
     const previous = this.identity;
     this.identity = this.#identify();
@@ -192,8 +222,9 @@ export abstract class Connection {
   #onData(chunk: Buffer): void {
     if (this.#isEnding) return;
     this.#parser.push(chunk);
-    // One iteration of the event loop can deliver many chunks. Only the first is deferred. Later chunks are executed at
-    // once, so that the memory limits apply before more input is buffered.
+    // A socket can deliver many chunks in one iteration of the event loop. Execution of the first chunk is deferred, to
+    // batch it with other connections. If more chunks arrive meanwhile, the input is executed at once, so that the
+    // memory limits apply before more is buffered.
     if (this.#isInputDue) {
       this.#executeInput();
       return;
@@ -226,7 +257,10 @@ export abstract class Connection {
     else if (wasBlocked) this.socket.resume();
   }
 
-  /** Returns true if a complete request has to wait. */
+  /**
+   * Executes the complete requests in the input buffer. Returns true if it stopped at a request that has to wait, and
+   * false if no complete request is left.
+   */
   #executeAvailable(): boolean {
     const parser = this.#parser;
     const bytesMax = this.context.payloadBytesMax + REQUEST_SLACK_BYTES;
@@ -266,7 +300,10 @@ export abstract class Connection {
     return 0;
   }
 
-  /** Enforces the deadlines. The server calls it every `limits.sweepMs`. */
+  /**
+   * Closes the connection if the client has taken too long to authenticate, to finish a request or to read its replies.
+   * The server calls this method every `limits.sweepMs`.
+   */
   sweep(): void {
     const { sweepMs, authMs, stallMs } = this.context.limits;
     this.#ageMs += sweepMs;
@@ -283,7 +320,10 @@ export abstract class Connection {
     }
   }
 
-  /** The callback of every write. A completed write shows that the peer is reading, even if it has not caught up. */
+  /**
+   * Called when a socket write completes. This shows that the client is still reading, so the timeout for stalled
+   * output restarts even if more output is waiting.
+   */
   protected readonly onWritten = (): void => {
     this.#outputStallMs = 0;
     if (this.#isBlocked) this.wake();
@@ -297,7 +337,9 @@ export abstract class Connection {
   }
 }
 
-/** The error that replaces a reply for which `canHoldReply` is false. */
+/**
+ * Creates the error that is sent instead of a reply when the client has left too many replies unread to buffer another.
+ */
 export function replyDropped(isWrite: boolean): SynodError {
   const cause = 'too many replies are waiting for this client to read them';
   return isWrite

@@ -1,4 +1,7 @@
-/** What the connections of a RESP server share: the node that they serve, the limits and the access rules. */
+/**
+ * The state that all connections of the Redis-protocol (RESP) server share: the node that they serve, the limits and
+ * the access rules.
+ */
 import type { NodeHello } from '../../api/resp-runs.ts';
 import type { ByteHost } from '../../client/store/kv-calls.ts';
 import type { Authorizer } from '../http/auth.ts';
@@ -12,7 +15,10 @@ export interface RespLimits {
   connectionsMax: number;
   /** The time that a new connection has to authenticate. */
   authMs: number;
-  /** The time that a peer has to finish a request that it began, or to read output that is waiting for it. */
+  /**
+   * A client is disconnected if it takes longer than this to finish sending a request, or reads none of its pending
+   * replies for this long.
+   */
   stallMs: number;
   /** The interval at which the `authMs` and `stallMs` deadlines are checked. */
   sweepMs: number;
@@ -44,9 +50,15 @@ export interface RespContext {
   /** The access rules. If undefined, every client has all roles. */
   readonly access: Authorizer | undefined;
   readonly rejections: AccessRejections;
-  /** Returns the key that a payload names, if the machine is known to be `kv`. */
+  /**
+   * Extracts the key from an encoded command or query. It is set only if the state machine is `kv`, whose format the
+   * server knows.
+   */
   readonly keyOfCommand: ((command: Uint8Array) => string | undefined) | undefined;
-  /** The memory that all connections hold for requests and replies. Each connection adds its own share. */
+  /**
+   * The total bytes that all connections buffer for requests and replies. Each connection updates this total when its
+   * own usage changes.
+   */
   heldBytes: number;
   requests: number;
   hello(): NodeHello;

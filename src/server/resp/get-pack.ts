@@ -1,6 +1,6 @@
 /**
- * Combines the consecutive GETs of a pipeline into one read-only transaction. The engine then handles one call instead
- * of many, and the replies become one string.
+ * Combines consecutive pipelined Redis GET commands into one read-only transaction, called a pack. The engine then
+ * handles one call instead of many, and the replies are written as one string.
  */
 import { wordAt } from '../../base/bits.ts';
 import {
@@ -35,15 +35,15 @@ export class GetPack {
   readonly input: Buffer;
   /** The start and the end of each key in `input`. */
   readonly bounds: number[] = [];
-  /** The total size in bytes of the GET requests in this pack. */
+  /** The total size in bytes of the GET requests in this batch. */
   size = 0;
   #queryBytes: number;
   readonly #queryBytesMax: number;
   readonly #mark: Uint8Array;
 
   /**
-   * `mark` is the prefix that addresses a query to the kv sidecar, a kv store that runs beside the application's state
-   * machine. It is empty if kv is the main state machine.
+   * `mark` is a prefix for the encoded query. If the kv store runs beside an application's own state machine, the
+   * prefix directs the query to the kv store. If kv is the only state machine, the prefix is empty.
    */
   constructor(shard: number, input: Buffer, mark: Uint8Array, payloadBytesMax: number) {
     this.shard = shard;
@@ -58,8 +58,8 @@ export class GetPack {
   }
 
   /**
-   * Adds the key at `input[from, to)`, or returns false if the pack is full. The first key is always accepted, because
-   * a pack of one key is sent as a plain get.
+   * Adds the key at `input[from, to)` to this batch of GETs, or returns false if the batch is full. The size limit of a
+   * transaction does not apply to the first key, because a single key is sent as a plain get.
    */
   add(from: number, to: number, size: number): boolean {
     const queryBytes = this.#queryBytes + ITEM_HEADER_BYTES + ((to - from + 3) & ~3);
@@ -93,12 +93,12 @@ export class GetPack {
 }
 
 /**
- * Converts the kv machine's reply to a `GetPack` into one RESP reply per key, concatenated as latin1 text. `nil` is the
- * reply for a missing key.
+ * Converts the kv state machine's reply to a batch of GETs into one Redis reply per key, concatenated as latin1 text.
+ * `nil` is the Redis reply for a missing key.
  */
 export function formatValues(bytes: Uint8Array, offset: number, length: number, nil: string): string {
-  // `length` bytes are enough for the output, because the RESP framing of a value is shorter than the header that
-  // precedes the value in the kv reply.
+  // The output cannot be longer than the input (`length` bytes), because the Redis protocol adds fewer bytes around
+  // each value than the kv state machine's reply format does.
   if (length > output.length) {
     output = Buffer.allocUnsafeSlow(length);
     outputView = new DataView(output.buffer);
@@ -125,7 +125,7 @@ export function formatValues(bytes: Uint8Array, offset: number, length: number, 
   return target.toString('latin1', 0, at);
 }
 
-/** Writes the head of a bulk string and returns the offset after it. */
+/** Writes the `$<length>\r\n` header of a Redis bulk string, and returns the offset after it. */
 function writeLength(target: Buffer, start: number, length: number): number {
   let end = start + 2;
   for (let rest = length; rest >= 10; rest = (rest / 10) | 0) end += 1;

@@ -1,4 +1,7 @@
-/** The patterns of SCAN and KEYS: `*`, `?`, `[a-z]`, `[^a]` and `\`. Matching backtracks only to the last star. */
+/**
+ * Matches keys against the glob patterns of the Redis commands SCAN and KEYS: `*`, `?`, `[a-z]`, `[^a]` and `\` as an
+ * escape. Matching backtracks only to the most recent `*`, so it never takes exponential time.
+ */
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { reject } from './replies.ts';
 
@@ -6,7 +9,10 @@ const STAR = -1;
 const ANY = -2;
 const PATTERN_BYTES_MAX = 2 * KEY_BYTES_MAX;
 
-/** A literal byte, STAR, ANY, or a table that has 1 for each byte of a class. */
+/**
+ * One element of a glob pattern: a literal byte, STAR (`*`), ANY (`?`), or a character class such as `[a-z]`. A class
+ * is a 256-entry table with 1 for each byte that matches.
+ */
 type Token = number | Uint8Array;
 
 export class Glob {

@@ -1,4 +1,7 @@
-/** Finds the shard of a key that is given as bytes. The result is the same as for a store with `keys: 'bytes'`. */
+/**
+ * Finds the shard of a Redis key, which is given as bytes. The result is the same shard that Synod's own client chooses
+ * for that key with the option `keys: 'bytes'`.
+ */
 import { isUtf8 } from 'node:buffer';
 import { type Routing, shardOf } from '../../api/routing.ts';
 import { byteKeys } from '../../client/store/keyspace.ts';
@@ -6,7 +9,7 @@ import { byteKeys } from '../../client/store/keyspace.ts';
 const BYTE_KEYS = byteKeys('');
 const REPLACEMENT_CHARACTER = '\ufffd';
 
-/** The key is `bytes[from, to)` and has a valid length. */
+/** Returns the shard of the key in `bytes[from, to)`. The caller must have checked the key's length. */
 export function shardOfBytes(bytes: Buffer, from: number, to: number, routing: Routing): number {
   if (routing.shards === 1) return 0;
   const text = bytes.toString('utf8', from, to);

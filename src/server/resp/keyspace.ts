@@ -15,7 +15,10 @@ import { latin1, reject } from './replies.ts';
 
 const CURSORS_MAX = 10_000;
 const PAGE_KEYS_MAX = 1000;
-/** One SCAN reads at most this many pages, even if they are empty. */
+/**
+ * One SCAN command makes at most this many paged reads of the store before it returns a cursor, even if it has found no
+ * matching key.
+ */
 const PAGES_PER_SCAN = 16;
 const KEYS_BYTES_MAX = 1 << 24;
 const BYTE_KEYS = byteKeys('');
@@ -43,8 +46,8 @@ export class Keyspace {
     const known = this.#cursors.get(cursor);
     if (known === undefined && cursor !== '0')
       reject('ERR invalid cursor: it has expired or comes from another node; start again from 0');
-    // Keep the cursor that was just used, because the client may retry this call. The cursor that preceded it is no
-    // longer needed.
+    // Forget the client's previous SCAN cursor, which is no longer needed. The cursor of this call stays valid, because
+    // the client may retry the call.
     if (known !== undefined) this.#cursors.delete(known.previous);
     let position: Position | undefined = known?.position ?? { shard: 0, after: undefined };
     const keys: string[] = [];
@@ -69,7 +72,10 @@ export class Keyspace {
     return keys;
   }
 
-  /** Adds the matching keys of one page to `keys`. Returns the next position, or undefined after the last shard. */
+  /**
+   * Reads the next page of keys from a shard, and appends the keys that match `glob` to `keys`. Returns the position at
+   * which the scan continues, or undefined after the last shard.
+   */
   async #page({ shard, after }: Position, glob: Glob, limit: number, keys: string[]): Promise<Position | undefined> {
     const routes = await this.#routes();
     for (const { from, to } of BYTE_KEYS.ranges(new Uint8Array(glob.prefix))) {

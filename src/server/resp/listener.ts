@@ -1,4 +1,7 @@
-/** The listener of `resp.listen`, for Redis clients. It follows the TLS and access rules of the HTTP endpoint. */
+/**
+ * Accepts connections of Redis clients on the `resp.listen` address. It uses the same TLS settings and access rules as
+ * the HTTP endpoint.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
@@ -40,7 +43,8 @@ export class RedisListener {
     this.#resp = resp;
     this.#backend = new RedisBackend(resp);
     const accept = (socket: Socket): void => this.#accept(socket);
-    // With an access file, a client that has a token needs no certificate.
+    // A client certificate is mandatory only if there are no access rules. With access rules, a client may authenticate
+    // with a token instead.
     const mutual = { requestCert: true, rejectUnauthorized: resp.access === undefined, minVersion: 'TLSv1.3' } as const;
     this.#server =
       tls === undefined
@@ -82,7 +86,7 @@ export class RedisListener {
 
   #accept(socket: Socket): void {
     socket.on('error', () => {});
-    // A client that has finished sending still gets its replies.
+    // Allow a half-open socket, so that a client that has closed its sending side still gets its replies.
     socket.allowHalfOpen = true;
     if (this.#resp.isClosing) socket.destroy();
     else if (this.#resp.hasCapacity()) this.#resp.add(new RedisConnection(this.#resp, socket, this.#backend));

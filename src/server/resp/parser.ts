@@ -1,10 +1,11 @@
 /**
- * Splits the bytes of a connection into RESP requests: arrays of bulk strings. Arguments are reported as offsets, so
- * nothing is copied unless a request spans chunks. Parsing resumes where it stopped, so time is linear in the input,
- * and declared lengths are checked before anything is buffered for them.
+ * Splits the bytes of a connection into Redis-protocol (RESP) requests, which are arrays of bulk strings. Arguments are
+ * reported as offsets, so nothing is copied unless a request spans chunks. Parsing resumes where it stopped, so it
+ * takes linear time. A declared length is checked against the limit before its data is buffered.
  *
- * The only inline commands are PING and QUIT, for health checks. Any other line is a protocol error, so the request
- * line of a browser's POST ends the connection before its body is parsed.
+ * The only commands accepted as plain text lines are PING and QUIT, for health checks. Any other line is a protocol
+ * error. A web page therefore cannot smuggle commands in the body of an HTTP POST, because the POST's first line
+ * already ends the connection.
  */
 
 /** The input is not RESP or exceeds a limit. The connection cannot continue. */
@@ -28,11 +29,16 @@ export class RequestParser {
   /** Where each argument starts and ends in `bytes`. */
   readonly starts: number[] = [];
   readonly ends: number[] = [];
-  /** Offsets of the current request, of the next byte to parse, and of the end of the received input. */
+  /**
+   * Offsets into `bytes`: `#from` is the start of the current request, `#at` is the next byte to parse, and `#end` is
+   * the end of the received input.
+   */
   #from = 0;
   #at = 0;
   #end = 0;
-  /** The declared number of arguments; -1 before the array header has been parsed. */
+  /**
+   * The number of arguments that the current request's array header announces; -1 until that header has been parsed.
+   */
   #declared = -1;
   #length = 0;
 
@@ -145,7 +151,10 @@ export class RequestParser {
     return true;
   }
 
-  /** Parses digits and CRLF into `#length`. Returns the offset after them, or -1 if they are incomplete. */
+  /**
+   * Parses a decimal number followed by CRLF, and stores the number in `#length`. Returns the offset after the CRLF, or
+   * -1 if more input is needed.
+   */
   #parseLength(from: number, problem: string): number {
     const { bytes } = this;
     let length = 0;

@@ -1,6 +1,7 @@
 /**
- * The state that all Redis connections of a node share. It encodes commands for the kv machine, splits multi-key
- * commands by shard, and upgrades each shard's kv machine to the version that Redis commands need.
+ * The state that all Redis connections of a node share. It encodes commands for the key-value (kv) state machine, and
+ * splits multi-key commands by shard. If a shard still runs an older version of that state machine, it also switches
+ * the shard to the version that Redis commands need.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Sender, senderOf } from '../../api/calls.ts';
@@ -23,8 +24,9 @@ import { Keyspace } from './keyspace.ts';
 import { CommandError, LOADING, reject } from './replies.ts';
 
 /**
- * One transaction on one shard, which executes all or part of a Redis command. If the command was split, `indexes[i]`
- * is the position of this transaction's i-th result in the command's combined results.
+ * One transaction on one shard, which executes all or part of a Redis command. If a command such as MGET was split over
+ * several transactions, `indexes` lists the positions in the command's key list of the keys that this transaction
+ * handles.
  */
 export interface Part {
   shard: number;
@@ -33,8 +35,8 @@ export interface Part {
 }
 
 /**
- * How long an upgrade of a shard's kv machine is retried. After a failed upgrade, commands for that shard fail
- * immediately for the same time.
+ * How long the node keeps trying to switch a shard's key-value state machine to the version that Redis commands need.
+ * If that fails, Redis commands that need the new version are rejected for the same length of time before the next try.
  */
 const RETRY_MS = 1000;
 const UPGRADE_POLL_MS = 50;
@@ -53,8 +55,8 @@ export class RedisBackend {
   readonly #scratch: Uint8Array;
   readonly #scratchView: DataView;
   /**
-   * The input buffer of the last request. Pipelined requests share one buffer, so its DataView is cached in
-   * `#inputView`.
+   * The buffer from which request bytes were last copied. `#inputView` caches a DataView of this buffer, because
+   * pipelined requests usually arrive in the same buffer.
    */
   #input: Buffer | undefined;
   #inputView: DataView;
@@ -85,7 +87,10 @@ export class RedisBackend {
     return routing;
   }
 
-  /** Starts a batch of GETs for one shard, which will be sent as a single query. Their keys are in `input`. */
+  /**
+   * Starts a batch of GETs for one shard, which will be sent as a single query. `input` is the receive buffer that
+   * contains their keys.
+   */
   newPack(shard: number, input: Buffer): GetPack {
     return new GetPack(shard, input, this.#markBytes === 0 ? NO_MARK : MARK, this.#context.payloadBytesMax);
   }
@@ -95,8 +100,9 @@ export class RedisBackend {
   }
 
   /**
-   * Makes sure that the shard's kv machine has the version that Redis commands need. Returns undefined if it has, and
-   * otherwise a promise that resolves when the upgrade has succeeded or failed. Throws if an upgrade failed recently.
+   * Makes sure that the shard runs the version of the key-value state machine that Redis commands need. Returns
+   * undefined if it does. Otherwise starts an upgrade, and returns a promise that resolves when the upgrade has
+   * succeeded or failed. Throws if an upgrade failed recently.
    */
   upgrade(shard: number): Promise<void> | undefined {
     if (this.#upgraded.has(shard)) return undefined;
@@ -113,15 +119,16 @@ export class RedisBackend {
   }
 
   /**
-   * Proposes the upgrade of a shard's kv machine, with retries. The node rejects the upgrade until every member has
-   * announced support for the new version, which takes a moment at startup.
+   * Proposes the command that switches a shard's key-value state machine to a newer version, with retries. The command
+   * is rejected until every member has announced support for that version, which takes a moment at startup.
    */
   async #proposeUpgrade(route: string): Promise<void> {
     if (await this.#calls.isCurrent(route)) return;
     for (const deadline = performance.now() + RETRY_MS; ; await delay(UPGRADE_POLL_MS)) {
       try {
         if ((await this.#calls.propose(route, encodeUpgrade(KV_VERSION_NEEDED)))[0] === KV_OK) return;
-        // The leader may not have heard from every member yet.
+        // The version upgrade was rejected, perhaps because the leader does not know yet that every member supports the
+        // new version. Retry until the deadline.
         if (performance.now() > deadline)
           reject(`ERR Redis commands need version ${KV_VERSION_NEEDED} of the kv machine`);
       } catch (error) {
@@ -130,7 +137,10 @@ export class RedisBackend {
     }
   }
 
-  /** Encodes a plain get or put from a request. The result is valid until the next call. */
+  /**
+   * Encodes a Redis GET, or a SET without options, for the key-value state machine. The result is a view of a shared
+   * buffer, and is valid until the next call.
+   */
   encodeShort(op: number, bytes: Buffer, keyAt: number, keyEnd: number, valueAt: number, valueEnd: number): Uint8Array {
     const scratch = this.#scratch;
     const keyLength = keyEnd - keyAt;
@@ -148,7 +158,10 @@ export class RedisBackend {
     return size < VIEWS_MAX_BYTES ? (this.#views[size] ??= scratch.subarray(0, size)) : scratch.subarray(0, size);
   }
 
-  /** Copies into the scratch buffer by words, and returns the offset after the copy. */
+  /**
+   * Copies `bytes[from, to)` into the scratch buffer at `start`, four bytes at a time. Returns the offset after the
+   * copied bytes.
+   */
   #copy(bytes: Buffer, from: number, to: number, start: number): number {
     if (bytes !== this.#input) {
       this.#input = bytes;
@@ -164,8 +177,8 @@ export class RedisBackend {
   }
 
   /**
-   * Splits a compiled command into transactions of one shard each. All keys and sizes are validated here, so that
-   * nothing is sent if any part is invalid.
+   * Splits a Redis command into transactions that each involve only one shard. All keys and sizes are validated first,
+   * so that no transaction is sent if any of them is invalid.
    */
   split({ keys, checks = [], operations, maySplit }: Plan): Part[] {
     const { routing } = this;
@@ -209,8 +222,8 @@ const MARK = sidecarPrefix();
 const NO_MARK = new Uint8Array(0);
 
 /**
- * Returns the error for a failed upgrade of the shard's kv machine. The client's own command was never sent, so a retry
- * is safe.
+ * Returns the error for a Redis command that was not sent because the shard's key-value state machine could not be
+ * upgraded to the required version. The client may safely retry the command.
  */
 function notSent(shard: number, cause: SynodError): Error {
   if (cause instanceof CommandError) return cause;

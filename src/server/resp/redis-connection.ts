@@ -1,7 +1,8 @@
 /**
  * A connection of a Redis client. Replies are written in request order, and commands take effect in that order within
- * each shard. Queries bypass the log, so two rules keep them in order with writes: a read after an unanswered write
- * goes through the log, and a write waits for the unanswered queries before it.
+ * each shard. Reads normally bypass the replicated log, so two rules keep them in order with writes. A read that
+ * follows an unanswered write is sent through the log too. A write waits until the earlier reads that bypassed the log
+ * are answered.
  */
 import type { Socket } from 'node:net';
 import type { Receiver } from '../../api/calls.ts';
@@ -30,8 +31,8 @@ import { CommandError, errorLine, errorReply, LOADING, OK, reject } from './repl
 import { Transaction } from './transaction.ts';
 
 /**
- * The maximum number of unanswered commands per connection. With the default `payloadBytesMax`, all their replies fit
- * within `connectionBytesMax`.
+ * The maximum number of unanswered commands per connection. With the default `payloadBytesMax`, this many replies fit
+ * within a connection's memory limit (`connectionBytesMax`).
  */
 const WINDOW = 1000;
 const REQUEST_BYTES_MAX = 1 << 22;
@@ -51,8 +52,9 @@ export class RedisConnection extends Connection implements Client {
   readonly id = ++lastId;
   readonly #backend: RedisBackend;
   /**
-   * The unwritten replies in request order, starting at sequence number `#first`. A string is a finished reply. A
-   * number is the placeholder of an unanswered command, and gives the size of its request.
+   * The replies that have not been written to the socket yet, in request order. Index 0 belongs to request number
+   * `#first`. A string is a finished reply. A number is a placeholder for an unanswered command, and is the size of its
+   * request in bytes.
    */
   readonly #replies: (string | number)[] = [];
   #first = 0;
@@ -65,13 +67,14 @@ export class RedisConnection extends Connection implements Client {
   /** The consecutive GETs that have been accepted and will be sent together as one query. */
   #pack: GetPack | undefined;
   /**
-   * The number of unanswered GETs without an entry of their own in `#replies`. All GETs of a batch share the entry of
-   * the first.
+   * The number of unanswered GETs that have no entry of their own in `#replies`, because a batch of GETs shares a
+   * single entry. They still count toward the limit on unanswered commands.
    */
   #packed = 0;
   /**
-   * Whether GETs may be batched. It becomes false once a batch has failed and was retried key by key, so that this
-   * connection does not keep reading large values twice.
+   * Whether consecutive GETs may be combined into one query. It becomes false once a combined query has failed, usually
+   * because its reply was too large. Otherwise this connection could keep reading large values twice: first combined,
+   * then key by key.
    */
   #mayPack = true;
   #isHeld = false;
@@ -127,7 +130,7 @@ export class RedisConnection extends Connection implements Client {
     }
   }
 
-  // --- plain GET and SET, which create no argument list and no plan ---------------------------------------------------
+  // --- fast path for GET, and for SET without options ----------------------------------------------------------------
 
   #set({ bytes, starts, ends, size }: RequestParser): boolean {
     const backend = this.#backend;
@@ -175,7 +178,7 @@ export class RedisConnection extends Connection implements Client {
     }
     const receiver: Receiver<number> = {
       reply: (_slot, bytes, offset, length) => {
-        // A kv machine of the first version rejects transactions, so the keys are then read one by one.
+        // Version 1 of the key-value state machine rejects a multi-key read. In that case, read the keys one by one.
         if (bytes[offset] !== KV_OK) this.#unpack(pack, slot);
         else if (this.canHoldReply(length)) this.#fillPack(pack, slot, formatValues(bytes, offset, length, this.nil));
         else receiver.fail(slot, replyDropped(false));
@@ -195,8 +198,8 @@ export class RedisConnection extends Connection implements Client {
   }
 
   /**
-   * Retries a failed batch of GETs with one query per key. The batch counts as unanswered meanwhile, so later writes
-   * still wait for it.
+   * Retries a failed batch of GETs with one query per key. The batch counts as unanswered until all these queries
+   * return, so later writes still wait for it.
    */
   #unpack(pack: GetPack, slot: number): void {
     this.#mayPack = false;
@@ -304,7 +307,7 @@ export class RedisConnection extends Connection implements Client {
     if (transaction.unconfirmedWatches > 0 && this.#logged + this.#queries > 0) return false;
     this.#transaction = new Transaction();
     if (transaction.isAborted) reject('EXECABORT Transaction discarded because of previous errors.');
-    // The role may have been lowered since the commands were queued.
+    // Authorize the queued commands again, because the client's role may have been lowered since they were queued.
     for (const { name, command } of transaction.queued ?? []) this.authorize(name, command.role ?? 'read');
     const plan = transaction.compile(this);
     if (typeof plan === 'string' ? this.#reply(plan) : this.#runPlan(plan, size)) return true;
@@ -436,8 +439,8 @@ export class RedisConnection extends Connection implements Client {
   }
 
   protected sendFatal(error: Error): void {
-    // If access is denied, the connection closes without a message. An error that answers no command would make ioredis
-    // throw outside of any call.
+    // If access is denied, the connection closes without an error message. The ioredis client library would throw an
+    // uncaught exception on an error reply that belongs to no command.
     if (!(error instanceof AccessDenied)) this.#reply(errorReply(error, false));
   }
 }

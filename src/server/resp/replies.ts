@@ -1,4 +1,6 @@
-/** Replies to Redis clients. A reply is a latin1 string, which has one character per byte. */
+/**
+ * Formats replies to Redis clients. Replies are built as latin1 strings, in which each character stands for one byte.
+ */
 import { SynodError } from '../../base/errors.ts';
 import { AccessDenied } from '../http/rejections.ts';
 import { ProtocolError } from './parser.ts';

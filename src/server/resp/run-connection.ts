@@ -1,8 +1,8 @@
 /**
- * A connection of `synod/client`, which speaks the commands in api/resp-runs.ts. A run is a batch of records (commands
- * or queries) for one shard. Each record is passed to the engine separately, and gets the engine's usual checks. The
- * server keeps no state for retries: exactly-once delivery is implemented by the kv machine's KV_RUN command, which
- * arrives as an ordinary record.
+ * The server side of a connection from the `synod/client` library, whose protocol is defined in api/resp-runs.ts. The
+ * client sends runs: batches of commands or queries (called records) for one shard. Each record is validated and
+ * submitted to the engine separately. The connection keeps no state for retries. For exactly-once writes, the client
+ * sends a KV_RUN command as an ordinary record, and the key-value state machine detects duplicates of it.
  */
 
 import { type Receiver, type Sender, senderOf } from '../../api/calls.ts';
@@ -29,19 +29,22 @@ import { ProtocolError, type RequestParser } from './parser.ts';
 import { encodeError, RunReplies } from './run-replies.ts';
 
 /**
- * The maximum number of watches per connection. A client needs at most one per shard. The limit is twice that, to allow
- * for watches whose cancellation has not arrived yet.
+ * The maximum number of watches (subscriptions to a shard's changes) per connection. A client needs at most one per
+ * shard. The limit is twice the largest shard count, to allow for watches whose cancellation has not arrived yet.
  */
 const WATCHES_MAX = 2 * GROUPS_MAX;
-/** An estimate of the memory that one watch holds. */
+/**
+ * An estimate of the memory used by one watch (a client's subscription to a shard's changes). It counts toward the
+ * server's memory limit.
+ */
 const WATCH_BYTES = 1024;
 /**
- * A watch fails once this node has known no leader for its shard for more than this many consecutive `sweep` calls, so
- * that the client tries another node.
+ * A client's watch of a shard fails if this node knows no leader for that shard at more than this many periodic checks
+ * in a row. The client then tries another node.
  */
 const LEADERLESS_SWEEPS_MAX = 2;
 const CRLF = Buffer.from('\r\n');
-/** The number of arguments of each command, including its name. */
+/** The number of arguments that each command requires, counting the command name as one. */
 const ARITY = new Map([
   ['SYNOD.RUN', 6],
   ['SYNOD.HELLO', 2],
@@ -97,7 +100,7 @@ export class RunConnection extends Connection {
     throw new SynodError('ERR_SYNOD_NO_LEADER', 'This new node has not met its peers yet. Try again.');
   }
 
-  // --- runs ---------------------------------------------------------------------------------------------------------
+  // --- SYNOD.RUN: batches of commands or queries ---------------------------------------------------------------------
 
   #run(tag: number, request: RequestParser): void {
     const routing = this.#routing();
@@ -137,8 +140,9 @@ export class RunConnection extends Connection {
   }
 
   /**
-   * Sends a query other than a plain get. Such a query may need a newer version of the kv machine. The node then
-   * proposes the upgrade, because a client with only the `read` role cannot.
+   * Sends a query that may need a newer version of the key-value state machine than the shard runs. If it does, the
+   * node first proposes the version upgrade itself, because a client with only the `read` role may not propose
+   * anything.
    */
   #readUpgraded(route: string, query: Uint8Array, options: ReadOptions, to: Receiver<number>, index: number): void {
     KvCalls.of(this.context.target)
@@ -250,8 +254,8 @@ export class RunConnection extends Connection {
   }
 
   /**
-   * Tells the client that the node is closing. The connection stays open until the accepted requests are answered.
-   * Meanwhile new requests get an error, so that the client knows that they had no effect.
+   * Tells the client that the node is shutting down. The connection stays open until the requests in progress are
+   * answered. Requests that arrive meanwhile get an error, which tells the client that they were not executed.
    */
   override shutDown(): void {
     this.#isClosing = true;
@@ -275,8 +279,8 @@ function wholeArgument({ bytes, starts, ends }: RequestParser, index: number, na
 }
 
 /**
- * Splits the body of a SYNOD.RUN request into views of its length-prefixed records. It throws if the body is malformed,
- * before any record is sent.
+ * Splits the body of a SYNOD.RUN request into its length-prefixed commands or queries, without copying them. It throws
+ * if the body is malformed, so that no part of such a request is executed.
  */
 function splitRecords(bytes: Buffer, from: number, to: number): Uint8Array[] {
   const records: Uint8Array[] = [];

@@ -1,6 +1,6 @@
 /**
- * Collects the replies to the records of one SYNOD.RUN request in a single buffer, which is sent to the client as a
- * `run` push message (api/resp-runs.ts).
+ * Collects the replies to one SYNOD.RUN request, which is a batch of commands or queries (called records). The replies
+ * go into a single buffer, which is sent to the client as one RESP push message (api/resp-runs.ts).
  */
 import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES, type WireError } from '../../api/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -21,7 +21,7 @@ const SHORT_BYTES = 96;
 export class RunReplies {
   readonly tag: number;
   readonly isWrite: boolean;
-  /** The size of the request's records. */
+  /** The size in bytes of the SYNOD.RUN request that these replies answer. */
   readonly requestBytes: number;
   readonly count: number;
   /** The size of the replies that were added so far. */
@@ -30,8 +30,8 @@ export class RunReplies {
   #at = HEAD_BYTES;
   #next = 0;
   /**
-   * Replies that arrived out of order, such as immediate rejections, by record index. They wait here until all earlier
-   * records are answered.
+   * The replies that arrived out of order, such as immediate rejections, keyed by their command's index in the batch.
+   * They wait in this map until all earlier commands of the batch are answered.
    */
   #early: Map<number, { bytes: Uint8Array; flag: number }> | undefined;
 
@@ -47,7 +47,7 @@ export class RunReplies {
     return this.#next === this.count;
   }
 
-  /** Stores a copy of the reply for record number `index`. */
+  /** Stores a copy of the reply to the command or query at position `index` in the batch. */
   add(index: number, bytes: Uint8Array, offset: number, length: number, flag = 0): void {
     this.replyBytes += length;
     if (index !== this.#next) {
@@ -91,14 +91,17 @@ export class RunReplies {
   }
 }
 
-/** Encodes any error as a WireError. */
+/** Encodes any error as the JSON object `{ code, message }` that the `synod/client` library expects. */
 export function encodeError(error: unknown): Buffer {
   const code = error instanceof SynodError || error instanceof AccessDenied ? error.code : 'ERR_SYNOD_INVARIANT';
   const message = (error instanceof Error ? error.message : String(error)).slice(0, MESSAGE_LENGTH_MAX);
   return Buffer.from(JSON.stringify({ code, message } satisfies WireError));
 }
 
-/** A read changes nothing, so it has no unknown outcome and can always be repeated. */
+/**
+ * Converts an "outcome unknown" or "session expired" error into a retryable timeout, because a read changes nothing and
+ * is always safe to repeat. Other errors are returned unchanged.
+ */
 export function asReadError(error: unknown): unknown {
   const code = error instanceof SynodError ? error.code : undefined;
   if (code !== 'ERR_SYNOD_OUTCOME_UNKNOWN' && code !== 'ERR_SYNOD_SESSION_EXPIRED') return error;

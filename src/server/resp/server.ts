@@ -1,6 +1,7 @@
 /**
- * The RESP server of a node. It owns no listener: `synod/client` arrives through an HTTP Upgrade on `client.listen`
- * (upgrade.ts), and Redis clients through `resp.listen` (listener.ts). Both share its limits and its access rules.
+ * A node's server for RESP, the Redis wire protocol. It does not listen on a port itself. Connections of the
+ * `synod/client` library arrive through an HTTP Upgrade on `client.listen` (upgrade.ts), and those of Redis clients
+ * through `resp.listen` (listener.ts). The same limits and access rules apply to both kinds.
  */
 import type { Socket } from 'node:net';
 import type { NodeHello } from '../../api/resp-runs.ts';
@@ -23,15 +24,15 @@ export interface RespServerOptions {
   timeoutMs: number;
   /** The access rules. If undefined, every client has all roles. */
   access?: Authorizer | undefined;
-  /** Receives a line for each rejected client. */
+  /** Receives a log message whenever a client is denied access. */
   warn?: (text: string) => void;
   keyOfCommand?: RespContext['keyOfCommand'];
   limits?: Partial<RespLimits>;
 }
 
 /**
- * How long the reply to SYNOD.HELLO is cached. Building it takes time proportional to the number of shards, and every
- * client requests it with each ping.
+ * How long the reply to SYNOD.HELLO (a summary of the node's state for clients) is cached. Building it takes time
+ * proportional to the number of shards, and every client requests it with each ping.
  */
 const HELLO_CACHE_MS = 250;
 
@@ -98,7 +99,8 @@ export class RespServer implements RespContext {
     if (this.#hello?.routing != null && now < this.#helloAt + HELLO_CACHE_MS) return this.#hello;
     const { id, shards } = this.target.status();
     const { routing } = this.target;
-    // Node ids count from 1, and the replicas of an in-process cluster from 0.
+    // Node ids start at 1, and the replica indexes of an in-process cluster at 0. A shard's `leader` below that first
+    // value means that the shard has no leader.
     const firstId = id === undefined ? 0 : 1;
     const unavailable = shards.filter(({ leader, error }) => leader < firstId || error !== undefined);
     this.#helloAt = now;
@@ -133,7 +135,10 @@ export class RespServer implements RespContext {
     ];
   }
 
-  /** Answers the accepted requests and closes all connections, by force after `withinMs`. Idempotent. */
+  /**
+   * Closes each connection once its requests in progress are answered. Connections that are still open after `withinMs`
+   * are destroyed. Idempotent.
+   */
   close(withinMs: number): Promise<void> {
     this.#closing ??= this.#close(withinMs);
     return this.#closing;

@@ -1,6 +1,7 @@
 /**
- * The Redis commands that read and write values. Conditions such as NX are compiled to guards, which skip only the
- * command's own operations instead of aborting the transaction. Every command therefore also works inside MULTI.
+ * The Redis commands that read and write values. A condition such as SET's NX becomes a guard: an operation that skips
+ * the command's other operations if the condition is false. A guard does not abort the surrounding transaction, so
+ * every command also works inside MULTI.
  */
 import { type ItemResult, readInspection, readLength } from '../../machine/kv/protocol/decode.ts';
 import { type Item, item } from '../../machine/kv/protocol/encode.ts';
@@ -10,7 +11,7 @@ import { type Client, type Command, command, durationMs, int64, isTimeUnit, MANY
 import { array, bulk, errorLine, errorReply, integer, latin1, NOT_AN_INTEGER, OK, reject, SYNTAX } from './replies.ts';
 
 export const isOk = ({ status }: ItemResult): boolean => status === KV_OK;
-/** Replies 1 if the last operation took effect, and otherwise 0. */
+/** Builds the Redis integer reply for a conditional command: 1 if its last operation took effect, and otherwise 0. */
 export const lastSucceeded = (results: ItemResult[]): string => integer(Number(isOk(results[results.length - 1])));
 export const absent = (key: Buffer): Item => item.not(item.present(key));
 export const expireIn = (key: Buffer, ms: number): Item => (ms > 0 ? item.touch(key, ms) : item.delete(key));
@@ -19,7 +20,10 @@ export const onKey = (key: Buffer, operations: Item[], decode: Plan['decode']): 
   operations,
   decode,
 });
-/** Prefixes the operations with guards that make the kv machine skip them unless all checks hold. */
+/**
+ * Returns `operations` preceded by one guard per check. A guard makes the key-value state machine skip these operations
+ * if its check fails.
+ */
 export const guarded = (checks: Item[], operations: Item[]): Item[] => [
   ...checks.map((check, i) => item.guard(check, checks.length - 1 - i + operations.length)),
   ...operations,

@@ -1,4 +1,7 @@
-/** The state of WATCH and MULTI on one connection. EXEC becomes a single transaction of the kv machine. */
+/**
+ * The state of the Redis commands WATCH and MULTI on one connection. At EXEC, the queued commands run as a single
+ * transaction of the key-value state machine.
+ */
 import { readInspection } from '../../machine/kv/protocol/decode.ts';
 import { type Item, item } from '../../machine/kv/protocol/encode.ts';
 import { type Client, type Command, checkKey, type Plan } from './command.ts';
@@ -11,7 +14,7 @@ const ARGUMENT_BYTES = 128;
 export class Transaction {
   /** The commands queued since MULTI; undefined if no transaction is open. */
   queued: { name: string; command: Command; args: Buffer[] }[] | undefined;
-  /** A command was rejected while it was queued, so EXEC must fail. */
+  /** True if a command was rejected between MULTI and EXEC. As in Redis, EXEC must then fail. */
   isAborted = false;
   /**
    * The number of WATCH commands that have not succeeded yet. A failed WATCH stays counted, which makes EXEC return
@@ -22,8 +25,8 @@ export class Transaction {
   readonly #watched = new Map<string, { key: Buffer; checks: Item[] }>();
 
   /**
-   * Copies the arguments and adds their size to `bytes`. Keeping the original views would prevent the whole input chunk
-   * from being freed.
+   * Returns copies of a command's arguments to keep until EXEC, and adds their size to `bytes`. The originals are views
+   * of the socket's input buffer, and keeping them would prevent that whole buffer from being freed.
    */
   retain(args: readonly Buffer[]): Buffer[] {
     for (const arg of args) this.bytes += ARGUMENT_BYTES + arg.length;

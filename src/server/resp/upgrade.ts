@@ -1,4 +1,7 @@
-/** The HTTP Upgrade by which `synod/client` reaches the RESP server on the port of the HTTP endpoint. */
+/**
+ * Handles the HTTP Upgrade request with which the `synod/client` library switches a connection on the HTTP port to
+ * RESP, the Redis wire protocol.
+ */
 import { IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { UPGRADE_PROTOCOL } from '../../api/resp-runs.ts';
@@ -12,8 +15,9 @@ const LINGER_MS = 1000;
 const WANTS_UPGRADE = Symbol('wantsUpgrade');
 
 /**
- * Once a server has an 'upgrade' listener, Node.js sends it every request with an Upgrade header. But curl and Java
- * offer `h2c` on ordinary requests, which must still be served. This class reports only our protocol as an upgrade.
+ * An HTTP request whose `upgrade` property is true only if it asks for Synod's own protocol. By default, Node.js passes
+ * every request with an Upgrade header to the server's 'upgrade' listener. But curl and Java add `Upgrade: h2c` to
+ * ordinary requests, which must still be served as HTTP.
  */
 export class UpgradableRequest extends IncomingMessage {
   /**
