@@ -36,14 +36,14 @@ export class GatheredCommands implements CommandBatch {
   logTimeMs = 0;
   slot = 0;
   version = 0;
-  /** The index of each command's session in the session table. */
+  /** For each command, the index of its client session in the replica's session table. */
   readonly places = new Int32Array(BATCH_COMMANDS_MAX);
 
   get isFull(): boolean {
     return this.count === BATCH_COMMANDS_MAX;
   }
 
-  /** Makes this a batch of one command. */
+  /** Replaces the batch's contents with this single command. */
   take({ bytes, words, offset, length, session, number, logTimeMs, slot }: Command): void {
     this.bytes = bytes;
     this.words = words;
@@ -57,9 +57,9 @@ export class GatheredCommands implements CommandBatch {
   }
 
   /**
-   * Adds consecutive commands of one session to the batch, starting with the record at offset `from`, whose request
-   * number is `number`. Returns the offset of the first record that is not the session's next command or does not fit
-   * in the batch.
+   * Adds consecutive commands of one client session to the batch, starting with the record at byte offset `from`, whose
+   * request number is `number`. `place` is the session's index in the session table. Returns the offset of the first
+   * record that is not the session's next command or does not fit in the batch.
    */
   gather(from: number, end: number, place: number, number: number): number {
     const { words, offsets, lengths, sessions, numbers, places } = this;
@@ -71,7 +71,7 @@ export class GatheredCommands implements CommandBatch {
       const word = at >> 2;
       const size = words[word];
       const type = words[word + RECORD_TYPE_WORD];
-      // Stop at a malformed record. The applier, which calls this method, reports the error.
+      // Stop gathering at a malformed record. The caller parses that record next and reports the error.
       if (type >>> RECORD_TYPE_SHIFT !== TYPE_COMMAND || size < COMMAND_HEADER_BYTES || size > end - at) break;
       if (words[word + COMMAND_SESSION_WORD] !== session) break;
       if (fromWords(words[word + COMMAND_NUMBER_LOW_WORD], type & COMMAND_NUMBER_HIGH_MASK) !== next) break;
@@ -89,17 +89,21 @@ export class GatheredCommands implements CommandBatch {
   }
 }
 
-/** Consecutive replies, in the layout in which a session stores them (replica/apply/reply-store). */
+/**
+ * A buffer that collects the replies to one batch of commands. It uses the same layout as a client session's stored
+ * replies (replica/apply/reply-store).
+ */
 export class ReplyRun implements Replies {
   readonly bytes: Uint8Array;
   readonly words: Int32Array;
-  /** The offset of the next reply's payload. */
+  /** The byte offset at which the machine writes the next reply's payload. */
   offset = REPLY_HEADER_BYTES;
   readonly capacity = REPLY_BYTES_MAX;
   count = 0;
 
   constructor() {
-    // This reserves address space for the largest possible replies. Pages are committed only when they are written.
+    // Reserve address space for a full batch of replies of the maximum size. The operating system allocates physical
+    // memory only for the pages that are written.
     const memory = new SharedArrayBuffer(RUN_REPLY_BYTES + BATCH_COMMANDS_MAX * (REPLY_BYTES_MAX + REPLY_HEADER_BYTES));
     this.bytes = new Uint8Array(memory);
     this.words = new Int32Array(memory);
@@ -142,14 +146,18 @@ export function makeReplyMemory(): ReplyMemory {
   };
 }
 
-/** Rejects invalid lengths that a user's machine may set: fractions, negative numbers and NaN. */
+/**
+ * Returns true if `length` is an integer from 0 to `capacity`. A user's machine sets reply lengths itself, and might
+ * set a fraction, a negative number or NaN.
+ */
 export function isLength(length: number, capacity: number): boolean {
   return length >= 0 && length <= capacity && Number.isInteger(length);
 }
 
 /**
- * Mixes one reply into `digest` and returns the new digest. The reply has `length` bytes and starts at `words[word]`.
- * `seed` holds any other attributes of the reply that the digest must cover.
+ * Mixes one reply into `digest`, a running checksum that replicas compare to detect divergence, and returns the new
+ * digest. The reply has `length` bytes and starts at `words[word]`. `seed` holds any other attributes of the reply that
+ * the digest must cover.
  */
 export function mixReply(digest: number, words: Int32Array, word: number, length: number, seed: number): number {
   let hash = Math.imul(digest ^ seed, 0x9e3779b1);

@@ -38,14 +38,15 @@ export class CommandGate {
   constructor(definition: GatedDefinition, codecName: MachineStatus['codec']) {
     this.#definition = definition;
     this.#hasBuiltinCodec = codecName !== null;
-    // The machine may have imported another copy of this package, whose `json` would not be recognized here.
+    // Use this package's own `json` codec if the machine uses JSON. The machine's module may have imported another copy
+    // of this package, and that copy's `json` object would fail identity comparisons.
     this.#codec = codecName === 'json' ? json : (definition.codec ?? json);
     this.#protocol = typedProtocol({ ...definition, codec: this.#codec });
   }
 
   /**
-   * Returns the bytes to propose or to query with. A payload that the codec cannot read is returned as it is, because
-   * the machine refuses it without effect.
+   * Validates a remote caller's payload, and returns the bytes to submit as the command or query. A payload that the
+   * codec cannot decode is returned unchanged, because the machine will reject it without changing its state.
    *
    * @throws {SynodError} `ERR_SYNOD_VALUE` if a command does not match the schema; `ERR_SYNOD_KEY` if its routing key
    * is invalid or belongs to another shard.
@@ -72,12 +73,16 @@ export class CommandGate {
     try {
       return (decoded && this.#definition.requiredVersion(decoded.value)) ?? 0;
     } catch {
-      // The command is malformed. Let it through, so that the machine's `apply` handles it.
+      // The user's `requiredVersion` threw, so the command is probably malformed. Require no version, and leave it to
+      // the machine's `apply` to handle the command.
       return 0;
     }
   }
 
-  /** Returns the routing key in a payload, if it has one, and the offset of the value. */
+  /**
+   * Returns the routing key at the start of a payload, if there is one, and the byte offset at which the encoded
+   * command or query begins.
+   */
   #split(payload: Uint8Array): { key?: string; from: number } {
     const from = KEYED_HEADER_BYTES + (payload[1] | (payload[2] << 8));
     if (this.#definition.state !== 'store' || payload[0] !== KEYED || from > payload.length) return { from: 0 };

@@ -1,6 +1,6 @@
 /**
- * The smallest built-in machine, which holds one number. A command of 8 bytes (low and high word) adds to it. Commands
- * and queries both reply with the current value in the same form.
+ * The smallest built-in machine, which holds one integer. A command is an 8-byte integer (two 32-bit words, low word
+ * first) that is added to the counter. Commands and queries both reply with the current value in the same format.
  * @hot
  */
 

@@ -29,7 +29,10 @@ import { decodeState, encodeState, isBuiltinCodec, isJsonCodec, stateProblem } f
 import { finishSteps } from './state-walk.ts';
 import { type StoreState, StoreTransaction, type StoreView } from './store-transaction.ts';
 
-/** `Input` is the type that callers pass. It differs from `Command` if the schema has defaults or transforms. */
+/**
+ * The options that all kinds of machine definitions share. `Input` is the command type that callers pass, and `Command`
+ * is the type that `apply` receives. They differ if the schema has defaults or transforms.
+ */
 interface CommonDefinition<Command, Input> {
   /**
    * The machine's name, up to 64 characters. Data directories, snapshots, backups and peers reject a machine whose name
@@ -44,11 +47,14 @@ interface CommonDefinition<Command, Input> {
   /** Encodes commands, queries, replies and stored values. The default is `json`. */
   // biome-ignore lint/suspicious/noExplicitAny: reason: one codec for values of several types
   codec?: Codec<any>;
-  /** A synchronous Standard Schema. Typed handles and the client endpoint check each command before it is logged. */
+  /**
+   * A synchronous validation schema for commands, from any library that implements Standard Schema (such as Zod). Typed
+   * handles and the server's client endpoint validate each command before it is written to the log.
+   */
   command?: Schema<Command, Input>;
   /**
-   * Returns the version that introduced a command. During a rolling deployment, a node holds such a command back until
-   * that version is active.
+   * Returns the machine version that introduced a command. During a rolling deployment, a node delays such a command
+   * until the shard has switched to that version.
    */
   requiredVersion?(command: NoInfer<Command>): number;
 }
@@ -57,12 +63,18 @@ interface CommonDefinition<Command, Input> {
 export interface MachineDefinition<Command, Query, Reply, State, Input = unknown>
   extends CommonDefinition<Command, Input> {
   init(context: MachineContext): State;
-  /** Returns the state for `context.version`. It runs once per shard, at the switch; a throw stops the shard. */
+  /**
+   * Converts the state of version `fromVersion` to that of `context.version`, and returns the new state. It runs once
+   * per shard, when the shard switches to the new version. If it throws, the shard stops.
+   */
   // biome-ignore lint/suspicious/noExplicitAny: reason: the old state has the type of an earlier version
   migrate?(state: any, fromVersion: number, context: MachineContext): NoInfer<State>;
-  /** Changes the state and returns the reply. A throw stops the shard, because a partial change cannot be undone. */
+  /**
+   * Applies a command by changing `state`, and returns the reply. If it throws, the shard stops, because a partial
+   * change cannot be undone.
+   */
   apply(state: State, command: Command, context: ApplyContext): Reply;
-  /** Must not change the state. A throw fails this query alone. */
+  /** Answers a read-only query, and must not change the state. If it throws, only this query fails. */
   query(state: State, query: Query, context: QueryContext): Reply;
   /**
    * Used when the number of shards changes. Yields the whole state as separate values, each paired with the routing key
@@ -70,21 +82,30 @@ export interface MachineDefinition<Command, Query, Reply, State, Input = unknown
    */
   exportByKey?(state: State, context: MachineContext): Iterable<readonly [key: string, value: unknown]>;
   /**
-   * Adds a value that `exportByKey` yielded to the state of a new shard. Add `context.shiftMs` to every log time that
-   * the value contains.
+   * Used when the number of shards changes. Adds a value that `exportByKey` yielded to the state of a new shard. Each
+   * shard has its own clock (log time), so add `context.shiftMs` to every log time that the value contains.
    */
   // biome-ignore lint/suspicious/noExplicitAny: reason: the value has the type that exportByKey gave it
   importByKey?(state: State, key: string, value: any, context: MachineContext & { shiftMs: number }): void;
 }
 
-/** A machine whose state is the kv keys `{routing key}name`. */
+/**
+ * A machine that keeps its state in the built-in key-value store. Each command sees only the data of its routing key,
+ * which is stored under keys of the form `{routing key}name`.
+ */
 export interface StoreMachineDefinition<Command, Query, Reply, Input = unknown>
   extends CommonDefinition<Command, Input> {
   state: 'store';
-  /** A throw discards the writes and rejects this call alone with `ERR_SYNOD_REJECTED`. */
+  /**
+   * Applies a command and returns the reply. If it throws, its writes are discarded and only this call is rejected,
+   * with `ERR_SYNOD_REJECTED`.
+   */
   apply(state: StoreState, command: Command, context: ApplyContext): Reply;
   query(state: StoreView, query: Query, context: QueryContext): Reply;
-  /** Runs at a version switch for each routing key that has data. A throw stops the shard. */
+  /**
+   * Converts the stored data when the shard switches to a new machine version. It is called once for each routing key
+   * that has data. If it throws, the shard stops.
+   */
   migrate?(state: StoreState, fromVersion: number, context: MachineContext & { key: string }): void;
 }
 
@@ -100,9 +121,15 @@ export type QueryContext = MachineContext & Pick<ApplyContext, 'logTimeMs'>;
 
 /** The context that `apply` receives. Its values are the same on every replica. */
 export interface ApplyContext extends MachineContext {
-  /** Milliseconds of log time, which never goes backwards and is not calendar time. */
+  /**
+   * The shard's replicated clock (log time) in milliseconds. It never goes backwards, and is unrelated to the date and
+   * time of day.
+   */
   readonly logTimeMs: number;
-  /** Returns a number in [0, 1). Different shards and clusters may get the same numbers, unlike with `Math.random()`. */
+  /**
+   * Returns a deterministic pseudo-random number in [0, 1). Different shards and clusters may get the same sequence. To
+   * avoid that, use `Math.random()`, which is also deterministic inside `apply`.
+   */
   random(): number;
 }
 
@@ -153,8 +180,8 @@ export function defineMachine(
   const { codec = json } = definition;
   return {
     definition,
-    // The codec is reported by name, because the engine may come from another copy of this package, whose codec objects
-    // would not be identical to ours.
+    // Identify a built-in codec by name rather than by object. The engine may come from another copy of this package,
+    // which has its own codec objects.
     codecName: isJsonCodec(codec) ? 'json' : codec === structured ? 'structured' : null,
     createMachine: (options) =>
       isStore ? new StoreMachine(definition, options) : new TypedMachine(definition, options),
@@ -179,8 +206,8 @@ function checkDefinition(definition: AnyDefinition): void {
     fail(`name must be a string of 1 to ${MACHINE_NAME_LENGTH_MAX} characters, not ${inspect(name)}`);
   if (!Number.isSafeInteger(version) || version < 0) fail(`version must be a whole number, not ${inspect(version)}`);
   if (command !== undefined && command?.['~standard'] === undefined) fail('command must be a Standard Schema');
-  // A definition written for an earlier release has no name, version or state, and may keep helpers in extra
-  // properties, so it is not checked for misspelled options.
+  // Skip the check for misspelled options if the definition has no `name`, `version` or `state`. It may then have been
+  // written for an earlier release, which allowed arbitrary extra properties such as helper functions.
   if (name === undefined && version === 0 && state === undefined) return;
   for (const [option, value] of Object.entries(definition)) {
     if (OPTIONS.includes(option)) continue;
@@ -205,12 +232,21 @@ abstract class ValueMachine {
   protected readonly codec: Codec<unknown>;
   readonly #sources = deterministicSources();
   readonly #contextRandom = new CommandRandom();
-  /** A separate sequence, so that calling `Math.random()` does not shift the values of `context.random()`. */
+  /**
+   * The generator behind `Math.random()` inside `apply`. It is separate from that of `context.random()`, so that
+   * calling one does not change the numbers that the other returns.
+   */
   readonly #mathRandom = new WideRandom();
   readonly #groupId: number;
-  /** Asks the leader to log its calendar time with each batch. */
+  /**
+   * Tells the leader to record its wall-clock time in the log with each batch of commands. `Date.now()` returns that
+   * time inside `apply`.
+   */
   readonly usesCalendar = true;
-  /** True if no command of this machine can begin with a kv opcode. */
+  /**
+   * True if no encoded command of this machine starts with a byte that is an opcode of the built-in kv machine, so the
+   * two kinds of commands cannot be confused.
+   */
   readonly isDistinctFromKv: boolean;
 
   protected readonly options: unknown;
@@ -256,8 +292,8 @@ abstract class ValueMachine {
     if (value instanceof Promise) throw new TypeError('The machine returned a promise, but it must be synchronous.');
     try {
       const small = this.codec.encode === json.encode ? writeSmallJson(value) : undefined;
-      // Reject a reply that JSON would not preserve. Only a store-backed machine does this, because in any other
-      // machine a throw stops the shard.
+      // Throw if JSON encoding would silently change the reply. This is checked only for `state: 'store'` machines,
+      // where a throw rejects just this call. In any other machine, a throw would stop the shard.
       if (small === undefined && this.definition.state === 'store' && isJsonCodec(this.codec))
         refuseJsonLoss(value, 'The reply');
       writeReply(reply, TYPED_OK, small ?? this.codec.encode(value));
@@ -313,9 +349,9 @@ export class TypedMachine extends ValueMachine implements StateMachine {
 
   *#prepareImage(): Generator<void> {
     const { chunks, loss } = yield* encodeState(this.state, this.codec);
-    // A snapshot that would lose data fails only if exactness is required. Earlier releases wrote such snapshots
-    // silently, and if they always failed now, the log of an existing program would never be truncated and would fill
-    // the disk.
+    // If the codec cannot preserve the state exactly, fail the snapshot only when `mustBeExact` is set. Earlier
+    // releases wrote such lossy snapshots silently. If they always failed now, an existing program's log would never be
+    // truncated and would fill the disk.
     if (loss !== undefined && this.plainState.mustBeExact) throw new Error(loss);
     this.plainState.loss = loss;
     this.#image = chunks;
@@ -338,8 +374,8 @@ export class TypedMachine extends ValueMachine implements StateMachine {
 }
 
 /**
- * A machine defined with `state: 'store'`. Its own snapshot is empty, because its state is in the kv machine that the
- * sidecar passes to `attachStore`.
+ * A machine defined with `state: 'store'`. It keeps its state in a kv machine that runs alongside it and is passed to
+ * `attachStore`, so its own snapshot is empty.
  */
 class StoreMachine extends ValueMachine implements StateMachine {
   #transaction = undefined as unknown as StoreTransaction;
@@ -362,7 +398,8 @@ class StoreMachine extends ValueMachine implements StateMachine {
       const message =
         error instanceof Error ? String(error.message) : typeof error === 'string' ? error : inspect(error);
       writeReply(reply, TYPED_REJECTED, encodeUtf8(message.slice(0, REJECTION_LENGTH_MAX)));
-      // V8 words its messages differently between versions, so only the status is compared between replicas.
+      // Include only the status byte in the checksum that replicas compare. The error message is left out, because its
+      // wording can differ between V8 versions.
       reply.digestedLength = 1;
       return;
     }

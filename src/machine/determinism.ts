@@ -7,7 +7,10 @@
 import type { Command } from '../api/state-machine.ts';
 
 interface Sources {
-  /** Calendar time of the command being applied; 0 selects the real clock. */
+  /**
+   * The Unix time in milliseconds that `Date.now()` returns while a command is applied. If it is 0, the real clock is
+   * used.
+   */
   nowMs: number;
   random: (() => number) | undefined;
 }
@@ -64,14 +67,18 @@ export class WideRandom {
   }
 
   readonly next = (): number => {
-    // Most commands never ask for a random number, so the seed is mixed only at the first request.
+    // Warm up the generator (15 rounds) on the first call after seeding. Doing this lazily saves the work for the many
+    // commands that never ask for a random number.
     for (let round = 0; !this.#isMixed && round < 15; round++) this.#word();
     this.#isMixed = true;
     return ((this.#word() >>> 5) * 2 ** 26 + (this.#word() >>> 6)) / 2 ** 53;
   };
 }
 
-/** A mulberry32 generator. Its sequence is part of the stored format: replayed commands must get the same numbers. */
+/**
+ * The mulberry32 generator behind `context.random()`. The algorithm must never change, because commands replayed from
+ * the log must get the same numbers.
+ */
 export class CommandRandom {
   seed = 0;
 

@@ -33,7 +33,7 @@ type LoadedModule = Partial<MachineModule> &
   };
 
 export interface HostingOptions {
-  /** The machine was added to a cluster that had kv data. */
+  /** True if the cluster originally ran only the built-in kv machine, and the user's machine was added later. */
   beganAsKv?: boolean | undefined;
   machineOptions?: unknown;
 }
@@ -57,7 +57,7 @@ export interface MachineDescription {
   /** The argument of `defineMachine`; undefined for other machines. */
   definition: CallerDefinition | undefined;
   codecName?: MachineStatus['codec'] | undefined;
-  /** True if no command of the machine can be mistaken for a kv command. */
+  /** True if no encoded command of the user's machine can be mistaken for a command of the built-in kv machine. */
   isDistinctFromKv: boolean;
   /** The reason why the machine's initial state would not survive a snapshot, or undefined if it would. */
   stateProblem: string | undefined;
@@ -83,12 +83,22 @@ export async function describeMachine(path: string, machineOptions?: unknown): P
 }
 
 const METHODS = ['apply', 'query', 'snapshot', 'restore'] as const;
-/** The extensions of shared libraries on the platforms that have the addon. */
+/**
+ * Matches the file extensions of shared libraries on Linux and macOS, the platforms on which the native addon can load
+ * a machine.
+ */
 const LIBRARY = /\.(so|dylib)$/;
-/** A scheme has at least two letters, so that a Windows drive letter does not match. */
+/**
+ * Matches a URL scheme such as `file:`. It requires at least two characters, so that a Windows drive letter does not
+ * match.
+ */
 const SCHEME = /^[a-z][a-z0-9+.-]+:/i;
 
-/** Rejects with ERR_SYNOD_MACHINE_MODULE. The returned factory throws the same code if the machine is invalid. */
+/**
+ * Imports a machine module and returns a function that creates instances of the machine. Rejects with
+ * ERR_SYNOD_MACHINE_MODULE if the module cannot be loaded or is not a machine. The returned function throws the same
+ * code if an instance is invalid.
+ */
 export async function loadMachine(name: string): Promise<MachineFactory> {
   const module = await importModule(name);
   const createMachine = module.createMachine ?? module.default?.createMachine;
@@ -105,21 +115,28 @@ export async function loadMachine(name: string): Promise<MachineFactory> {
   };
 }
 
-/** Loads a machine as a replica runs it: unless it accepts kv commands itself, it gets a kv sidecar. */
+/**
+ * Loads a machine in the form in which a replica runs it. Unless the machine handles kv commands itself, it is wrapped
+ * in a `KvSidecar`, which runs the built-in kv machine beside it.
+ */
 export async function loadHostedMachine(
   name: string,
   { beganAsKv = false, machineOptions }: HostingOptions = {},
 ): Promise<MachineFactory> {
   const create = await loadMachine(name);
   if (KV_MACHINES.includes(name)) return create;
-  // The sidecar is imported on demand, like the built-in machines, so that workers load kv code only once.
+  // Import `KvSidecar` dynamically, as the built-in machines are imported, so that a worker does not load two copies of
+  // the kv code.
   const { KvSidecar } = (await import(moduleUrl('src/machine/kv/sidecar').href)) as SidecarModule;
   const declared = { ...identityOf(name, await importModule(name)), beganAsKv };
   return (options) =>
     new KvSidecar(create(machineOptions === undefined ? options : { ...options, machineOptions }), options, declared);
 }
 
-/** Returns the argument of `defineMachine` if the module's default export was made by it, and otherwise undefined. */
+/**
+ * If the module's default export was created by `defineMachine`, returns the definition that was passed to it.
+ * Otherwise returns undefined.
+ */
 export async function definitionOf(name: string): Promise<unknown> {
   return (await importModule(name)).default?.definition;
 }

@@ -19,7 +19,7 @@ import {
 } from '../platform/memory/layout.ts';
 import { GatheredCommands, ReplyRun } from './command-batch.ts';
 
-/** The maximum size of an image chunk: SYNOD_CHUNK_BYTES_MAX. */
+/** The maximum size of one snapshot chunk. It must equal SYNOD_CHUNK_BYTES_MAX in the C header. */
 const CHUNK_BYTES = 1 << 21;
 /** The result of the native `restore` while it has more work to do (SYNOD_MORE in the C header). */
 const MORE = 1;
@@ -30,7 +30,7 @@ const NOTHING = new Uint8Array(0);
  */
 const idleChunks: Uint8Array[] = [];
 
-/** Indices into `#numbers`, which the addon shares. */
+/** Indexes into `#numbers`, an array through which JavaScript and the native addon exchange arguments and results. */
 const LOG_TIME = 0;
 const RESULT = 1;
 const OFFSET = 2;
@@ -50,7 +50,10 @@ export class NativeMachine implements StateMachine {
   readonly #addon: MachineBinding;
   readonly #state: NativeMachineState;
   readonly #numbers = new Float64Array(NUMBERS);
-  /** The batch and the reply buffer that are currently bound in the addon. */
+  /**
+   * The command batch and the reply buffer whose arrays were last registered with the native addon. They are registered
+   * again only if a call passes different ones.
+   */
   #batch: CommandBatch | undefined;
   #replies: Replies | undefined;
 
@@ -71,7 +74,10 @@ export class NativeMachine implements StateMachine {
     return this.#numbers[SHARE];
   }
 
-  /** Lets application threads read the states that `publish` announces; see engine/calls/local-reads. */
+  /**
+   * Allows application threads to read this machine's state directly, without a round trip to the worker. They see the
+   * state as of the last call of `publish`. See engine/calls/local-reads.
+   */
   share(windowId: Int32Array): void {
     this.#addon.machineShare(this.#state, windowId);
   }
@@ -101,17 +107,18 @@ export class NativeMachine implements StateMachine {
   }
 
   /**
-   * Must be called before `applyRuns`. It gives the addon access to the session ids, to each session's last request
-   * number (which the addon advances), and to an output buffer that describes each run of consecutive commands from one
-   * session. Commands that start with the prefix `mark` belong to another machine.
+   * Must be called before `applyRuns`, which lets the native addon track client sessions itself. `ids` holds the
+   * session ids, and `last` holds each session's last request number, which the addon advances. In `runs`, the addon
+   * describes each sequence of consecutive commands that it applied for one session. Commands that start with the
+   * prefix `mark` belong to another machine.
    */
   bindSessions(ids: Int32Array, last: Float64Array, runs: Int32Array, mark: Uint8Array): void {
     this.#addon.machineBindSessions(this.#state, ids, last, runs, mark);
   }
 
   /**
-   * Applies consecutive commands of a chosen log value, starting at byte `from`, and returns the offset at which it
-   * stopped.
+   * Lets the native addon parse and apply the commands of a log entry directly, from byte `from` up to at most `end`.
+   * Returns the offset at which it stopped. `digest` is the running checksum of the replies so far.
    */
   applyRuns(batch: CommandBatch, replies: Replies, from: number, end: number, digest: number): number {
     if (batch !== this.#batch || replies !== this.#replies) this.#bind(batch, replies);
@@ -123,7 +130,10 @@ export class NativeMachine implements StateMachine {
     return next;
   }
 
-  /** The digest of the replies after the last call of `applyRuns`. */
+  /**
+   * The running checksum of all replies, as updated by the last call of `applyRuns`. Replicas compare it to detect
+   * divergence.
+   */
   get digest(): number {
     return this.#numbers[DIGEST];
   }
@@ -141,7 +151,10 @@ export class NativeMachine implements StateMachine {
     this.#replies = replies;
   }
 
-  /** Applies a single command, for the kv sidecar and for store-backed machines. The applier uses batches. */
+  /**
+   * Applies a single command by wrapping it in a batch. It is used when this is the kv machine that runs beside a
+   * user's machine. The engine itself passes commands in batches.
+   */
   apply(command: Command, reply: Reply): void {
     single ??= { batch: new GatheredCommands(), replies: new ReplyRun() };
     const { batch, replies } = single;
@@ -159,7 +172,7 @@ export class NativeMachine implements StateMachine {
 
   query(query: Command, reply: Reply): void {
     const { bytes, offset, length, logTimeMs } = query;
-    // reason: the engine's reply buffers have offset 0, so its queries allocate nothing
+    // reason: the engine's own reply buffers have offset 0, so only other callers allocate a subarray
     const target = reply.offset === 0 ? reply.bytes : reply.bytes.subarray(reply.offset);
     const result = this.#addon.machineQuery(this.#state, bytes, offset, length, logTimeMs, target, reply.capacity);
     if (result < 0) throw failure('query', result);
@@ -167,8 +180,9 @@ export class NativeMachine implements StateMachine {
   }
 
   /**
-   * Answers consecutive query records until one fails or its reply does not fit, and returns the number answered.
-   * `places` holds the read and write offsets, which are advanced. `answer` is a scratch buffer for one reply.
+   * Answers a sequence of queries in one native call, until one fails or its reply does not fit, and returns the number
+   * answered. `places` holds the current offsets into `queries` and `replies`, which the call advances. `answer` is a
+   * scratch buffer for one reply.
    */
   queryRun(
     queries: Uint8Array,
@@ -185,7 +199,7 @@ export class NativeMachine implements StateMachine {
     return this.#addon.machineQueryRun(this.#state, queries, replies, answer, places, logTimeMs);
   }
 
-  /** The state is frozen by this call, not when the first chunk is requested. */
+  /** Returns a snapshot of the state as of this call, even if its chunks are read later while commands continue. */
   snapshot(): Iterable<Uint8Array> {
     const result = this.#addon.machineFreeze(this.#state);
     if (result !== 0) throw failure('freeze', result);
@@ -224,7 +238,7 @@ export class NativeMachine implements StateMachine {
     this.#check(this.#addon.machineRestore(this.#state));
     const image = chunks[Symbol.iterator]();
     for (let next = image.next(); next.done !== true; next = image.next()) {
-      // The machine expects the chunk to be 8-byte aligned.
+      // The native machine requires each snapshot chunk to be 8-byte aligned, so an unaligned chunk is copied.
       const isAligned = (next.value.byteOffset & 7) === 0;
       this.#check(this.#addon.machineRestore(this.#state, isAligned ? next.value : next.value.slice()));
       yield;
@@ -248,8 +262,8 @@ function failure(call: string, result: number): Error {
 }
 
 /**
- * Returns a function that opens a native machine for one replica: 'kv', or a shared library by path. On failure that
- * function returns the reason.
+ * Returns a function that opens a native machine for one replica. That function takes 'kv' for the built-in machine, or
+ * the path of a shared library. It returns the machine, or a string that says why it could not be opened.
  */
 export function nativeOpener(addon: MachineBinding | undefined, groupId: number, replicaIndex: number) {
   return (name: string): StateMachine | string => {

@@ -8,7 +8,10 @@ import { bytesOfView, OBJECT, type StateVisitor, walkState } from './state-walk.
 
 /** The hash of a container with more than this many members is cached, in case the container is referenced again. */
 const REHASHED_SIZE_MAX = 16;
-/** This many bytes or characters count as one value when the cost of a walk is estimated. */
+/**
+ * The cost of hashing a state is estimated as a number of values visited. In strings and byte arrays, this many
+ * characters or bytes count as one value.
+ */
 const BYTES_PER_VALUE = 32;
 
 const double = new Float64Array(1);
@@ -27,8 +30,9 @@ class Hasher implements StateVisitor {
   hash = 0;
   bytes = 0;
   /**
-   * `#open` is the stack of containers being visited, and `#outer` holds the hash from before each was entered. The
-   * first `#knownDepth` of these containers have an entry in `#known`.
+   * `#open` is the stack of containers (objects, arrays, maps and sets) that the walk is currently inside. For each,
+   * `#outer` holds the running hash from before it was entered. The outermost `#knownDepth` of them already have an
+   * entry in the hash cache `#known`.
    */
   readonly #open: object[] = [];
   readonly #outer: number[] = [];
@@ -58,13 +62,15 @@ class Hasher implements StateVisitor {
   }
 
   #number(value: number): void {
-    // Adding 0 turns -0 into 0, as the JSON snapshots of earlier releases did. NaN has many bit patterns.
+    // Normalize the number so that equal states hash equally. Adding 0 turns -0 into 0, as restoring a JSON snapshot of
+    // an earlier release does. NaN is replaced by a constant, because it has many bit patterns.
     double[0] = Number.isNaN(value) ? Number.MAX_VALUE : value + 0;
     this.hash = mix(mix(this.hash, doubleWords[0]), doubleWords[1]);
   }
 
   primitive(value: unknown): void {
-    // Skip properties whose value is undefined, because the JSON snapshots of earlier releases dropped them.
+    // Skip properties whose value is undefined. A replica restored from an earlier release's JSON snapshot lacks them,
+    // and must still get the same hash.
     if (value === undefined && this.#key !== undefined) return;
     this.#begin(typeof value === 'number' ? 1 : typeof value === 'string' ? 2 : 3);
     if (typeof value === 'number') this.#number(value);
@@ -116,7 +122,10 @@ class Hasher implements StateVisitor {
   }
 }
 
-/** Hashes `state` in steps. The hash is undefined if the state holds a class instance or a function. */
+/**
+ * Hashes `state`, yielding periodically so that a large state does not block the thread. The hash is undefined if the
+ * state holds a class instance or a function.
+ */
 export function* fingerprintState(state: unknown): Generator<void, Fingerprint> {
   const hasher = new Hasher();
   const values = yield* walkState(state, hasher);

@@ -1,8 +1,9 @@
 /**
- * The snapshot image of a plain state.
+ * Encodes and decodes the snapshot of a `defineMachine` machine whose state is a JavaScript value. A snapshot has one
+ * of two forms:
  *
  *   the codec's bytes        if they restore the state exactly, or if only a custom codec can encode it
- *   MARK | binary format     every other state (machine/state-writers); the mark is a chunk of its own
+ *   MARK | binary format     every other state (machine/state-writers); MARK is a fixed first chunk
  *
  * The first form is preferred because earlier releases can read it during a rolling upgrade.
  */
@@ -27,7 +28,10 @@ export const isJsonCodec = (codec: Codec<unknown>): boolean =>
 
 export const isBuiltinCodec = (codec: Codec<unknown>): boolean => isJsonCodec(codec) || codec === structured;
 
-/** Encodes `state`, yielding between steps. Throws if neither the binary format nor the codec can encode it. */
+/**
+ * Encodes `state` for a snapshot, yielding periodically so that a large state does not block the thread. Throws if
+ * neither the built-in binary format nor the machine's codec can encode it.
+ */
 export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<void, StateImage> {
   if (isJsonCodec(codec)) {
     const text = new JsonWriter();
@@ -89,7 +93,9 @@ function inChunks(image: Uint8Array): Uint8Array[] {
   return chunks;
 }
 
-/** Decodes a snapshot and returns the state, yielding between steps. */
+/**
+ * Decodes a snapshot and returns the state. It yields periodically, so that a large state does not block the thread.
+ */
 export function* decodeState(image: Iterable<Uint8Array>, codec: Codec<unknown>): Generator<void, unknown> {
   const chunks: Uint8Array[] = [];
   for (const chunk of image) {

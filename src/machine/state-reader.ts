@@ -1,4 +1,7 @@
-/** Reads the binary format of machine/state-writers, which includes that of the `structured` codec, in steps. */
+/**
+ * Decodes a machine's state from the binary snapshot format that machine/state-writers produces, a superset of the
+ * `structured` codec's format. It works in short steps, so that a large state does not block the thread.
+ */
 import { ARRAY, MAP, OBJECT, SET, VALUES_PER_STEP } from './state-walk.ts';
 import { CONTAINER_TAGS, VIEW_TYPES } from './state-writers.ts';
 
@@ -59,7 +62,7 @@ class StateReader {
     return new Uint8Array(this.#bytes.subarray(this.#skip(this.#count()), this.#at));
   }
 
-  /** Reads one value. A container is returned empty, and later steps fill it. */
+  /** Reads one value. An array, object, map or set is returned empty, and later calls of `step` fill it. */
   read(): unknown {
     const tag = String.fromCharCode(this.#bytes[this.#skip(1)]);
     switch (tag) {
@@ -85,8 +88,8 @@ class StateReader {
       case 'h':
         return HOLE;
       default: {
-        // Reserve the object's reference index before reading it, because the writer numbers a typed array before its
-        // underlying buffer.
+        // Objects are numbered in the order written, so that later values can refer back to them. Reserve this object's
+        // number before reading it, because the writer numbers a typed array before the `ArrayBuffer` nested in it.
         const index = this.#objects.push(this) - 1;
         this.#objects[index] = this.#readObject(tag);
         return this.#objects[index];
@@ -140,7 +143,10 @@ function add(container: OpenContainer, value: unknown): void {
   else Object.defineProperty(container.value, key, { value, writable: true, enumerable: true, configurable: true });
 }
 
-/** Yields between steps, and returns the state. Throws if the bytes are not in the format. */
+/**
+ * Decodes a state from the binary snapshot format and returns it, yielding periodically so that the thread is not
+ * blocked. Throws if the bytes are not in that format.
+ */
 export function* readState(bytes: Buffer): Generator<void, unknown> {
   const reader = new StateReader(bytes);
   const state = reader.read();

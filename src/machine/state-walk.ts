@@ -1,6 +1,7 @@
 /**
- * Walks a plain state depth first, in steps, so that a large state does not block its worker. The walk uses its own
- * stack, so any depth works. The state must not change until the walk has ended.
+ * Traverses a machine's JavaScript state depth first. It works in short steps, so that a large state does not block the
+ * worker thread, and uses an explicit stack, so that deep nesting cannot overflow the call stack. The state must not
+ * change until the traversal has ended.
  */
 
 export const ARRAY = 0;
@@ -10,7 +11,10 @@ export const MAP = 3;
 /** An object without members to visit: a date, a typed array, a regular expression or a class instance. */
 const LEAF = 4;
 
-/** The values visited in one step, which takes about a millisecond. */
+/**
+ * The number of values that the traversal visits before it yields to other work. Visiting this many takes about a
+ * millisecond.
+ */
 export const VALUES_PER_STEP = 1 << 13;
 
 export interface StateVisitor {
@@ -20,9 +24,15 @@ export interface StateVisitor {
   leaf(value: object): void;
   /** Called for a missing element of a sparse array. */
   hole(): void;
-  /** Returns false to skip the members of a container. `close` is then not called. */
+  /**
+   * Called on entering an array, set, object or map. Return false to skip its members, in which case `close` is not
+   * called.
+   */
   open(value: object, kind: number, size: number): boolean;
-  /** Precedes each member. `key` is set for the property of an object; the key of a map is visited as a value. */
+  /**
+   * Called before each member of a container is visited. For an object, `key` is the property name. For a map, `key` is
+   * undefined, and each key and each value is visited as a member of its own.
+   */
   member(index: number, key: string | undefined): void;
   close(value: object, kind: number, size: number): void;
 }
@@ -47,7 +57,10 @@ function kindOf(value: object): number {
 
 class Walk {
   readonly #visitor: StateVisitor;
-  /** Frames are reused, so only the first `#depth` are current. */
+  /**
+   * The traversal's stack, with one frame for each container that it is inside. Frame objects are reused, so only the
+   * first `#depth` are in use.
+   */
   readonly #frames: Frame[] = [];
   #depth = 0;
   values = 0;
@@ -119,7 +132,7 @@ export function* walkState(state: unknown, visitor: StateVisitor): Generator<voi
   return walk.values;
 }
 
-/** Runs all steps at once and returns the result. */
+/** Runs a generator to completion without pausing, and returns its result. */
 export function finishSteps<Result>(steps: Iterator<unknown, Result>): Result {
   for (;;) {
     const step = steps.next();

@@ -1,6 +1,7 @@
 /**
- * Serializes a plain state as JSON or in a binary format. The binary format is that of api/structured-codec with
- * further tags, so a state that needs none of them has the bytes of the `structured` codec.
+ * Serializes a machine's JavaScript state as JSON or in a binary format. The binary format extends that of
+ * api/structured-codec with the tags below. A state that needs none of these tags is encoded exactly as by the
+ * `structured` codec.
  *
  *   'r' index                  an object that was written before, counted in the order of writing
  *   'p' count key value …      an object without a prototype
@@ -22,9 +23,12 @@ export const VIEW_TYPES = [
 /** The tag characters for arrays, sets, objects and maps, indexed by the kind constants of machine/state-walk. */
 export const CONTAINER_TAGS = 'aeom';
 
-/** The `structured` codec refuses deeper values. */
+/** The deepest nesting that the `structured` codec accepts. */
 const STRUCTURED_DEPTH_MAX = 1000;
-/** V8 limits a `Set` to 2^24 entries, and blocks while it grows a large one. */
+/**
+ * The most objects to track in one `Set` before another is started. V8 limits a `Set` to 2^24 entries, and growing a
+ * large one blocks the thread.
+ */
 const SET_SIZE_MAX = 1 << 22;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
@@ -32,12 +36,18 @@ const viewTypeOf = (prototype: unknown): number => VIEW_TYPES.findIndex((view) =
 
 class ChunkWriter {
   readonly #chunks: Uint8Array[] = [];
-  /** The first chunk is small, because a worker may host thousands of small states. */
+  /**
+   * The output buffer being filled. It starts small, because a worker may serialize thousands of shards with tiny
+   * states.
+   */
   protected bytes = new Uint8Array(1024);
   protected view = new DataView(this.bytes.buffer);
   protected at = 0;
 
-  /** Makes room for `count` contiguous bytes, which must be few. */
+  /**
+   * Ensures that `count` contiguous bytes can be written, by starting a new chunk if necessary. `count` must be small
+   * enough to fit in a new chunk.
+   */
   protected reserve(count: number): void {
     if (this.at + count <= this.bytes.length) return;
     this.#chunks.push(this.bytes.subarray(0, this.at));
@@ -70,8 +80,8 @@ class ChunkWriter {
 class SeenObjects {
   readonly #sets = [new Set<object>()];
   /**
-   * Maps each object to its index. It is built only when the first repeated object is found, because most states have
-   * none and a `Set` is faster to fill.
+   * Maps each object to its number in the order of first appearance. The maps are built only when the first repeated
+   * object is found, because most states have none and a `Set` is faster to fill.
    */
   readonly #indices: Map<object, number>[] = [];
   #count = 0;
@@ -170,7 +180,10 @@ export class JsonWriter extends ChunkWriter implements StateVisitor {
 
 export class BinaryWriter extends ChunkWriter implements StateVisitor {
   isDone = false;
-  /** Describes the value that could not be written, at which the walk ended. */
+  /**
+   * If serialization stopped at a value that the format cannot store, a description of that value, such as "a
+   * function".
+   */
   unstorable: string | undefined;
   /** True if the output uses features that the `structured` codec cannot read. */
   isExtended = false;
@@ -178,8 +191,9 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
   readonly #seen = new SeenObjects();
   readonly #buffers = new Set<object>();
   /**
-   * The `ArrayBuffer`s that several values in the state share. If a walk adds a buffer to this set, the caller must
-   * repeat the walk with a new writer that is given the set.
+   * The `ArrayBuffer`s that several values in the state share. Sharing is detected only at the second use, after the
+   * first was already written as a copy. So if a pass adds a buffer to this set, the caller must serialize the state
+   * again with a new writer that is given the set.
    */
   readonly sharedBuffers: Set<object>;
   #depth = 0;

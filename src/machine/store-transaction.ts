@@ -1,5 +1,6 @@
 /**
- * The `state` of a store-backed machine: a transaction on the kv keys `{routing key}name`.
+ * The `state` object of a machine defined with `state: 'store'`. It is a transaction on the kv entries of one routing
+ * key, which are stored under keys of the form `{routing key}name`.
  *
  *   get, list ─▶ pending writes, then a kv query        put, delete ─▶ pending writes ─ commit ─▶ one atomic kv command
  */
@@ -27,33 +28,46 @@ import { KV_GET, KV_HEADER_BYTES, KV_OK, KV_REPLY_BYTES } from './kv/protocol/si
 import { isJsonCodec } from './state-image.ts';
 import { storedJson } from './stored-json.ts';
 
-/** The read-only view of a routing key's data. Values are decoded on every read, so changing one needs a `put`. */
+/**
+ * A read-only view of the data stored under one routing key. Every read returns a freshly decoded copy, so modifying a
+ * returned value has no effect unless it is written back with `put`.
+ */
 export interface StoreView {
   // biome-ignore lint/suspicious/noExplicitAny: reason: a value whose type is not named may be anything
   get<Value = any>(name: string): Value | undefined;
   /** Returns the entries whose names begin with `prefix`, in the order of their UTF-8 bytes. */
-  // biome-ignore lint/suspicious/noExplicitAny: reason: as above
+  // biome-ignore lint/suspicious/noExplicitAny: reason: a value whose type is not named may be anything
   list<Value = any>(prefix?: string, options?: { limit?: number }): { key: string; value: Value }[];
 }
 
-/** Writes become visible together when `apply` returns, and are discarded if it throws. */
+/**
+ * The data stored under one routing key, as `apply` reads and writes it. The writes take effect together when `apply`
+ * returns, and are discarded if it throws.
+ */
 export interface StoreState extends StoreView {
-  /** With `ttlMs`, the key expires after that many milliseconds of log time. */
+  /**
+   * Stores `value` under `name`. If `ttlMs` is given, the key expires after that many milliseconds on the shard's
+   * replicated clock (log time).
+   */
   put(name: string, value: unknown, options?: { ttlMs?: number }): void;
   delete(name: string): void;
 }
 
-/** Limits the writes of one command, so that every value also fits the reply to a read. */
+/**
+ * The most bytes that one command may write. It is below the payload limit, so that any stored value still fits in the
+ * reply to a read.
+ */
 const WRITE_BYTES_MAX = PAYLOAD_BYTES_MAX - 4 * KEY_BYTES_MAX;
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 const TTL_MS_MAX = 2 ** 40;
 /**
- * The command that upgrades the kv machine to version 2, which adds ranges and atomic commands. The version must not
- * change, because replaying the log must give the same state.
+ * The command that upgrades the kv machine to protocol version 2, which adds the range queries and transactions that
+ * this file uses. It must keep naming version 2 even when newer versions exist, because replaying an old log must give
+ * the same state.
  */
 const UPGRADE = encodeUpgrade(2);
-/** Up to this many pending writes are searched without an index. */
+/** Up to this many pending writes are searched linearly. With more, a `Map` is built to look them up by name. */
 const SEARCHED_WRITES_MAX = 8;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
@@ -68,12 +82,15 @@ function makeBuffers() {
 }
 let buffers: ReturnType<typeof makeBuffers> | undefined;
 
-/** An encoded value, or an integer that stands for its JSON text. */
+/**
+ * A value to store: either its encoded bytes, or a 32-bit integer that is later written directly as JSON text, which
+ * saves an allocation.
+ */
 type Content = Uint8Array | number;
 
 interface Write {
   name: string;
-  /** Undefined deletes the key. */
+  /** The value to store, or undefined to delete the key. */
   value: Content | undefined;
   ttlMs: number;
 }
@@ -89,7 +106,10 @@ export class StoreTransaction implements StoreState {
   /** The first `#count` entries are the pending writes. The entry objects are reused between commands. */
   readonly #writes: Write[] = [];
   #count = 0;
-  /** The position of each name in `#writes`, once there are many. */
+  /**
+   * Maps each name to its position in `#writes`. It is built only once there are more than SEARCHED_WRITES_MAX pending
+   * writes.
+   */
   #index: Map<string, number> | undefined;
   /** The first `#prefixLength` bytes hold the prefix of this transaction's keys: the routing key in braces. */
   #prefix = new Uint8Array(32);
@@ -97,8 +117,8 @@ export class StoreTransaction implements StoreState {
   #isWritable = false;
   #writesAtOnce = false;
   /**
-   * True once the upgrade command has been applied to the kv machine. It is reset when that machine is restored,
-   * because the snapshot may predate the upgrade.
+   * True once the kv machine has been sent the command that upgrades it to protocol version 2, which transactions need.
+   * It is reset when the kv machine is restored, because the snapshot may predate that upgrade.
    */
   isUpgraded = false;
 
@@ -258,7 +278,10 @@ export class StoreTransaction implements StoreState {
     this.#isWritable = false;
   }
 
-  /** Encodes the pending writes as one atomic command. Throws if a key is invalid or they are too large, with nothing written. */
+  /**
+   * Encodes the pending writes as one kv transaction, which `commit` then applies. Throws if a key is invalid or the
+   * writes are too large. Nothing has been stored in that case.
+   */
   prepare(): void {
     this.#isWritable = false;
     const { request } = this.#buffers;
@@ -291,7 +314,10 @@ export class StoreTransaction implements StoreState {
     request.length = at;
   }
 
-  /** Applies what `prepare` encoded, and returns a digest of the writes for comparison between replicas. */
+  /**
+   * Applies the transaction that `prepare` encoded. Returns a checksum of the writes, which replicas compare to detect
+   * divergence.
+   */
   commit(): number {
     if (this.#count === 0) return 0;
     const { request, reply } = this.#buffers;
@@ -325,7 +351,10 @@ export class StoreTransaction implements StoreState {
       | undefined;
   }
 
-  /** Writes the prefix, the name and the padding to the request at byte `at`, and returns the key's length. */
+  /**
+   * Writes the full key `{routing key}name`, padded with zeros to a multiple of four bytes, into the request buffer at
+   * byte `at`. Returns the key's length without the padding.
+   */
   #writeKey(at: number, name: string): number {
     const { bytes } = this.#buffers.request;
     const prefix = this.#prefix;

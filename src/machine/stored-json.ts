@@ -1,11 +1,17 @@
-/** Encodes the values of a store-backed machine as JSON, and refuses those that JSON would silently change. */
+/**
+ * Encodes the values of a `state: 'store'` machine as JSON, and rejects values that would not come back unchanged from
+ * JSON.
+ */
 import { copyBytes } from '../api/calls.ts';
 import { json } from '../api/codecs.ts';
 import { refuseJsonLoss } from '../api/json-loss.ts';
 import { writeSmallJson } from '../api/small-json.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
 
-/** Returns the UTF-8 bytes of the JSON text. A 32-bit integer is returned as it is, to be written by `writeInteger`. */
+/**
+ * Returns the UTF-8 bytes of the value's JSON text. As a shortcut, a 32-bit integer is returned as a number, which the
+ * caller later formats with `writeInteger`.
+ */
 export function storedJson(value: unknown): Uint8Array | number {
   if (typeof value === 'number' && (value | 0) === value) return value | 0;
   const small = writeSmallJson(value);

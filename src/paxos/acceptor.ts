@@ -45,7 +45,8 @@ export class Acceptor {
   }
 
   /**
-   * Raises the promise to `ballot` and emits its record. Returns the persist sequence that a response must wait for.
+   * Raises the promise to `ballot` and emits the promise's WAL record. Returns the record's serial number (its persist
+   * sequence). A response may be sent only once that record is durable.
    *
    * requires A1: ballot >= promisedBallot (I1)
    * ensures  A2: promisedBallot = ballot
@@ -105,9 +106,9 @@ export class Acceptor {
   }
 
   /**
-   * Records the attempt number of a PREPARE, and returns false if that attempt has been answered before. After a
-   * restart, the acceptor does not know which attempts of its promised ballot it has answered. It therefore rejects all
-   * of them, which makes the candidate take a new ballot.
+   * Records the attempt number of a PREPARE (a candidate numbers each resend), and returns false if that attempt has
+   * been answered before. After a restart, the acceptor does not know which attempts of its promised ballot it has
+   * answered. It therefore rejects all of them, which makes the candidate take a new ballot.
    */
   #isNewAttempt(message: Float64Array): boolean {
     const state = this.#state;
@@ -123,7 +124,7 @@ export class Acceptor {
     return true;
   }
 
-  /** Sends one PROMISE_VOTE for each recorded value from slot `first` on, and returns their number. */
+  /** Sends one PROMISE_VOTE for each value that this replica holds from slot `first` on. Returns how many were sent. */
   #reportVotes(to: MemberIndex, first: Slot, attempt: number): number {
     const state = this.#state;
     const window = state.window;
@@ -186,9 +187,9 @@ export class Acceptor {
   }
 
   /**
-   * Votes for the value of an ACCEPT. If the ballot is above the current promise, the vote's record also serves as the
-   * new promise. Appending a separate promise record would overwrite the received value, which is waiting at the tail
-   * of the WAL.
+   * Votes for the value of an ACCEPT. If the ballot is above the current promise, the vote's WAL record also serves as
+   * the record of the new promise. A separate promise record cannot be appended first, because it would overwrite the
+   * received value, whose bytes have already been copied to the end of the WAL.
    */
   #vote(slot: Slot, same: boolean, message: Float64Array): void {
     const state = this.#state;
@@ -201,10 +202,10 @@ export class Acceptor {
   }
 
   /**
-   * Records this replica's vote at the promised ballot and emits its record.
+   * Records this replica's vote at the promised ballot and emits the vote's WAL record.
    *
    * requires A15: this replica has not yet voted for this slot at this ballot (I3)
-   * ensures  A16: the vote has a new persist sequence
+   * ensures  A16: the vote's record gets a new serial number (persist sequence)
    */
   recordVote(slot: Slot, length: number, crc: number, source: number): void {
     const state = this.#state;

@@ -39,12 +39,15 @@ export class CatchUp {
   readonly #heardTick = new Float64Array(MEMBERS_MAX).fill(-1);
   #progressTick: Tick = 0;
   #progressCommit: Slot = 0;
-  /** The member that was asked last, and the tick at which fetching began (-1 while nothing is being fetched). */
+  /**
+   * `#asked` is the member that the last FETCH was sent to. `#askTick` is the tick at which fetching began, or -1 while
+   * nothing is being fetched.
+   */
   #asked: MemberIndex = 0;
   #askTick: Tick = -1;
   /**
-   * Three exclusive slot bounds. `#askedEnd` ends the slots requested in the current fetch, `#everAskedEnd` ends all slots
-   * ever requested, and `#settledEnd` ends the slots already learned.
+   * `#askedEnd` is one past the last slot requested in the current fetch, `#everAskedEnd` is one past the highest slot
+   * ever requested, and `#settledEnd` is the commit watermark when the fetch last made progress.
    */
   #askedEnd: Slot = 0;
   #everAskedEnd: Slot = 0;
@@ -95,9 +98,9 @@ export class CatchUp {
   }
 
   /**
-   * Returns the first slot that a lagging member still needs from the log, or this replica's watermark if there is
-   * none. It ignores members below the truncation point, which need a snapshot, and members not heard within `ticks`,
-   * which must not block truncation.
+   * Returns the first slot that a lagging member still needs from the log, or this replica's commit watermark if no
+   * member lags. Members whose next slot is already truncated are ignored, because they need a snapshot anyway. So are
+   * members that were not heard within `ticks`, because a dead member must not block log truncation.
    */
   neededBy(ticks: number): Slot {
     const state = this.#state;
@@ -133,8 +136,8 @@ export class CatchUp {
   }
 
   /**
-   * Requests missing slots if the watermark has not moved for a while. With requests in flight, it waits for the retry
-   * timeout.
+   * Requests missing slots if this replica's commit watermark has not moved for STUCK_TICKS. If requests are already in
+   * flight, they are repeated only after the retry timeout.
    *
    * ensures K8: a request covers a bounded number of slots between this replica's watermark and the peer's
    * ensures K9: no member is asked again before every other member that is ahead has been asked
@@ -145,7 +148,8 @@ export class CatchUp {
     if (state.commitWatermark !== this.#progressCommit) {
       this.#progressCommit = state.commitWatermark;
       this.#progressTick = state.tick;
-      // The leader's ACCEPTs may already have filled all requested slots.
+      // Stop fetching if all requested slots have meanwhile been learned, for example through the leader's ACCEPT
+      // messages.
       if (state.commitWatermark >= this.#askedEnd) this.#askTick = -1;
       return;
     }
@@ -156,12 +160,15 @@ export class CatchUp {
     this.#begin(isAsking);
   }
 
-  /** Requests the missing slots at once, because a campaign is waiting for them. */
+  /**
+   * Requests the chosen values that this replica lacks without waiting for a tick, because it cannot campaign for
+   * leadership until it has them.
+   */
   fetchNow(): void {
     if (this.#askTick < 0) this.#begin(false);
   }
 
-  /** Updates the fetch window after a chosen value has been learned, and requests more slots. */
+  /** Handles the arrival of a fetched value: adjusts the limit on slots in flight, and requests more slots. */
   onLearned(message: Float64Array): void {
     const state = this.#state;
     const pace = this.#fetchWindow;
@@ -180,7 +187,7 @@ export class CatchUp {
     else this.#begin(false);
   }
 
-  /** Starts fetching at this replica's watermark, if any member is ahead. */
+  /** Starts fetching chosen values from this replica's commit watermark on, if any member has a higher watermark. */
   #begin(isRetry: boolean): void {
     const state = this.#state;
     const source = this.#source(isRetry);
@@ -196,8 +203,8 @@ export class CatchUp {
   }
 
   /**
-   * Sends full-sized FETCH requests until the flow-control window is full. A request for fewer slots is sent only if no
-   * other request is in flight.
+   * Sends FETCH requests of `slotsPerRequest` slots each until the limit on slots in flight is reached. A request for
+   * fewer slots is sent only if no other request is in flight.
    */
   #sendFetches(): void {
     const { window, commitWatermark } = this.#state;
@@ -235,7 +242,7 @@ export class CatchUp {
   }
 
   /**
-   * Serves chosen values.
+   * Answers a lagging member's FETCH with the chosen values that it requested.
    *
    * ensures K1: only slots in [truncationPoint, commitWatermark) are sent (I14)
    * ensures K3: if the first requested slot is truncated, the newest snapshot is offered instead
@@ -307,8 +314,8 @@ export class CatchUp {
   }
 
   /**
-   * Records that a snapshot of all slots below `watermark` is published, and that slots below `truncationPoint` may be
-   * deleted.
+   * Records that a snapshot of all slots below `watermark` is durably stored, and that slots below `truncationPoint`
+   * may be deleted from the log.
    *
    * ensures K4: only slots that are chosen and covered by a snapshot are truncated (S16)
    */
@@ -326,8 +333,8 @@ export class CatchUp {
   }
 
   /**
-   * Records that the newest snapshot is damaged. `watermark` is that of the newest remaining one, or 0 if there is
-   * none.
+   * Records that the newest snapshot is damaged. `watermark` and `bytes` describe the newest intact snapshot, and are 0
+   * if there is none.
    *
    * ensures K7: only the snapshot offered to others changes; the truncation point stays where it is
    */
@@ -340,7 +347,7 @@ export class CatchUp {
 
   /**
    * Emits a WAL record that repeats the current promise, truncation point and commit watermark, so that older records
-   * can be deleted (rule S14). Returns the persist sequence of the new record.
+   * can be deleted (rule S14). Returns the new record's serial number (its persist sequence).
    */
   mark(): Sequence {
     const state = this.#state;

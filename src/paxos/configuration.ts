@@ -1,8 +1,9 @@
 /**
- * A group's members, their indexes and quorums in one epoch, and this node's role among them.
+ * A group's members, their indexes and quorums in one epoch, and this node's role among them. An epoch is the part of
+ * the log between two membership changes.
  *
- * A member is either a voter or a standby. A node is an outsider if it has not been added yet, was removed, or does not
- * know the members. An outsider learns and serves chosen values, but neither votes nor campaigns.
+ * A member is either a voter or a standby (non-voting member). A node is an outsider if it has not been added yet, was
+ * removed, or does not know the members. An outsider learns and serves chosen values, but neither votes nor campaigns.
  */
 import { assert } from '../base/assert.ts';
 import { MEMBERS_MAX, NODE_ID_MAX } from '../base/limits.ts';
@@ -15,7 +16,9 @@ export class Configuration {
   readonly nodeIds: readonly NodeId[];
   readonly self: MemberIndex;
   readonly quorums: Quorums;
-  /** The mask of all other members. If the members are unknown, it includes every other index. */
+  /**
+   * A bit mask of the indexes of all other members. If the members are unknown, every bit except this node's is set.
+   */
   readonly peers: number;
   readonly nodeId: NodeId;
 
@@ -70,7 +73,10 @@ export class Configuration {
     return this.isMember && ((this.quorums.voters >>> this.self) & 1) === 1;
   }
 
-  /** Returns the first voter at or after a member index, wrapping around. Returns -1 for a negative index. */
+  /**
+   * Returns the index of the first voter at or after `memberIndex`, wrapping around. Returns -1 if `memberIndex` is
+   * negative.
+   */
   voterFrom(memberIndex: MemberIndex): MemberIndex {
     if (memberIndex < 0) return -1;
     let voter = memberIndex % this.nodeIds.length;

@@ -46,18 +46,19 @@ export class Election {
   #heartbeatTick: Tick = 0;
   #queryTick: Tick = -1;
   /**
-   * The tick of the next status query while this replica reaches the leader only through another member (the relay).
-   * Such a query starts no campaign before `#deadline`.
+   * The tick at which to send the next STATUS_QUERY while this replica cannot reach the leader directly and uses
+   * another member as a relay. These queries poll for the commit watermark, and start no campaign before the election
+   * timeout (`#deadline`).
    */
   #relayPollTick: Tick = 0;
   #leaderlessMembers = 0;
-  /** The highest watermark among the members that hear no leader in this pre-vote round. */
+  /** The highest commit watermark among the members that reported, in this pre-vote round, that they hear no leader. */
   #leaderlessCommit: Slot = 0;
-  /** The watermark that this replica must reach before it campaigns, or 0 if no campaign is planned. */
+  /** The commit watermark that this replica must catch up to before it campaigns, or 0 if no campaign is planned. */
   campaignAt: Slot = 0;
   /** True if this replica has campaigned and no leader has emerged since. */
   #isRetry = false;
-  /** True if a campaign is waiting for a granted lease to expire. */
+  /** True if this replica is to campaign as soon as the lease that it granted to the previous leader has expired. */
   #isDue = false;
 
   constructor(state: ReplicaState, proposer: Proposer, contact: LeaderHeartbeat, lease: LeaseGrant, prng: Prng) {
@@ -85,8 +86,8 @@ export class Election {
   }
 
   /**
-   * Resets the election for a new epoch, which has no leader yet. With `isFirst`, this replica is the expected
-   * candidate and campaigns at once.
+   * Resets the election state for a new epoch, which has no leader yet. If `isFirst` is true, this replica is the
+   * designated first candidate and campaigns without waiting for a timeout.
    */
   beginEpoch(isFirst: boolean): void {
     this.#heardTick = -1;
@@ -114,8 +115,9 @@ export class Election {
   }
 
   /**
-   * Steps down and restarts the timeout, after promising to a candidate or seeing a leadership transfer. The new
-   * leader's first heartbeat may take a while to arrive, and a campaign in the meantime would depose it.
+   * Steps down and restarts the election timeout, after this replica has promised to another candidate or has
+   * transferred its leadership. The new leader's first heartbeat may take a while to arrive, and a campaign in the
+   * meantime would depose that leader.
    */
   promised(): void {
     const state = this.#state;
@@ -165,8 +167,8 @@ export class Election {
   }
 
   /**
-   * True if this replica may send pre-vote queries. A standby (non-voting member) sends them too, because otherwise it
-   * would never find out that it has missed its own removal (rule M20).
+   * True if this replica may send pre-vote queries. A standby (non-voting member) sends them too, although it never
+   * campaigns: if it was removed from the cluster without being told, it finds out from the responses (rule M20).
    */
   get #mayPreVote(): boolean {
     const { hasState, isHeld, configuration, nextEpochSlot } = this.#state;
@@ -174,8 +176,9 @@ export class Election {
   }
 
   /**
-   * A replica may campaign only if it is a voter, has state, and its epoch has not ended. A rolled-back replica must
-   * also be verified again, or two such replicas could elect each other (rule T10).
+   * A replica may campaign only if it is a voter, its state machine is usable, and its epoch has not ended. A replica
+   * whose data was rolled back to an older copy must also have finished rejoining, or two such replicas could elect
+   * each other and lose acknowledged writes (rule T10).
    */
   get #mayCampaign(): boolean {
     const { configuration, isRolledBack, isRejoining, isUnverified } = this.#state;
@@ -232,8 +235,8 @@ export class Election {
   }
 
   /**
-   * Answers a status query. If a member that lost its state asks for a ballot above all its possible promises, the
-   * leader campaigns again (S12).
+   * Answers a STATUS_QUERY. A member that lost its state may use the query to ask for a ballot higher than any that it
+   * may have promised before the loss. If this replica leads, it then campaigns again with such a ballot (rule S12).
    *
    * ensures C3: a query changes no promise, except that of a leader that is asked for a new ballot
    */
@@ -259,11 +262,11 @@ export class Election {
     const words = state.outbox.words;
     const asked = message[M_COMMIT] as Slot;
     words[at + M_BALLOT] = state.promisedBallot;
-    // A replica whose snapshot is missing reports no higher watermark than the querying member's. Otherwise that member
-    // would wait to catch up from a replica that cannot serve it.
+    // A replica whose snapshot is missing never reports a commit watermark above the querying member's. Otherwise the
+    // querying member would wait to catch up from a replica that cannot send it the missing data.
     words[at + M_COMMIT] = state.lacksImage && asked < state.commitWatermark ? asked : state.commitWatermark;
-    // If the query comes from the member that this replica takes for the leader, that member has restarted while the
-    // group was quiesced and no longer leads.
+    // Report no live leader if the query comes from the very member that this replica believes to be the leader. A
+    // leader sends no such query, so that member must have restarted unnoticed while the group was quiesced.
     words[at + STATUS_REPLY_HEARS] = this.hearsLeader() && state.leaderHint !== message[M_FROM] ? 1 : 0;
     words[at + STATUS_REPLY_LEADER] = state.leaderHint + 1;
     words[at + STATUS_REPLY_END] = state.role === LEADER ? this.#proposer.recoveryEnd : 0;
@@ -309,7 +312,8 @@ export class Election {
 
   /**
    * Makes `member` the relay to a leader that is alive but that this replica cannot reach. Requests for the leader then
-   * go through `member`, and this replica polls for the commit watermark.
+   * go through `member`. Since no heartbeats arrive, this replica sends periodic status queries to learn the commit
+   * watermark.
    */
   #reachThrough(member: MemberIndex): void {
     const state = this.#state;
@@ -350,7 +354,7 @@ export class Election {
     this.#isDue = state.mayLead && !this.#lease.allowsCampaign(state.releasedBallot);
     if (this.#isDue || !state.mayLead) return;
     state.isAppointed = isAppointed;
-    // The previous campaign failed, perhaps because its responses arrived after the timeout.
+    // If the previous campaign failed, double the timeouts, because its responses may simply have arrived too late.
     if (this.#isRetry && state.timeoutFactor < TIMEOUT_FACTOR_MAX) state.timeoutFactor *= 2;
     this.#isRetry = true;
     state.relay = -1;

@@ -1,10 +1,11 @@
 /**
- * Flow control for catch-up, modeled on TCP's congestion window. It limits the slots in flight and sets the retry
- * timeout. A snapshot sender uses it too, and counts each part as a slot.
+ * Flow control for a lagging replica that fetches log slots, modeled on TCP's congestion window. It limits the slots in
+ * flight and sets the retry timeout. A snapshot sender uses it too, and counts each part of the snapshot as a slot.
  *
  * The window doubles every round trip. After a loss it restarts small, doubles up to half its former size, and then
- * grows by an eighth per round trip. It is also limited in bytes, so that the serving member's ring does not overflow.
- * That limit rises with the round-trip time, because a longer link holds more data.
+ * grows by an eighth per round trip. The window is also limited in bytes, so that the responses do not overflow the
+ * ring buffer through which the serving member sends them. The byte limit rises with the round-trip time, because a
+ * longer link holds more data.
  * @hot
  */
 
@@ -15,35 +16,38 @@ import { RetryTimeout } from '../base/retry-timeout.ts';
 /** The most slots that one request asks for and one response serves. */
 export const FETCH_SLOTS_MAX = 16;
 /**
- * The most slots in flight per tick of round-trip time. The serving member may be the leader, and may have to read each
- * slot from disk.
+ * Caps the fetch window at this many slots for each tick of round-trip time. The cap limits the load on the serving
+ * member, which may be the leader and may have to read each slot from disk.
  */
 export const FETCH_SLOTS_PER_TICK = 64;
 /**
- * Missing slots are considered lost, and are fetched, after the commit watermark has not moved for this many ticks.
- * This is longer than a busy thread has to wait to be scheduled.
+ * A lagging replica starts fetching missing slots once its commit watermark has not moved for this many ticks. The
+ * delay is longer than a thread's usual wait for a CPU, so that messages that are merely late trigger no fetch.
  */
 export const STUCK_TICKS = 5;
 /** The longest retry timeout, which is twice the longest supported round trip. */
 const RETRY_TICKS_MAX = 128;
 /**
- * The most bytes that one request may ask for. `WINDOW_BYTES` is the most bytes in flight for each STUCK_TICKS of
- * round-trip time.
+ * `REQUEST_BYTES` is the most bytes that one request may ask for. `WINDOW_BYTES` is the most bytes in flight on a fast
+ * link. That allowance is granted once more for every STUCK_TICKS ticks of round-trip time.
  */
 const REQUEST_BYTES = PEER_RING_BYTES / 4;
 const WINDOW_BYTES = PEER_RING_BYTES / 2;
-/** The expected value size is the recent maximum, which decays by this fraction with each value. */
+/**
+ * The size of future values is estimated as the largest size seen recently. That estimate shrinks by this fraction with
+ * each value received.
+ */
 const SIZE_DECAY = 1 / 16;
 
 export class FetchWindow {
-  /** The current window in slots. */
+  /** The number of slots that may currently be in flight, before the limit in bytes is applied. */
   #slots = FETCH_SLOTS_MAX;
   /** The slow-start threshold: below it, the window grows by one for each slot received. */
   #slowStartThreshold = Number.POSITIVE_INFINITY;
   readonly #wait = new RetryTimeout(STUCK_TICKS, RETRY_TICKS_MAX);
-  /** The shortest response time of this catch-up, which estimates the round trip without queueing. */
+  /** The shortest response time since fetching began, in ticks. It estimates the round-trip time without queueing. */
   #roundTripTicks = 0;
-  /** The expected size of a value. */
+  /** The estimated size in bytes of a fetched value, based on the largest recent values. */
   #valueBytes = 0;
 
   /** The number of slots to ask for in one request. */
@@ -99,7 +103,8 @@ export class FetchWindow {
 
   /** Shrinks the window after a timeout. */
   lost(): void {
-    // A very small window cannot have caused the loss, so it does not lower the threshold.
+    // A timeout with very few slots in flight is not a sign of congestion, so it leaves the slow-start threshold
+    // unchanged.
     if (this.#slots >= 2 * FETCH_SLOTS_MAX) this.#slowStartThreshold = this.#slots / 2;
     this.#slots = FETCH_SLOTS_MAX;
     this.#wait.lost();

@@ -94,7 +94,7 @@ export class FollowerHeartbeat {
       this.#learner.recordLeaderCommit(message[M_BALLOT] as Ballot, message[M_COMMIT] as Slot);
   }
 
-  /** Rejects a heartbeat from a deposed leader. */
+  /** Sends REJECT in response to a heartbeat whose ballot is below this replica's promise. */
   reject(to: MemberIndex, ballot: Ballot): void {
     const state = this.#state;
     const at = state.send(REJECT, 1 << to, state.promiseSequence);

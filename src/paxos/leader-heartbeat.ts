@@ -28,7 +28,10 @@ import {
 } from './message.ts';
 import type { ReplicaState } from './replica-state.ts';
 
-/** The value of `#readsEnd` while no stop-sign is proposed. Infinity would make V8 box each confirmed round number. */
+/**
+ * The value of `#readsEnd` while heartbeat rounds may confirm reads without limit, that is, until the leader proposes a
+ * stop-sign. It is -1 rather than Infinity, which would make V8 allocate a heap number for each confirmed round.
+ */
 const NO_END = -1;
 
 export class LeaderHeartbeat {
@@ -39,8 +42,8 @@ export class LeaderHeartbeat {
   /** The highest round that an accept quorum has answered in this leadership. */
   confirmedRound = 0;
   /**
-   * The last heartbeat round that may confirm reads, or NO_END. Rounds that begin after a stop-sign was proposed must
-   * not confirm reads (rule M12).
+   * The last heartbeat round that may confirm reads, or NO_END if there is no limit. Rounds that begin after the leader
+   * has proposed a stop-sign (a membership change) must not confirm reads (rule M12).
    */
   #readsEnd = NO_END;
   /**
@@ -48,7 +51,10 @@ export class LeaderHeartbeat {
    */
   #firstRound = 0;
   readonly #lastRound = new Float64Array(MEMBERS_MAX);
-  /** The mask of members whose last response said that they should not lead. */
+  /**
+   * A bit mask of the members whose last heartbeat response said that they should not become leader, for example
+   * because their WAL is full or slow.
+   */
   #burdened = 0;
   readonly #lastReplyTick = new Float64Array(MEMBERS_MAX);
 
@@ -108,8 +114,8 @@ export class LeaderHeartbeat {
   }
 
   /**
-   * Handles a HEARTBEAT_REPLY in the leader's ballot. The reply carries the member's vote payload, a number set by the
-   * application.
+   * Handles a HEARTBEAT_REPLY in the leader's ballot, and stores the member's vote payload from it. The vote payload is
+   * a number that the application on that member has set.
    *
    * ensures Q5: the payload stored for a member comes from that member's response to the newest round
    */
@@ -130,7 +136,8 @@ export class LeaderHeartbeat {
   }
 
   /**
-   * Counts a member's response to `round`. `stamp` is nonzero if it granted the lease.
+   * Counts a member's response to heartbeat round `round`. `stamp` is the member's clock reading if the member granted
+   * the lease, and 0 otherwise.
    *
    * requires Q1: this leader began the round
    * ensures  Q2: a round stays confirmed once an accept quorum has answered it or later ones (I19)
@@ -147,8 +154,8 @@ export class LeaderHeartbeat {
   }
 
   /**
-   * Advances `confirmedRound` if, after a response to `round`, an accept quorum has answered that round or an earlier
-   * one.
+   * Advances `confirmedRound` to the highest heartbeat round, up to `round`, that an accept quorum has answered. A
+   * response to a later round also counts for all earlier rounds.
    */
   #confirm(round: number): void {
     const { nodeIds, quorums } = this.#state.configuration;
@@ -172,8 +179,8 @@ export class LeaderHeartbeat {
   }
 
   /**
-   * Returns true if the member has recently answered a round of this leadership. A member that lost its state answers
-   * none until it has rejoined.
+   * Returns true if the member has answered a heartbeat of this leadership and was heard within the election timeout. A
+   * member that lost its state answers no heartbeats until it has rejoined.
    */
   takesPart(member: MemberIndex): boolean {
     return this.#lastRound[member] > 0 && !this.isSilent(member);

@@ -18,7 +18,8 @@ export class Learner {
   }
 
   /**
-   * Records a leader's commit watermark.
+   * Records the commit watermark that the leader of `ballot` has announced, and advances this replica's own watermark
+   * if possible.
    *
    * ensures L1: heardBallot never decreases, and neither does the watermark within one ballot
    */
@@ -45,10 +46,10 @@ export class Learner {
   }
 
   /**
-   * Advances the commit watermark over consecutive learned slots, and emits one COMMIT.
+   * Advances the commit watermark over consecutive slots that are known to be chosen, and emits one COMMIT action.
    *
    * ensures L2: the watermark never decreases and passes only learned slots (I13)
-   * ensures L7: it stops after a stop-sign, because later slots of this epoch are void (I25, M1, M4)
+   * ensures L7: it stops after a stop-sign, which ends the epoch, so later slots are never applied (I25, M1, M4)
    */
   maybeAdvance(): void {
     const state = this.#state;

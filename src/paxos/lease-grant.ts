@@ -31,7 +31,10 @@ export class LeaseGrant {
    * The factor by which a follower's grant lasts longer than the leader's lease, to allow for the drift of both clocks.
    */
   readonly #stretch: number;
-  /** The member that holds the lease, or -1 if the grant blocks all candidates. */
+  /**
+   * The member to which this replica granted the lease. It is -1 if the holder is unknown, as after a restart. No
+   * candidate is then answered until the grant expires.
+   */
   #holder: MemberIndex = -1;
   #ballot: Ballot = 0;
   readonly #untilMs = new Float64Array(1).fill(Number.NEGATIVE_INFINITY);
@@ -43,7 +46,10 @@ export class LeaseGrant {
     assert(this.#stretch >= 1, 'a promise lasts at least as long as its lease');
   }
 
-  /** Called after recovery. If this acceptor has ever promised, it may also have granted a lease that still lasts. */
+  /**
+   * Called after WAL recovery. Lease grants are not persisted, so an acceptor that has ever made a promise assumes that
+   * it granted a lease just before the restart, and answers no candidate for one lease period.
+   */
   restart(): void {
     const state = this.#state;
     if (this.#terms.leaseMs === 0 || state.promisedBallot === 0 || state.configuration.peers === 0) return;
@@ -52,7 +58,10 @@ export class LeaseGrant {
     this.#untilMs[0] = state.clock[0] + this.#lengthOf(this.#terms.leaseMs);
   }
 
-  /** Releases the grant at the start of a new epoch, in which nothing has been granted (M22). */
+  /**
+   * Forgets the granted lease when a new epoch (membership configuration) starts. A lease is valid only in the epoch in
+   * which it was granted (rule M22).
+   */
   release(): void {
     this.#holder = -1;
     this.#untilMs[0] = Number.NEGATIVE_INFINITY;
@@ -64,7 +73,7 @@ export class LeaseGrant {
 
   /**
    * Grants the lease that a heartbeat requests. The clock must have been read after the heartbeat arrived. Returns the
-   * stamp for the response: the clock in whole milliseconds plus 1, or 0 if no lease is granted.
+   * timestamp to put in the response: the clock in whole milliseconds plus 1, or 0 if no lease is granted.
    *
    * requires G1: this acceptor has promised `ballot`
    * ensures  G2: the grant outlasts the lease for any clock drift within the bound

@@ -16,7 +16,10 @@ import { LEADER, type LeaseTerms, type ReplicaState } from './replica-state.ts';
 
 export const NO_LEASE: LeaseTerms = { leaseMs: 0, driftPpm: 0, countsSuspend: false };
 
-/** The number of rounds whose send time is kept, a power of two. Responses to older rounds do not extend the lease. */
+/**
+ * The number of recent heartbeat rounds whose send time is kept. It must be a power of two. Responses to older rounds
+ * do not extend the lease.
+ */
 const ROUNDS_KEPT = 1024;
 /**
  * To detect drift, each clock reading that a member reports is compared with an earlier reference reading from that
@@ -28,10 +31,12 @@ const MILLION = 1e6;
 export class Lease {
   readonly #state: ReplicaState;
   readonly #terms: LeaseTerms;
-  /** The send time and number of recent rounds, in circular buffers. */
+  /** Circular buffers with the send time and the round number of each recent heartbeat round. */
   readonly #sentMs = new Float64Array(ROUNDS_KEPT);
   readonly #sentRound = new Float64Array(ROUNDS_KEPT);
-  /** For each member, the send time of the newest round in which it granted the lease. */
+  /**
+   * For each member, the time at which the leader sent the newest heartbeat for which that member granted the lease.
+   */
   readonly #grantedMs = new Float64Array(MEMBERS_MAX);
   /**
    * For each member, the lower and upper bound of the offset between its clock and this replica's clock, and the time
@@ -76,8 +81,9 @@ export class Lease {
   }
 
   /**
-   * Records a member's grant in its response to `round`. `stamp` is the member's clock in whole milliseconds plus 1.
-   * This replica's clock must have been read after the response arrived.
+   * Records that a member granted the lease in its response to heartbeat round `round`. `stamp` is the member's clock
+   * in whole milliseconds plus 1, or 0 if it granted nothing. This replica's clock must have been read after the
+   * response arrived.
    *
    * requires B1: this replica leads
    * ensures  B2: the grant counts from the time at which its round was sent
@@ -107,8 +113,9 @@ export class Lease {
       this.#comparedMs[from] = sentMs;
       return;
     }
-    // A response to an older round may arrive after the reference offsets were measured from a newer round. The allowed
-    // drift then counts from the older round's send time.
+    // Responses can arrive out of order, so this heartbeat may have been sent before the member's reference clock
+    // offset was measured. In that case the allowed drift is computed over the longer interval since this heartbeat was
+    // sent.
     const apart = sentMs < this.#comparedMs[from] ? now - sentMs : since;
     const slack = (2 * this.#terms.driftPpm * apart) / MILLION;
     const isOff = low > this.#highOffset[from] + slack || high < this.#lowOffset[from] - slack;
@@ -116,8 +123,8 @@ export class Lease {
   }
 
   /**
-   * Returns true if no other leader can have been elected as of the last clock reading. A query's result is valid if
-   * this holds for a reading taken after the query ran.
+   * Returns true if the lease was valid at the last clock reading, so that no other leader can have been elected by
+   * then. A query's result may be returned only if this is true for a clock reading taken after the query ran.
    *
    * ensures B3: the members with unexpired grants overlap every prepare quorum (S21)
    */
@@ -142,7 +149,8 @@ export class Lease {
     if (!this.holds()) return;
     const { clock, configuration, selfBit } = this.#state;
     const count = configuration.nodeIds.length;
-    // The lease lasts from the newest send time at which a quorum granted it. A sole voter needs no grant.
+    // The lease starts at the latest heartbeat send time for which enough members have granted it to block any
+    // election. A sole voter needs no grants, so its lease starts now.
     let from = configuration.quorums.meetsEveryPrepareQuorum(selfBit) ? clock[0] : Number.NEGATIVE_INFINITY;
     for (let m = 0; m < count; m++) {
       if (this.#grantedMs[m] <= from) continue;
@@ -155,7 +163,9 @@ export class Lease {
     end[at] = Math.floor(from + this.#terms.leaseMs);
   }
 
-  /** Gives up the lease for the rest of this leadership, as is required before a transfer (S21). */
+  /**
+   * Gives up the lease for the rest of this leadership. A leader must do so before it transfers leadership (rule S21).
+   */
   revoke(): void {
     this.#isRevoked = true;
     assert(!this.holds(), 'a revoked lease is over');

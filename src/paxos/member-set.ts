@@ -12,7 +12,7 @@ import { MEMBERS_MAX } from '../base/limits.ts';
 
 export interface MemberEntry {
   readonly id: number;
-  /** The member's index in every group. */
+  /** The member's index, which is the same in every Paxos group and selects its bit in member masks. */
   readonly place: number;
   /**
    * Identifies the data directory that the member had when it was added to the cluster. It is 0 for the members of the
@@ -30,8 +30,8 @@ export type WantedMember = Omit<MemberEntry, 'place'>;
 export interface MemberSet {
   readonly epoch: number;
   /**
-   * The epoch's first slot in the group that reports this set. A stop-sign omits it, because the epoch starts at the
-   * next slot.
+   * The log slot at which this epoch began, in the Paxos group from which this set was read. It is omitted when the set
+   * is the value of a stop-sign (the log entry that ends an epoch), because the new epoch then starts at the next slot.
    */
   readonly since?: number;
   /** Sorted by id. */
@@ -39,15 +39,15 @@ export interface MemberSet {
   /** The ids of former members. They can never be used again. */
   readonly removed: readonly number[];
   /**
-   * The members that the reconfiguration is to end with. Present only if this set is an intermediate step of that
-   * reconfiguration.
+   * The final membership that a multi-step reconfiguration is working toward. Present only if this set is an
+   * intermediate step.
    */
   readonly wanted?: readonly Pick<MemberEntry, 'id' | 'isVoter'>[];
 }
 
 export const FIRST_EPOCH = 1;
 
-/** Returns the member set of the first epoch, with indexes in the given order. */
+/** Returns the initial member set of a cluster. All members vote, and each one's index is its position in `members`. */
 export function firstMembers(members: readonly { id: number; host: string; port: number }[]): MemberSet {
   const entries = members.map(({ id, host, port }, place) => ({
     id,
@@ -61,8 +61,9 @@ export function firstMembers(members: readonly { id: number; host: string; port:
 }
 
 /**
- * Returns the next step from `present` toward `wanted`, or undefined if they are equal. New voters first join as
- * standbys. Throws ERR_SYNOD_MEMBERS if a step needs more than `places` members.
+ * Returns the next member set on the way from `present` to `wanted`, or undefined if they are equal. New voters first
+ * join as standbys (non-voting members). Throws ERR_SYNOD_MEMBERS if the old and new members together number more than
+ * `places`.
  */
 export function nextMembers(
   present: MemberSet,
@@ -138,7 +139,7 @@ export function decodeMembers(bytes: Uint8Array): MemberSet {
   try {
     set = JSON.parse(new TextDecoder().decode(bytes));
   } catch {
-    // The check below reports the error.
+    // Invalid JSON leaves `set` undefined, which fails the `isMemberSet` check and throws there.
   }
   if (isMemberSet(set)) return set;
   throw new SynodError(

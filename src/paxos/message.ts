@@ -39,7 +39,10 @@ export const M_SEQUENCE = MESSAGE_FIELDS;
  * about.
  */
 export const PREPARE = 1;
-/** The ballot whose leader gave up its lease for this candidate, or 0. */
+/**
+ * In a PREPARE after a leadership transfer, the ballot of the leader that gave up its lease so that this candidate
+ * could be elected at once. Otherwise 0.
+ */
 export const PREPARE_RELEASED = M_AUX;
 export const PREPARE_ATTEMPT = M_AUX2;
 /**
@@ -48,69 +51,99 @@ export const PREPARE_ATTEMPT = M_AUX2;
  */
 export const PREPARE_UNVERIFIED = M_VALUE_LENGTH;
 export const UNVERIFIED_FLAG = 1;
-/** 1 if the candidate's own data directory may be an old copy. Earlier releases always send 0. */
+/**
+ * A PREPARE field that is 1 if the candidate's own data directory may be an old copy. Earlier releases always send 0.
+ */
 export const PREPARE_FROM_UNVERIFIED = M_VALUE_CRC;
 
-/** Part of phase 1b. One is sent for each vote from the requested slot on. SLOT and VALUE_* describe the vote. */
+/**
+ * Part of phase 1b. An acceptor sends one PROMISE_VOTE for each of its votes at or above the slot named in the PREPARE.
+ * The fields SLOT, VALUE_LENGTH and VALUE_CRC describe the vote.
+ */
 export const PROMISE_VOTE = 2;
-/** The attempt number of the PREPARE that this answers. */
+/** The attempt number of the PREPARE that this PROMISE_VOTE answers. A candidate numbers each PREPARE that it sends. */
 export const PROMISE_VOTE_ATTEMPT = M_COMMIT;
 /** The vote's ballot, or BALLOT_CHOSEN if the value is known to be chosen. */
 export const PROMISE_VOTE_BALLOT = M_AUX;
 
 /** The last message of a phase 1b response. */
 export const PROMISE = 3;
-/** The attempt number of the PREPARE that this answers. */
+/** The attempt number of the PREPARE that this PROMISE answers. A candidate numbers each PREPARE that it sends. */
 export const PROMISE_ATTEMPT = M_SLOT;
-/** The number of PROMISE_VOTE messages in this response. */
+/** The number of PROMISE_VOTE messages that preceded this PROMISE, so that the candidate can detect a lost one. */
 export const PROMISE_VOTES = M_AUX;
 /** The acceptor's truncation point: the first slot that it still stores in its log (rule S6). */
 export const PROMISE_TRUNCATION = M_AUX2;
 /** Set to UNVERIFIED_FLAG if the acceptor's directory may be an old copy that lacks some votes. */
 export const PROMISE_UNVERIFIED = M_VALUE_LENGTH;
 
-/** The number that the application attached to this member's votes (`ReplicaState.payload`). */
+/**
+ * A PROMISE field with the sender's vote payload: an arbitrary number that the application sets on each member and that
+ * the leader collects (`ReplicaState.payload`).
+ */
 export const PROMISE_PAYLOAD = M_VALUE_CRC;
 
-/** Phase 2a. It carries the value. */
+/** Phase 2a: the leader asks the acceptors to vote, at BALLOT, for the attached value in SLOT. */
 export const ACCEPT = 4;
 
 /** Phase 2b. The sender's votes at BALLOT for the slots in [SLOT, ACCEPTED_END) are durable. */
 export const ACCEPTED = 5;
 export const ACCEPTED_END = M_AUX;
 
-/** Rejects BALLOT. REJECT_PROMISED is the sender's promise. */
+/**
+ * Tells a candidate or leader that its BALLOT is rejected. The field REJECT_PROMISED holds the ballot that the sender
+ * has promised.
+ */
 export const REJECT = 6;
 export const REJECT_PROMISED = M_AUX;
 
 /** The leader of BALLOT tells all members that it is alive. */
 export const HEARTBEAT = 7;
-/** The round's number, which HEARTBEAT_REPLY repeats. An answered round also confirms reads (S20). */
+/**
+ * The serial number of the heartbeat round, which HEARTBEAT_REPLY repeats. Once a quorum has answered a round, the
+ * leader may serve the reads that arrived before that round began (rule S20).
+ */
 export const HEARTBEAT_ROUND = M_AUX;
-/** The requested lease length, or 0 for none (S21). */
+/**
+ * The length in milliseconds of the lease that the leader requests with this heartbeat, or 0 if it requests none (rule
+ * S21).
+ */
 export const HEARTBEAT_LEASE_MS = M_AUX2;
-/** Set to 1 if the leader wants the group to quiesce (quiescence.ts). */
+/**
+ * Set to 1 if the group is idle and the leader asks its followers to quiesce, that is, to slow down their timers
+ * (quiescence.ts).
+ */
 export const HEARTBEAT_QUIESCE = M_VALUE_LENGTH;
 /**
- * Two fields that the driver fills in for HEARTBEAT and HEARTBEAT_REPLY. HEARTBEAT_APPLIED is the slot up to which the
- * sender has applied the log. HEARTBEAT_DIGEST is a checksum of the replies that its state machine produced up to that
- * slot, which lets replicas detect divergence.
+ * The field of HEARTBEAT and HEARTBEAT_REPLY that holds the slot up to which the sender has applied the log. Its
+ * companion HEARTBEAT_DIGEST holds a checksum of all results that the sender's state machine produced up to that slot,
+ * which replicas compare to detect divergence. The driver fills in both fields.
  */
 export const HEARTBEAT_APPLIED = M_SLOT;
 export const HEARTBEAT_DIGEST = M_VALUE_CRC;
 
-/** Confirms that the sender has promised BALLOT. It repeats HEARTBEAT_ROUND. */
+/**
+ * A follower's response to HEARTBEAT. It confirms that the follower has promised BALLOT, and repeats HEARTBEAT_ROUND.
+ */
 export const HEARTBEAT_REPLY = 8;
-/** The number that the application attached to the sender's votes (`ReplicaState.payload`), as in PROMISE_PAYLOAD. */
+/**
+ * A HEARTBEAT_REPLY field with the sender's vote payload: an arbitrary number that the application sets on each member
+ * and that the leader collects (`ReplicaState.payload`).
+ */
 export const HEARTBEAT_REPLY_PAYLOAD = M_VALUE_LENGTH;
 /**
  * The two lowest bits of this field are REPLY_QUIESCED and REPLY_BURDENED. If the sender grants the lease, the higher
  * bits hold the sender's clock in whole milliseconds plus 1.
  */
 export const HEARTBEAT_REPLY_FLAGS = M_AUX2;
-/** The sender has quiesced as requested. */
+/**
+ * A flag in HEARTBEAT_REPLY_FLAGS: the follower has quiesced (slowed down its timers), as the idle leader requested.
+ */
 export const REPLY_QUIESCED = 1;
-/** The sender should not lead, because its log is full or slow or its application forbids it. */
+/**
+ * A flag in HEARTBEAT_REPLY_FLAGS: the sender should not become leader, because its WAL is full or slow, its state
+ * machine is not usable, or the application forbids it to lead.
+ */
 export const REPLY_BURDENED = 2;
 /**
  * The sender's clock reading is multiplied by this factor to place it above the two flag bits of HEARTBEAT_REPLY_FLAGS.
@@ -118,8 +151,9 @@ export const REPLY_BURDENED = 2;
 export const REPLY_STAMP = 4;
 
 /**
- * A pre-vote: asks whether the receiver hears a leader. BALLOT is normally the sender's promise. If the sender has lost
- * its state, BALLOT is the highest promise that other members have reported to the sender.
+ * A pre-vote: asks whether the receiver has recently heard from a leader. The BALLOT field normally holds the ballot
+ * that the sender has promised. A sender that lost its state no longer knows that ballot, and sends the highest promise
+ * that other members have reported to it.
  */
 export const STATUS_QUERY = 9;
 /**
@@ -141,7 +175,10 @@ export const STATUS_REPLY_HEARS = M_AUX;
 export const STATUS_REPLY_LEADER = M_AUX2;
 /** If the sender leads, one past the last slot that it recovered in phase 1. Otherwise 0. */
 export const STATUS_REPLY_END = M_SLOT;
-/** Repeats the query's STATUS_QUERY_NONCE. */
+/**
+ * A STATUS_REPLY field that repeats the query's random nonce, so that the receiver can ignore responses to queries from
+ * before its restart.
+ */
 export const STATUS_REPLY_NONCE = M_VALUE_CRC;
 
 /** Requests the chosen values of the slots in [SLOT, FETCH_END). */
@@ -151,17 +188,20 @@ export const FETCH_END = M_AUX;
 /** Answers FETCH with one chosen value. */
 export const LEARNED = 12;
 
-/** A leader requests the value of a vote that it must propose again in SLOT. */
+/**
+ * A new leader requests the bytes of a value that phase 1 reported for SLOT, because it must propose that value again
+ * and has no copy.
+ */
 export const FETCH_VOTE = 13;
 /** The ballot of the vote whose value FETCH_VOTE requests. */
 export const FETCH_VOTE_BALLOT = M_AUX;
 
-/** Answers FETCH_VOTE with the value. BALLOT is the leader's. */
+/** Answers FETCH_VOTE with the bytes of the requested value. The BALLOT field holds the requesting leader's ballot. */
 export const VOTE_VALUE = 14;
 /** The ballot of the vote whose value VOTE_VALUE carries. */
 export const VOTE_VALUE_BALLOT = M_AUX;
 
-/** The leader asks the receiver to campaign at once, and gives up the lease of BALLOT. */
+/** A leadership transfer: the leader of BALLOT gives up its lease and asks the receiver to campaign at once. */
 export const TRANSFER = 15;
 /**
  * Set to 1 if an operator requested the transfer. The new leader then does not return leadership to the preferred
@@ -169,23 +209,26 @@ export const TRANSFER = 15;
  */
 export const TRANSFER_APPOINTS = M_AUX;
 
-/** The requested slots are truncated, so the sender offers a snapshot. SLOT is the snapshot's watermark. */
+/**
+ * Offers a snapshot to a member that requested slots that the sender has already truncated from its log. The snapshot
+ * covers all slots below SLOT.
+ */
 export const SNAPSHOT_OFFER = 16;
 export const SNAPSHOT_OFFER_BYTES = M_AUX;
 /** The reason for the snapshot offer: one of the OFFER_* constants in replica/snapshot/sender. */
 export const SNAPSHOT_OFFER_WHY = M_AUX2;
 
 /**
- * Requests a part of the snapshot whose watermark is SLOT. If SLOT is 0, the message instead asks the receiver to offer
- * a snapshot, and SNAPSHOT_FETCH_OFFSET holds the lowest acceptable watermark.
+ * Requests a part of the snapshot that covers all slots below SLOT. If SLOT is 0, the message instead asks the receiver
+ * to offer a snapshot, which must cover at least the slots below the number in SNAPSHOT_FETCH_OFFSET.
  */
 export const SNAPSHOT_FETCH = 17;
 /** The offset of the first requested byte. */
 export const SNAPSHOT_FETCH_OFFSET = M_AUX;
-/** The kind of request: FETCH_* in replica/snapshot/sender. */
+/** The kind of snapshot request: one of the FETCH_* constants in replica/snapshot/sender. */
 export const SNAPSHOT_FETCH_WISH = M_AUX2;
 
-/** Carries a part of the snapshot with watermark SLOT. */
+/** Carries one chunk of a snapshot. The SLOT field identifies the snapshot, which covers all slots below it. */
 export const SNAPSHOT_PART = 18;
 /** The offset of the part's first byte. */
 export const SNAPSHOT_PART_OFFSET = M_AUX;
@@ -198,11 +241,14 @@ export const SNAPSHOT_PART_TOTAL = M_AUX2;
  * and delayed messages.
  */
 export const FORWARD = 19;
-/** Set to 1 if a third member relayed the message. */
+/**
+ * Set to 1 if the FORWARD message was relayed by another follower, because its original sender cannot reach the leader.
+ */
 export const FORWARD_PASSED = M_AUX;
 
 /**
- * Requests a read index: the slot below which the sender must have applied everything before it runs its waiting reads.
+ * A follower asks the leader for a read index. The follower may run its waiting reads once it has applied all slots
+ * below that index.
  */
 export const READ_INDEX = 20;
 /**
@@ -223,8 +269,8 @@ export const READ_INDEX_REPLY = 21;
 export const READ_INDEX_ANSWER = M_COMMIT;
 
 /**
- * Asks the leader to propose the stop-sign that this message carries as its value, which ends the epoch. The request is
- * not part of Paxos, and the sender repeats it until the epoch ends.
+ * Asks the leader to change the membership by proposing the attached stop-sign, the log entry that ends an epoch and
+ * names the next members. The request is not part of Paxos, and the sender repeats it until the epoch ends.
  */
 export const CHANGE = 22;
 
@@ -246,7 +292,10 @@ export function bytesOfValue(length: number): number {
   return length >= STOP_SIGN ? length - STOP_SIGN : length;
 }
 
-/** Returns the bytes of commands in a value. That is 0 for a stop-sign, which the state machine never sees. */
+/**
+ * Given a value's length field, returns how many bytes of client commands the value holds. Returns 0 for a stop-sign (a
+ * membership change), which is never passed to the state machine.
+ */
 export function commandBytes(length: number): number {
   return length >= STOP_SIGN ? 0 : length;
 }

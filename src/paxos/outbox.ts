@@ -13,46 +13,60 @@ import { OUTBOX_ACTIONS_MAX } from '../base/limits.ts';
 import type { Epoch, MemberIndex } from '../base/types.ts';
 import { M_AUX, M_AUX2, M_EPOCH, M_FROM, M_KIND, M_SEQUENCE, M_TO } from './message.ts';
 
-/** Append a vote for SLOT at BALLOT, with persist sequence SEQUENCE. FLAGS says where the value is. */
+/**
+ * An action that appends a vote for SLOT at BALLOT to the WAL. SEQUENCE is the record's serial number, and FLAGS (a
+ * VALUE_* constant) says where to find the value's bytes.
+ */
 export const PERSIST_VOTE = 1;
-/** Append the promise of BALLOT. */
+/** An action that appends a record to the WAL saying that this replica has promised BALLOT. */
 export const PERSIST_PROMISE = 2;
-/** Append a chosen value that was fetched from a peer to the WAL. The driver has already staged the value's bytes. */
+/**
+ * An action that appends a chosen value, fetched from a peer, to the WAL. The driver already holds the value's bytes.
+ */
 export const PERSIST_LEARNED = 3;
-/** Send a message of KIND to the members in TO, once SEQUENCE is durable. With SEQUENCE 0, send it at once. */
+/**
+ * An action that sends a message of KIND to the members in the mask TO, once the WAL record numbered SEQUENCE is
+ * durable. If SEQUENCE is 0, the message is sent at once.
+ */
 export const SEND = 4;
 /**
- * All slots below COMMIT are chosen. Apply each of them once and in order (I15), and each session's commands once
- * (I17).
+ * An action that reports that all slots below the COMMIT field are chosen. The driver must apply each of these slots
+ * once and in order (rule I15), and skip duplicate commands of a client session (rule I17).
  */
 export const COMMIT = 5;
-/** This replica's role has changed. BALLOT is that of its last campaign. */
+/**
+ * An action that reports that this replica has become follower, candidate or leader. BALLOT is the ballot of its last
+ * campaign.
+ */
 export const ROLE = 6;
-/** The field of a ROLE action that holds the new role: one of the ROLE_* constants of the status block. */
+/** The field of a ROLE action that holds the new role: FOLLOWER, CANDIDATE or LEADER. */
 export const ROLE_NOW = M_AUX;
-/** The serial number of this replica's last leadership. */
+/** The field of a ROLE action that counts how many times this replica has become leader. */
 export const ROLE_SERIAL = M_AUX2;
 
 /**
- * Append a record that repeats the durable state, so that older records can be deleted: BALLOT is promised, and all
- * slots below SLOT are in a published snapshot (rules S14, S16).
+ * An action that appends a WAL record repeating the replica's hard state, so that older records can be deleted. The
+ * record says that BALLOT is promised and that a durable snapshot covers all slots below SLOT (rules S14, S16).
  */
 export const PERSIST_MARK = 7;
-/** Append the start of a new epoch, which begins at SLOT with BALLOT promised (M14). */
+/**
+ * An action that appends a WAL record saying that a new epoch (membership configuration) begins at SLOT, and that
+ * BALLOT is still promised (rule M14).
+ */
 export const PERSIST_EPOCH = 8;
 
 /**
- * A source for PERSIST_VOTE: the value is the bytes that the driver staged before this step, from a received message or
- * a new proposal.
+ * In a PERSIST_VOTE action, says that the value is new: the driver has just put its bytes in place, from a received
+ * message or a new proposal.
  */
 export const VALUE_STAGED = 1;
-/** A source for PERSIST_VOTE: the value is already in an earlier WAL record for the same slot. */
+/** In a PERSIST_VOTE action, says that the value's bytes are already in an earlier WAL record for the same slot. */
 export const VALUE_RECORDED = 2;
-/** PERSIST_VOTE: the value is a no-op (length 0). */
+/** In a PERSIST_VOTE action, says that the value is a no-op, which has no bytes. */
 export const VALUE_NOOP = 3;
 
 export const A_OP = M_SEQUENCE + 1;
-/** The source of a PERSIST_VOTE's value: one of the VALUE_* constants. */
+/** The field of a PERSIST_VOTE action that says where to find the value's bytes: one of the VALUE_* constants. */
 export const A_FLAGS = M_SEQUENCE + 2;
 export const ACTION_FIELDS = M_SEQUENCE + 3;
 
@@ -63,7 +77,10 @@ export class Outbox {
   epoch: Epoch = 1;
   #count = 0;
 
-  /** Outboxes of one thread may share `words`, provided that each is drained before the next is filled. */
+  /**
+   * Outboxes on the same thread may share one `words` array, provided that each outbox is emptied before another is
+   * filled.
+   */
   constructor(words: Float64Array = new Float64Array(OUTBOX_ACTIONS_MAX * ACTION_FIELDS)) {
     assert(words.length === OUTBOX_ACTIONS_MAX * ACTION_FIELDS, 'an outbox holds what one step may emit');
     this.words = words;

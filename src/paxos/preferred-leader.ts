@@ -38,14 +38,18 @@ export class PreferredLeader {
    */
   readonly #waitTicks: number;
   /**
-   * The factor by which the wait is currently lengthened. It doubles with each transfer, and is reset to 1 if
-   * leadership stayed away from this replica for longer than the wait.
+   * The multiplier of the wait before this replica returns leadership to the preferred member. It doubles with each
+   * transfer, as a backoff in case leadership keeps bouncing back. It is reset to 1 if a transfer lasted longer than
+   * the wait.
    */
   #factor = 1;
   #transferTick: Tick = 0;
-  /** The tick since which the preferred member has been able to lead. */
+  /** The tick since which the preferred member has continuously been caught up, responsive and willing to lead. */
   #fitTick: Tick = 0;
-  /** The serial number of the leadership that `#fitTick` belongs to. */
+  /**
+   * The `leadershipSerial` at which `#fitTick` was last reset. A different serial shows that this replica has been
+   * elected again, so the wait for the preferred member starts over.
+   */
   #serial = -1;
 
   constructor(state: ReplicaState, contact: LeaderHeartbeat, catchUp: CatchUp, prng: Prng) {
@@ -89,9 +93,9 @@ export class PreferredLeader {
   }
 
   /**
-   * Picks the member to take over from a leader that the application forbids to lead. Returns that member once per
-   * election timeout, because a TRANSFER may be lost, and -1 in between. If no member is suitable, it returns -1 and
-   * this replica keeps leading.
+   * Picks the member that should take over, when the application has forbidden this leader to lead. Returns that member
+   * once per election timeout, so that a lost TRANSFER is repeated, and -1 in between. If no member is suitable, it
+   * returns -1 and this replica keeps leading.
    */
   #pickSuccessor(): MemberIndex {
     const { tick, timing } = this.#state;

@@ -12,7 +12,10 @@ import type { ReplicaState } from './replica-state.ts';
 
 export class PromiseTracker {
   readonly #state: ReplicaState;
-  /** For each member, the last attempt that it answered and the number of votes received for that attempt. */
+  /**
+   * For each member, the attempt number of the last PREPARE that it answered, and how many votes it has reported in
+   * that response.
+   */
   readonly #attempts = new Float64Array(MEMBERS_MAX);
   readonly #reports = new Int32Array(MEMBERS_MAX);
   /** One past the highest slot that any member has reported. */
@@ -22,7 +25,7 @@ export class PromiseTracker {
     this.#state = state;
   }
 
-  /** Starts a campaign whose first attempt has the number `first`. */
+  /** Resets the tracker for a new campaign. `first` is the attempt number of the campaign's first PREPARE. */
   begin(first: number): void {
     this.#attempts.fill(first);
     this.#reports.fill(0);
@@ -30,13 +33,16 @@ export class PromiseTracker {
     this.end = this.#state.commitWatermark;
   }
 
-  /** Returns the number of votes received in a member's current response. */
+  /**
+   * Returns how many PROMISE_VOTE messages have arrived from `member` in response to the newest PREPARE that it
+   * answered.
+   */
   reportsOf(member: MemberIndex): number {
     assert(member >= 0 && member < MEMBERS_MAX, 'the member index must be valid');
     return this.#reports[member];
   }
 
-  /** Records one reported vote. Duplicates count once. */
+  /** Records one vote that an acceptor reported in phase 1. A duplicate message is ignored. */
   onPromiseVote(message: Float64Array): void {
     const window = this.#state.window;
     const slot = message[M_SLOT] as Slot;

@@ -50,7 +50,10 @@ export class Proposer {
 
   /** The ballot of the current campaign or leadership. */
   ballot: Ballot = 0;
-  /** The mask of members whose PROMISE for `ballot` is complete (I9). */
+  /**
+   * A bit mask of the members whose phase 1 response for `ballot` has fully arrived: the PROMISE and all reported votes
+   * (rule I9).
+   */
   promisedMembers = 0;
   /**
    * The mask of members that have promised but are unverified: their data directory may be a stale copy that lacks some
@@ -62,16 +65,31 @@ export class Proposer {
    * never below it (rule S20).
    */
   recoveryEnd: Slot = 0;
-  /** The lowest read index of this leadership. It is at least `recoveryEnd`. */
+  /**
+   * Reads under this leadership must wait until at least all slots below this one are applied. It is never below
+   * `recoveryEnd`.
+   */
   readFloor: Slot = 0;
-  /** True once this leader has proposed a stop-sign, after which it proposes nothing (M2). */
+  /**
+   * True once this leader has proposed a stop-sign, the log entry that ends the epoch. It proposes nothing after that
+   * (rule M2).
+   */
   hasProposedStop = false;
-  /** The number of values that must be proposed again but have not been fetched yet. */
+  /**
+   * The number of values reported in phase 1 that this leader must propose again but is still fetching from other
+   * members.
+   */
   awaitedValues = 0;
-  /** The first slot for which the leader's own vote has not been counted. */
+  /**
+   * The first slot in which the leader's own vote has not yet been counted toward the quorum. The leader counts its own
+   * votes in order, as they become durable.
+   */
   #ownVoteCursor: Slot = 0;
   #prepareTick = 0;
-  /** The tick of the last progress: the start of the campaign or leadership, or the arrival of an awaited value. */
+  /**
+   * The tick at which the election last made progress: the campaign started, this replica became leader, or a value
+   * that it must propose again arrived.
+   */
   #movedTick = 0;
   readonly #ledger: PromiseTracker;
 
@@ -126,7 +144,7 @@ export class Proposer {
   }
 
   /**
-   * Handles one reported vote.
+   * Handles a PROMISE_VOTE, in which an acceptor reports one of its earlier votes to this candidate.
    *
    * ensures P3: two reports for the same ballot and slot have the same value
    * ensures P17: a member's vote for a slot counts once per response (I9)
@@ -137,8 +155,8 @@ export class Proposer {
   }
 
   /**
-   * Handles the end of a member's response. Returns the member's watermark if this replica must first catch up to it,
-   * else -1.
+   * Handles a PROMISE, which ends a member's phase 1 response. If that member's commit watermark is higher than this
+   * replica's, returns the watermark, and this replica must catch up to it before it can lead. Otherwise returns -1.
    *
    * ensures P4: a member counts only when all votes of one response have arrived (I9)
    * ensures P5: nothing is proposed below the highest commit watermark of the quorum (I8)
@@ -182,8 +200,8 @@ export class Proposer {
     this.#movedTick = state.tick;
     this.#ownVoteCursor = state.commitWatermark;
     this.#setRole(LEADER);
-    // Recovery must also cover slots whose value this replica was still fetching in an earlier leadership. Such a slot
-    // may be above all reported slots, and is then filled with a no-op.
+    // The new leader must also propose a value for slots that it left unfinished in an earlier leadership, while it was
+    // still fetching their values. Such a slot may lie above all slots reported in this phase 1, and then gets a no-op.
     const occupied = state.window.nextSlot;
     this.recoveryEnd = occupied > this.#ledger.end ? occupied : this.#ledger.end;
     if (this.recoveryEnd === state.firstSlot) this.recoveryEnd += 1;
@@ -230,9 +248,9 @@ export class Proposer {
   }
 
   /**
-   * Handles a fetched value, which the driver has staged.
+   * Handles a VOTE_VALUE, which carries a value that this leader fetched in order to propose it again.
    *
-   * ensures P7: it is proposed only if its slot, ballot, length and checksum are the awaited ones
+   * ensures P7: the value is proposed only if its slot, ballot, length and checksum are the expected ones
    */
   onVoteValue(message: Float64Array): void {
     const state = this.#state;
@@ -248,7 +266,8 @@ export class Proposer {
   }
 
   /**
-   * Called before a slot is learned from a peer. If the leader was waiting for that slot's value, it stops waiting.
+   * Called before this replica records a chosen value that a peer has sent. A leader that was still fetching a value
+   * for that slot stops waiting for it.
    *
    * ensures P12: a leader steps down before its watermark passes a slot whose chosen value it has not proposed (I11)
    */
@@ -269,17 +288,17 @@ export class Proposer {
     assert(this.awaitedValues >= 0, 'awaited values are counted once');
   }
 
-  /** True if the pipeline has space for one more value. */
+  /** True if this replica leads, accepts new values, and has fewer than `windowSlotsMax` undecided slots. */
   get canPropose(): boolean {
     const window = this.#state.window;
     return this.isOpen && window.nextSlot < window.base + this.#state.timing.windowSlotsMax;
   }
 
   /**
-   * Proposes the staged value in the next slot, and returns that slot.
+   * Proposes a new value in the next slot, and returns that slot. The driver holds the value's bytes.
    *
    * requires P8: canPropose
-   * ensures  P9: the slot is above all recovered slots and inside the window (I8, I16)
+   * ensures  P9: the slot is above all slots recovered in phase 1, and within the limit on undecided slots (I8, I16)
    */
   propose(length: number, crc: number): Slot {
     if (CONTRACTS) requires(this.canPropose, 'P8: nothing may be proposed now');
@@ -291,8 +310,9 @@ export class Proposer {
   }
 
   /**
-   * Proposes the staged value as the epoch's stop-sign, and returns its slot. The caller must have ended the lease and
-   * reads (M11, M12).
+   * Proposes a stop-sign, the value that ends the epoch and names the next members, and returns its slot. The driver
+   * holds the value's bytes. The caller must already have given up the lease and stopped confirming reads (rules M11,
+   * M12).
    *
    * requires P20: canPropose, so the stop-sign is above all recovered slots (M2)
    */
@@ -337,7 +357,9 @@ export class Proposer {
     this.#learner.maybeAdvance();
   }
 
-  /** P11: Counts one member's vote. A slot is chosen exactly when an accept quorum has voted for it (rule I10). */
+  /**
+   * P11: Counts one member's vote. A slot is chosen exactly when an accept quorum has voted for it (rule I10).
+   */
   #count(slot: Slot, bit: number): void {
     const window = this.#state.window;
     const i = window.index(slot);
@@ -379,11 +401,10 @@ export class Proposer {
   }
 
   /**
-   * Handles a REJECT. The member has promised a higher ballot, or it has restarted and can no longer answer this one
-   * (A17).
+   * Handles a REJECT. Either the sender has promised a higher ballot, or it has restarted and refuses to answer a
+   * PREPARE for the current ballot a second time (rule A17).
    *
-   * ensures P14: only a rejection of the current ballot has an effect; with a higher promise, this replica steps down
-   * (I18)
+   * ensures P14: only a rejection of the current ballot has an effect; a higher promise ends the leadership (I18)
    */
   onReject(message: Float64Array): void {
     const state = this.#state;
@@ -411,7 +432,8 @@ export class Proposer {
   }
 
   /**
-   * Resends unanswered messages, and abandons a campaign or recovery that takes too long.
+   * Resends unanswered messages. Steps down if the campaign, or the fetching of values to propose again, has made no
+   * progress for an election timeout.
    *
    * ensures P16: at most RETRY_SLOTS slots are resent per tick, and only to members whose vote is missing
    */
@@ -478,7 +500,10 @@ export function sendAccept(state: ReplicaState, ballot: Ballot, slot: Slot, to: 
   words[at + M_VALUE_CRC] = window.valueCrc[i];
 }
 
-/** Resends overdue requests: FETCH_VOTE for awaited values, and ACCEPT to members whose vote is missing. */
+/**
+ * Resends a leader's overdue requests: FETCH_VOTE for values that it is still fetching, and ACCEPT to members whose
+ * vote is missing.
+ */
 export function sendAgain(state: ReplicaState, ballot: Ballot): void {
   const window = state.window;
   let sent = 0;

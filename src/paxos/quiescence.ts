@@ -45,11 +45,16 @@ export interface QuiescenceRoles {
 export class Quiescence {
   readonly #state: ReplicaState;
   readonly #roles: QuiescenceRoles;
-  /** The tick of the last activity. */
+  /**
+   * The tick of the last proposal, read or message that counted as activity. The group's idle time is measured from it.
+   */
   #activityTick: Tick;
   /** The mask of members that have reported that they are quiesced. */
   #quiescedMembers = 0;
-  /** Called when quiescence ends, so that the worker visits this group on every iteration again. */
+  /**
+   * Called when quiescence ends, so that the worker thread resumes polling this group on every iteration of its event
+   * loop.
+   */
   onUnquiesced: () => void = () => {};
 
   constructor(state: ReplicaState, roles: QuiescenceRoles) {
@@ -58,7 +63,10 @@ export class Quiescence {
     this.#activityTick = state.tick - state.timing.quiesceTicks;
   }
 
-  /** Records the arrival of a message. Election messages wake the group without counting as activity. */
+  /**
+   * Ends quiescence when a message arrives, unless it is a heartbeat or a heartbeat response. Election messages wake
+   * the group but do not restart its idle timer.
+   */
   recordMessage(kind: number): void {
     switch (kind) {
       case HEARTBEAT:
@@ -112,7 +120,7 @@ export class Quiescence {
     }
   }
 
-  /** True if no slot is open, all records are durable, and there has been no activity for `quiesceTicks`. */
+  /** True if no slot is undecided, all WAL records are durable, and there has been no activity for `quiesceTicks`. */
   get #isIdle(): boolean {
     const { tick, timing, window, commitWatermark, nextEpochSlot, isUnverified, isRejoining } = this.#state;
     if (timing.quiesceTicks === 0 || tick - this.#activityTick < timing.quiesceTicks) return false;
@@ -123,7 +131,7 @@ export class Quiescence {
   /**
    * Handles a leader's heartbeat at a follower, and returns whether the follower has quiesced.
    *
-   * ensures Z2: a follower quiesces only if it was asked to and has reached the leader's watermark
+   * ensures Z2: a follower quiesces only if the leader asked it to and it has reached the leader's commit watermark
    */
   onHeartbeat(message: Float64Array): boolean {
     const state = this.#state;

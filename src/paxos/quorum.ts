@@ -10,7 +10,7 @@ import { MEMBERS_MAX } from '../base/limits.ts';
 export class Quorums {
   /** The number of member indexes, including standbys. */
   readonly memberCount: number;
-  /** The mask of members that count toward quorums (M6). */
+  /** A bit mask of the voting members. Only they count toward quorums (rule M6). */
   readonly voters: number;
   readonly prepareQuorum: number;
   readonly acceptQuorum: number;

@@ -27,29 +27,35 @@ import {
 } from './message.ts';
 import { LEADER, type ReplicaState } from './replica-state.ts';
 
-/** The modes of a request: the index is confirmed by a heartbeat round, or by the leader's lease if it holds one. */
+/**
+ * The two ways in which a leader can confirm that it still leads before it returns a read index: by a round of
+ * heartbeats (READ_BY_ROUND), or by its lease if it holds one (READ_BY_LEASE).
+ */
 export const READ_BY_ROUND = 0;
 export const READ_BY_LEASE = 1;
 const MODES = 2;
 /**
- * A leader stores at most this many pending requests per member and mode: the oldest request, which is answered next,
- * and the newest.
+ * A leader stores at most this many pending read index requests for each follower and each confirmation mode (heartbeat
+ * round or lease). It keeps the oldest request, which is answered next, and the newest.
  */
 const DEPTH = 2;
 const ENTRIES = MEMBERS_MAX * MODES * DEPTH;
 const NONCE_MAX = 2 ** 31 - 1;
 /**
- * The value of `#keptFor` while this replica, as a follower, relays the stored requests of other members. They are
- * answered when the leader responds to this replica's own request.
+ * The value of `#keptFor` while this replica is a follower that relays read index requests for members that cannot
+ * reach the leader. It answers those requests once the leader has answered a request of its own.
  */
 const PASSED_ON = -1;
 
-/** The retry interval grows with the response time, up to this many times `retryTicks`. */
+/**
+ * The interval at which an unanswered read index request is repeated grows with the leader's response time, up to this
+ * many times `retryTicks`.
+ */
 const RETRY_FACTOR_MAX = 8;
 
 /**
- * A request's serial number starts at the clock in milliseconds times this factor, so it exceeds the numbers used
- * before a restart. No replica sends this many requests per millisecond.
+ * After startup, the first request's serial number is the clock in milliseconds times this factor. It therefore exceeds
+ * all serial numbers used before the restart, since no replica sends this many requests per millisecond.
  */
 const SERIALS_PER_MS = 1024;
 
@@ -60,26 +66,33 @@ export class ReadIndex {
    * a restart.
    */
   readonly #nonce: number;
-  // The follower's side, by mode: the serial numbers of the last request sent, needed and answered.
+  // A follower's state, indexed by confirmation mode (heartbeat round or lease). `#asked` is the serial number of the
+  // last request sent, `#wanted` is the serial number that the newest reads wait for, and `#answered` is the highest
+  // one answered.
   readonly #asked = new Float64Array(MODES);
   readonly #wanted = new Float64Array(MODES);
   readonly #answered = new Float64Array(MODES);
   readonly #index = new Float64Array(MODES);
   readonly #askTick = new Float64Array(MODES);
   /**
-   * For each mode, the tick at which the pending request was first sent, and how many ticks the previous request took.
-   * The retry timeout grows with that duration, because retrying a distant leader too early only delays the response.
+   * For each confirmation mode, `#sinceTick` is when the pending request was first sent, and `#tookTicks` is how long
+   * the previous request took. The retry timeout grows with that duration, so that a distant leader has time to
+   * respond.
    */
   readonly #sinceTick = new Float64Array(MODES);
   readonly #tookTicks = new Float64Array(MODES);
   readonly #askedMember = new Int32Array(MODES);
-  // The leader's side: DEPTH entries per member and mode. An entry with round 0 is free.
+  // The requests of other members that wait for a response, with DEPTH entries for each member and confirmation mode.
+  // `#round` is the heartbeat round that must be confirmed first, or 0 if the entry is free.
   readonly #round = new Float64Array(ENTRIES);
   readonly #roundIndex = new Float64Array(ENTRIES);
   readonly #theirSerial = new Float64Array(ENTRIES);
   readonly #theirNonce = new Float64Array(ENTRIES);
   #pending = 0;
-  /** The serial number of the leadership that the stored requests belong to, or PASSED_ON. */
+  /**
+   * The `leadershipSerial` under which this replica stored the pending requests of other members, or PASSED_ON if it
+   * stored them as a follower in order to relay them.
+   */
   #keptFor = PASSED_ON;
 
   constructor(state: ReplicaState, prng: Prng) {
@@ -114,7 +127,7 @@ export class ReadIndex {
     return this.#isAwaited(READ_BY_ROUND) || this.#isAwaited(READ_BY_LEASE);
   }
 
-  /** Returns the highest serial number that has been answered. */
+  /** Returns the serial number of the newest read index request in this mode that the leader has answered. */
   answered(mode: number): number {
     return this.#answered[mode];
   }
@@ -143,10 +156,10 @@ export class ReadIndex {
   }
 
   /**
-   * Handles the leader's response.
+   * Handles the leader's response to a read index request.
    *
    * requires R1: the response names a request that was sent
-   * ensures  R2: each request of this run is answered once, and its response does not count for a later request
+   * ensures  R2: each request sent since startup is answered once, and its response does not count for a later request
    */
   onReply(message: Float64Array): void {
     const mode = message[READ_INDEX_MODE];
@@ -182,12 +195,13 @@ export class ReadIndex {
   // --- the leader's side ---
 
   /**
-   * Handles a follower's request. `round` is a heartbeat round that began after the request arrived, or 0 if the lease
-   * confirms the index.
+   * Handles a follower's request for a read index. `round` is a heartbeat round that began after the request arrived,
+   * and the response waits until a quorum has answered that round. If `round` is 0, the leader holds a lease and
+   * responds at once.
    *
    * requires R3: this replica leads
-   * ensures  R4: the index is taken after the request arrived, and is sent under a lease or after a later round is
-   * confirmed (S20)
+   * ensures  R4: the index is taken after the request arrived, and is sent only under a lease or after a later
+   *          round is confirmed (S20)
    */
   onRequest(message: Float64Array, index: Slot, round: number): void {
     const state = this.#state;
@@ -203,9 +217,9 @@ export class ReadIndex {
   }
 
   /**
-   * Stores a member's request until it can be answered. A leader passes a heartbeat round as `round`, while a relaying
-   * follower passes the serial number of its own request. The two are not comparable, so a change of role or leadership
-   * clears all stored requests.
+   * Stores a member's request until it can be answered. On a leader, `round` is the heartbeat round to wait for. On a
+   * follower that relays the request, `round` is the serial number of the follower's own request to the leader. These
+   * numbers are not comparable, so a change of role or leadership clears all stored requests.
    */
   #keep(message: Float64Array, mode: number, round: number, index: Slot): void {
     const keptFor = this.#state.role === LEADER ? this.#state.leadershipSerial : PASSED_ON;
@@ -230,7 +244,7 @@ export class ReadIndex {
   }
 
   /**
-   * Answers the requests whose round is at most `confirmed`.
+   * Answers the stored read index requests that were waiting for heartbeat round `confirmed` or an earlier one.
    *
    * ensures R5: each request with a confirmed round is answered once, and no other request is (S20)
    */

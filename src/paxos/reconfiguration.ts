@@ -55,7 +55,10 @@ export interface EpochRoles {
 export class Reconfiguration {
   readonly #state: ReplicaState;
   readonly #roles: EpochRoles;
-  /** The last epoch boundary that `afterStep` has handled. */
+  /**
+   * The `nextEpochSlot` (first slot of the next epoch) that `afterStep` last acted on, so that it handles the end of
+   * each epoch only once.
+   */
   #handledBoundary: Slot = 0;
   #askTick: Tick = 0;
 
@@ -65,7 +68,8 @@ export class Reconfiguration {
   }
 
   /**
-   * Proposes the staged value as this epoch's stop-sign, and returns its slot. The replica must be able to propose.
+   * Proposes a stop-sign, the value that ends this epoch and names the next members, and returns its slot. The driver
+   * holds the value's bytes. The replica must be a leader that is able to propose.
    *
    * ensures M11: the lease is given up first, and no new one is taken in this epoch
    */
@@ -80,8 +84,9 @@ export class Reconfiguration {
   }
 
   /**
-   * Returns true if the member is this replica or has recently answered its heartbeats. A member that is still
-   * rejoining after losing its state does not answer, and might find no peer to help it rejoin in the next epoch.
+   * Returns true if the member is this leader or has recently answered this leader's heartbeats. A member that is still
+   * rejoining after losing its state answers none, and so does not count as fit: after a membership change, it might
+   * find no peer that can help it rejoin.
    */
   isFit(member: MemberIndex): boolean {
     return member === this.#state.configuration.self || this.#roles.contact.takesPart(member);
@@ -93,8 +98,9 @@ export class Reconfiguration {
   }
 
   /**
-   * Called after every step. When a leader has learned the epoch's last slot, it announces its commit watermark with a
-   * heartbeat, because no further ACCEPT will carry the watermark (rule M21). A candidate steps down.
+   * Called after the replica has handled any input. Once the epoch's last slot is chosen, a leader announces this with
+   * a heartbeat, because it will send no further ACCEPT that could carry its commit watermark (rule M21). A candidate
+   * abandons its campaign instead.
    */
   afterStep(): void {
     const { role, nextEpochSlot } = this.#state;
@@ -123,8 +129,8 @@ export class Reconfiguration {
   }
 
   /**
-   * Enters the later epoch that an installed snapshot names. This replica's votes above the snapshot belong to an
-   * earlier epoch and are void.
+   * Jumps to the later epoch `next` after a snapshot from that epoch was installed. This replica's votes for slots
+   * after the snapshot belong to an earlier epoch, and are discarded.
    *
    * requires M13: the epoch is a later one
    */
@@ -134,9 +140,9 @@ export class Reconfiguration {
   }
 
   /**
-   * Starts the epoch `next`, emits its WAL record and returns the record's persist sequence. The previous leader
-   * campaigns at once instead of waiting for a timeout. If it is no longer a voter, the next voter in index order does
-   * so.
+   * Starts the epoch `next`, emits its WAL record and returns the record's serial number. The previous epoch's leader
+   * campaigns at once instead of waiting for a timeout. If that leader is no longer a voter, the next voter in index
+   * order campaigns instead.
    */
   #begin(next: Configuration): Sequence {
     const state = this.#state;
@@ -182,8 +188,8 @@ export class Reconfiguration {
   onTick(): void {
     const state = this.#state;
     const { configuration, tick, timing, nextEpochSlot } = state;
-    // A current member also polls if it is not allowed to vote and may only learn chosen values, because the other
-    // members of its epoch may be gone.
+    // Besides removed members, a current member also polls for commit watermarks if it may not vote and can only learn
+    // chosen values. The other members of its epoch may all have left, so no leader might ever contact it.
     const isStranded = state.isSuperseded || (state.isRejoining && !state.isUnverified && state.isQuorumAlone);
     const isContent = configuration.isMember ? !isStranded : configuration.isKnown && this.isFounded;
     if (nextEpochSlot !== 0 || isContent) return;
@@ -195,12 +201,12 @@ export class Reconfiguration {
   }
 
   /**
-   * Handles a message from another epoch, or one sent to an outsider. Chosen values are accepted across epochs, but
-   * votes and promises are not. Returns true if the message carries the value of the next slot and should be dispatched
-   * normally.
+   * Handles a message that comes from another epoch, or that arrives while this node is not a member. Chosen values are
+   * accepted across epochs, but votes and promises are not. Returns true if the message carries the chosen value of the
+   * next slot and should be dispatched normally.
    *
-   * ensures M19: only chosen values and watermarks are taken from it, and a sender in an earlier epoch is told that it
-   * lags
+   * ensures M19: only chosen values and commit watermarks are taken from the message, and a sender in an earlier
+   *          epoch is told that it lags
    */
   admits(message: Float64Array): boolean {
     const state = this.#state;
@@ -217,12 +223,13 @@ export class Reconfiguration {
       if (isRequest && !state.isRejoining) this.#roles.election.answerStatus(message);
       return false;
     }
-    // Accept only the next slot, because a later one may lie beyond this epoch's boundary.
+    // From another epoch, accept a chosen value only for the very next slot. A later slot might lie past the end of
+    // this replica's current epoch, which is not yet known.
     if (kind === LEARNED) return state.nextEpochSlot === 0 && message[M_SLOT] === state.commitWatermark;
     if (!isRequest && kind !== ACCEPT && kind !== STATUS_REPLY) return false;
     this.#roles.replica.catchUp.note(from, message[M_COMMIT]);
-    // Advance the watermark over slots that were learned before a restart. Normally a leader's message triggers this,
-    // but this replica's epoch no longer has a leader.
+    // Advance the commit watermark over slots that WAL recovery restored as chosen. Normally a message from the leader
+    // triggers this, but the other members have moved on to a later epoch, so this replica's epoch has no leader.
     this.#roles.learner.maybeAdvance();
     return false;
   }

@@ -15,8 +15,8 @@ import { isStopSign } from './message.ts';
 import { ANSWERED_BEFORE_RESTART, type ReplicaState } from './replica-state.ts';
 
 /**
- * Applies a record's commit watermark. Recorded values below the truncation point may be void, because an installed
- * snapshot superseded them (S16).
+ * Restores the commit watermark from a WAL record. Values below `truncationPoint` are not checked for a stop-sign,
+ * because an installed snapshot replaced them and they may never have been chosen (rule S16).
  *
  * ensures W4: if the last slot below the watermark holds a stop-sign, the epoch is known to have ended (M4)
  */
@@ -32,8 +32,8 @@ export function recoverCommit(state: ReplicaState, commit: Slot, truncationPoint
 }
 
 /**
- * Applies the record that starts an epoch. `ballot` stays promised, and a replica that lost its state keeps rejoining
- * (M16).
+ * Replays the WAL record that starts an epoch. `ballot` stays promised. If the replica lost its state earlier, it still
+ * may not vote until it has rejoined (rule M16).
  *
  * ensures W5: no vote of an earlier epoch remains, and the new epoch starts at `first` (M5, M13)
  */
@@ -76,8 +76,9 @@ export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Se
 }
 
 /**
- * Applies a PERSIST_MARK record, which repeats the promise and truncation point so that older records can be deleted.
- * The record is not a new promise, so a replica that lost its state keeps rejoining.
+ * Replays a PERSIST_MARK record, which repeats the promise and truncation point so that older WAL records can be
+ * deleted. Unlike a real promise record, it does not prove that a replica that lost its state has finished rejoining,
+ * so `isRejoining` is left unchanged.
  */
 export function recoverMark(state: ReplicaState, ballot: Ballot, truncationPoint: Slot, sequence: Sequence): void {
   const wasRejoining = state.isRejoining;
@@ -109,9 +110,11 @@ export function recoverLostState(state: ReplicaState): void {
 /**
  * Marks the replica as unverified: its data directory may be an old copy, so the recovered records are correct but may
  * be incomplete. The recovered votes are kept. This has no effect on a replica that is already known to have lost
- * state. `isRolledBack` means that peers know that records are missing. The replica then takes part in no election
- * until it has rejoined, not even one in which all voters promise (rule I24), unless it is one of two voters (rule
- * T10).
+ * state.
+ *
+ * `isRolledBack` means that a peer has proven the directory to be outdated. Such a replica takes part in no election
+ * until it has rejoined (rule I24). The exception is a group with two voters, which could elect no leader without it
+ * (rule T10).
  */
 export function recoverUnverified(state: ReplicaState, isRolledBack = false): void {
   if (state.isRejoining) return;
@@ -122,9 +125,9 @@ export function recoverUnverified(state: ReplicaState, isRolledBack = false): vo
 }
 
 /**
- * Applies a vote, or a learned value if `ballot` is 0.
+ * Replays a WAL record that holds a vote at `ballot`, or a chosen value fetched from a peer if `ballot` is 0.
  *
- * ensures W3: the window holds this record, and a vote's ballot is at most the promise (I2, I20)
+ * ensures W3: the slot's in-memory state reflects the record, and a vote's ballot is at most the promise (I2, I20)
  */
 export function recoverValue(
   state: ReplicaState,
@@ -156,7 +159,10 @@ export function recoverValue(
   }
 }
 
-/** Advances the persist sequence. Every recovered record is durable. */
+/**
+ * Raises the replica's WAL record counter to the `sequence` of a recovered record, and marks all records up to it as
+ * durable.
+ */
 export function recoverSequence(state: ReplicaState, sequence: Sequence): void {
   if (sequence > state.lastSequence) state.lastSequence = sequence;
   state.persistedSequence = state.lastSequence;

@@ -59,9 +59,10 @@ export class Rejoin {
   }
 
   /**
-   * Restarts the rejoin in a new epoch. This replica may have voted in the new epoch before it lost its state, so it
-   * must ask that epoch's voters for their promises (rule M16). A rolled-back replica counts as unverified only in an
-   * epoch in which it is one of two voters, because no leader can be elected without it there (rule T10).
+   * Restarts the rejoin procedure in a new epoch. This replica may have voted in the new epoch before it lost its
+   * state, so it must ask that epoch's voters for their promises (rule M16). A replica whose data is known to be rolled
+   * back normally stays out of elections. If it is one of only two voters in the new epoch, it takes part as an
+   * unverified member, because no leader could be elected without it (rule T10).
    */
   beginEpoch(): void {
     this.#answeredMembers = 0;
@@ -85,32 +86,38 @@ export class Rejoin {
   }
 
   /**
-   * The interval between rejoin queries. An unverified replica (its data may be a stale copy) polls faster once it
-   * knows a leader, because the cluster cannot survive a failure until this replica is verified.
+   * The interval between the status queries of a rejoining replica. A replica whose data may be a stale copy polls
+   * faster once it knows a leader, because the cluster may not survive another failure until this replica's data is
+   * verified.
    */
   get #pauseTicks(): Tick {
     const { isRejoining, leaderHint, timing } = this.#state;
     return isRejoining || leaderHint < 0 ? timing.retryTicks : timing.heartbeatTicks;
   }
 
-  /** Returns true if a STATUS_REPLY answers a rejoin query and not a pre-vote. */
+  /**
+   * Returns true if a STATUS_REPLY answers a query that this replica sent in order to rejoin. Otherwise the reply
+   * belongs to a pre-vote, which uses the same message kind.
+   */
   isAnswer(message: Float64Array): boolean {
     const state = this.#state;
     return state.isRejoining || (state.isUnverified && message[STATUS_REPLY_NONCE] !== 0);
   }
 
   /**
-   * Returns true if this replica is unverified and `ballot` belongs to a leader that was elected before this rejoin.
-   * Such a leader's messages are ignored rather than rejected, and the leader is asked to take a higher ballot.
+   * Returns true if this replica's data may be a stale copy (it is unverified) and `ballot` is no higher than the
+   * promises that the other voters reported to it. This replica must not vote in such a ballot. It ignores that
+   * leader's messages instead of rejecting them, and asks the leader to take a higher ballot.
    */
   ignores(ballot: Ballot): boolean {
     return this.#state.isUnverified && ballot <= this.#floor;
   }
 
   /**
-   * Returns true if a PREPARE must be ignored. That is the case while this replica is rejoining, or if it is unverified
-   * and the candidate's software version does not understand the PROMISE_UNVERIFIED flag. A rolled-back replica also
-   * ignores an unverified candidate, because both may lack the same acknowledged command (rule T10).
+   * Returns true if a PREPARE must be ignored, which is the case in three situations. (1) This replica is still
+   * rejoining after losing its state. (2) Its data may be a stale copy, and the candidate's software is too old to
+   * understand the PROMISE_UNVERIFIED flag that says so. (3) Its data is known to be rolled back and the candidate's
+   * may be stale too, so both may lack the same acknowledged command (rule T10).
    */
   isSilent(prepare: Float64Array): boolean {
     const state = this.#state;
@@ -121,8 +128,9 @@ export class Rejoin {
   }
 
   /**
-   * Returns true if a STATUS_QUERY is to be answered. An unverified replica reports its promise, because others may be
-   * rejoining or starting for the first time.
+   * Returns true if a STATUS_QUERY is to be answered. A replica that lost its state stays silent until it has rejoined.
+   * A replica whose data merely may be stale (unverified) does answer: all members may be in that state, as in a new
+   * cluster, and each needs the others' promises to proceed.
    */
   shouldAnswer(query: Float64Array): boolean {
     const { isUnverified, isRejoining } = this.#state;
@@ -140,8 +148,9 @@ export class Rejoin {
     if ((!state.isRejoining && !state.isUnverified) || !state.configuration.isMember) return;
     if (recoveryEnd >= 0 && state.commitWatermark >= recoveryEnd) state.isUnverified = false;
     if (this.#asked === 0) {
-      // There is no other voter to ask. An unverified replica resumes voting at once. A replica that lost its state
-      // keeps only learning, because it is replaying an epoch in which it was the only voter.
+      // There is no other voter to ask. A replica whose data merely may be stale (unverified) resumes voting at once. A
+      // replica that is known to have lost state still does not vote: it is replaying a past epoch in which it was the
+      // only voter, and only fetches that epoch's chosen values.
       if (state.isUnverified) this.#resumeVoting();
       return;
     }
@@ -156,11 +165,13 @@ export class Rejoin {
   }
 
   /**
-   * Handles a member's report of its durable promise. A leader also reports its recovery end.
+   * Handles a STATUS_REPLY, in which a member reports the ballot that it has durably promised. A leader also reports
+   * the end of the slots that it recovered in phase 1.
    *
    * requires J1: this replica is rejoining or unverified
-   * ensures  J2: the floor is the highest promise that the other voters have reported to this run
-   * ensures  J3: the rejoin ends only above the floor, with all slots below the leader's recovery end learned (S12)
+   * ensures  J2: `#floor` is the highest promise that the other voters have reported since this replica started
+   * ensures  J3: the rejoin ends only in a ballot above `#floor`, once all slots that the leader recovered are
+   *          learned (S12)
    */
   onStatusReply(message: Float64Array): void {
     const state = this.#state;
@@ -174,7 +185,8 @@ export class Rejoin {
     if (!hadFloor || !isLeader || ballot <= this.#floor || ballot < state.promisedBallot) return;
     if (state.isRejoining && ballot === state.promisedBallot) return;
     if (state.commitWatermark < (message[STATUS_REPLY_END] as Slot)) return;
-    // If this epoch is over, the replica may also have voted in the next one, and must be verified there (rule M16).
+    // Do not finish rejoining in an epoch that has already ended. This replica may also have lost votes that it cast in
+    // the next epoch, so it must rejoin there (rule M16).
     if (state.nextEpochSlot !== 0) return;
     state.isUnverified = false;
     if (!state.isRejoining) return;

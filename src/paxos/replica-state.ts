@@ -1,6 +1,7 @@
 /**
- * The state that a replica's roles share: configuration, window, outbox, promises, watermarks and persist sequences.
- * Each field has one writer, which is named in brackets.
+ * The state that the parts of a replica (acceptor, proposer, learner and so on) share: the configuration, undecided
+ * slots, outbox, promises, watermarks and WAL record counters. A name in brackets after a field's comment says which
+ * part writes the field.
  * @hot
  */
 import { assert } from '../base/assert.ts';
@@ -12,7 +13,10 @@ import { isStopSign, M_SEQUENCE, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH } from './m
 import { Outbox, SEND } from './outbox.ts';
 import { SlotWindow } from './slot-window.ts';
 
-/** Returns true if the inbound message's staged value has the same bytes as the value recorded for `slot`. */
+/**
+ * Returns true if the value in the message being handled has the same bytes as the value that this replica stores for
+ * `slot`.
+ */
 export type SameValue = (slot: Slot) => boolean;
 
 /** The roles. Their numbers equal ROLE_* in platform/memory/layout. */
@@ -61,7 +65,7 @@ export class ReplicaState {
   readonly outbox: Outbox;
   selfBit: number;
 
-  /** Logical time. [replica] */
+  /** Logical time: the number of timer ticks that this replica has processed. [replica] */
   tick: Tick = 0;
   /**
    * The last reading of the monotonic clock, in milliseconds. Only leases use it, because a paused process misses
@@ -80,30 +84,36 @@ export class ReplicaState {
   leadershipSerial = 0;
   /** True if this replica leads because an operator transferred leadership to it. [election] */
   isAppointed = false;
-  /** The factor by which this replica stretches its timeouts as candidate and leader. [election] */
+  /**
+   * The factor by which this replica lengthens its timeouts as candidate and leader. It doubles after a failed
+   * campaign, and returns to 1 once heartbeats are answered promptly. [election]
+   */
   timeoutFactor = 1;
   /** The member that is believed to lead, or -1. [election] */
   leaderHint: MemberIndex = -1;
   /** A member that can reach the leader while this replica cannot, or -1. [election] */
   relay: MemberIndex = -1;
 
-  /** This replica never votes in a lower ballot (I1, I2). [acceptor] */
+  /** The highest ballot that this replica has promised. It never votes in a lower ballot (rules I1, I2). [acceptor] */
   promisedBallot: Ballot = 0;
-  /** The persist sequence of the promise of `promisedBallot`. [acceptor] */
+  /** The serial number of the WAL record that holds the promise of `promisedBallot`. [acceptor] */
   promiseSequence: Sequence = 0;
-  /** The ballot and attempt of the last PREPARE that was answered (I9). [acceptor] */
+  /**
+   * The ballot and attempt number of the last PREPARE that this replica answered, kept so that no PREPARE is answered
+   * twice (rule I9). [acceptor]
+   */
   answeredBallot: Ballot = 0;
   answeredAttempt = 0;
   /** The attempt number of the last PREPARE sent. It is not reset between campaigns (rule I9). [proposer, rejoin] */
   lastAttempt = 0;
   /**
-   * True while this replica may have lost promises and votes, and must only learn (S12). [set by recovery, cleared by
-   * rejoin]
+   * True while this replica may have lost promises and votes. It then learns chosen values but neither votes nor
+   * campaigns (rule S12). [set by recovery, cleared by rejoin]
    */
   isRejoining = false;
   /**
-   * Says why the replica is rejoining. True if a WAL record shows that state was lost, and false if the data directory
-   * may be an old copy. [recovery]
+   * Says why the replica must rejoin before it votes again. True if recovery found that WAL records were lost. False if
+   * the data directory merely may be an old copy. [recovery]
    */
   hasLostState = false;
   /**
@@ -112,15 +122,24 @@ export class ReplicaState {
    * PROMISE_UNVERIFIED in its PROMISE. [set by recovery, cleared by rejoin]
    */
   isUnverified = false;
-  /** True if this replica started from a directory that a verified peer has proven to be rolled back (rule T10). */
+  /**
+   * True if a peer with trusted data has proven that this replica's data directory was rolled back to an older state
+   * (rule T10).
+   */
   isRolledBack = false;
   /** The newest epoch that another node has announced, or 0. The worker sets it. */
   announcedEpoch = 0;
   /** True while this replica must not lead, because its node's data may be outdated (rule T19). The worker sets it. */
   isHeld = false;
-  /** True if the snapshot that precedes the log is missing. This replica then votes but does not lead. [recovery] */
+  /**
+   * True if the snapshot that covers the truncated part of the log is missing, so the state machine cannot be rebuilt.
+   * This replica then votes but does not lead. [recovery]
+   */
   lacksImage = false;
-  /** True if this node has been removed. It serves the values that it has, and learns no more (M20). [driver] */
+  /**
+   * True if this node has been removed from the cluster. It still serves its chosen values to others, but fetches no
+   * new ones (rule M20). [driver]
+   */
   hasLeft = false;
   /** True while a snapshot is being restored into the state machine. [driver] */
   isRestoring = false;
@@ -132,8 +151,8 @@ export class ReplicaState {
    */
   mayLead = true;
   /**
-   * The `leadershipSerial` of a leadership that has stopped proposing because it is about to be transferred, or -1.
-   * [worker]
+   * When this leader stops proposing in order to transfer leadership, this is set to the current `leadershipSerial`, so
+   * that the stop does not apply after a later election. Initially -1. [worker]
    */
   lastLeadership = -1;
   /** The member that should lead when all are healthy, or -1. [worker] */
@@ -143,7 +162,10 @@ export class ReplicaState {
    * [worker]
    */
   payload = 0;
-  /** The last payload received from each other member. [proposer, leader heartbeat] */
+  /**
+   * For each other member, the last `payload` that it sent: a number that the application sets on that member.
+   * [proposer, leader heartbeat]
+   */
   readonly payloads = new Int32Array(MEMBERS_MAX);
   /**
    * The ballot of a leader that permanently gave up its lease so that this member could campaign, or 0 (rule S21).
@@ -153,17 +175,20 @@ export class ReplicaState {
   /** The highest ballot seen in any message. The next campaign uses a higher round. [all roles] */
   seenBallot: Ballot = 0;
 
-  /** The last persist sequence that `nextSequence` has assigned. */
+  /** The serial number (persist sequence) of the last WAL record that this replica has emitted. */
   lastSequence: Sequence = 0;
-  /** All records up to this persist sequence are durable. [replica] */
+  /** All of this replica's WAL records with serial numbers up to this one are durable. [replica] */
   persistedSequence: Sequence = 0;
 
-  /** The ballot and commit watermark of the last leader heard (I11). [learner] */
+  /**
+   * The highest ballot of any leader that this replica has heard from, and the commit watermark that this leader
+   * announced (rule I11). [learner]
+   */
   heardBallot: Ballot = 0;
   heardCommit: Slot = 0;
   /**
-   * The next epoch's first slot, once this epoch's stop-sign and all earlier slots are learned, and 0 until then (M4).
-   * [learner]
+   * The first slot of the next epoch. It is 0 until this replica has learned the stop-sign that ends the current epoch,
+   * and all slots before it (rule M4). [learner]
    */
   nextEpochSlot: Slot = 0;
   /**
@@ -171,11 +196,14 @@ export class ReplicaState {
    * because removed members keep serving until the slot is chosen (rule M10). [reconfiguration]
    */
   firstSlot: Slot = -1;
-  /** The slot of the last stop-sign that this replica voted for, or -1. [acceptor] */
+  /** The slot of the last stop-sign (the value that ends an epoch) that this replica voted for, or -1. [acceptor] */
   stopSlot: Slot = -1;
-  /** The first slot that this replica still stores. Snapshots raise it. */
+  /** The first slot that is still in this replica's log. Earlier slots were deleted after a snapshot covered them. */
   truncationPoint: Slot = 0;
-  /** The watermark and size of the newest published snapshot, or 0 if there is none. */
+  /**
+   * The newest durable snapshot covers all slots below `snapshotWatermark` and is `snapshotBytes` long. Both are 0 if
+   * there is no snapshot.
+   */
   snapshotWatermark: Slot = 0;
   snapshotBytes = 0;
 
@@ -208,10 +236,10 @@ export class ReplicaState {
   }
 
   /**
-   * True if this replica must not vote or lead, and may only learn chosen values. That is the case if other nodes have
-   * announced a later epoch and this replica's log may lack the end of its own epoch (rule M26). A shard can
-   * legitimately be one epoch behind the announced epoch and still need this replica's votes. A sole voter with
-   * verified data is therefore superseded only if it is at least two epochs behind.
+   * True if the cluster has moved on to a later epoch (membership configuration) and this replica's log may lack the
+   * end of its own epoch. The replica then must not vote or lead, and only learns chosen values (rule M26). This
+   * applies to a replica that may have lost data, and to a sole voter that is at least two epochs behind. Being one
+   * epoch behind is normal for a sole voter, because shards change epoch one after another.
    */
   get isSuperseded(): boolean {
     const behind = this.announcedEpoch - this.configuration.epoch;
@@ -231,12 +259,15 @@ export class ReplicaState {
     return this.lastLeadership === this.leadershipSerial;
   }
 
-  /** All slots below the commit watermark are learned. */
+  /** This replica knows the chosen value of every slot below the commit watermark. */
   get commitWatermark(): Slot {
     return this.window.base;
   }
 
-  /** Starts a new epoch. It clears the window and forgets the leader (M5), but keeps the promise (M17). */
+  /**
+   * Starts a new epoch. Discards the votes for undecided slots and forgets the leader (rule M5), but keeps the promised
+   * ballot (rule M17).
+   */
   beginEpoch(configuration: Configuration): void {
     this.window.clear();
     this.adopt(configuration);
@@ -255,7 +286,8 @@ export class ReplicaState {
     this.selfBit = 1 << configuration.self;
     this.outbox.from = configuration.self;
     this.outbox.epoch = configuration.epoch;
-    // After a restart, the voters of an epoch may become known only here (rule T10).
+    // A replica with rolled-back data may take part in elections, as an unverified member, only if it is one of two
+    // voters (rule T10). Check that again, because after a restart the voters may not have been known until now.
     if (this.isRolledBack && this.isRejoining) this.isUnverified = this.isOneOfTwoVoters;
   }
 
@@ -273,7 +305,10 @@ export class ReplicaState {
     return this.lastSequence;
   }
 
-  /** Appends a SEND action that waits until `sequence` is durable (I4). Returns its offset in the outbox. */
+  /**
+   * Appends an action to the outbox that sends a message once the WAL record numbered `sequence` is durable (rule I4).
+   * Returns the action's offset in the outbox.
+   */
   send(kind: number, to: number, sequence: Sequence): number {
     assert((to & this.selfBit) === 0, 'a replica sends nothing to itself');
     assert(sequence <= this.lastSequence, 'a send cannot depend on what was never persisted');
@@ -306,8 +341,8 @@ export interface LeaseTerms {
   /** The largest rate error of any member's clock, in parts per million. */
   driftPpm: number;
   /**
-   * True if the clock keeps counting while the machine is suspended. If not, this member grants leases but requests
-   * none.
+   * True if the clock keeps counting while the computer is suspended. If it does not, this member could overestimate
+   * its own lease, so it grants leases to others but never requests one.
    */
   countsSuspend: boolean;
 }

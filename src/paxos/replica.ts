@@ -117,8 +117,8 @@ export class Replica {
   }
 
   /**
-   * Handles one message from another member. If the message carries a value, the driver must already have staged the
-   * value's bytes.
+   * Handles one message from another member. If the message carries a value, the driver must keep the value's bytes
+   * ready, because the message itself holds only their length and checksum.
    */
   step(message: Float64Array): void {
     const state = this.state;
@@ -277,7 +277,10 @@ export class Replica {
     this.reads.onConfirmed(this.#leaderHeartbeat.confirmedRound);
   }
 
-  /** A leader answers the request. A follower relays it, because the sender cannot reach the leader. */
+  /**
+   * Handles another member's request for a read index. A leader answers it. A follower receives one only if the sender
+   * cannot reach the leader, and relays it.
+   */
   #onReadIndex(message: Float64Array): void {
     if (!this.isLeader && this.#election.hearsLeader()) this.reads.passOn(message);
     if (!this.isLeader) return;
@@ -315,26 +318,31 @@ export class Replica {
     if (isSuperseded || isHeld) this.#proposer.stepDown();
     if (!isSuperseded) this.#rejoin.onTick(this.isLeader ? this.#proposer.recoveryEnd : -1);
     if (!isSuperseded && !this.state.isRejoining) this.#election.onTick();
-    // A deferred campaign may be waiting for slots that WAL recovery restored as learned. Catch-up does not fetch such
-    // slots, and there is no leader whose message would advance the watermark over them.
+    // If a campaign is waiting for this replica to catch up, advance the commit watermark over slots that WAL recovery
+    // restored as chosen. Nothing else would: such slots are not fetched again, and there is no leader whose messages
+    // would move the watermark.
     if (this.#election.campaignAt > 0) this.#learner.maybeAdvance();
     this.catchUp.onTick();
     this.reads.onTick();
     const successor = this.isLeader ? this.preferredLeader.onTick() : -1;
     if (successor >= 0) this.#leaderHeartbeat.transfer(this.#proposer.ballot, successor, false);
     this.#afterStep();
-    // A quiesced follower sends messages on a tick only if it has lost its leader, so it must leave quiescence.
+    // If this tick made a quiesced follower send a message, the follower has lost its leader. It wakes up, so that the
+    // election runs at normal speed.
     if (this.state.isQuiesced && !this.isLeader && this.outbox.count > 0) this.quiescence.wake();
   }
 
-  /** Proposes the staged value and returns its slot. `canPropose` must be true. */
+  /**
+   * Proposes the value with this length and checksum, whose bytes the driver holds, and returns its slot. `canPropose`
+   * must be true.
+   */
   propose(length: number, crc: number): Slot {
     assert(this.outbox.count === 0, 'the outbox was drained');
     this.quiescence.recordActivity();
     return this.#proposer.propose(length, crc);
   }
 
-  /** Reports that all records up to `sequence` are durable. */
+  /** Tells the replica that all of its WAL records with serial numbers up to `sequence` are durable. */
   persisted(sequence: Sequence): void {
     const state = this.state;
     assert(this.outbox.count === 0, 'the outbox was drained');
@@ -346,8 +354,8 @@ export class Replica {
   }
 
   /**
-   * Reports that a snapshot of all slots below `watermark` is published, and that slots below `truncationPoint` may be
-   * deleted.
+   * Tells the replica that a snapshot of all slots below `watermark` is durably stored, and that slots below
+   * `truncationPoint` may be deleted from the log.
    */
   snapshotPublished(watermark: Slot, bytes: number, truncationPoint: Slot): void {
     this.catchUp.published(watermark, bytes, truncationPoint);
@@ -366,7 +374,10 @@ export class Replica {
     else this.epochs.skipTo(next);
   }
 
-  /** True if reads may be answered without a heartbeat round, as of the last clock reading. */
+  /**
+   * True if this replica held the leader lease at the last clock reading, so that it may answer reads without
+   * contacting a quorum.
+   */
   get holdsLease(): boolean {
     return this.#leaderHeartbeat.lease.holds();
   }
@@ -377,8 +388,8 @@ export class Replica {
   }
 
   /**
-   * Starts a heartbeat round that confirms all earlier reads, and returns its number (S20). Only the leader may call
-   * it.
+   * Starts a heartbeat round and returns its number. Once a quorum has answered the round, the reads that arrived
+   * before this call may be served (rule S20). Only the leader may call this method.
    */
   beginReadRound(): number {
     assert(this.isLeader, 'only a leader confirms reads');
@@ -430,8 +441,9 @@ export class Replica {
   }
 
   /**
-   * Reports that the member's thread or process is down. A leader leaves quiescence, and a follower of that member
-   * shortens its election timeout. Waking a quiesced follower is left to the worker.
+   * Tells the replica that the thread or process of `member` is down. If this replica leads, it leaves quiescence. If
+   * it was following `member`, it shortens its election timeout. This method does not wake a quiesced follower; the
+   * worker does that.
    */
   suspect(member: MemberIndex): void {
     if (this.isLeader) this.quiescence.wake();

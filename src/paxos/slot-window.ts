@@ -12,7 +12,10 @@ import type { Slot } from '../base/types.ts';
 
 /** This leader has not proposed anything for the slot. */
 export const PROPOSAL_NONE = 0;
-/** The leader must propose a recovered value, and is still fetching it with FETCH_VOTE. */
+/**
+ * Phase 1 reported a value for the slot. The leader must propose that value again, and is still fetching its bytes with
+ * FETCH_VOTE.
+ */
 export const PROPOSAL_AWAITED = 1;
 /** The leader has sent ACCEPT and is waiting for votes. */
 export const PROPOSAL_OPEN = 2;
@@ -27,7 +30,7 @@ export class SlotWindow {
   /** One past the highest slot that this replica has voted in, learned or proposed. */
   #nextSlot: Slot = 0;
 
-  /** The ballot of this replica's vote, or 0. */
+  /** For each slot, the ballot in which this replica last voted, or 0 if it has not voted. */
   readonly voteBallot = new Float64Array(SLOTS);
   readonly voteSequence = new Float64Array(SLOTS);
   /** The length and checksum of the value that this replica voted for or learned. */
@@ -47,7 +50,10 @@ export class SlotWindow {
   readonly reportedCrc = new Int32Array(SLOTS);
   /** The mask of members that reported the vote with `reportedBallot`. */
   readonly reportedHolders = new Int32Array(SLOTS);
-  /** The mask of members whose vote for the slot has been counted in their current phase 1 response. */
+  /**
+   * For each slot, a bit mask of the members whose PROMISE_VOTE for that slot has been counted. It keeps a duplicate
+   * message from being counted twice.
+   */
   readonly reportedMembers = new Int32Array(SLOTS);
 
   get base(): Slot {
@@ -80,7 +86,7 @@ export class SlotWindow {
     if (slot >= this.#nextSlot) this.#nextSlot = slot + 1;
   }
 
-  /** Moves the window up to `base`, and clears the slots below it. */
+  /** Makes `base` the lowest slot that is tracked, and clears the state of all slots below it. */
   advance(base: Slot): void {
     assert(base >= this.#base, 'the window never moves back');
     const stop = base - this.#base > SLOTS ? this.#base + SLOTS : base;
@@ -89,7 +95,7 @@ export class SlotWindow {
     if (this.#nextSlot < base) this.#nextSlot = base;
   }
 
-  /** Clears all open slots, because their epoch has ended. */
+  /** Discards the state of all slots from the commit watermark on, because their epoch has ended. */
   clear(): void {
     for (let slot = this.#base; slot < this.#nextSlot; slot++) this.#clear(slot & MASK);
     this.#nextSlot = this.#base;
@@ -104,7 +110,10 @@ export class SlotWindow {
     this.reportedMembers.fill(0);
   }
 
-  /** Forgets which of a member's reports were counted, because it is answering a new attempt. */
+  /**
+   * Forgets which phase 1 votes of a member were counted, because the member is answering a newer PREPARE and will
+   * report them all again.
+   */
   clearReportsOf(memberBit: number): void {
     const members = this.reportedMembers;
     for (let i = 0; i < SLOTS; i++) members[i] = members[i] & ~memberBit;

@@ -1,7 +1,8 @@
 /**
- * Allocates the blocks of the kv store from pages of words. Full-size pages never move, so growth copies nothing. A
- * block has the size of its class and lies within one page. Released blocks are reused, and when much memory is idle in
- * other size classes, adjacent free blocks are merged into extents before the arena grows.
+ * The memory allocator of the kv store. Each key and its value occupy one block, which is cut from a page (an array of
+ * 32-bit words). Full-size pages never move, so growth copies nothing. Block sizes are rounded up to a size class, and
+ * a block lies within one page. Released blocks are reused. When much free memory is stuck in other size classes,
+ * adjacent free blocks are merged into larger ranges (extents) before the arena grows.
  *
  *   address = page << ARENA_PAGE_BITS | word in the page      (the first 16 words are unused, so 0 means no block)
  * @hot
@@ -11,27 +12,39 @@ import { BLOCK_ALIGNMENT, CLASS_MIN, CLASSES, classWords, FINE_CLASSES } from '.
 import { CopyOnWriteView } from './copy-on-write.ts';
 import { type ExtentMemory, FreeExtents, markFree } from './free-extents.ts';
 
-/** A page has 2 MiB, which holds the largest key and value. */
+/** A page has 2^19 32-bit words (2 MiB), which is enough for the largest key and value. */
 export const ARENA_PAGE_BITS = 19;
 export const ARENA_PAGE_WORDS = 1 << ARENA_PAGE_BITS;
 export const ARENA_PAGE_MASK = ARENA_PAGE_WORDS - 1;
-/** The first page starts at this size and doubles until it is a full page. */
+/**
+ * The initial size of the first page, in 32-bit words. That page doubles until it reaches the full page size, so that a
+ * small store uses little memory.
+ */
 const FIRST_WORDS_MIN = 1 << 14;
 /** Addresses are positive 32-bit word indexes, which limits the arena to 8 GiB. */
 const PAGES_MAX = 1 << (31 - ARENA_PAGE_BITS);
 const FIRST_BLOCK = 1 << CLASS_MIN;
-/** Free blocks are merged once they hold this many words and an eighth of the arena. */
+/**
+ * Adjacent free blocks are merged only once all free blocks together hold at least this many 32-bit words, and at least
+ * an eighth of the arena.
+ */
 const IDLE_WORDS_MIN = 1 << 16;
 
 export class KvArena implements ExtentMemory {
   readonly pages: Int32Array[] = [new Int32Array(FIRST_WORDS_MIN)];
   end = FIRST_BLOCK;
-  /** The first free block of each size class. Word 1 of a free block links to the next. */
+  /**
+   * For each size class, the address of the first block in its free list. The second word of a free block holds the
+   * address of the next one.
+   */
   readonly #free = new Int32Array(FINE_CLASSES);
   /** The number of words in the free lists of `#free`, not counting free blocks that were loaded from a snapshot. */
   #idle = 0;
   readonly #extents = new FreeExtents(this);
-  /** The copy-on-write view of a snapshot in progress. */
+  /**
+   * While a snapshot is being read, the view that preserves the arena's contents as of the snapshot's start. Otherwise
+   * undefined.
+   */
   #frozen: CopyOnWriteView | undefined;
 
   /**
@@ -43,8 +56,9 @@ export class KvArena implements ExtentMemory {
   }
 
   /**
-   * Allocates a block of the given size class and returns its address. `mayMerge` allows merging free blocks into
-   * extents. It must be false while the machine writes snapshots in format 2, which cannot store extents.
+   * Allocates a block of the given size class and returns its address. `mayMerge` allows merging adjacent free blocks
+   * into larger ranges (extents). It must be false while the machine still writes snapshots in format 2, a raw memory
+   * dump that cannot describe extents.
    */
   allocate(sizeClass: number, mayMerge = false): number {
     const size = classWords(sizeClass);
@@ -70,13 +84,14 @@ export class KvArena implements ExtentMemory {
   }
 
   /**
-   * Allocates a block from the free extents, or returns 0 if none fits. If no extent fits but enough memory is idle to
-   * justify a pass over all free blocks, it merges those blocks into extents and tries again.
+   * Allocates `size` words from the merged free ranges (extents), and returns the address, or 0 if no extent is large
+   * enough. Before giving up, it merges the blocks of all free lists into extents and tries again, provided that they
+   * hold enough memory to justify the work.
    */
   #reuse(size: number): number {
     const block = this.#extents.take(size);
     if (block !== 0 || this.#idle < IDLE_WORDS_MIN || this.#idle < this.end / 8) return block;
-    // reason: allocated only once for each eighth of the arena that is freed
+    // reason: this bitmap is allocated at most once for each eighth of the arena that is freed
     const free = new Int32Array(Math.ceil(this.end / BLOCK_ALIGNMENT / 32));
     for (let sizeClass = CLASS_MIN; sizeClass < FINE_CLASSES; sizeClass++) {
       for (let at = this.#free[sizeClass]; at !== 0; at = this.read(at + 1)) markFree(free, at, classWords(sizeClass));
@@ -102,10 +117,11 @@ export class KvArena implements ExtentMemory {
   #closePage(): void {
     const pageEnd = (this.end | ARENA_PAGE_MASK) + 1;
     this.#reach(pageEnd);
-    // Words before the next multiple of the smallest block size are skipped.
+    // Round up to a multiple of the smallest block size. The few words that are skipped stay unused.
     this.end = (this.end + FIRST_BLOCK - 1) & -FIRST_BLOCK;
     while (this.end < pageEnd) {
-      // This is the largest power of two that the address is aligned to.
+      // Release the largest power-of-two block that is aligned at this address. The size class of such a block is the
+      // base-2 logarithm of its size.
       const sizeClass = 31 - Math.clz32(this.end & -this.end);
       this.release(this.end, sizeClass);
       this.end += 1 << sizeClass;
@@ -160,7 +176,10 @@ export class KvArena implements ExtentMemory {
     return this.#frozen === undefined ? 0 : this.#frozen.kept;
   }
 
-  /** Returns the heads of the free lists by size class, for a snapshot in format 2. */
+  /**
+   * Returns the first block of each size class's free list, to be saved in a snapshot that dumps the raw memory (format
+   * 2).
+   */
   freeBlocks(): Int32Array {
     return this.#free.slice(0, CLASSES);
   }
@@ -181,8 +200,8 @@ export class KvArena implements ExtentMemory {
   }
 
   /**
-   * Appends words from a snapshot to the arena. They must lie within one page. Pages are allocated on demand, because
-   * allocating hundreds at once takes 100 ms.
+   * Appends words from a snapshot to the arena. They must lie within one page. Pages are allocated as the data arrives,
+   * because allocating hundreds of pages up front would block the thread for 100 ms.
    */
   fill(at: number, words: Int32Array): void {
     assert(at === this.end, 'an image fills an arena in order');

@@ -49,8 +49,9 @@ export function decodeReport(reply: Uint8Array): AuditReport {
 }
 
 /**
- * Adds a command to the order-sensitive digest that client and replica both compute. It covers the whole words within
- * `length` bytes, starting at `word`.
+ * Mixes a command into an order-sensitive checksum and returns the new checksum. Client and replica both compute it, to
+ * verify that the same commands were applied in the same order. The command has `length` bytes and starts at
+ * `words[word]`. A trailing partial 32-bit word is ignored.
  */
 export function mixDigest(digest: number, words: Int32Array, word: number, length: number): number {
   let hash = digest ^ length;

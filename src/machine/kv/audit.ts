@@ -15,7 +15,10 @@ import { KvMachine } from './machine.ts';
 export const AUDIT_HEADER_BYTES = 16;
 /** The number of chunks of audit state in a snapshot. They precede the kv machine's chunks. */
 export const AUDIT_CHUNKS = 5;
-/** Commands of clients beyond this limit are applied but not audited, and count as out of order. */
+/**
+ * The most clients that the machine tracks. Commands from further clients are still applied, but are not audited and
+ * are counted as out of order.
+ */
 const CLIENTS_MAX = 4096;
 
 export class AuditMachine implements StateMachine {

@@ -1,11 +1,12 @@
 /**
- * The layout of a key in the arena: one block with a header, the key, the value and an optional expiry.
+ * The memory layout of one kv entry. An entry is a block of 32-bit words with a header, the key, the value and an
+ * optional expiry.
  *
  *   block  | SIZES | VALUE_LENGTH | REVISION ×2 | key words | value words | … | EXPIRY ×2, if EXPIRES is set |
  *   SIZES  | EXPIRES, 1 bit | key length | size class, 8 bits |
  *
- * Size classes below 32 are powers of two, and images of version 2 support only these. Higher classes are the sizes
- * between them.
+ * The size class gives the block's length. A class n below 32 means 2^n words, and snapshots in format 2 support only
+ * these classes. Higher classes stand for sizes between the powers of two.
  * @hot
  */
 
@@ -19,7 +20,7 @@ export const KEY_MASK = 0x7fff;
 export const EXPIRES = 1 << 30;
 export const EXPIRY_WORDS = 2;
 
-/** Smallest block: 2^4 words. */
+/** The smallest size class. Its blocks have 2^4 32-bit words (64 bytes). */
 export const CLASS_MIN = 4;
 /** The number of size classes whose block size is a power of two. */
 export const CLASSES = 32;
@@ -28,7 +29,7 @@ export const FINE_CLASSES = 4 * CLASSES;
 /** Block addresses are multiples of this many words. */
 export const BLOCK_ALIGNMENT = 4;
 
-/** The size of a class in words. */
+/** Returns the length, in 32-bit words, of a block of this size class. */
 export function classWords(sizeClass: number): number {
   if (sizeClass < CLASSES) return 1 << sizeClass;
   const fine = sizeClass - CLASSES;
@@ -49,7 +50,10 @@ export function classOf(words: number, isFine: boolean): number {
   return power;
 }
 
-/** The offset of the expiry, which occupies the last two words of a block. */
+/**
+ * Given a block's SIZES header word, returns the word offset of the expiry within the block. The expiry occupies the
+ * last two words.
+ */
 export function expiryWord(sizes: number): number {
   return classWords(sizes & CLASS_MASK) - EXPIRY_WORDS;
 }
@@ -58,7 +62,7 @@ export function blockWords(keyLength: number, valueLength: number): number {
   return BLOCK_HEADER_WORDS + ((keyLength + 3) >> 2) + ((valueLength + 3) >> 2);
 }
 
-/** Keeps the first `count` bytes of a word and zeroes the rest. */
+/** Keeps the first `count` bytes of a little-endian 32-bit word and zeroes the other bytes. */
 export function lastWord(word: number, count: number): number {
   return word & ((1 << (8 * count)) - 1);
 }
@@ -87,7 +91,7 @@ export function compareKeys(
   return one === other ? length - otherLength : compareWords(one, other);
 }
 
-/** Compares two unequal words by their first differing byte. */
+/** Compares two unequal 32-bit words as little-endian byte strings. The result is negative if `one` sorts first. */
 function compareWords(one: number, other: number): number {
   const shift = (31 - Math.clz32((one ^ other) & -(one ^ other))) & 24;
   return ((one >>> shift) & 0xff) - ((other >>> shift) & 0xff);

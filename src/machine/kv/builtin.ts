@@ -1,6 +1,6 @@
 /**
  * Creates the built-in kv machine: in C++ if the addon is loaded, otherwise in TypeScript. Both produce identical
- * replies, digests and images, so one group can mix them.
+ * replies, checksums and snapshots, so the replicas of one group may use different implementations.
  */
 import type { MachineOptions, StateMachine } from '../../api/state-machine.ts';
 import { emptyCommand, emptyReply } from '../command-batch.ts';
@@ -18,8 +18,9 @@ export function createMachine(options: MachineOptions): StateMachine {
   const native = options.openNative?.('kv') ?? '';
   if (typeof native === 'string') return new KvMachine();
   native.setCalendar = (unixMs, logTimeMs) => {
-    // Send the clock command only from kv version 3 on. In earlier versions it is malformed, but applying it would
-    // still expire keys that replicas of older releases keep until their next batch.
+    // Set the machine's wall-clock time only if it has been upgraded to kv protocol version 3. An earlier version
+    // rejects the clock command as malformed, but would still remove expired keys while doing so. Replicas that run
+    // older releases would keep those keys until their next batch, so the replicas would differ.
     if (readInfo(call(native, 'query', encodeInfo(), logTimeMs)).version < KV_VERSION_LATEST) return;
     call(native, 'apply', encodeAtomic([], [item.clock(unixMs)]), logTimeMs);
   };

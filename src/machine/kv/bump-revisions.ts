@@ -20,16 +20,19 @@ import { isMark } from './sidecar.ts';
 
 const US_PER_MS = 1000;
 
-/** The word index of the last revision in the first chunk of a format 2 snapshot. */
+/**
+ * The index of the 32-bit word at which the revision counter starts, in the first chunk of a snapshot that is a raw
+ * memory dump (format 2).
+ */
 const DUMP_REVISION = 1;
 const REVISION = 2;
 const FLOOR = 4;
 const HISTORY_BYTES = 6;
 
 /**
- * Yields `chunks`, which the `snapshot()` of the named machine produced, with the kv revision raised to `least`. Each
- * chunk is valid until the next one is requested. If `least` increases with every restore, tokens do not repeat even
- * when the same backup is restored twice.
+ * Yields the snapshot `chunks` of the machine named `machine`, with the kv revision counter raised to `least`. Each
+ * yielded chunk is valid until the next one is requested. If `least` increases with every restore, revisions (which
+ * serve as fencing tokens) do not repeat even when the same backup is restored twice.
  */
 export function* bumpRevisions(machine: string, chunks: Iterable<Uint8Array>, least: number): Generator<Uint8Array> {
   const image = chunks[Symbol.iterator]();
@@ -55,8 +58,8 @@ export function* bumpRevisions(machine: string, chunks: Iterable<Uint8Array>, le
 }
 
 /**
- * Raises the revision in the first chunk of a kv snapshot. Returns the size in bytes of the history after that chunk,
- * which the caller must omit.
+ * Raises the revision counter in `head`, the first chunk of a kv snapshot. Returns the size in bytes of the change
+ * history that follows that chunk. The caller must leave the history out of the rewritten snapshot.
  */
 function raise(head: Int32Array, least: number): number {
   const [version, bytes = 0] = [head[0], head[HISTORY_BYTES]];
@@ -66,9 +69,9 @@ function raise(head: Int32Array, least: number): number {
   );
   const at = version === DUMP_VERSION ? DUMP_REVISION : REVISION;
   const revision = fromWords(head[at], head[at + 1]);
-  // `least` normally comes from the clock. A shard issues less than one revision per microsecond, so the time in
-  // microseconds exceeds every revision of the lost cluster. A number derived from the stored revision would not be
-  // safe, because the next restore could derive the same number.
+  // The new revision `least` is normally the current time in microseconds. A shard issues less than one revision per
+  // microsecond, so that time exceeds every revision that the lost cluster issued. Adding a margin to the stored
+  // revision would not be safe, because restoring the same backup again would produce the same number.
   if (least <= revision) throw behindRevision(revision, least);
   head.set([least | 0, highWord(least)], at);
   if (version === DUMP_VERSION) return 0;

@@ -1,13 +1,14 @@
 /**
- * A point-in-time view of memory that is read unit by unit while the memory changes. An unread line is copied before
- * its first change. Reading a unit overlays these copies and frees their space.
+ * A point-in-time view of memory, which a snapshot reads in pieces of 256 KiB (units) while the memory keeps changing.
+ * Each 64-byte line that has not been read yet is copied before its first change. Reading a unit substitutes these
+ * copies for the changed lines, and frees the copies.
  *
  *   words   | read: may change freely | unread: keep(line) before its first change |
  *           0                      cursor                                         end
  *   kept    line ─▶ line ─▶ …   one list per unit, in reusable slabs
  *
- * The initial cost is one bit per line (1/512 of the memory). Each 64-byte line that is overwritten before it is read
- * costs 72 bytes more.
+ * The initial cost is one bit per line (1/512 of the memory). Each line that is overwritten before it is read costs 72
+ * bytes more.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -20,7 +21,9 @@ const LINE_BITS = 4;
 const LINE_WORDS = 1 << LINE_BITS;
 /** The number of words that one `read` copies, called a unit. Copying a unit takes about 30 us. */
 export const UNIT_WORDS = 1 << 16;
-/** Copied lines are stored in arrays called slabs, each of which holds 2^SLAB_BITS lines. */
+/**
+ * The saved copies of 64-byte memory lines are stored in arrays called slabs, each of which holds 2^SLAB_BITS copies.
+ */
 const SLAB_BITS = 12;
 const SLAB_LINES = 1 << SLAB_BITS;
 const NONE = -1;
@@ -29,22 +32,31 @@ export class CopyOnWriteView {
   readonly #pages: readonly Int32Array[];
   readonly #pageBits: number;
   readonly #end: number;
-  /** One bit per line, set once the line has been copied. */
+  /** One bit for each 64-byte line of memory, set once the line's original contents have been saved. */
   readonly #isKept: Int32Array;
-  /** For each unit of memory, the head of the linked list of its copied lines. */
+  /** For each UNIT_WORDS-sized piece of memory, the head of a linked list of the saved copies of its 64-byte lines. */
   readonly #heads: Int32Array;
   readonly #unit: Int32Array;
   #cursor = 0;
   #slabs: Int32Array[] = [];
-  /** For each copied line, the next one in its unit and its original address. */
+  /**
+   * For each saved 64-byte line, `#links` holds the next entry of its linked list, and `#addresses` holds the address
+   * that the line was copied from.
+   */
   #links: Int32Array[] = [];
   #addresses: Int32Array[] = [];
   #free = NONE;
-  /** The current and the peak number of copied lines. */
+  /**
+   * The current number (`kept`) and the peak number (`keptMost`) of 64-byte memory lines whose original contents are
+   * saved.
+   */
   kept = 0;
   keptMost = 0;
 
-  /** Views the words [0, end) of pages of 2^pageBits words. `read` writes into `unit`. */
+  /**
+   * Creates a view of the addresses [0, end) in `pages`, each of which has 2^pageBits words. `unit` is the output
+   * buffer that `read` fills.
+   */
   constructor(pages: readonly Int32Array[], pageBits: number, end: number, unit: Int32Array) {
     assert(unit.length === UNIT_WORDS && end % LINE_WORDS === 0, 'a view has whole lines and room for a unit');
     this.#pages = pages;
@@ -61,7 +73,7 @@ export class CopyOnWriteView {
 
   /**
    * Must be called before `count` words at address `from` in `page` change, to save their old contents. It does nothing
-   * if `page` was allocated after the view began, as a replacement for one of the view's pages.
+   * if `page` is not one of the view's arrays, as when the owner has since moved its data to a larger array.
    */
   keep(page: Int32Array, from: number, count: number): void {
     const end = from + count < this.#end ? from + count : this.#end;
@@ -95,34 +107,37 @@ export class CopyOnWriteView {
     if (this.kept > this.keptMost) this.keptMost = this.kept;
   }
 
-  /** Adds a slab of free lines. */
+  /** Allocates storage for another SLAB_LINES saved memory lines, and adds it to the free list. */
   #grow(): void {
     const base = this.#slabs.length << SLAB_BITS;
     const links = new Int32Array(SLAB_LINES);
     for (let i = 0; i < SLAB_LINES; i++) links[i] = i + 1 < SLAB_LINES ? base + i + 1 : NONE;
-    // reason: one slab holds thousands of lines, and is allocated only while a snapshot is read
+    // reason: one allocation holds thousands of saved lines, and happens only while a snapshot is read
     this.#links.push(links);
-    this.#addresses.push(new Int32Array(SLAB_LINES)); // reason: as above
-    this.#slabs.push(new Int32Array(SLAB_LINES << LINE_BITS)); // reason: as above
+    this.#addresses.push(new Int32Array(SLAB_LINES)); // reason: allocated only while a snapshot is read
+    this.#slabs.push(new Int32Array(SLAB_LINES << LINE_BITS)); // reason: allocated only while a snapshot is read
     this.#free = base;
   }
 
-  /** Reads the original contents of the next unit and returns their length in words. */
+  /**
+   * Copies the next piece of memory, as it was when the view began, into the output buffer. Returns the piece's length
+   * in 32-bit words.
+   */
   read(): number {
     const from = this.#cursor;
     assert(from < this.#end, 'there is a unit to read');
     const count = this.#end - from < UNIT_WORDS ? this.#end - from : UNIT_WORDS;
     const page = this.#pages[from >>> this.#pageBits] as Int32Array;
     const start = this.#pageBits < 31 ? from & ((1 << this.#pageBits) - 1) : from;
-    this.#unit.set(page.subarray(start, start + count)); // reason: one view per unit, only while a snapshot is read
+    this.#unit.set(page.subarray(start, start + count)); // reason: runs once per 256 KiB of a snapshot
     this.#restore(from);
     this.#cursor = from + count;
     return count;
   }
 
   /**
-   * Writes the saved lines of the unit at address `from` over the output buffer, which restores their old contents, and
-   * then frees them.
+   * Undoes later changes in the output buffer, which holds the piece of memory at address `from`: it writes the saved
+   * original lines over the buffer, and then frees them.
    */
   #restore(from: number): void {
     const unit = from / UNIT_WORDS;

@@ -27,7 +27,10 @@ export function readDecimal(words: Int32Array, at: number, length: number): numb
   return isNegative ? 0 - number : number;
 }
 
-/** Writes a safe integer into DECIMAL_WORDS words and returns its length in bytes. */
+/**
+ * Writes a safe integer as decimal text into the DECIMAL_WORDS words at `words[at]`, and returns the text's length in
+ * bytes.
+ */
 export function writeDecimal(number: number, words: Int32Array, at: number): number {
   for (let i = 0; i < DECIMAL_WORDS; i++) words[at + i] = 0;
   let rest = Math.abs(number);
@@ -61,7 +64,10 @@ export class Int64Sum {
     return isInRange(this.#high, this.#low);
   }
 
-  /** Adds a 64-bit integer in canonical decimal form. Returns false for any other text. */
+  /**
+   * Parses decimal text as a signed 64-bit integer and adds it to the sum. Returns false if the text is not such an
+   * integer in canonical form (no plus sign or leading zeros).
+   */
   add(words: Int32Array, at: number, length: number): boolean {
     const first = length > 0 && byteAt(words, at, 0) === MINUS ? 1 : 0;
     if (length <= first || length > first + 19 || (length > 1 && byteAt(words, at, first) === ZERO)) return false;
@@ -84,7 +90,10 @@ export class Int64Sum {
     return true;
   }
 
-  /** Writes the sum into DECIMAL_WORDS words and returns its length in bytes. */
+  /**
+   * Writes the sum as decimal text into `words`, which needs DECIMAL_WORDS elements, and returns the text's length in
+   * bytes.
+   */
   write(words: Int32Array): number {
     if (this.#high === 0) return writeDecimal(this.#low, words, 0);
     const length = writeDecimal(this.#high, words, 0) + 9;

@@ -1,6 +1,7 @@
 /**
- * Free stretches of the kv arena, from which blocks of any size class are cut. An extent stores its size in word 0 and
- * the next extent of its list in word 1. There are four lists per power of two, like the size classes.
+ * Tracks free ranges of the kv store's memory (extents), from which blocks of any size can be cut. An extent stores its
+ * size in its first word, and the address of the next extent of its free list in its second word. There are four free
+ * lists for each power of two in size.
  *
  * @hot
  */
@@ -9,7 +10,7 @@ import { BLOCK_ALIGNMENT } from './block.ts';
 /** Access to the memory that contains the free extents. */
 export interface ExtentMemory {
   read(address: number): number;
-  /** Writes the first two words of an extent. */
+  /** Writes the header of the free range at `address`: its size, and the address of the next range in its free list. */
   link(address: number, size: number, next: number): void;
 }
 
@@ -44,7 +45,10 @@ export class FreeExtents {
     if (list > this.#top) this.#top = list;
   }
 
-  /** Cuts a block from one of the smallest extents that fit. Returns 0 if none does. */
+  /**
+   * Allocates `size` words from one of the smallest free ranges that are large enough, and returns the address. Returns
+   * 0 if no range is large enough.
+   */
   take(size: number): number {
     const first = listOf(size);
     for (let list = first; list <= this.#top; list++) {
@@ -81,7 +85,7 @@ export class FreeExtents {
   }
 }
 
-/** Marks words in a bitmap that has one bit per BLOCK_ALIGNMENT words. */
+/** Marks the `size` words at `address` as free in the bitmap `free`, which has one bit per BLOCK_ALIGNMENT words. */
 export function markFree(free: Int32Array, address: number, size: number): void {
   const end = (address + size) / BLOCK_ALIGNMENT;
   for (let unit = address / BLOCK_ALIGNMENT; unit < end; ) {

@@ -33,16 +33,25 @@ import { OrderedIndex } from './ordered-index.ts';
 import { SearchKey } from './search-key.ts';
 
 const TABLE_MIN = 1 << 12;
-/** A copy-on-write view treats the table as one page with this many address bits. */
+/**
+ * The page size, as a power of two, that is passed to `CopyOnWriteView` for the hash table. It is so large that the
+ * whole table counts as a single page.
+ */
 const TABLE_PAGE_BITS = 31;
 /** The size of a CPU cache line in words. */
 const LINE_WORDS = 16;
-/** A block of up to this many words is kept when its value shrinks, instead of being replaced by a smaller block. */
+/**
+ * An entry whose memory block has at most this many 32-bit words keeps that block when its value shrinks, instead of
+ * moving to a smaller one.
+ */
 const SMALL_WORDS = 64;
 const FREE = 0;
 const REMOVED = -1;
 
-/** Returns the word index, within the block's page, at which the block's key starts. */
+/**
+ * Given the address of an entry's memory block, returns the index at which the entry's key starts in the array
+ * `page(block)`.
+ */
 export const keyAt = (block: number): number => (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
 
 export class KvHashTable {
@@ -52,22 +61,31 @@ export class KvHashTable {
   readonly #arena = new KvArena();
   readonly #pages = this.#arena.pages;
   readonly #touched = new Int32Array(PREFETCH_COMMANDS_MAX);
-  /** The copy-on-write view of a snapshot in progress. */
+  /**
+   * While a snapshot is being read, the view that preserves the hash table's contents as of the snapshot's start.
+   * Otherwise undefined.
+   */
   #frozen: CopyOnWriteView | undefined;
   readonly #sought = new SearchKey(this.#pages);
-  /** `keys` orders all blocks by key. `expiries` orders those with a TTL by expiry, then key. */
+  /**
+   * `keys` orders all entries by key. `expiries` orders the entries that have a TTL by expiry time, and then by key.
+   */
   readonly keys = new OrderedIndex();
   readonly expiries = new OrderedIndex();
   /**
-   * Indexes the keys that expire at a calendar date or with a lease, both of which are stored as a negative expiry. The
-   * order is by expiry and then key, so dates come first, followed by the keys of each lease.
+   * Indexes the keys that expire at a wall-clock date or together with a lease. Both cases are encoded as a negative
+   * number in the entry's expiry field. The index is ordered by that number and then by key, so keys with dates come
+   * first, followed by the keys of each lease.
    */
   readonly bound = new OrderedIndex();
-  /** The snapshot in progress, if any, which is notified before a block changes or is removed. */
+  /**
+   * The snapshot in progress, if any. It is notified before an entry changes or is removed, so that it can save the old
+   * contents.
+   */
   watcher: BlockWatcher | undefined;
   /**
-   * Enables size classes between the powers of two and the merging of free blocks. Snapshots in format 2 support
-   * neither.
+   * If true, the allocator may use block sizes between the powers of two, and may merge free blocks. It must stay false
+   * while snapshots are raw memory dumps (format 2), which support neither.
    */
   isFine = false;
   count = 0;
@@ -76,12 +94,15 @@ export class KvHashTable {
     return this.#arena.share;
   }
 
-  /** The page that contains a block, which starts at word `block & ARENA_PAGE_MASK`. */
+  /**
+   * Returns the array (arena page) that contains the entry at address `block`. The entry starts at index `block &
+   * ARENA_PAGE_MASK`.
+   */
   page(block: number): Int32Array {
     return this.#pages[block >>> ARENA_PAGE_BITS] as Int32Array;
   }
 
-  /** Hashes the `length` bytes at word `at`, ignoring the padding of the last word. */
+  /** Hashes the `length` bytes that start at `words[at]`. Padding bytes in the last 32-bit word are ignored. */
   hash(words: Int32Array, at: number, length: number): number {
     let hash = length;
     const whole = length >> 2;
@@ -131,11 +152,14 @@ export class KvHashTable {
       const second = start + LINE_WORDS < own.length ? start + LINE_WORDS : start;
       sum ^= own[start] ^ own[second];
     }
-    // Without this store a compiler may drop the loads.
+    // Store the otherwise unused sum, so that the compiler cannot optimize away the prefetching loads.
     blocks[0] = sum;
   }
 
-  /** Creates and returns the block of a new key, with space for `valueLength` bytes. */
+  /**
+   * Inserts a new key with space for a value of `valueLength` bytes, and returns the address of the entry's memory
+   * block.
+   */
   insert(words: Int32Array, at: number, length: number, hash: number, valueLength: number): number {
     if (2 * (this.#used + 1) > this.#mask) this.#rehash();
     const block = this.#allocate(length, valueLength, 0);
@@ -151,12 +175,18 @@ export class KvHashTable {
     return block;
   }
 
-  /** Moves the cursor of `keys` to the first key at or after this one. Returns true on an exact match. */
+  /**
+   * Moves the cursor of the `keys` index to the first key at or after the key in `words[at]`. Returns true on an exact
+   * match.
+   */
   seekKey(words: Int32Array, at: number, length: number): boolean {
     return this.keys.seek(this.#sought.key(words, at, length));
   }
 
-  /** Returns the word index, within the block's page, at which the block's value starts. */
+  /**
+   * Given the address of an entry's memory block, returns the index at which the entry's value starts in the array
+   * `page(block)`.
+   */
   valueAt(block: number): number {
     return (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS + ((this.keyLength(block) + 3) >> 2);
   }
@@ -188,7 +218,10 @@ export class KvHashTable {
     own[at + 1] = highWord(revision);
   }
 
-  /** The stored expiry: a log time, 0 for none, or a negative number for a lease or a calendar date. */
+  /**
+   * Returns an entry's expiry field. It is 0 if the key never expires, a positive log time for a TTL, or a negative
+   * number that encodes a lease id or a wall-clock date.
+   */
   expiry(block: number): number {
     const sizes = this.#word(block, SIZES_WORD);
     if ((sizes & EXPIRES) === 0) return 0;
@@ -196,7 +229,10 @@ export class KvHashTable {
     return fromWords(this.#word(block, at), this.#word(block, at + 1));
   }
 
-  /** Sets the expiry, or removes it if `timeMs` is 0. Returns the block, which may have moved. */
+  /**
+   * Sets an entry's expiry, or removes the expiry if `timeMs` is 0. Returns the entry's address, which changes if the
+   * entry had to move to a larger block.
+   */
   setExpiry(block: number, hash: number, timeMs: number): number {
     this.watcher?.beforeChange(block);
     const before = this.expiry(block);
@@ -230,8 +266,8 @@ export class KvHashTable {
   }
 
   /**
-   * Returns the first block whose stored expiry equals `expiry`, a negative number that identifies a lease or a date,
-   * or 0 if there is none.
+   * Returns the address of the first entry whose expiry field equals `expiry`, or 0 if there is none. `expiry` is a
+   * negative number that encodes a lease id or a wall-clock date.
    */
   firstBound(expiry: number): number {
     this.bound.seek(this.#sought.beforeExpiry(expiry));
@@ -239,7 +275,10 @@ export class KvHashTable {
     return block !== 0 && this.expiry(block) === expiry ? block : 0;
   }
 
-  /** Sets the value length and prepares the block for writing. Returns the block, which may have moved. */
+  /**
+   * Sets an entry's value length before the caller overwrites the value. Returns the entry's address, which changes if
+   * the entry had to move to a block of another size.
+   */
   resize(block: number, hash: number, valueLength: number): number {
     this.watcher?.beforeChange(block);
     const expires = (this.#word(block, SIZES_WORD) & EXPIRES) !== 0;
@@ -249,7 +288,9 @@ export class KvHashTable {
     return room;
   }
 
-  /** Lets a snapshot copy the block before it changes. */
+  /**
+   * Must be called before an entry's memory block changes, so that a snapshot in progress can save the old contents.
+   */
   #keep(block: number): void {
     this.#arena.keep(block, classWords(this.#word(block, SIZES_WORD) & CLASS_MASK));
   }
@@ -312,7 +353,10 @@ export class KvHashTable {
     this.#setSlot(slot, hash, block);
   }
 
-  /** Rebuilds the table without tombstones, doubling it if needed. A view of the old table stays valid. */
+  /**
+   * Rebuilds the hash table without tombstones, doubling its size if needed. A snapshot in progress keeps reading the
+   * old array, which is not modified.
+   */
   #rehash(): void {
     const old = this.#table;
     const slots = 4 * this.count > this.#mask ? 2 * (this.#mask + 1) : this.#mask + 1;
@@ -344,15 +388,15 @@ export class KvHashTable {
     const table = new CopyOnWriteView([this.#table], TABLE_PAGE_BITS, this.#table.length, unit);
     this.#frozen = table;
     const header = Int32Array.of(this.#mask, this.#used, this.#arena.end, this.count);
-    return { header, free: this.#arena.freeBlocks(), table, arena, unit }; // reason: as above
+    return { header, free: this.#arena.freeBlocks(), table, arena, unit }; // reason: snapshots are not on the hot path
   }
 
-  /** The number of 64-byte lines that the current view has copied. */
+  /** The number of 64-byte memory lines whose old contents are saved for the snapshot in progress. */
   get linesKept(): number {
     return this.#frozen === undefined ? 0 : this.#frozen.kept + this.#arena.linesKept;
   }
 
-  /** Ends a view, unless a newer one has replaced it. */
+  /** Stops copy-on-write tracking for a snapshot's `view`, unless a newer snapshot has already replaced that view. */
   thaw(view: KvView): void {
     if (this.#frozen !== view.table) return;
     this.#frozen = undefined;
@@ -360,8 +404,8 @@ export class KvHashTable {
   }
 
   /**
-   * Empties the store before a snapshot in format 2 is loaded. Returns how many words `fillTable` and `fillArena` must
-   * then load.
+   * Empties the store before a raw memory dump (snapshot format 2) is loaded. Returns how many 32-bit words the caller
+   * must then pass to `fillTable` and to `fillArena`.
    */
   clear(header: Int32Array, free: Int32Array): { tableWords: number; arenaWords: number } {
     const [mask, used, end, count] = header as unknown as [number, number, number, number];
@@ -375,7 +419,7 @@ export class KvHashTable {
     this.expiries.clear();
     this.bound.clear();
     this.#arena.clear(free);
-    return { tableWords: this.#table.length, arenaWords: end }; // reason: as above
+    return { tableWords: this.#table.length, arenaWords: end }; // reason: snapshots are not on the hot path
   }
 
   fillTable(at: number, words: Int32Array): void {
@@ -387,8 +431,8 @@ export class KvHashTable {
   }
 
   /**
-   * After a snapshot is loaded, adds the blocks in `count` hash table slots, starting at `slot`, to the ordered
-   * indexes. Returns false once the last slot is done.
+   * Rebuilds the ordered indexes step by step after a memory dump is loaded. Each call indexes the entries of `count`
+   * hash table slots, starting at `slot`. Returns true if slots remain.
    */
   sort(slot: number, count: number): boolean {
     const end = slot + count < this.#mask + 1 ? slot + count : this.#mask + 1;
@@ -406,7 +450,10 @@ export class KvHashTable {
   }
 }
 
-/** Implemented by a snapshot that reads in key order and needs the old contents of blocks. */
+/**
+ * Implemented by a snapshot that reads the store in key order. It is notified before an entry changes, so that it can
+ * save the old contents.
+ */
 export interface BlockWatcher {
   beforeChange(block: number): void;
 }

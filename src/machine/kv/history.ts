@@ -1,7 +1,8 @@
 /**
- * The most recent changes of a kv machine, which watches read. The ring grows to HISTORY_BYTES_MAX and then drops its
- * oldest changes. One mark per 4 KiB maps a revision to a position, so that a cursor is found by binary search.
- * machine/kv/protocol/layout describes a change.
+ * The most recent changes of a kv machine, which watches read. They are kept in a ring buffer that grows to
+ * HISTORY_BYTES_MAX and then drops its oldest changes. A sparse index, with one entry (mark) per 4 KiB, maps revisions
+ * to positions, so that a reader's starting point is found by binary search. machine/kv/protocol/layout describes the
+ * format of a change.
  *
  *   words   … | dropped | change | change | change |      positions only grow; the index is the position modulo the capacity
  *                       head                       tail
@@ -37,8 +38,8 @@ export class KvHistory {
   #head = 0;
   #tail = 0;
   /**
-   * The history position and the revision of each index entry (mark). Both arrays are rings whose valid entries are
-   * [#firstMark, #marks).
+   * A sparse index into the history: entry i says that a change with revision `#revisions[i]` starts at position
+   * `#positions[i]`. Both arrays are circular, and the valid entries are those from `#firstMark` up to `#marks`.
    */
   readonly #positions = new Float64Array(MARKS);
   readonly #revisions = new Float64Array(MARKS);
@@ -46,7 +47,7 @@ export class KvHistory {
   #marks = 0;
   /** Scratch space for a contiguous copy of a key, because a key in the ring may wrap around its end. */
   readonly #key = new Int32Array(KEY_BYTES_MAX / 4);
-  /** The revision of the last dropped change. All later changes are available. */
+  /** The revision of the newest change that is no longer in the history. All later changes are available. */
   floor: number;
 
   constructor(floor: number) {
@@ -57,7 +58,7 @@ export class KvHistory {
     return 4 * (this.#tail - this.#head);
   }
 
-  /** Appends a change whose key and value are both in `words`. */
+  /** Appends one change to the history. Its key starts at `words[keyAt]` and its value at `words[valueAt]`. */
   add(
     kind: number,
     revision: number,
@@ -105,7 +106,7 @@ export class KvHistory {
     assert(count <= WORDS_MAX, 'a change fits the history');
     while (this.#tail - this.#head + count > WORDS_MAX) this.#forget();
     while (this.#tail - this.#head + count > this.#mask + 1) {
-      // reason: the ring grows at most twelve times in a machine's lifetime
+      // reason: the buffer doubles at most twelve times in a machine's lifetime
       const grown = new Int32Array(2 * (this.#mask + 1));
       for (let at = this.#head; at < this.#tail; at++) grown[at & (grown.length - 1)] = this.#words[at & this.#mask];
       this.#words = grown;
@@ -123,14 +124,14 @@ export class KvHistory {
     return fromWords(this.#words[(position + 2) & this.#mask], this.#words[(position + 3) & this.#mask]);
   }
 
-  /** The size in words of the change at a position. */
+  /** Returns the size, in 32-bit words, of the change record that starts at `position` in the history. */
   #sizeAt(position: number): number {
     const keyLength = this.#words[position & this.#mask] >>> 8;
     const valueLength = this.#words[(position + 1) & this.#mask];
     return HEADER_WORDS + ((keyLength + 3) >> 2) + ((valueLength + 3) >> 2);
   }
 
-  /** Position of the first change after a revision. */
+  /** Returns the position in the history of the first change whose revision is greater than `after`. */
   #seek(after: number): number {
     let low = this.#firstMark;
     let high = this.#marks;
@@ -145,7 +146,8 @@ export class KvHistory {
   }
 
   /**
-   * Writes as many changes after a revision as fit, omitting the first `skip`. The caller writes the head of the reply.
+   * Answers a HISTORY query. Writes to `reply` as many changes after revision `after` as fit, omitting the first `skip`
+   * of them. The caller writes the reply's status and revision.
    */
   read(after: number, skip: number, reply: Reply): void {
     const room = reply.capacity < RANGE_BYTES_MAX ? reply.capacity : RANGE_BYTES_MAX;
@@ -168,7 +170,10 @@ export class KvHistory {
     reply.length = length;
   }
 
-  /** Answers a valid CHANGES query that starts at `query[word]`. The caller writes the head of the reply. */
+  /**
+   * Answers a CHANGES query, which asks for the changes within given key ranges. The query starts at `query[word]` and
+   * must have been validated. The caller writes the reply's status and revision.
+   */
   readFiltered(query: Int32Array, word: number, reply: Reply): void {
     const room = reply.capacity < RANGE_BYTES_MAX ? reply.capacity : RANGE_BYTES_MAX;
     const isKeysOnly = ((query[word] >>> 8) & RANGE_KEYS) !== 0;

@@ -1,10 +1,11 @@
 /**
- * Stores the replies of commands that may arrive twice (ONCE, IDEMPOTENT and RUN in machine/kv/protocol/layout). The
- * records are reserved keys with an expiry. Each takes a revision, which a snapshot needs, but adds nothing to history.
+ * Stores the replies of commands that may arrive twice (ONCE, IDEMPOTENT and RUN in machine/kv/protocol/layout). Each
+ * reply is stored under a reserved key with an expiry. Storing it takes a new revision, because snapshots use revisions
+ * to recognize later changes, but it is not added to the change history. The stored values are:
  *
  *   ONCE        reply, or its first 16 bytes if it is too long
  *   IDEMPOTENT  FINGERPRINTED | fingerprint ×2 | reply, or KV_REPLY_EVICTED | status | revision ×2
- *   RUN         number ×2 | reply, or a head with KV_REPLY_EVICTED
+ *   RUN         number ×2 | reply, or a reply header with KV_REPLY_EVICTED
  *
  * @hot
  */
@@ -27,8 +28,8 @@ import type { KvRecords } from './records.ts';
 
 const ID_WORD = RESERVED_BYTES / 4;
 /**
- * The first word of a record that has a fingerprint. No reply starts with this value, so such records can be told from
- * plain replies.
+ * The first word of a stored reply that is preceded by a fingerprint (a hash of the request, which detects a reused
+ * idempotency key). No kv reply starts with this value, so such records cannot be mistaken for plain replies.
  */
 const FINGERPRINTED = 0x80;
 const FINGERPRINTED_WORDS = 3;
@@ -37,14 +38,15 @@ const NUMBER_WORDS = 2;
 export class IdempotencyTable {
   readonly #records: KvRecords;
   /**
-   * The reserved keys under which the replies to the current ONCE or IDEMPOTENT command and to the current RUN command
-   * are stored.
+   * Buffers for the reserved key under which the current command's reply is stored: `#key` for a ONCE or IDEMPOTENT
+   * command, and `#runKey` for a RUN command.
    */
   readonly #key: Int32Array;
   readonly #runKey: Int32Array;
   /**
-   * The words stored before the reply: the fingerprint header of an IDEMPOTENT command, and the number of a RUN
-   * command. `#head[0]` is 0 for a ONCE command, which has no header.
+   * The header to store in front of the current command's reply. `#head` holds the request fingerprint of an IDEMPOTENT
+   * command, and `#number` holds the sequence number of a RUN command. A ONCE command has no header, which `#head[0]
+   * === 0` indicates.
    */
   readonly #head = new Int32Array(FINGERPRINTED_WORDS);
   readonly #number = new Int32Array(NUMBER_WORDS);
@@ -56,7 +58,10 @@ export class IdempotencyTable {
     this.#runKey = new Int32Array(reservedKey(RESERVED_RUN, ONCE_ID_BYTES + 4).buffer);
   }
 
-  /** Answers a ONCE or IDEMPOTENT command whose id is known. Returns false if the id is new. */
+  /**
+   * If a ONCE or IDEMPOTENT command's idempotency key was seen before, writes the stored reply (or KV_ID_REUSED if the
+   * request differs) and returns true. Returns false if the key is new.
+   */
   find({ words, offset, logTimeMs }: Command, reply: Reply): boolean {
     const word = offset >> 2;
     const head = this.#head;
@@ -76,7 +81,10 @@ export class IdempotencyTable {
     return true;
   }
 
-  /** Stores the reply to the command for which `find` just returned false. */
+  /**
+   * Stores a command's reply until `expiryMs`, so that a duplicate gets the same reply. Call it after `find` has
+   * returned false and the command has been applied.
+   */
   keep(reply: Reply, expiryMs: number): void {
     if (this.#head[0] === 0) this.#store(this.#key, this.#head, 0, reply, expiryMs);
     else if (reply.words[reply.offset >> 2] !== KV_MALFORMED)
@@ -112,7 +120,10 @@ export class IdempotencyTable {
     return true;
   }
 
-  /** Stores the reply to the RUN command for which `findRun` just returned false. */
+  /**
+   * Stores the reply to a RUN command (a deduplicated batch of commands), so that a duplicate gets the same reply. Call
+   * it after `findRun` has returned false and the batch has been applied.
+   */
   keepRun(reply: Reply): void {
     this.#store(this.#runKey, this.#number, NUMBER_WORDS, reply, this.#runExpiryMs);
   }

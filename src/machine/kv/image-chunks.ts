@@ -7,7 +7,10 @@ import { fromWords } from '../../base/bits.ts';
 import { DUMP_VERSION } from './machine.ts';
 import { IMAGE_RECORD_BYTES } from './protocol/layout.ts';
 
-/** Yields the chunks of the kv image at the start of `chunks`, and takes no others from it. */
+/**
+ * Yields the chunks of the kv machine's snapshot, which come first in `chunks`. It consumes no further chunks, so the
+ * caller can continue reading after them.
+ */
 export function* kvImageChunks(chunks: Iterator<Uint8Array>): Generator<Uint8Array> {
   const next = (): Uint8Array => {
     const { value, done } = chunks.next();
@@ -17,8 +20,9 @@ export function* kvImageChunks(chunks: Iterator<Uint8Array>): Generator<Uint8Arr
   const first = next();
   const head = new Int32Array(first.slice().buffer);
   yield first;
-  // In format 2, a memory dump, the first chunk is followed by the hash table (two words per slot) and the arena. In
-  // later formats it is followed by the history and the keys.
+  // The first chunk is a header that gives the size of what follows. In snapshot format 2, a raw memory dump, that is
+  // the hash table (8 bytes per slot) and then the entries' memory. In later formats it is the change history and then
+  // the keys.
   const isDump = head[0] === DUMP_VERSION;
   for (let left = isDump ? 8 * (head[3] + 1) + 4 * head[5] : head[6]; left > 0; ) {
     const chunk = next();

@@ -1,7 +1,8 @@
 /**
- * Writes and loads the image of an upgraded kv machine (versions 3 and 4 in machine/kv/protocol/layout). The image has
- * all keys in order as of one moment, and is read chunk by chunk while commands continue. An unread key is copied aside
- * before its first change, and reading merges these copies with the unchanged keys.
+ * Writes and loads the snapshot of a kv machine in formats 3 and 4 (machine/kv/protocol/layout). The snapshot lists all
+ * keys in order as of one moment, and is read chunk by chunk while commands continue. Before a key that has not been
+ * read yet changes, its old entry is copied to a second table (`#aside`). Reading merges these copies with the
+ * unchanged keys.
  *
  *   store   a b c │ d e f g …       aside   old e        next: d from the store, e from aside, f from the store …
  *                 last key read
@@ -31,12 +32,12 @@ export class KvImage implements BlockWatcher {
   readonly #revision: number;
   readonly #head: Int32Array;
   readonly #history: Int32Array;
-  /** The last key that was read; empty before the first. */
+  /** The last key that was written to the snapshot. It is empty until the first key is written. */
   #last: Int32Array = new Int32Array(0);
   #lastLength = 0;
   /**
-   * The key at which the scan of the store resumes. Every smaller key has been read already, was copied before a
-   * change, or was written after the snapshot began.
+   * The key at which the snapshot resumes its scan of the store. Each smaller key is already in the snapshot, has a
+   * saved copy in `#aside`, or was created after the snapshot began.
    */
   #next: Int32Array = new Int32Array(0);
   #nextLength = 0;
@@ -101,7 +102,7 @@ export class KvImage implements BlockWatcher {
     }
   }
 
-  /** Reads the next chunk of keys. It is empty after the last key. */
+  /** Returns the snapshot's next chunk of keys and values, or an empty array once all keys have been read. */
   #read(): Uint8Array {
     const store = this.#store;
     const chunk = new Chunk();
@@ -127,7 +128,8 @@ export class KvImage implements BlockWatcher {
   }
 
   /**
-   * Records the key at which the next chunk resumes its scan. Otherwise every chunk would scan all changed keys again.
+   * Remembers how far the store has been scanned, so that the next chunk resumes there. Resuming at the last key
+   * written would rescan, for every chunk, all keys that were skipped because they changed after the snapshot began.
    */
   #noteNext(): void {
     const block = this.#store.keys.block;
@@ -137,7 +139,10 @@ export class KvImage implements BlockWatcher {
     this.#next = keyIn(this.#store, block);
   }
 
-  /** The next unchanged block at or after the store's cursor, or 0. */
+  /**
+   * Advances the store's cursor to the next entry that has not changed since the snapshot began, and returns the
+   * entry's address. Returns 0 if there is none.
+   */
   #nextUnchanged(): number {
     const { keys } = this.#store;
     for (let block = keys.block; block !== 0; block = keys.block) {
@@ -165,7 +170,7 @@ export class KvImage implements BlockWatcher {
     return compareKeys(one.page(own), key, one.keyLength(own), other.page(kept), otherKey, other.keyLength(kept)) < 0;
   }
 
-  /** Adds a key to the chunk and records it as the last one read. */
+  /** Appends an entry to the snapshot chunk, and records its key as the last one written. */
   #pass(store: KvHashTable, block: number, chunk: Chunk): void {
     this.#lastLength = store.keyLength(block);
     this.#last = keyIn(store, block);
@@ -178,7 +183,7 @@ function keyIn(store: KvHashTable, block: number): Int32Array {
   return store.page(block).slice(key, key + ((store.keyLength(block) + 3) >> 2));
 }
 
-/** A chunk under construction, which holds whole keys only. */
+/** A snapshot chunk that is being filled. An entry is never split between chunks. */
 class Chunk {
   words = new Int32Array(2 * CHUNK_WORDS);
   size = 0;
@@ -223,7 +228,7 @@ export function* loadImage(records: KvRecords, head: Int32Array, next: () => Int
   for (let left = fromWords(head[8], head[9]); left > 0; yield) left -= loadKeys(records.store, next());
 }
 
-/** Inserts the keys of a chunk and returns their number. */
+/** Inserts the entries of one snapshot chunk into the store, and returns how many there were. */
 function loadKeys(store: KvHashTable, words: Int32Array): number {
   let count = 0;
   for (let at = 0; at < words.length; count++) {

@@ -1,7 +1,8 @@
 /**
- * Finds and parks the jobs of a queue for the CLAIM operation. Parking a job moves its `wait/` key to a reserved key,
- * which moves back when it expires. All keys of a job share the queue's prefix and a suffix that gives the job's
- * position in the queue; client/recipes/queue describes them.
+ * Finds and hides the jobs of a queue for the CLAIM operation. A job is available while it has a `wait/` key. To hide
+ * (park) the job, that key is renamed to a reserved key with an expiry, and is renamed back when it expires. All keys
+ * of a job share the queue's prefix and a suffix that gives the job's position in the queue; client/recipes/queue
+ * describes them.
  * @hot
  */
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
@@ -21,8 +22,8 @@ const ATTEMPT_DIGITS_MAX = 15;
 export class JobScan {
   readonly #records: KvRecords;
   /**
-   * The reserved key under which the current job would be parked. It ends with the job's `wait/` key, at which the scan
-   * continues.
+   * A buffer with a reserved prefix followed by the current job's `wait/` key. The whole buffer is the key under which
+   * the job is hidden once claimed or delayed. The `wait/` part also serves as the scan's position.
    */
   readonly #parked = new Int32Array(PARKED_WORDS + KEY_BYTES_MAX / 4 + 2);
   readonly #sibling = new Int32Array(KEY_BYTES_MAX / 4 + 2);
@@ -36,7 +37,7 @@ export class JobScan {
     copyWords(PARKED_PREFIX, 0, 2, this.#parked, 0);
   }
 
-  /** Starts at the first job of the queue whose keys have this prefix. */
+  /** Starts a scan at the first job of a queue. The queue's key prefix is the `length` bytes at `words[at]`. */
   open(words: Int32Array, at: number, length: number, logTimeMs: number): void {
     copyWords(words, at, (length + 3) >> 2, this.#parked, PARKED_WORDS);
     for (let i = 0; i < WAIT.length; i++) setByte(this.#parked, PARKED_WORDS, length + i, WAIT.charCodeAt(i));
@@ -45,7 +46,10 @@ export class JobScan {
     this.#logTimeMs = logTimeMs;
   }
 
-  /** Moves to the next job that has no `taken/` key, and returns the block of its `wait/` key, or 0. */
+  /**
+   * Advances to the next job that is not already claimed (has no `taken/` key). Returns the address of the job's
+   * `wait/` entry, or 0 if no job is left.
+   */
   next(): number {
     const { store } = this.#records;
     const start = this.#prefixLength + WAIT.length;
@@ -64,8 +68,8 @@ export class JobScan {
   }
 
   /**
-   * Returns the block of the current job's key of the given kind, such as `taken/`, or 0 if that key is missing or has
-   * expired.
+   * Looks up another key of the current job, in which `kind` (such as `taken/`) replaces `wait/`. Returns the entry's
+   * address, or 0 if that key is missing or has expired.
    */
   find(kind: string): number {
     const { store } = this.#records;
@@ -79,16 +83,19 @@ export class JobScan {
     return block !== 0 && this.#records.isExpired(block, this.#logTimeMs) ? 0 : block;
   }
 
-  /** Copies the current job's `wait/` entry to the reserved key range for delayed jobs, and returns the new block. */
+  /**
+   * Copies the current job's `wait/` entry to the reserved key range for delayed jobs, where it stays until `expiry`.
+   * Returns the address of the copy.
+   */
   parkDelayed(waiting: number, expiry: number): number {
     this.#parked[2] = PARKED_DELAYED;
     return this.#records.copy(waiting, this.#parked, 0, 4 * PARKED_WORDS + this.#keyLength, expiry);
   }
 
   /**
-   * Copies the current job's `wait/` entry to the reserved key range for claimed jobs, and returns the new block. The
-   * attempt count, which is the number before the last byte of the value as in `{"attempt":0}`, is incremented. A value
-   * without such a number is copied unchanged.
+   * Copies the current job's `wait/` entry to the reserved key range for claimed jobs, and returns the address of the
+   * copy. The value normally looks like `{"attempt":0}`, and the copy's attempt count (the digits before the last byte)
+   * is incremented. A value without such digits is copied unchanged.
    */
   parkTaken(waiting: number, expiry: number): number {
     const { store } = this.#records;

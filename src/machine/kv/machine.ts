@@ -1,6 +1,7 @@
 /**
- * The built-in key-value machine. This file applies the single-key commands (machine/kv/protocol/single-key) and
- * dispatches the commands and queries that the upgrades add (machine/kv/protocol/layout).
+ * The built-in key-value machine. This file applies the single-key commands (machine/kv/protocol/single-key). It also
+ * dispatches the transactions, range queries and other requests of kv protocol versions 2 and 3
+ * (machine/kv/protocol/layout), which an upgrade command in the log enables.
  * @hot
  */
 
@@ -56,8 +57,9 @@ import { KvTransaction } from './transaction.ts';
 
 const NUMBER_BYTES = 8;
 /**
- * The reply space reserved for each remaining command inside a RUN command. It covers the length word and the longest
- * reply that is written without a capacity check.
+ * While a RUN command (a batch of commands) is applied, this many bytes of the reply buffer are held back for each
+ * command still to come. That is enough for a length field plus the longest reply that is written without a capacity
+ * check.
  */
 const RUN_RESERVE_BYTES = 32;
 const DURATION_MAX = 2 ** 52;
@@ -124,7 +126,10 @@ export class KvMachine implements StateMachine {
     }
   }
 
-  /** Applies a command that is new in version 3. Returns false if it is not a valid one. */
+  /**
+   * Applies a command that exists only from kv protocol version 3 on. Returns false if `command` is not a valid command
+   * of that kind.
+   */
   #applyLatest(op: number, command: Command, reply: Reply, isNested: boolean): boolean {
     if (op === KV_RANGE) this.#range.query(command, reply);
     else if (op === KV_IDEMPOTENT && isIdempotent(command))
@@ -193,8 +198,9 @@ export class KvMachine implements StateMachine {
   }
 
   /**
-   * Sets the shard's calendar time. The effect must equal that of a command with `item.clock`, because the native
-   * machine receives the time through such a command.
+   * Tells the machine the wall-clock time, which it needs for keys that expire at a date. The effect must equal that of
+   * a command with the `item.clock` operation, because the C++ kv machine receives the time through such a command and
+   * must stay identical.
    */
   setCalendar(unixMs: number, logTimeMs: number): void {
     if (!this.#records.isLatest) return;
@@ -206,7 +212,10 @@ export class KvMachine implements StateMachine {
     this.prefetchBehind(0, words, payloads, count);
   }
 
-  /** Prefetches for commands that start `header` bytes into their payloads. */
+  /**
+   * Loads the entries that upcoming commands will access into the CPU cache. Each kv command starts `header` bytes into
+   * its payload.
+   */
   prefetchBehind(header: number, words: Int32Array, payloads: Int32Array, count: number): void {
     assert(count <= PREFETCH_COMMANDS_MAX, 'so many commands are announced at most');
     const hashes = this.#hashes;
@@ -259,8 +268,8 @@ export class KvMachine implements StateMachine {
   }
 
   /**
-   * Returns the block that stores the command's key, or 0 if the key is absent. An expired key is removed and counts as
-   * absent.
+   * Returns the address of the entry for the command's key, or 0 if the key is absent. An expired key is removed and
+   * counts as absent.
    */
   #live(command: Command): number {
     return this.#records.live(command.words, this.#keyWord, this.#keyLength, this.#hash, command.logTimeMs);
@@ -311,7 +320,7 @@ export class KvMachine implements StateMachine {
     reply.length = KV_REPLY_BYTES + NUMBER_BYTES;
   }
 
-  /** The 8-byte number in a block, or 0 if there is no block. */
+  /** Returns the 8-byte integer stored in the entry at address `block`, or 0 if `block` is 0 (the key is absent). */
   #numberOf(block: number): number {
     if (block === 0) return 0;
     const words = this.#store.page(block);
@@ -324,7 +333,8 @@ export class KvMachine implements StateMachine {
     if (block === 0) return;
     const length = this.#store.valueLength(block);
     reply.length = KV_REPLY_BYTES + length;
-    // The applier turns a length above the capacity into REPLY_TOO_LARGE. Throwing here would stop the group.
+    // If the value does not fit, return with the oversized length set, which the engine reports to the client as
+    // REPLY_TOO_LARGE. Throwing instead would stop the whole shard.
     if (reply.length > reply.capacity) return;
     const words = this.#store.page(block);
     const from = this.#store.valueAt(block);
@@ -338,7 +348,10 @@ export class KvMachine implements StateMachine {
     if (block !== 0) this.#records.remove(block, this.#hash, CHANGE_DELETE);
   }
 
-  /** Creates or resizes the key's block for `length` bytes and gives it the next revision. */
+  /**
+   * Creates or resizes the entry for the command's key to hold a value of `length` bytes, and gives it the next
+   * revision. Returns the entry's address.
+   */
   #write(command: Command, found: number, length: number): number {
     const store = this.#store;
     const block =
@@ -407,7 +420,7 @@ export class KvMachine implements StateMachine {
     assert(head.length === HEAD_WORDS && head[0] === DUMP_VERSION, 'an image of the kv machine begins with its head');
     this.#records.revision[0] = fromWords(head[1], head[2]);
     const header = head.subarray(HEADER_AT, FREE_AT); // reason: snapshots are not on the hot path
-    const { tableWords, arenaWords } = this.#store.clear(header, head.subarray(FREE_AT)); // reason: as above
+    const { tableWords, arenaWords } = this.#store.clear(header, head.subarray(FREE_AT)); // reason: snapshots are not on the hot path
     for (let at = 0; at < tableWords; at += UNIT_WORDS) {
       this.#store.fillTable(at, takeWords(image));
       yield;
@@ -426,11 +439,14 @@ const LINE_BYTES = 64;
  * milliseconds.
  */
 const SORTED_SLOTS = 1 << 12;
-/** The snapshot format of a kv machine that was never upgraded: a dump of the store's memory. */
+/**
+ * The format number of a snapshot that is a raw dump of the store's memory. A kv machine writes this format until it is
+ * upgraded to kv protocol version 2.
+ */
 export const DUMP_VERSION = 2;
 /**
- * Word offsets in the first chunk of a memory dump. The chunk holds the format version, the revision (2 words), the
- * store's header (4 words) and the heads of the free lists.
+ * Offsets, in 32-bit words, within the first chunk of a snapshot that is a raw memory dump. The chunk holds the format
+ * version, the revision (2 words), the hash table's header (4 words) and the heads of the allocator's free lists.
  */
 const HEADER_AT = 3;
 const FREE_AT = HEADER_AT + 4;
@@ -449,7 +465,7 @@ function* readView(store: KvHashTable, view: KvView, head: Int32Array): Generato
   try {
     yield new Uint8Array(head.buffer);
     while (!view.table.isRead) yield bytes.subarray(0, 4 * view.table.read()); // reason: snapshots are not on the hot path
-    while (!view.arena.isRead) yield bytes.subarray(0, 4 * view.arena.read()); // reason: as above
+    while (!view.arena.isRead) yield bytes.subarray(0, 4 * view.arena.read()); // reason: snapshots are not on the hot path
   } finally {
     store.thaw(view);
   }
@@ -470,8 +486,8 @@ function numberAt({ words, offset }: Command, word: number): number {
 }
 
 /**
- * True if a ONCE command is valid: its retention time is positive, and the command that it wraps has no idempotency key
- * of its own.
+ * Returns true if a ONCE command (a wrapper that adds an idempotency key) is valid. The time for which its reply is
+ * kept must be positive, and the wrapped command must not have an idempotency key of its own.
  */
 function isOnce({ words, offset, length }: Command, isLatest: boolean): boolean {
   if (length <= ONCE_HEADER_BYTES || words[(offset >> 2) + 1] <= 0) return false;

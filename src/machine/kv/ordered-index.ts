@@ -1,7 +1,7 @@
 /**
- * A sorted index of blocks, used for ranges and expiries. It is an array of leaves with up to 256 blocks each. A search
- * is a binary search over the leaves' first blocks and then within one leaf. An insertion shifts the rest of its leaf,
- * and a full leaf splits.
+ * A sorted index of kv entries, each identified by the address of its memory block. It is used for range queries and
+ * expiries. It is an array of leaves with up to 256 addresses each. A search is a binary search over the leaves' first
+ * entries and then within one leaf. An insertion shifts the later entries of its leaf, and a full leaf splits.
  *
  *   leaves   [a c d …] [k l …] [p r s …]          the cursor is a leaf and an index, set by `seek`
  *
@@ -11,10 +11,16 @@
  */
 import { assert } from '../../base/assert.ts';
 
-/** The number of blocks that a leaf holds. An insertion shifts half a leaf on average, which takes about 20 ns. */
+/**
+ * The number of entries that one leaf of the index holds. An insertion shifts half a leaf on average, which takes about
+ * 20 ns.
+ */
 export const LEAF_BLOCKS = 256;
 
-/** A search key. `compare` is negative if the key sorts before the block. */
+/**
+ * A key to search for in the index. `compare` returns a negative number if this key sorts before the entry at address
+ * `block`.
+ */
 export interface Sought {
   compare(block: number): number;
 }
@@ -26,7 +32,7 @@ export class OrderedIndex {
   #index = 0;
   count = 0;
 
-  /** Moves the cursor to the first block at or after the key. Returns true on an exact match. */
+  /** Moves the cursor to the first entry at or after `sought`. Returns true on an exact match. */
   seek(sought: Sought): boolean {
     let low = 0;
     let high = this.#leaves.length;
@@ -58,13 +64,16 @@ export class OrderedIndex {
     this.#index = 0;
   }
 
-  /** Moves the cursor past the last block. */
+  /** Moves the cursor past the last entry of the index. */
   last(): void {
     this.#leaf = this.#leaves.length - 1;
     this.#index = this.#sizes[this.#leaf];
   }
 
-  /** The block at the cursor, or 0 at the end. A cursor past the end of a leaf advances to the next leaf. */
+  /**
+   * The address of the entry at the cursor, or 0 at the end of the index. If the cursor is past the end of a leaf, it
+   * first advances to the next leaf.
+   */
   get block(): number {
     if (this.#index < this.#sizes[this.#leaf]) return (this.#leaves[this.#leaf] as Int32Array)[this.#index];
     if (this.#leaf + 1 >= this.#leaves.length) return 0;
@@ -77,7 +86,10 @@ export class OrderedIndex {
     this.#index += 1;
   }
 
-  /** Moves the cursor back and returns that block, or 0 at the start. */
+  /**
+   * Moves the cursor back by one entry and returns that entry's address. Returns 0 if the cursor is already at the
+   * start.
+   */
   previous(): number {
     if (this.#index === 0) {
       if (this.#leaf === 0) return 0;
@@ -88,14 +100,17 @@ export class OrderedIndex {
     return (this.#leaves[this.#leaf] as Int32Array)[this.#index];
   }
 
-  /** The number of blocks before the cursor. */
+  /** The number of index entries before the cursor. */
   get rank(): number {
     let rank = this.#index;
     for (let leaf = 0; leaf < this.#leaf; leaf++) rank += this.#sizes[leaf];
     return rank;
   }
 
-  /** Inserts a block at the cursor, after a `seek` that found no match. */
+  /**
+   * Inserts the entry with address `block` at the cursor. The cursor must have been set by a `seek` that found no
+   * match.
+   */
   add(block: number): void {
     if (this.#sizes[this.#leaf] === LEAF_BLOCKS) this.#split();
     const leaf = this.#leaves[this.#leaf] as Int32Array;
@@ -107,8 +122,9 @@ export class OrderedIndex {
   }
 
   /**
-   * Splits a full leaf in half. When a block is appended to the end of the index, the full leaf is kept and an empty
-   * one is added instead, which halves the memory used by keys inserted in order.
+   * Splits a full leaf in half. If the new entry goes at the very end of the index, the full leaf is kept and an empty
+   * leaf is added instead. Keys inserted in ascending order then fill their leaves completely, which halves the memory
+   * used.
    */
   #split(): void {
     const leaf = this.#leaves[this.#leaf] as Int32Array;
@@ -124,7 +140,7 @@ export class OrderedIndex {
     this.#index -= kept;
   }
 
-  /** Removes the block that `seek` found and leaves the cursor on the next one. */
+  /** Removes the entry that `seek` found, and leaves the cursor on the following entry. */
   drop(): void {
     const size = this.#sizes[this.#leaf];
     assert(this.#index < size, 'a block that is taken away was found');
@@ -154,7 +170,7 @@ export class OrderedIndex {
     }
   }
 
-  /** Moves the blocks of the next leaf into this one. */
+  /** Moves the entries of leaf number `leaf + 1` to the end of leaf number `leaf`, and removes the emptied leaf. */
   #join(leaf: number): void {
     const own = this.#leaves[leaf] as Int32Array;
     const next = this.#leaves[leaf + 1] as Int32Array;
@@ -165,15 +181,15 @@ export class OrderedIndex {
     this.#sizes.splice(leaf + 1, 1);
   }
 
-  /** Updates the address of the block that `seek` found. */
+  /** Replaces the address of the entry that `seek` found, after that entry has moved in memory. */
   replace(block: number): void {
     assert(this.#index < this.#sizes[this.#leaf], 'a block that has moved was found');
     (this.#leaves[this.#leaf] as Int32Array)[this.#index] = block;
   }
 
   clear(): void {
-    this.#leaves = [new Int32Array(LEAF_BLOCKS)]; // reason: once per restored image
-    this.#sizes = [0]; // reason: as above
+    this.#leaves = [new Int32Array(LEAF_BLOCKS)]; // reason: runs only when a snapshot is restored
+    this.#sizes = [0]; // reason: snapshots are not on the hot path
     this.#leaf = 0;
     this.#index = 0;
     this.count = 0;

@@ -1,6 +1,6 @@
 /**
- * Answers the range, count, history and version queries of an upgraded kv machine (machine/kv/protocol/layout). They
- * change no state, and ranges skip expired keys.
+ * Answers the range, count, history and version queries of a kv machine (machine/kv/protocol/layout). These queries
+ * change no state. Range queries skip keys that have expired but have not been removed yet.
  * @hot
  */
 
@@ -94,7 +94,10 @@ export class KvRange {
     return 4 * (this.#toAt - word) + this.#toLength <= query.length;
   }
 
-  /** Moves the cursor to the first key of the range or, in reverse, past its last key. */
+  /**
+   * Moves the key index's cursor to the first key of the range. For a scan in reverse order, moves it just past the
+   * range's last key.
+   */
   #begin(): void {
     const { store } = this.#records;
     if ((this.#flags & RANGE_REVERSE) !== 0) {
@@ -106,7 +109,7 @@ export class KvRange {
     if (isFound && (this.#flags & RANGE_AFTER) !== 0) store.keys.next();
   }
 
-  /** The next live block in the range's direction, or 0 at its end. */
+  /** Returns the address of the next unexpired entry in scan order, or 0 at the end of the range. */
   #next(): number {
     const { store } = this.#records;
     for (;;) {
@@ -190,7 +193,7 @@ export class KvRange {
     target[to + 1] = length;
     target[to + 2] = revision;
     target[to + 3] = highWord(revision);
-    // The value follows the key in the block, as it does in the reply.
+    // The key and the value are adjacent both in the stored entry and in the reply, so one loop copies both.
     const from = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
     const count = ((keyLength + 3) >> 2) + ((length + 3) >> 2);
     const at = to + ENTRY_HEADER_BYTES / 4;
@@ -199,7 +202,10 @@ export class KvRange {
   }
 }
 
-/** A range end may be one byte longer than a key, to include a key of the maximum length. */
+/**
+ * Returns true if `length` is valid for a range bound. A bound may be one byte longer than the longest key, so that an
+ * exclusive upper bound can lie just after such a key.
+ */
 function isKeyLength(length: number): boolean {
   return length >= 0 && length <= KEY_BYTES_MAX + 1;
 }

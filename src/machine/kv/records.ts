@@ -25,13 +25,16 @@ export const PARKED_PREFIX = new Int32Array(reservedKey(RESERVED_PARKED, 0).buff
 
 export class KvRecords {
   readonly store = new KvHashTable();
-  /** The last revision assigned. */
+  /** The machine's revision counter: the revision of the most recent change to any key. */
   readonly revision = new Float64Array(1);
   /** The recent changes, which watches read. Undefined until the machine is upgraded to kv version 2. */
   history: KvHistory | undefined;
   /** True once the machine has been upgraded to kv version 3. */
   isLatest = false;
-  /** The calendar time minus the log time, in ms. */
+  /**
+   * The wall-clock time minus the shard's log time, in ms. It converts the expiry of a key that expires at a date into
+   * log time.
+   */
   calendarOffset = 0;
   readonly #leaseKey = new Int32Array(reservedKey(RESERVED_LEASE, 8).buffer);
 
@@ -49,8 +52,8 @@ export class KvRecords {
   deadline(block: number): number {
     const expiry = this.store.expiry(block);
     if (expiry >= 0) return expiry === 0 ? Number.POSITIVE_INFINITY : expiry;
-    // The deadline is at least 1 so that no key expires at log time 0. The native machine is called with log time 0
-    // after a restore.
+    // Convert an expiry date to log time. The result is at least 1, to match the C++ kv machine. That machine is called
+    // with log time 0 after a restore, and must not remove any key then.
     if (expiry < -LEASE_ID_MAX) return Math.max(1, expiry - CALENDAR_BASE - this.calendarOffset);
     const lease = this.findLease(-expiry);
     return lease === 0 ? 0 : this.deadline(lease);
@@ -60,7 +63,7 @@ export class KvRecords {
     return this.deadline(block) <= logTimeMs;
   }
 
-  /** Returns the block of the key that represents lease `id`, or 0 if there is no such lease. */
+  /** Returns the address of the reserved entry that represents lease `id`, or 0 if there is no such lease. */
   findLease(id: number): number {
     const key = this.#leaseKey;
     key[2] = id;
@@ -72,7 +75,10 @@ export class KvRecords {
     return length === LEASE_KEY_BYTES && words[at] === this.#leaseKey[0] && words[at + 1] === this.#leaseKey[1];
   }
 
-  /** If the block's key represents a lease, returns that lease's id. Otherwise returns 0. */
+  /**
+   * If the entry at address `block` is the reserved key that represents a lease, returns that lease's id. Otherwise
+   * returns 0.
+   */
   #leaseOf(block: number): number {
     const page = this.store.page(block);
     const key = keyAt(block);
@@ -81,7 +87,10 @@ export class KvRecords {
     return id > 0 && id <= LEASE_ID_MAX ? id : 0;
   }
 
-  /** Creates or resizes a key's block and gives it the last revision. The caller writes the value. */
+  /**
+   * Creates or resizes a key's entry, sets its revision to the machine's current revision, and returns its address. The
+   * caller then writes the value.
+   */
   prepare(words: Int32Array, at: number, length: number, hash: number, valueLength: number): number {
     const store = this.store;
     const found = store.find(words, at, length, hash);
@@ -92,8 +101,8 @@ export class KvRecords {
   }
 
   /**
-   * Copies the value of the block `source` to the key at `words[at]`, gives that key the current revision, and returns
-   * its block.
+   * Copies the value of the entry at address `source` to the key at `words[at]`, and gives that key the current
+   * revision. Returns the address of the destination entry.
    */
   copy(source: number, words: Int32Array, at: number, length: number, expiry: number): number {
     const store = this.store;
@@ -105,8 +114,8 @@ export class KvRecords {
   }
 
   /**
-   * If `block` holds a parked key (a reserved prefix followed by an original key), writes its value back under the
-   * original key. Otherwise does nothing.
+   * If the entry at address `block` was hidden under a reserved prefix (parked, as a claimed job is), copies its value
+   * back to the original key, which follows that prefix. Otherwise does nothing.
    */
   #unpark(block: number): void {
     const page = this.store.page(block);
@@ -116,7 +125,9 @@ export class KvRecords {
     this.remember(this.copy(block, page, key + PARKED_WORDS, length, 0));
   }
 
-  /** Returns the block that stores a key, or 0 if the key is absent. An expired key is removed and counts as absent. */
+  /**
+   * Returns the address of a key's entry, or 0 if the key is absent. An expired key is removed and counts as absent.
+   */
   live(words: Int32Array, at: number, length: number, hash: number, logTimeMs: number): number {
     const block = this.store.find(words, at, length, hash);
     if (block === 0 || !this.isExpired(block, logTimeMs)) return block;
@@ -133,8 +144,9 @@ export class KvRecords {
   }
 
   /**
-   * Removes a key without advancing the revision. If a parked key expires, its value returns to the original key. If
-   * the key represents a lease, all keys bound to that lease are removed too.
+   * Removes a key without advancing the revision counter. If the key is expiring and was hiding another key (as for a
+   * claimed job), that original key is restored. If the key represents a lease, all keys attached to the lease are
+   * removed too.
    */
   forget(block: number, hash: number, kind: number): void {
     const store = this.store;
@@ -164,7 +176,10 @@ export class KvRecords {
     return this.store.hash(this.store.page(block), key, this.store.keyLength(block));
   }
 
-  /** The block that expires next by its own TTL or date, or 0. */
+  /**
+   * Returns the address of the entry whose TTL or expiry date comes first, or 0 if there is none. Keys attached to a
+   * lease are not considered, because they expire with the lease's own key.
+   */
   #nextDue(): number {
     const { expiries, bound } = this.store;
     expiries.first();
@@ -200,7 +215,7 @@ export class KvRecords {
     }
   }
 
-  /** Writes the head of a reply: the status, a zero word and the revision. */
+  /** Writes the 16-byte header of a reply at `words[word]`: the status, a zero word and the revision. */
   writeHead(words: Int32Array, word: number, status: number, revision: number): void {
     words[word] = status;
     words[word + 1] = 0;

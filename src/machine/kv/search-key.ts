@@ -28,14 +28,17 @@ export class SearchKey implements Sought {
     return this;
   }
 
-  /** Searches for the key of a block. */
+  /** Sets the search key to the key of the entry at address `block`. */
   block(block: number): this {
     const own = this.#pages[block >>> ARENA_PAGE_BITS] as Int32Array;
     const start = block & ARENA_PAGE_MASK;
     return this.key(own, start + BLOCK_HEADER_WORDS, (own[start + SIZES_WORD] >>> KEY_SHIFT) & KEY_MASK);
   }
 
-  /** Searches for a block in an expiry index. */
+  /**
+   * Sets the search key to the pair of `expiry` and the key of the entry at address `block`, for a search in an index
+   * that is ordered by expiry.
+   */
   expiring(block: number, expiry: number): this {
     this.block(block);
     this.#expiry = expiry;

@@ -1,13 +1,15 @@
 /**
  * Runs a kv machine beside a user's machine, so that the same cluster also offers keys, locks and queues. Commands and
- * queries for kv begin with a 16-byte mark, and all others reach the user's machine unchanged.
+ * queries for the kv machine begin with a 16-byte prefix (the mark), and all others reach the user's machine unchanged.
  *
- * If the user's machine is added to kv data, everything goes to the kv machine until the switch that installs it.
+ * If the user's machine is being added to an existing kv cluster, all commands go to the kv machine until the shard
+ * reaches the log position at which the user's machine is installed.
  *
- * The kv machine is created by the first marked command, unless the user's machine is store-backed or was added to kv
- * data. Until then, replies and images are those of the user's machine alone, so older clusters open unchanged.
+ * The kv machine is created by the first marked command, unless the user's machine keeps its state in it or was added
+ * to a kv cluster. Until then, replies and snapshots are those of the user's machine alone, so older clusters open
+ * unchanged.
  *
- *   payload   mark │ kv command          image with a kv machine:   mark │ kv chunks │ the user's chunks
+ *   payload   mark │ kv command          snapshot with a kv machine:   mark │ kv chunks │ the user's chunks
  * @hot
  */
 import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
@@ -16,10 +18,13 @@ import { kvImageChunks } from './image-chunks.ts';
 import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from './protocol/layout.ts';
 import { isMarked, KV_OPCODES_END, skipMark } from './protocol/sidecar-mark.ts';
 
-/** A store-backed machine keeps its state in the kv machine. */
+/** The user's machine. It has `attachStore` if it keeps its state in the kv machine (`state: 'store'`). */
 type OwnMachine = StateMachine & { attachStore?(kv: StateMachine): void; isDistinctFromKv?: boolean };
 
-/** Answers the queries of shards that have no kv machine yet. */
+/**
+ * A shared, always empty kv machine. It answers the kv queries of shards that have not created their own kv machine
+ * yet.
+ */
 let emptyKv: StateMachine | undefined;
 
 export class KvSidecar implements StateMachine {
@@ -32,8 +37,8 @@ export class KvSidecar implements StateMachine {
   #kv: StateMachine | undefined;
   readonly #isStoreBacked: boolean;
   /**
-   * If true, commands without the sidecar prefix also go to the kv machine when they start with a kv opcode. This
-   * serves clients that connected before the user's machine was added.
+   * If true, a command that lacks the kv routing prefix still goes to the kv machine if it starts with a kv opcode.
+   * This serves clients that connected before the user's machine was added to the cluster, and so send no prefix.
    */
   #takesUnmarkedKv = false;
   #isInstalled = true;
@@ -85,7 +90,10 @@ export class KvSidecar implements StateMachine {
     return this.own.failedCommand;
   }
 
-  /** Returns true if the payload is for the kv machine, and in that case removes its sidecar prefix. */
+  /**
+   * Returns true if the payload is for the kv machine rather than the user's machine. If it has the kv routing prefix,
+   * the prefix is removed.
+   */
   #routesToKv(command: Command): boolean {
     if (!this.#isInstalled || skipMark(command)) return true;
     return this.#takesUnmarkedKv && command.length > 0 && command.bytes[command.offset] < KV_OPCODES_END;
@@ -101,7 +109,10 @@ export class KvSidecar implements StateMachine {
     else this.own.apply(command, reply);
   }
 
-  /** Passes the batch on whole if every command is for the user's machine, and otherwise applies them one by one. */
+  /**
+   * If every command in the batch is for the user's machine, passes the whole batch to that machine's `applyBatch`.
+   * Otherwise routes and applies the commands one by one.
+   */
   #applyBatch(batch: CommandBatch, replies: Replies): void {
     const { bytes, words, count, offsets, lengths, sessions, numbers, logTimeMs, slot, version = 0 } = batch;
     let isOwn = this.#isInstalled;
@@ -166,8 +177,8 @@ export class KvSidecar implements StateMachine {
   }
 
   /**
-   * Makes the next snapshot fail if it would lose state. In particular, a byte-level machine written for an earlier
-   * release may have an empty stub for `snapshot` and rely on log replay instead.
+   * Makes the next snapshot fail rather than silently lose state. For example, a machine written for an earlier release
+   * may have a `snapshot()` stub that returns nothing, because it relied on replaying the whole log.
    */
   beforeFinalSnapshot(): void {
     if (this.own.plainState !== undefined) this.own.plainState.mustBeExact = true;
@@ -223,14 +234,18 @@ function supportsTimers(own: StateMachine): boolean {
   }
 }
 
-/** True for the first chunk of an image that includes a kv machine. */
+/**
+ * Returns true if `chunk` is the 16-byte marker that starts a snapshot containing both a kv machine and a user's
+ * machine.
+ */
 export function isMark(chunk: Uint8Array): boolean {
   return chunk.length === SIDECAR_PREFIX_BYTES && isMarked(new Int32Array(chunk.slice().buffer), 0, chunk.length);
 }
 
 /**
- * Yields the sidecar mark, the kv machine's snapshot and then the user machine's snapshot. The first chunks of both are
- * requested together, because a machine may capture its state only when its first chunk is requested.
+ * Yields a 16-byte marker, the kv machine's snapshot and then the user machine's snapshot. A machine may capture its
+ * state only when its first chunk is requested, so both first chunks are requested at once, to get both states from the
+ * same moment.
  */
 function* bothImages(kv: StateMachine, own: Pick<StateMachine, 'snapshot'>): Generator<Uint8Array> {
   const images = [kv, own].map((machine) => machine.snapshot()[Symbol.iterator]());

@@ -33,18 +33,27 @@ import {
   TTL_KEPT,
 } from './protocol/layout.ts';
 
-/** A longer TTL could lose precision when it is added to the log time. */
+/** The longest TTL in milliseconds. A longer one could lose precision when it is added to the log time. */
 const TTL_MAX = 2 ** 52;
-/** An item kind that has no operation. Kv version 2 accepts it and produces no result for it; version 3 rejects it. */
+/**
+ * An operation code that was never assigned. In a transaction, kv protocol version 2 accepts this code and produces no
+ * result for it, while version 3 rejects it.
+ */
 const UNUSED_KIND = 4;
 
 export class TransactionReader {
   words: Int32Array = new Int32Array(0);
   checks = 0;
-  /** The number of operations in the first branch and in the else branch. */
+  /**
+   * `operations` is the number of operations to apply if all checks pass. `others` is the number to apply if a check
+   * fails.
+   */
   operations = 0;
   others = 0;
-  /** The kind of the current item, without the flag bits, which are in `isGuard` and `isNegated`. */
+  /**
+   * The ITEM_* or CHECK_* code of the current operation or check. Its flag bits are split off into `isGuard` and
+   * `isNegated`.
+   */
   kind = 0;
   isGuard = false;
   isNegated = false;
@@ -55,12 +64,18 @@ export class TransactionReader {
   valueLength = 0;
   operand = 0;
   ttl = 0;
-  /** The word indexes of the first item, the end of the command and the next item. */
+  /**
+   * Indexes into `words`: the transaction's first check or operation (`#start`), the end of the transaction (`#end`),
+   * and the next check or operation to read (`#next`).
+   */
   #start = 0;
   #end = 0;
   #next = 0;
 
-  /** Validates a whole command. `isLatest` allows the items of version 3, and `isQuery` forbids writes. */
+  /**
+   * Starts reading a transaction, and returns false if any part of it is malformed. `isLatest` allows the checks and
+   * operations of kv protocol version 3, and `isQuery` forbids operations that write.
+   */
   open(command: Command, isLatest = false, isQuery = false): boolean {
     this.#isLatest = isLatest;
     if (command.length < ATOMIC_HEADER_BYTES) return false;
@@ -90,7 +105,7 @@ export class TransactionReader {
     for (let i = 0; i < count; i++) this.next();
   }
 
-  /** Advances to the next item. Returns false if it is malformed. */
+  /** Advances to the transaction's next check or operation. Returns false if that item is malformed. */
   next(): boolean {
     const at = this.#next;
     if (at + ITEM_HEADER_BYTES / 4 > this.#end) return false;
@@ -110,7 +125,10 @@ export class TransactionReader {
     return this.keyLength > 0 || this.hasRange || this.kind === ITEM_CLOCK;
   }
 
-  /** True if key and value are the ends of a range. */
+  /**
+   * True if the current check or operation works on a key range. Its key field then holds the lower bound, and its
+   * value field holds the upper bound.
+   */
   get hasRange(): boolean {
     const { kind } = this;
     return kind === ITEM_CLEAR || kind === CHECK_EMPTY || kind === ITEM_FIRST || kind === ITEM_LAST;

@@ -1,7 +1,8 @@
 /**
- * Applies an ATOMIC command or query (machine/kv/protocol/layout). There is no rollback, so it takes three passes:
+ * Applies a kv transaction: an ATOMIC command or query (machine/kv/protocol/layout). Writes cannot be rolled back, so
+ * everything that could reject the transaction is checked first. There are three passes:
  *
- *   evaluate the checks ─▶ validate the numbers of the chosen branch ─▶ apply its operations under one revision
+ *   evaluate the checks ─▶ verify that the counters to change hold numbers ─▶ apply the operations under one revision
  * @hot
  */
 import type { Command, Reply } from '../../api/state-machine.ts';
@@ -77,8 +78,8 @@ export class KvTransaction {
   #hash = 0;
   #hasChanged = false;
   /**
-   * The current value: `#length` bytes at `#words[#at]`. `#put` stores it under a key, and `#write` adds it to the
-   * reply.
+   * A reference to the bytes that are to be written next: `#length` bytes starting at `#words[#at]`. `#put` stores them
+   * as a key's value, and `#write` adds them to the reply.
    */
   #words: Int32Array = this.#decimal;
   #at = 0;
@@ -125,13 +126,19 @@ export class KvTransaction {
     words[word + 1] = failed;
   }
 
-  /** Moves the reader to the first operation of a branch. */
+  /**
+   * Moves the reader past the transaction's checks and its first `skipped` operations, which puts it at the start of
+   * the branch to apply.
+   */
   #rewind(skipped: number): void {
     this.#items.rewind();
     this.#items.skip(this.#items.checks + skipped);
   }
 
-  /** The block of the item's key, or 0. A command also removes the key if it has expired. */
+  /**
+   * Looks up the key of the current check or operation. Returns the entry's address, or 0 if the key is absent or
+   * expired. An expired key is also removed, unless the transaction is a read-only query.
+   */
   #find(): number {
     const { words, keyAt, keyLength } = this.#items;
     this.#hash = this.#records.store.hash(words, keyAt, keyLength);
@@ -140,7 +147,10 @@ export class KvTransaction {
     return block !== 0 && this.#records.isExpired(block, this.#logTimeMs) ? 0 : block;
   }
 
-  /** Writes the indexes of the failed checks to the reply and returns their number. */
+  /**
+   * Evaluates all of the transaction's checks, writes the indexes of those that fail to the reply, and returns how many
+   * failed.
+   */
   #check(): number {
     const items = this.#items;
     const reply = this.#reply as Reply;
@@ -156,7 +166,10 @@ export class KvTransaction {
     return failed;
   }
 
-  /** Evaluates the current check, without its negation. */
+  /**
+   * Returns true if the current check's condition is met. The check's negation flag is ignored, and the caller applies
+   * it.
+   */
   #holds(): boolean {
     const { kind, operand } = this.#items;
     const store = this.#records.store;
@@ -190,7 +203,10 @@ export class KvTransaction {
     return true;
   }
 
-  /** The first live block of the item's range, or 0. */
+  /**
+   * Returns the address of the first unexpired entry in the key range of the current check or operation, or 0 if there
+   * is none.
+   */
   #first(): number {
     const items = this.#items;
     const store = this.#records.store;
@@ -203,7 +219,9 @@ export class KvTransaction {
     return 0;
   }
 
-  /** The last live block of the item's range, or 0. */
+  /**
+   * Returns the address of the last unexpired entry in the key range of the current operation, or 0 if there is none.
+   */
   #last(): number {
     const items = this.#items;
     const store = this.#records.store;
@@ -216,7 +234,10 @@ export class KvTransaction {
     return 0;
   }
 
-  /** True if every INCREMENT and TAKE of the branch finds a number, and every increment gives a safe integer. */
+  /**
+   * Checks the `count` operations that are about to be applied. Returns true if the key of every INCREMENT and TAKE
+   * (rate limiter) operation is absent or holds a number, and every increment results in a safe integer.
+   */
   #areNumbers(skipped: number, count: number): boolean {
     this.#rewind(skipped);
     for (let i = 0; i < count; i++) {
@@ -249,8 +270,8 @@ export class KvTransaction {
   }
 
   /**
-   * Checks whether a key may be written with this `ttl`. Returns false if `ttl` refers to a lease and either that lease
-   * is missing or expired, or the key itself represents a lease.
+   * Returns true if a key may be written with this `ttl`. A `ttl` can name a lease to attach the key to. That is not
+   * allowed if the lease is missing or expired, or if the key itself represents a lease.
    */
   #mayBind(ttl: number, words: Int32Array, at: number, length: number): boolean {
     if (ttl >= TTL_KEPT || ttl < -LEASE_ID_MAX) return true;
@@ -327,8 +348,8 @@ export class KvTransaction {
   }
 
   /**
-   * If the current job has a `later/` key, hides the job until that key's expiry, so that later claims need not scan
-   * past it. Returns true if it did so.
+   * A job with a `later/` key is delayed until that key expires. If the current job is delayed, this hides it under a
+   * reserved key until then, so that later claims need not scan past it, and returns true.
    */
   #parkIfDelayed(waiting: number): boolean {
     const later = this.#jobs.find(LATER);
@@ -336,21 +357,25 @@ export class KvTransaction {
     this.#change();
     this.#records.remember(this.#jobs.parkDelayed(waiting, this.#records.store.expiry(later)));
     this.#remove(waiting, this.#records.hashOf(waiting));
-    // Look up the `later/` key again, because removing one key can remove others too.
+    // Look up the job's `later/` key again instead of reusing its address. Removing the `wait/` entry may have removed
+    // other keys too, because a key that represents a lease takes its attached keys with it.
     const left = this.#jobs.find(LATER);
     if (left !== 0) this.#remove(left, this.#records.hashOf(left));
     return true;
   }
 
-  /** Answers with KEY_LENGTH | key | value, without the first `skipped` words of the key. */
+  /**
+   * Adds a result to the reply that holds the entry at address `block`, in the layout KEY_LENGTH | key | value. The
+   * first `skipped` 32-bit words of the key (a reserved prefix) are left out.
+   */
   #entry(block: number, skipped: number): void {
     const { store } = this.#records;
     if (block === 0) {
       this.#answer(KV_NOT_FOUND, 0, false);
       return;
     }
-    // The key and value are adjacent in the block, so they are copied together with the word before the key. That word
-    // is then overwritten with KEY_LENGTH in the reply.
+    // The key and value are adjacent in memory, so they are copied to the reply in one piece. The copy starts one word
+    // early, to make room for the key's length, which is written over that word afterwards.
     const from = keyAt(block) + skipped - 1;
     this.#value(store.page(block), from, 4 * (store.valueAt(block) - from) + store.valueLength(block));
     const reply = this.#reply as Reply;
@@ -479,14 +504,20 @@ export class KvTransaction {
     this.#value(this.#decimal, 0, writeDecimal(number, this.#decimal, 0));
   }
 
-  /** Returns the command's revision, which the first change allocates. */
+  /**
+   * Returns the revision that all of this transaction's changes share. The first call increments the machine's revision
+   * counter.
+   */
   #change(): number {
     if (!this.#hasChanged) this.#records.revision[0] = this.#records.revision[0] + 1;
     this.#hasChanged = true;
     return this.#records.revision[0];
   }
 
-  /** Stores the value set by `#value` and returns the block. */
+  /**
+   * Stores the bytes last selected with `#value` under the current operation's key, and returns the entry's address.
+   * `found` is the address of the key's existing entry, or 0.
+   */
   #put(found: number, ttl: number): number {
     const { words, keyAt, keyLength } = this.#items;
     const store = this.#records.store;
@@ -509,7 +540,10 @@ export class KvTransaction {
     this.#records.forget(block, hash, CHANGE_DELETE);
   }
 
-  /** Validates again, because an earlier operation of the same command may have replaced the number. */
+  /**
+   * Applies an INCREMENT operation. The stored value was validated before the transaction began to write, but is
+   * checked again, because an earlier operation of the same transaction may have replaced it.
+   */
   #increment(block: number): void {
     const sum = this.#numberOf(block) + this.#items.operand;
     if (!Number.isSafeInteger(sum)) {
@@ -555,7 +589,10 @@ export class KvTransaction {
     this.#write(hasCapacity ? KV_OK : KV_NOT_FOUND, revision);
   }
 
-  /** Deletes up to EXPIRIES_MAX keys of a range. The result has the count and the first remaining key. */
+  /**
+   * Applies a CLEAR operation, which deletes up to EXPIRIES_MAX keys of a range. The result holds the number of keys
+   * deleted and, if the range is not yet empty, its first remaining key.
+   */
   #clear(): void {
     const { words, keyAt, keyLength, valueAt, valueLength, operand } = this.#items;
     const store = this.#records.store;
@@ -571,7 +608,8 @@ export class KvTransaction {
         store.keyLength(block),
       );
       this.#remove(block, this.#records.hashOf(block));
-      // Removing a lease also removes its keys, which moves the index cursor, so seek again.
+      // Deleting the key that represents a lease also deletes the keys attached to that lease. That moves the key
+      // index's cursor, so it must be positioned again.
       if (isLease) store.seekKey(words, keyAt, keyLength);
       count += 1;
     }

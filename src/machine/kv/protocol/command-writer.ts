@@ -10,7 +10,10 @@ import { KEY_BYTES_MAX } from '../../../base/limits.ts';
 import { ATOMIC_HEADER_BYTES, ITEM_HEADER_BYTES, ITEM_PUT, KV_ATOMIC, KV_RANGE } from './layout.ts';
 import { KV_HEADER_BYTES } from './single-key.ts';
 
-/** An `Item` whose key and value may be strings. */
+/**
+ * One check or operation of a kv transaction. Unlike in `Item`, the key and value may be strings, which are encoded
+ * directly into the command buffer.
+ */
 export interface InlineItem {
   kind: number;
   key: Field;
@@ -25,7 +28,7 @@ const LONE_SURROGATE = /\p{Surrogate}/u;
 export class CommandWriter {
   readonly #out = new StagingBuffer();
 
-  /** A put, get or delete without a TTL. Throws ERR_SYNOD_KEY for an invalid key. */
+  /** Encodes a put, get or delete without a TTL. Throws ERR_SYNOD_KEY for an invalid key. */
   singleKey(op: number, key: Field, value: Field): Uint8Array {
     const out = this.#out;
     out.begin();
@@ -57,7 +60,10 @@ export class CommandWriter {
     return this.#out.view(at);
   }
 
-  /** Queries the keys in [from, to). An empty `to` has no upper bound, and a `limit` of 0 returns as many as fit. */
+  /**
+   * Encodes a query for the keys in [from, to). An empty `to` means no upper bound, and a `limit` of 0 asks for as many
+   * entries as fit in one reply.
+   */
   range(from: Uint8Array, to: Uint8Array, limit = 0, flags = 0): Uint8Array {
     const out = this.#out;
     this.#begin(KV_RANGE | (flags << 8), limit, from.length, to.length);
@@ -109,5 +115,5 @@ function checkKey(key: Field, length: number): number {
   return length;
 }
 
-/** The command writer that all store calls on this thread share. */
+/** The command writer that all kv store calls on this thread share. Each call overwrites the previous command. */
 export const commandWriter = new CommandWriter();

@@ -1,4 +1,7 @@
-/** Decodes the replies of an upgraded kv machine (machine/kv/protocol/layout). Keys and values are copies. */
+/**
+ * Decodes the replies to kv transactions, range queries and history queries (machine/kv/protocol/layout). The returned
+ * keys and values are copies, so they stay valid when the reply buffer is reused.
+ */
 import { copyBytes } from '../../../api/calls.ts';
 import { fromWords, wordAt } from '../../../base/bits.ts';
 import { CALENDAR_BASE, ENTRY_HEADER_BYTES, ITEM_RESULT_BYTES, LEASE_ID_MAX, PAGE_HEADER_BYTES } from './layout.ts';
@@ -31,7 +34,7 @@ export interface RangeEntry {
 
 export interface RangeAnswer {
   status: number;
-  /** The machine's last revision when it answered. */
+  /** The shard's newest revision at the time of the query. */
   revision: number;
   count: number;
   hasMore: boolean;
@@ -55,8 +58,8 @@ export interface HistoryAnswer {
 }
 
 /**
- * This many bytes of a reply are decoded at once, and short strings are sliced from the result. Each slice keeps the
- * whole decoded string in memory.
+ * To speed up the decoding of short strings, this many bytes of a reply are decoded into one string, from which keys
+ * and values are then sliced. The size is kept small because each slice keeps that whole string in memory.
  */
 const STRETCH_BYTES = 1024;
 
@@ -127,8 +130,8 @@ export function readRange(reply: Uint8Array, offset = 0, size = reply.length): R
 }
 
 /**
- * A cursor over the reply to a range, starting at the first entry. It decodes strings directly from the reply, without
- * an intermediate copy.
+ * A cursor over the entries in the reply to a range query, starting at the first entry. It decodes strings directly
+ * from the reply, without an intermediate copy.
  */
 export class RangePage {
   readonly status: number;
@@ -208,14 +211,17 @@ export class RangePage {
     return this.#stretch.slice(from - this.#stretchAt, to - this.#stretchAt);
   }
 
-  /** Tests whole words, which is safe because keys and values are padded with zeros. */
+  /**
+   * Returns true if the reply's bytes [from, to) are all ASCII. It tests four bytes at a time and may read past `to`,
+   * which is safe because keys and values are padded with zeros to a multiple of four bytes.
+   */
   #isAscii(from: number, to: number): boolean {
     let bits = 0;
     for (let at = from; at < to; at += 4) bits |= this.#view.getInt32(at, true);
     return (bits & 0x80808080) === 0;
   }
 
-  /** Compares the current keys of two pages like `Buffer.compare`. */
+  /** Compares the key at this cursor with the key at the cursor `other`. The result is as for `Buffer.compare`. */
   compare(other: RangePage): number {
     const [from, to] = [other.#at + ENTRY_HEADER_BYTES, other.#keyEnd];
     return this.#reply.compare(other.#reply, from, to, this.#at + ENTRY_HEADER_BYTES, this.#keyEnd);
@@ -248,7 +254,10 @@ export interface FilteredChange extends HistoryChange {
 
 export interface ChangesAnswer extends HistoryAnswer {
   changes: FilteredChange[];
-  /** The arguments of the next query, if the status is KV_OK. */
+  /**
+   * The `after` and `skip` arguments with which the next query continues where this reply ended. They are valid only if
+   * the status is KV_OK.
+   */
   next: { after: number; skip: number };
 }
 
@@ -283,7 +292,9 @@ export function readInfo(reply: Uint8Array): { version: number; revision: number
   return { version: words.word(), revision: words.number(), logTimeMs: words.number() };
 }
 
-/** Reads a successful result of `first`, `last` or `claim`: KEY_LENGTH | key | value. */
+/**
+ * Decodes the successful result of a `first`, `last` or `claim` operation, whose layout is KEY_LENGTH | key | value.
+ */
 export function readEntry({ value, revision }: ItemResult): RangeEntry {
   const words = new Words(value);
   const key = words.bytes(words.word());
@@ -291,17 +302,25 @@ export function readEntry({ value, revision }: ItemResult): RangeEntry {
 }
 
 export interface Inspection {
-  /** The stored expiry, for `item.expiryIs`. */
+  /**
+   * The key's expiry in the machine's internal encoding. Pass it to `item.expiryIs` to check that the expiry has not
+   * changed.
+   */
   expiry: number;
-  /** -1 if the key does not expire. */
+  /** The milliseconds until the key expires, or -1 if it never expires. */
   remainingMs: number;
   length: number;
   lease?: number;
-  /** Unix time in ms, if the key expires by the calendar. */
+  /**
+   * The Unix time in milliseconds at which the key expires. Present only if the expiry was set as a date rather than as
+   * a TTL.
+   */
   expiresAt?: number;
 }
 
-/** Reads a successful result of `inspect`. */
+/**
+ * Decodes the successful result of an `inspect` operation, which reports a key's expiry and the length of its value.
+ */
 export function readInspection({ value }: ItemResult): Inspection {
   const words = new Words(value);
   const found = { expiry: words.number(), remainingMs: words.number(), length: words.word() };

@@ -1,6 +1,6 @@
 /**
- * Encodes the commands and queries of an upgraded kv machine (machine/kv/protocol/layout). machine/kv/protocol/decode
- * reads the replies.
+ * Encodes the commands and queries of kv protocol versions 2 and 3, such as transactions, range queries and history
+ * queries (machine/kv/protocol/layout). machine/kv/protocol/decode reads the replies.
  */
 import { createHash } from 'node:crypto';
 import { highWord, wordAt } from '../../../base/bits.ts';
@@ -58,7 +58,7 @@ import {
 } from './layout.ts';
 import { KV_DELETE, KV_GET } from './single-key.ts';
 
-/** One check or operation of a command. */
+/** One check (a precondition) or one operation of a kv transaction. */
 export interface Item {
   kind: number;
   key: Uint8Array;
@@ -78,7 +78,10 @@ export const item = {
   /** Sets a new TTL. If `revision` is not 0, the key must have that revision. */
   touch: (key: Uint8Array, ttl: number, revision = 0): Item => ({ kind: ITEM_TOUCH, key, operand: revision, ttl }),
   clear: (from: Uint8Array, to: Uint8Array): Item => ({ kind: ITEM_CLEAR, key: from, value: to }),
-  /** Takes `costUs` from a rate limiter's allowance, which holds at most `holdsUs`. Both are microseconds. */
+  /**
+   * An operation that takes tokens from a rate limiter's token bucket. Tokens are measured in microseconds of refill
+   * time: `costUs` is the amount to take, and `holdsUs` is the bucket's capacity.
+   */
   take: (key: Uint8Array, costUs: number, holdsUs: number): Item => ({
     kind: ITEM_TAKE,
     key,
@@ -86,22 +89,35 @@ export const item = {
     ttl: holdsUs,
   }),
 
-  // The remaining items need version 3. Ranges are [from, to); an empty `to` has no upper bound.
+  // The following checks and operations need kv protocol version 3. Key ranges are [from, to), and an empty `to` means
+  // no upper bound.
 
-  /** Holds if the range has no key. */
+  /** A check that passes if no key exists in the range [from, to). */
   empty: (from: Uint8Array, to: Uint8Array): Item => ({ kind: CHECK_EMPTY, key: from, value: to }),
-  /** Holds if every key with the prefix has this value, and so also if there is no such key. */
+  /** A check that passes if every key with the prefix has this value. It also passes if no key has the prefix. */
   uniform: (prefix: Uint8Array, value: Uint8Array): Item => ({ kind: CHECK_UNIFORM, key: prefix, value }),
-  /** Holds if the key has the raw expiry that `inspect` reported. A missing or permanent key has 0. */
+  /**
+   * A check that passes if the key's expiry, in the internal encoding that `inspect` reports, equals `expiry`. A
+   * missing or permanent key has the expiry 0.
+   */
   expiryIs: (key: Uint8Array, expiry: number): Item => ({ kind: CHECK_EXPIRY, key, operand: expiry }),
-  /** Holds if the key exists and expires in less than `ms`. */
+  /** A check that passes if the key exists and expires in less than `ms` milliseconds. */
   expiresWithin: (key: Uint8Array, ms: number): Item => ({ kind: CHECK_EXPIRES_WITHIN, key, operand: ms }),
   not: (check: Item): Item => ({ ...check, kind: check.kind ^ CHECK_NOT }),
-  /** Evaluates a check among the operations. If it fails, the next `count` items answer KV_SKIPPED. */
+  /**
+   * Turns a check into a guard that is placed among a transaction's operations. If the check fails, the next `count`
+   * operations are skipped and return KV_SKIPPED.
+   */
   guard: (check: Item, count = 1): Item => ({ ...check, kind: check.kind | ITEM_GUARD, ttl: count }),
-  /** Puts a value under the prefix followed by the command's revision in SEQUENCE_BYTES digits. Returns that key. */
+  /**
+   * An operation that stores a value under a new key: `prefix` followed by the transaction's revision as SEQUENCE_BYTES
+   * hexadecimal digits. Its result is that key.
+   */
   append: (prefix: Uint8Array, value: Uint8Array, ttl = 0): Item => ({ kind: ITEM_APPEND, key: prefix, value, ttl }),
-  /** Puts a value in which the digits of the command's revision overwrite the bytes from `offset` on. */
+  /**
+   * An operation that stores `value` with the transaction's revision embedded in it. The revision's hexadecimal digits
+   * overwrite the value's bytes from `offset` on.
+   */
   stamp: (key: Uint8Array, value: Uint8Array, offset: number): Item => ({
     kind: ITEM_STAMP,
     key,
@@ -111,9 +127,10 @@ export const item = {
   first: (from: Uint8Array, to: Uint8Array): Item => ({ kind: ITEM_FIRST, key: from, value: to }),
   last: (from: Uint8Array, to: Uint8Array): Item => ({ kind: ITEM_LAST, key: from, value: to }),
   /**
-   * Claims the first `count` free jobs of the queue with this key prefix. It hides each job's `wait/` key for `ttl` ms
-   * and increments the job's attempt count. Unlike other items, it has several results. Each job produces two: its
-   * `wait/` entry and its payload. The final result is KV_NOT_FOUND if no job is left, or KV_OK if there may be more.
+   * An operation that claims the first `count` available jobs of the queue with this key prefix. It hides each job's
+   * `wait/` key for `ttl` ms and increments the job's attempt count. Unlike other operations, it has several results:
+   * two for each job (the `wait/` entry and the payload), and then a final status. That status is KV_NOT_FOUND if no
+   * job is left, or KV_OK if there may be more.
    */
   claim: (prefix: Uint8Array, count: number, ttl: number): Item => ({
     kind: ITEM_CLAIM,
@@ -122,7 +139,10 @@ export const item = {
     ttl,
   }),
   inspect: (key: Uint8Array): Item => ({ kind: ITEM_INSPECT, key }),
-  /** Writes bytes at an offset (-1 appends), fills a gap with zeros and keeps the expiry. */
+  /**
+   * An operation that overwrites part of a key's value, starting at `offset` (-1 appends). If `offset` is past the end
+   * of the value, the gap is filled with zeros. The key keeps its expiry.
+   */
   splice: (key: Uint8Array, offset: number, value: Uint8Array, maxLength = SPLICE_BYTES_MAX): Item => ({
     kind: ITEM_SPLICE,
     key,
@@ -130,21 +150,33 @@ export const item = {
     operand: offset,
     ttl: maxLength,
   }),
-  /** Adds two signed 64-bit integers in canonical decimal form. `ttl` applies only to a new key. */
+  /**
+   * An operation that adds `decimal` to the key's value. Both are signed 64-bit integers written as decimal text
+   * without leading zeros. `ttl` applies only if the key is created.
+   */
   add: (key: Uint8Array, decimal: Uint8Array, ttl = 0): Item => ({ kind: ITEM_ADD, key, value: decimal, ttl }),
   /** Copies a value to another key. If `ttl` is TTL_KEPT, the destination gets the expiry of the source. */
   copy: (from: Uint8Array, to: Uint8Array, ttl = TTL_KEPT): Item => ({ kind: ITEM_COPY, key: from, value: to, ttl }),
   move: (from: Uint8Array, to: Uint8Array, ttl = TTL_KEPT): Item => ({ kind: ITEM_MOVE, key: from, value: to, ttl }),
-  /** Sets the shard's calendar, which then advances with log time. The leader does so every second while keys can expire. */
+  /**
+   * An operation that tells the shard the wall-clock time, for keys that expire at a date. Between such updates, that
+   * time advances with the shard's log time. The leader sends an update every second while any key can expire.
+   */
   clock: (unixMs: number): Item => ({ kind: ITEM_CLOCK, key: new Uint8Array(), operand: unixMs }),
 };
 
-/** The `ttl` that binds a key to a lease. */
+/**
+ * Returns the special `ttl` value that attaches a key to the lease `id`, so that the key is removed when the lease
+ * ends.
+ */
 export const leased = (id: number): number => -id;
-/** The `ttl` that expires a key when the shard's calendar reaches a Unix time in ms. */
+/** Returns the special `ttl` value that makes a key expire at a wall-clock time, given in Unix milliseconds. */
 export const calendar = (unixMs: number): number => CALENDAR_BASE + Math.min(Math.max(unixMs, 1), 2 ** 52);
 
-/** True for the kinds of items that a query may contain. */
+/**
+ * Returns true if a transaction item of this kind (a check or an operation) never writes, so that a read-only query may
+ * contain it.
+ */
 export function isReadingKind(kind: number): boolean {
   if (kind >= ITEM_GUARD || (kind >= CHECK_REVISION && kind <= CHECK_UNIFORM)) return true;
   return kind === ITEM_GET || kind === ITEM_INSPECT || kind === ITEM_FIRST || kind === ITEM_LAST;
@@ -156,8 +188,8 @@ const padded = (length: number): number => (length + 3) & ~3;
 
 const encoder = new TextEncoder();
 /**
- * This module has its own writer, so that its encoders cannot overwrite a command that a store call has left in the
- * thread's shared writer.
+ * This module does not use the thread's shared `commandWriter`, because its encoders would overwrite a command that a
+ * store call has written there and not yet sent.
  */
 const writer = new CommandWriter();
 
@@ -172,8 +204,9 @@ export function encodeUpgrade(version = KV_VERSION): Uint8Array {
 const UPGRADE = encodeUpgrade();
 
 /**
- * Returns the kv version that a command upgrades to, or 0 if it is not an upgrade command. The command may start with
- * the prefix that addresses the kv sidecar. Its key length field is ignored, as it is by the machine.
+ * Returns the kv protocol version that a command upgrades to, or 0 if it is not an upgrade command. The command may
+ * start with the 16-byte prefix that routes it to a kv machine running beside a user's machine. The command's key
+ * length field is not checked, because the kv machine does not check it either.
  */
 export function upgradeVersion(command: Uint8Array): number {
   if (!ArrayBuffer.isView(command)) return 0;
@@ -194,12 +227,15 @@ export function encodeAtomic(
   return writer.atomic(checks, operations, others).slice();
 }
 
-/** Queries the keys in [from, to). An empty `to` has no upper bound, and a `limit` of 0 returns as many as fit. */
+/**
+ * Encodes a query for the keys in [from, to). An empty `to` means no upper bound, and a `limit` of 0 asks for as many
+ * entries as fit in one reply.
+ */
 export function encodeRange(from: Uint8Array, to: Uint8Array, limit = 0, flags = 0): Uint8Array {
   return writer.range(from, to, limit, flags).slice();
 }
 
-/** Queries the changes after a revision, omitting the first `skip`. */
+/** Encodes a query for the changes made after revision `after`, omitting the first `skip` of them. */
 export function encodeHistory(after: number, skip = 0): Uint8Array {
   return new Uint8Array(Int32Array.of(KV_HISTORY, skip, after, highWord(after)).buffer);
 }
@@ -213,7 +249,10 @@ export function encodeOnce(id: Uint8Array, keptMs: number, command: Uint8Array):
   return bytes;
 }
 
-/** Like `encodeOnce`, but a repeat with another fingerprint answers KV_ID_REUSED. */
+/**
+ * Wraps a command so that it is applied once per `id`, like `encodeOnce`. In addition, a later command with the same id
+ * but a different `fingerprint` (a hash of the request) is rejected with KV_ID_REUSED.
+ */
 export function encodeIdempotent(
   id: Uint8Array,
   fingerprint: Uint8Array,
@@ -232,7 +271,10 @@ export function fingerprintOf(bytes: Uint8Array): Uint8Array {
   return createHash('sha256').update(bytes).digest().subarray(0, FINGERPRINT_BYTES);
 }
 
-/** Like `encodeHistory`, but only for keys in the ranges. `skip` counts changes of all keys. */
+/**
+ * Encodes a query for the changes made after revision `after` to keys within `ranges`. The first `skip` changes are
+ * omitted, counted before the filtering by range.
+ */
 export function encodeChanges(
   after: number,
   skip: number,
@@ -254,7 +296,7 @@ export function encodeChanges(
   return bytes;
 }
 
-/** A query for the machine's version, revision and log time. */
+/** Encodes a query for the kv machine's protocol version, newest revision and log time. */
 export const encodeInfo = (): Uint8Array => Uint8Array.of(KV_INFO, 0, 0, 0, 0, 0, 0, 0);
 
 /**

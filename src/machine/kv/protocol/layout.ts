@@ -115,7 +115,7 @@ export const KV_ONCE = 10;
 export const KV_VERSION = 2;
 export const KV_UPGRADE_KEY = 'synod.kv.version';
 
-/** The header sizes of an ATOMIC command and of each of its items. */
+/** The header sizes of an ATOMIC command (a transaction) and of each check or operation in it. */
 export const ATOMIC_HEADER_BYTES = 16;
 export const ITEM_HEADER_BYTES = 24;
 
@@ -138,7 +138,10 @@ export const ITEM_RESULT_BYTES = 16;
 export const ONCE_ID_BYTES = 16;
 export const ONCE_HEADER_BYTES = 8 + ONCE_ID_BYTES;
 export const ONCE_REPLY_BYTES_MAX = 1 << 16;
-/** The key prefix of idempotency records. Like the keys of recipes, it sorts after all UTF-8 keys. */
+/**
+ * The prefix of the keys under which replies are stored for deduplication. It starts with the byte 0xff, which never
+ * occurs in UTF-8, so these keys sort after all text keys.
+ */
 export const ONCE_KEY: readonly number[] = [0xff, ...new TextEncoder().encode('synod'), 0, 0];
 
 export const RANGE_REVERSE = 1;
@@ -158,9 +161,15 @@ export const CHANGE_EXPIRY = 3;
  * delay commands.
  */
 export const RANGE_BYTES_MAX = 1 << 17;
-/** The size of a shard's history, which holds several commands of the maximum size. */
+/**
+ * The most bytes of recent changes that a shard keeps for watches. It is enough for several commands of the maximum
+ * size.
+ */
 export const HISTORY_BYTES_MAX = 1 << 22;
-/** The most keys that expire in one step or that one CLEAR deletes. This takes about 0.5 ms. */
+/**
+ * The most expired keys that are removed at a time, and the most keys that one CLEAR operation deletes. Removing this
+ * many takes about 0.5 ms.
+ */
 export const EXPIRIES_MAX = 1000;
 
 export const IMAGE_VERSION = 3;
@@ -168,7 +177,10 @@ export const IMAGE_HEAD_BYTES = 40;
 export const IMAGE_RECORD_BYTES = 24;
 export const IMAGE_CHUNK_BYTES = 1 << 16;
 
-/** The size of the mark that addresses a payload to the kv sidecar of a user machine (machine/kv/sidecar). */
+/**
+ * The size of the prefix that routes a command or query to the kv machine running beside a user's machine, instead of
+ * to the user's machine (machine/kv/sidecar).
+ */
 export const SIDECAR_PREFIX_BYTES = 16;
 
 export function sidecarPrefix(): Uint8Array {
@@ -198,7 +210,10 @@ export const ITEM_COPY = 39;
 export const ITEM_MOVE = 40;
 export const ITEM_CLOCK = 41;
 export const ITEM_STAMP = 42;
-/** Flags in the kind of a check. */
+/**
+ * Flag bits in the KIND field of a transaction's check. ITEM_GUARD makes the check skip the following operations if it
+ * fails, and CHECK_NOT negates it.
+ */
 export const ITEM_GUARD = 0x40;
 export const CHECK_NOT = 0x80;
 
@@ -215,18 +230,27 @@ export const KV_EXPIRED = 11;
 
 export const RANGE_KEYS = 8;
 
-/** A negative expiry from -LEASE_ID_MAX to -2 names a lease. A lower one is CALENDAR_BASE plus a Unix time in ms. */
+/**
+ * The largest lease id. A key attached to a lease stores the negated id, from -2 down to -LEASE_ID_MAX, in its expiry
+ * field. An even lower value in that field encodes a date, as CALENDAR_BASE plus the Unix time in ms.
+ */
 export const LEASE_ID_MAX = 2 ** 52 - 1;
 export const CALENDAR_BASE = -(2 ** 53);
 
-/** The number of hexadecimal digits in which APPEND and STAMP write the revision. */
+/**
+ * The number of hexadecimal digits with which a revision is written into a key (by the APPEND operation) or into a
+ * value (by STAMP).
+ */
 export const SEQUENCE_BYTES = 14;
 /**
- * A CLAIM operation takes no more jobs once its reply reaches this size, so that the reply can still be stored for
- * deduplication by ONCE, IDEMPOTENT or RUN.
+ * A CLAIM operation takes no more jobs from a queue once its reply reaches this size. The reply then stays small enough
+ * to be stored and returned again if the command is retried.
  */
 export const CLAIM_BYTES_MAX = 60_000;
-/** The longest value that SPLICE produces. It still fits a reply. */
+/**
+ * The longest value that a SPLICE operation (a partial overwrite or append) may produce. The limit ensures that the
+ * value still fits in the reply to a read.
+ */
 export const SPLICE_BYTES_MAX = (1 << 20) - 4096;
 
 export const FINGERPRINT_BYTES = 8;
@@ -234,7 +258,10 @@ export const IDEMPOTENT_HEADER_BYTES = 40;
 export const RUN_HEADER_BYTES = 40;
 export const RUN_COMMANDS_MAX = 256;
 
-/** The machine's own keys start with 0xff, "synod", 0 and one of these bytes (0 for idempotency records). */
+/**
+ * Keys that the kv machine reserves for internal use start with 0xff, "synod", a zero byte and then a byte that gives
+ * their kind: one of the following, or 0 for idempotency records.
+ */
 export const RESERVED_LEASE = 1;
 export const RESERVED_PARKED = 2;
 export const RESERVED_RUN = 3;

@@ -1,9 +1,15 @@
-/** Keys that have a meaning for the kv machine from version 3 on. */
+/**
+ * Builds the reserved keys that the kv machine treats specially from kv protocol version 3 on, such as the keys that
+ * represent leases.
+ */
 import { randomInt } from 'node:crypto';
 import { highWord } from '../../../base/bits.ts';
 import { ONCE_KEY, RESERVED_BYTES, RESERVED_LEASE, RESERVED_PARKED } from './layout.ts';
 
-/** A key of one of the RESERVED_ kinds, with `length` zero bytes after its prefix. */
+/**
+ * Returns a reserved key of the given kind (a RESERVED_* constant). The prefix is followed by `length` zero bytes for
+ * the caller to fill in.
+ */
 export function reservedKey(kind: number, length: number): Uint8Array {
   const key = new Uint8Array(RESERVED_BYTES + length);
   key.set(ONCE_KEY);
@@ -11,7 +17,7 @@ export function reservedKey(kind: number, length: number): Uint8Array {
   return key;
 }
 
-/** A random id from 2 to LEASE_ID_MAX. */
+/** Returns a random lease id from 2 to LEASE_ID_MAX. */
 export const newLeaseId = (): number => randomInt(2 ** 20) * 2 ** 32 + randomInt(2, 2 ** 32);
 
 /**
@@ -25,8 +31,9 @@ export function leaseKey(id: number): Uint8Array {
 }
 
 /**
- * Returns a reserved key that the machine renames to `key` when it expires. `tag` is a byte that keeps different uses
- * in separate key ranges.
+ * Returns a reserved key under which an entry can be hidden for a while: when the reserved key expires, the machine
+ * renames it to `key`. `tag` is a byte that keeps different uses, such as claimed and delayed jobs, in separate key
+ * ranges.
  */
 export function parkedKey(tag: number, key: Uint8Array): Uint8Array {
   const parked = reservedKey(RESERVED_PARKED, 4 + key.length);

@@ -1,6 +1,7 @@
 /**
- * KV_RUN applies a sequence of commands exactly once, each with its own revision. The machine keeps one record per
- * client and slot until the latest deadline, so a late copy finds either that record or its deadline passed.
+ * The RUN command, which applies a batch of kv commands exactly once, each with its own revision. A client numbers its
+ * batches within each of its deduplication slots. The machine remembers the last batch of each client and slot until
+ * all deadlines of that slot have passed. A late duplicate is therefore either recognized or rejected as expired.
  *
  *   command  12 | SLOT << 8, COUNT, client (16 bytes), NUMBER ×2, DEADLINE ×2, then for each command LENGTH, bytes
  *   reply    STATUS, COUNT, log time ×2, then for each command LENGTH (-1 if its reply did not fit), bytes
@@ -13,7 +14,7 @@ import { KV_RUN, RUN_HEADER_BYTES } from './layout.ts';
 import { KV_MALFORMED, KV_REPLY_BYTES } from './single-key.ts';
 
 export interface RunHeader {
-  /** 16 random bytes. */
+  /** The client's id, which consists of 16 random bytes. */
   client: Uint8Array;
   /**
    * The client's deduplication slot, from 0 to 255. The machine remembers the last RUN command of each slot. It is
@@ -29,7 +30,10 @@ export interface RunHeader {
 export interface RunAnswer {
   status: number;
   logTimeMs: number;
-  /** Views into the reply. An entry is undefined if its command was applied but its reply did not fit. */
+  /**
+   * The reply to each command of the batch, as a view into the batch's reply buffer. An entry is undefined if its
+   * command was applied but its reply did not fit.
+   */
   replies: (Uint8Array | undefined)[];
 }
 

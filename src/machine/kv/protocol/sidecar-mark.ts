@@ -1,7 +1,7 @@
 /**
- * The sidecar mark: a 16-byte prefix that addresses a payload to the kv machine that runs beside a user's machine
- * (machine/kv/sidecar). A standalone kv machine also accepts and skips the prefix, because while a user's machine is
- * being added to a kv cluster, the nodes that already have it send prefixed payloads.
+ * Recognizes the sidecar mark, a 16-byte prefix that routes a payload to the kv machine running beside a user's machine
+ * (machine/kv/sidecar). A standalone kv machine also accepts and skips the prefix. That is needed during a rolling
+ * deployment that adds a user's machine to a kv cluster, because the updated nodes already send prefixed payloads.
  * @hot
  */
 import type { Command } from '../../../api/state-machine.ts';
@@ -10,7 +10,10 @@ import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from './layout.ts';
 const MARK_BYTES = sidecarPrefix();
 const MARK = new Int32Array(MARK_BYTES.buffer);
 
-/** Opcodes of kv commands are below this. JSON, `structured` and keyed commands begin with a higher byte. */
+/**
+ * The first byte of every kv command, its opcode, is below this value. Commands of a user's machine start with a higher
+ * byte if they use the `json` or `structured` codec or begin with a routing key.
+ */
 export const KV_OPCODES_END = 0x20;
 
 export function isMarked(words: Int32Array, word: number, length: number): boolean {
@@ -18,7 +21,10 @@ export function isMarked(words: Int32Array, word: number, length: number): boole
   return words[word + 1] === MARK[1] && words[word + 2] === MARK[2] && words[word + 3] === MARK[3];
 }
 
-/** Removes the sidecar prefix from a command. Returns false if the command has no such prefix. */
+/**
+ * If the command starts with the prefix that routes it to the kv machine, advances the command's offset past the prefix
+ * and returns true. Otherwise returns false.
+ */
 export function skipMark(command: Command): boolean {
   if (!isMarked(command.words, command.offset >> 2, command.length)) return false;
   command.offset += SIDECAR_PREFIX_BYTES;

@@ -31,14 +31,20 @@ export const KV_OK = 0;
 export const KV_NOT_FOUND = 1;
 /** The key's revision is not the expected one. The reply carries the actual revision. */
 export const KV_CONFLICT = 2;
-/** The value is not an 8-byte number, or the sum is not a safe integer. Nothing changed. */
+/**
+ * The status of an increment that changed nothing, because the stored value is not an 8-byte number or the sum is not a
+ * safe integer.
+ */
 export const KV_NOT_A_NUMBER = 3;
 export const KV_MALFORMED = 4;
 
 export const KV_TTL_WORD = 1;
 /** The longest TTL of a single-key put: about 24 days, the most that a signed 32-bit word holds. */
 export const KV_TTL_MS_MAX = 2 ** 31 - 1;
-/** The word that holds the expected revision or the delta. */
+/**
+ * The index of the 32-bit word in a command at which its operand starts: the expected revision of a compare-and-swap,
+ * or the delta of an increment.
+ */
 export const KV_OPERAND_WORD = 2;
 export const KV_HEADER_BYTES = 8;
 export const KV_OPERAND_BYTES = 8;
@@ -132,13 +138,19 @@ function encode(op: number, key: Bytes, value: Bytes, ttlMs: number, operand: nu
   return bytes;
 }
 
-/** Returns undefined unless the argument is a string or bytes, which may come from another realm. */
+/**
+ * Converts a string to UTF-8, returns a byte array unchanged, and returns undefined for anything else. It avoids
+ * `instanceof`, which fails for arrays from another JavaScript realm.
+ */
 function bytesOf(text: Bytes): Uint8Array | undefined {
   if (typeof text === 'string') return encodeUtf8(text);
   return ArrayBuffer.isView(text) && text.BYTES_PER_ELEMENT === 1 ? text : undefined;
 }
 
-/** False if the key has a lone surrogate. UTF-8 cannot encode one, so different keys would collide. */
+/**
+ * Returns false if `key` is a string with a lone surrogate. UTF-8 encodes all of those as U+FFFD, so different keys
+ * would collide.
+ */
 function isText(part: Bytes, key: Bytes): boolean {
   return typeof part === 'string' || typeof key !== 'string' || !/\p{Surrogate}/u.test(key);
 }

@@ -1,4 +1,7 @@
-/** Names kv commands and queries in traces after the store's methods: `list` for ranges and `watch` for history. */
+/**
+ * Gives kv commands and queries their names in traces. The names are those of the store's public methods, such as
+ * `list` for a range query and `watch` for a history query.
+ */
 
 import {
   ATOMIC_HEADER_BYTES,
@@ -46,8 +49,8 @@ const ITEM_NAMES = new Map([
 ]);
 
 /**
- * Returns the name of a kv call for traces, or undefined if the payload is not a kv call. If `isSidecar` is set, kv
- * runs as a sidecar and only payloads with the sidecar prefix are kv calls.
+ * Returns the name of a kv call for traces, or undefined if the payload is not a kv call. `isSidecar` means that the kv
+ * machine runs beside a user's machine, so only payloads with the kv routing prefix are kv calls.
  */
 export function nameOfKvCall(payload: Uint8Array, isSidecar: boolean): string | undefined {
   if (!isSidecar) return nameOf(payload);
