@@ -6,30 +6,30 @@ import { type Mutation, m } from './mutation.ts';
 
 export const CLIENT_MUTATIONS: readonly Mutation[] = [
   m('server/http/server', 'if (!isLoopback(host))', 'if (false)', 'a web page reaches loopback by a name of its own', [
-    'client-endpoint',
+    'server/http/server',
   ]),
   m(
     'server/http/routes',
     "route.method === 'POST' && exchange.mediaType !== BINARY",
     'false',
     'a web page sends commands',
-    ['client-endpoint'],
+    ['server/http/server'],
   ),
   m(
     'server/http/exchange',
     'if (length <= bytesMax)',
     'if (true)',
     'a body without a declared length grows without bound',
-    ['client-endpoint'],
+    ['server/http/server'],
   ),
   m(
     'server/http/server',
     'tls === undefined && insecure !== true && !isLoopback(listen.host)',
     'false',
     'plain HTTP beyond loopback, unasked',
-    ['client-endpoint'],
+    ['server/http/server'],
   ),
-  m('server/http/routes', '.catch(asTimeout)', '', 'a query is told to be in doubt', ['client-endpoint']),
+  m('server/http/routes', '.catch(asTimeout)', '', 'a query is told to be in doubt', ['server/http/server']),
   m(
     'client/http/http-client',
     "kind: 'write'",
@@ -61,7 +61,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     'return workerOfLog(logOfGroup(groupId, logs), workers);',
     'return groupId % workers;',
     'a group is looked for at a worker that does not host its log (S15)',
-    ['placement', 'open-cluster'],
+    ['engine/workers/topology', 'open-cluster'],
   ),
   m(
     'platform/memory/layout',

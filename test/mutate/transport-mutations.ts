@@ -41,7 +41,7 @@ export const TRANSPORT_MUTATIONS: readonly Mutation[] = [
     'Math.max(member.bootCounter, bootCounter)',
     'bootCounter - bootCounter',
     'the highest boot counter is not kept (S13)',
-    ['link-manager'],
+    ['transport/link/manager'],
   ),
   m(
     'transport/connection/handshake',
@@ -55,22 +55,24 @@ export const TRANSPORT_MUTATIONS: readonly Mutation[] = [
     'includes(name.toLowerCase())',
     'some((own) => own.startsWith(name.toLowerCase()))',
     'node 31 passes for node 3',
-    ['tls-identity'],
+    ['transport/tls/identity'],
   ),
-  m('transport/frame-validation', '(type & 0xff) !== from || ', '', 'a member speaks for others', ['frame-check']),
+  m('transport/frame-validation', '(type & 0xff) !== from || ', '', 'a member speaks for others', [
+    'transport/frame-validation',
+  ]),
   m(
     'transport/link/stream-sender',
     'if (channel !== this.#channel) {\n            if (this.#flights.length > 0)\n                return 0;',
     'if (channel !== this.#channel) {',
     'a lane changes its channel while the old one still reads the ring',
-    ['lane-pump'],
+    ['transport/link/stream-sender'],
   ),
   m(
     'transport/link/stream-sender',
     'release(channel, size) {\n        if (channel !== this.#channel)\n            return;',
     'release(channel, size) {',
     'a dead channel frees what the living one still reads',
-    ['lane-pump'],
+    ['transport/link/stream-sender'],
   ),
   m(
     'platform/memory/ring-range',
@@ -91,7 +93,7 @@ export const TRANSPORT_MUTATIONS: readonly Mutation[] = [
     'if (link === undefined || !link.isUp())',
     'if (link === undefined)',
     'frames wait for a link that is down (S24)',
-    ['memory-transport'],
+    ['transport/ring-transport'],
   ),
   m(
     'transport/link/frame-router',

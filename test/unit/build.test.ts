@@ -26,7 +26,7 @@ const RECORDER =
   '#!/bin/sh\nout=\nfor a in "$@"; do [ "$last" = -o ] && out=$a; last=$a; done\nprintf "%s\\n" "$@" > "$out"\n';
 const BROKEN = '#!/bin/sh\necho "addon.cc:1: no such thing" >&2\nexit 1\n';
 
-const test = suite<{ root: string }>('native/build');
+const test = suite<{ root: string }>('build');
 
 test.before.each((context) => {
   const root = mkdtempSync(join(tmpdir(), 'synod-build-'));

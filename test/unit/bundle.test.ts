@@ -11,7 +11,7 @@ import { ENTRIES, MACHINES } from '../../native/entries.ts';
 const PROGRAMS = fileURLToPath(new URL('../../native/', import.meta.url));
 const MODULES = fileURLToPath(new URL('../../../node_modules', import.meta.url));
 
-const test = suite('native/bundle');
+const test = suite('bundle');
 
 test('an entry point re-exports its bundle until tsc rewrites it', () => {
   const root = mkdtempSync(join(tmpdir(), 'synod-bundle-'));

@@ -7,7 +7,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { inlineConstants } from '../../native/constants.ts';
 
-const test = suite('native/constants');
+const test = suite('constants');
 
 const LAYOUT = `export const WORD = 0x10;
 export const BELOW = -WORD / 8;

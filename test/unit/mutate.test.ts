@@ -1,5 +1,5 @@
-/** Checks that every mutation still finds its text, because one that does not proves nothing. */
-import { readFileSync } from 'node:fs';
+/** Checks that every mutation still finds its text and its tests, because it proves nothing otherwise. */
+import { readdirSync, readFileSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { EVERY_MUTATION } from '../mutate/every-mutation.ts';
@@ -13,6 +13,17 @@ test('the text of every mutation occurs exactly once in its compiled file', () =
   });
   assert.equal(
     stale.map(({ file, why }) => `${file}: ${why}`),
+    [],
+  );
+});
+
+test('every test that a mutation names exists', () => {
+  const files = readdirSync(new URL('..', import.meta.url), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.test.js'))
+    .map((file) => file.replaceAll('\\', '/'));
+  const named = new Set(EVERY_MUTATION.flatMap(({ killers }) => killers));
+  assert.equal(
+    [...named].filter((part) => part !== 'sim' && !files.some((file) => file.includes(part))),
     [],
   );
 });

@@ -9,7 +9,7 @@ import * as limits from '../../../src/base/limits.ts';
 import { BATCH_HEADER_BYTES, COMMAND_HEADER_BYTES, SESSION_INDEX_BITS } from '../../../src/platform/memory/layout.ts';
 import { ENTRY_HEADER_BYTES, SUBMISSION_HEADER_BYTES } from '../../../src/storage/wal/format.ts';
 
-const test = suite('limits');
+const test = suite('base/limits');
 
 test('every limit is a positive integer below 2^53', () => {
   for (const [name, value] of Object.entries(limits)) {

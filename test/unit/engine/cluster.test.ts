@@ -7,7 +7,7 @@ import { FakeCluster } from './fake-cluster.ts';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 
-const test = suite('cluster');
+const test = suite('engine/cluster');
 
 test('a transfer is sent to the leader, and an unknown shard or replica is rejected', () =>
   FakeCluster.run(async ({ cluster, groups, posted, until }) => {

@@ -8,7 +8,7 @@ import { FakeCluster } from './fake-cluster.ts';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 
-const test = suite('engine');
+const test = suite('engine/engine');
 
 test('a logger that throws does not affect the engine', () => {
   const broken = (): never => {

@@ -11,7 +11,7 @@ import { openCluster } from '../../../src/engine/open-cluster.ts';
 import { kv } from '../../../src/machine/kv/protocol/single-key.ts';
 import { effort } from '../../support/effort.ts';
 
-const test = suite('open-cluster');
+const test = suite('engine/open-cluster');
 let root = '';
 
 test.before.each(() => {

@@ -8,7 +8,7 @@ import type { SynodError } from '../../../src/base/errors.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import { openNode } from '../../../src/engine/open-node.ts';
 
-const test = suite('open-node');
+const test = suite('engine/open-node');
 let directory = '';
 
 test.before.each(() => {

@@ -30,7 +30,7 @@ async function stepsOf(failing: string): Promise<string[]> {
   return steps;
 }
 
-const test = suite('open-workers');
+const test = suite('engine/open');
 
 test('the directory records the start once all logs are open', async () => {
   assert.equal(await stepsOf('none'), ['make', 'begin', 'settle', 'join']);

@@ -10,7 +10,7 @@ import { crc32c } from '../../../src/base/crc32c.ts';
 import { SnapshotEncoder } from '../../../src/storage/snapshot/format.ts';
 import { publish } from '../../../workers/snapshot-worker.ts';
 
-const test = suite('workers/snapshot-worker');
+const test = suite('workers/publish-snapshot');
 const CHUNKS = 5;
 let directory = '';
 let count = 0;

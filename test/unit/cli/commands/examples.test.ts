@@ -11,7 +11,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   member: ['list', 'add', 'remove', 'replace'],
 };
 
-const test = suite('cli/examples');
+const test = suite('cli/commands/examples');
 
 async function helpOf(words: readonly string[]): Promise<string> {
   const { log } = console;

@@ -33,7 +33,7 @@ function row({ name, default: preset, allowed, scope, doc }: Setting): string {
   return `| ${cells.join(' | ')} |`;
 }
 
-const test = suite('reference');
+const test = suite('cli/commands/reference');
 
 test('the reference lists exactly the error codes, with their retryable flags', () => {
   assert.equal(firstCells('## Errors'), Object.keys(ERROR_CODES));

@@ -16,7 +16,7 @@ import { serve } from '../../../support/kv-endpoint.ts';
 import { freePorts } from '../../../support/node-process.ts';
 import { until } from '../../../support/until.ts';
 
-const test = suite('client');
+const test = suite('client/http/client');
 
 test('a command whose answer was lost is sent again, and counted once', async () => {
   const { cluster, target, endpoint, url } = await serve();

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 
-const test = suite('recipes');
+const test = suite('client/recipes/index');
 
 test('synod/recipes exports every recipe', async () => {
   const name = 'synod/recipes';

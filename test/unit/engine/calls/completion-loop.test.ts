@@ -36,7 +36,7 @@ async function withPump(check: (fixture: Fixture) => Promise<void>): Promise<voi
 
 const loopTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-const test = suite('pump');
+const test = suite('engine/calls/completion-loop');
 
 test('the loop keeps polling while it finds work', () =>
   withPump(async (fixture) => {

@@ -18,7 +18,7 @@ import { FakeCluster } from '../fake-cluster.ts';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 
-const test = suite('handle');
+const test = suite('engine/calls/handle');
 
 test('propose resolves with the reply, read with the answer', () =>
   FakeCluster.run(async ({ cluster }) => {

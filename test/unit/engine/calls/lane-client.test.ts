@@ -17,7 +17,7 @@ import {
 import { ALL, appliedOnce, expected, openLane, poll, publish, type Reply } from '../lane-client-kit.ts';
 import { FakeGroup } from './fake-group.ts';
 
-const test = suite('lane-client');
+const test = suite('engine/calls/lane-client');
 
 test('a lane takes commands once its session is open', () => {
   const group = new FakeGroup();

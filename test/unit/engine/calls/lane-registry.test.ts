@@ -30,7 +30,7 @@ function make() {
   return { told, book, other: () => new LaneRegistry(config, router, workers, book.counts) };
 }
 
-const test = suite('lane-book');
+const test = suite('engine/calls/lane-registry');
 
 test('a lane is announced to every replica before it is routed, and to workers that start later', () => {
   const { told, book } = make();

@@ -28,7 +28,7 @@ async function open(lane: Lane): Promise<void> {
   }
 }
 
-const test = suite('lane');
+const test = suite('engine/calls/lane');
 
 test('a command that is claimed, written and published is returned by poll', () =>
   FakeCluster.run(async ({ cluster }) => {

@@ -25,7 +25,7 @@ import {
   watch,
 } from './proposals-fixture.ts';
 
-const test = suite('proposals');
+const test = suite('engine/calls/proposals');
 
 test("each promise gets its own copy of its command's reply", async () => {
   const fixture = open();

@@ -55,7 +55,7 @@ class Watched {
   }
 }
 
-const test = suite('router');
+const test = suite('engine/calls/router');
 
 test('lanes are routed to the leader, those added later too', () => {
   const watched = new Watched();

@@ -10,7 +10,7 @@ import { FakeCluster } from '../fake-cluster.ts';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 
-const test = suite('thread-handle');
+const test = suite('engine/calls/thread-handle');
 
 test('a thread handle uses its own lanes, and its sessions outlive it', () =>
   FakeCluster.run(async ({ cluster, groups }) => {

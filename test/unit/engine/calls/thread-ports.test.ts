@@ -28,7 +28,7 @@ function lane(laneId: number, kind: number, isKept = false): FromThread {
   return { kind: 'lane', isKept, lanes: [data, { ...data, completions: new SharedArrayBuffer(16) }] };
 }
 
-const test = suite('thread-desk');
+const test = suite('engine/calls/thread-ports');
 
 test('a lane is passed to workers that start later, until it is closed', async () => {
   const { told, desk, open } = make();

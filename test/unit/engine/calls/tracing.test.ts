@@ -16,7 +16,7 @@ function send(tracer: CallTracer, operation: 'propose' | 'read', to: Callee, byt
   return promise;
 }
 
-const test = suite('engine/call-meter');
+const test = suite('engine/calls/tracing');
 
 test("a subscriber receives each call's duration or error, without its key or value", async () => {
   const heard: string[] = [];

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import type { LinkStatus } from '../../../../src/api/status.ts';
 import { warnWhileRejoining } from '../../../../src/engine/identity/rejoin-warning.ts';
 
-const test = suite('doubt-notice');
+const test = suite('engine/identity/rejoin-warning');
 
 type Link = Pick<LinkStatus, 'node' | 'state' | 'reason'>;
 

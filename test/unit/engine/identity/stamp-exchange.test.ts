@@ -5,7 +5,7 @@ import { StampExchange } from '../../../../src/engine/identity/stamp-exchange.ts
 import type { OpenedNodeDirectory, SeenPeer } from '../../../../src/storage/datadir/node-metadata.ts';
 import type { TransportControl } from '../../../../src/transport/link/worker-protocol.ts';
 
-const test = suite('node-stamps');
+const test = suite('engine/identity/stamp-exchange');
 
 const SEEN = { kind: 'seen', memberIndex: 1, incarnation: 5, bootCounter: 3, mark: 9, beat: 0 } as const;
 

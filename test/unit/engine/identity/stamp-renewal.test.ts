@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { StampRenewal } from '../../../../src/engine/identity/stamp-renewal.ts';
 import { durableWordOf, workerWords } from '../../../../src/platform/memory/layout.ts';
 
-const test = suite('stamp-keeper');
+const test = suite('engine/identity/stamp-renewal');
 
 function setUp(renew: (worked: boolean) => Promise<unknown>, everyMs?: number) {
   const block = new SharedArrayBuffer(workerWords(2) * 4);

@@ -18,7 +18,7 @@ function meet(routesByTag: boolean | undefined, others = [1, 3]) {
   return { directory, accord: new FeatureNegotiation(ROUTING, others, directory) };
 }
 
-const test = suite('engine/accord');
+const test = suite('engine/membership/feature-negotiation');
 
 test('new nodes route by hash tag once each has heard from all others', () => {
   const { accord, directory } = meet(undefined);

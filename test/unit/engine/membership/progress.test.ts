@@ -6,7 +6,7 @@ import { firstMembers } from '../../../../src/paxos/member-set.ts';
 
 const { members } = firstMembers([1, 2, 3].map((id) => ({ id, host: 'h', port: id })));
 
-const test = suite('engine/change-progress');
+const test = suite('engine/membership/progress');
 
 test('members are polled during a change, and one that does not answer has no progress', async () => {
   const there = new Map<number, ReportedProgress>([[2, { shards: 2, slots: 90 }]]);

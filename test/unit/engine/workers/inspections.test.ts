@@ -14,7 +14,7 @@ const codeOf = (promise: Promise<Inspection>): Promise<string> =>
     (error: SynodError) => error.code,
   );
 
-const test = suite('inspections');
+const test = suite('engine/workers/inspections');
 
 test('responses are matched to their requests in any order', async () => {
   const inspections = new Inspections();

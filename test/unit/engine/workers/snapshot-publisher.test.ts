@@ -8,7 +8,7 @@ import { crc32c } from '../../../../src/base/crc32c.ts';
 import { SnapshotPublisher } from '../../../../src/engine/workers/snapshot-publisher.ts';
 import { SnapshotEncoder } from '../../../../src/storage/snapshot/format.ts';
 
-const test = suite('snapshot-publisher');
+const test = suite('engine/workers/snapshot-publisher');
 
 test('a valid snapshot is renamed to its final name, and an invalid one fails with a reason', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-publisher-'));

@@ -35,7 +35,7 @@ function makeTask(machine: string, told: (text: string) => void, startTimeoutMs 
   });
 }
 
-const test = suite('supervised-task');
+const test = suite('engine/workers/supervised-task');
 
 test('the epoch is incremented before a thread starts, and the task is up once the thread is ready', async () => {
   const told: string[] = [];

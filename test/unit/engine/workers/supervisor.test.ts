@@ -78,7 +78,7 @@ async function refusal(watched: Watched): Promise<SynodError> {
   return error;
 }
 
-const test = suite('supervisor');
+const test = suite('engine/workers/supervisor');
 
 test('start resolves when every worker is ready; close ends them all', async () => {
   const watched = new Watched(3, 'loop');

@@ -9,7 +9,7 @@ import {
   NATIVE_LAYOUT,
 } from '../../../../src/platform/addon/binding.ts';
 
-const test = suite('native-binding');
+const test = suite('platform/addon/binding');
 
 const { binding, reason } = loadNative('auto');
 

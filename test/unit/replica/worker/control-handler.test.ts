@@ -78,7 +78,7 @@ const laneOf = (groupId: number): ControlMessage => ({
   lane: { laneId: 11, groupId, lane: createLane(1 << 12, LANE_WRITES, 1), completions: createRing(1 << 12) },
 });
 
-const test = suite('src/replica/worker/control-handler');
+const test = suite('replica/worker/control-handler');
 
 test('a lane is added to its group, and ignored if the group is not hosted here', () => {
   const { calls, handle } = make();

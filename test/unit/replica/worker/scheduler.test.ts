@@ -8,7 +8,7 @@ import { completions, ListMachine, open, put } from '../../../support/list-lane.
 
 const lists = (cluster: InThreadCluster): number[][] => cluster.members.map((m) => (m.machine as ListMachine).list);
 
-const test = suite('replica-host');
+const test = suite('replica/worker/scheduler');
 
 test('the preferred member leads, and commands are applied once and in order on every replica', () => {
   const cluster = new InThreadCluster(3, () => new ListMachine());

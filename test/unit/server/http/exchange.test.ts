@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpError, HttpExchange } from '../../../../src/server/http/exchange.ts';
 
-const test = suite('http-exchange');
+const test = suite('server/http/exchange');
 
 let server: Server;
 let serve: (exchange: HttpExchange) => void = () => {};

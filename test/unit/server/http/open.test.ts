@@ -5,7 +5,7 @@ import { type NodeOptions, validateNodeOptions } from '../../../../src/config/in
 import { type NodeEndpoint, openNodeEndpoint } from '../../../../src/server/http/open.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
-const test = suite('node-endpoint');
+const test = suite('server/http/open');
 
 function open(options: NodeOptions): Promise<NodeEndpoint | undefined> {
   const config = validateNodeOptions({ id: 1, members: '1@127.0.0.1:7101', durability: 'memory', ...options });

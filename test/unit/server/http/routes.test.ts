@@ -5,7 +5,7 @@ import type { TargetStatus } from '../../../../src/server/http/context.ts';
 import type { HttpError, HttpExchange } from '../../../../src/server/http/exchange.ts';
 import { fullShards, ROUTES, routeOf, unreadyShards } from '../../../../src/server/http/routes.ts';
 
-const test = suite('endpoint-routes');
+const test = suite('server/http/routes');
 
 /** The fields of an exchange that `routeOf` reads. */
 function exchange(method: string, path: string, type?: string): HttpExchange {

@@ -10,7 +10,7 @@ import { IDLE_CONNECTIONS_MAX } from '../../../../src/server/http/connections.ts
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
-const test = suite('client-endpoint');
+const test = suite('server/http/server');
 
 const BYTES_MAX = 1000;
 const LOOPBACK = { host: '127.0.0.1', port: 0 };

@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { DESCRIPTIONS, renderMetrics, samplesOf } from '../../../../src/server/metrics/prometheus.ts';
 
-const test = suite('metrics');
+const test = suite('server/metrics/prometheus');
 
 const STATUS = {
   durability: 'auto',

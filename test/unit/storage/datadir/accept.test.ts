@@ -8,7 +8,7 @@ import { acceptDirectory } from '../../../../src/storage/datadir/accept.ts';
 import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
 
-const test = suite('accept-directory');
+const test = suite('storage/datadir/accept');
 let root = '';
 
 test.before.each(() => {

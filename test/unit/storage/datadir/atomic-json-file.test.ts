@@ -6,7 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { AtomicJsonFile } from '../../../../src/storage/datadir/atomic-json-file.ts';
 
-const test = suite('own-file');
+const test = suite('storage/datadir/atomic-json-file');
 const ours = () => true;
 const unexpected = (): void => assert.unreachable();
 let root = '';

@@ -18,7 +18,7 @@ import { SynodError } from '../../../../src/base/errors.ts';
 import { type OpenedDirectory, openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { mintId } from '../../../../src/storage/datadir/files.ts';
 
-const test = suite('directory');
+const test = suite('storage/datadir/cluster-directory');
 let root = '';
 
 test.before.each(() => {

@@ -8,7 +8,7 @@ import { firstMembers } from '../../../../src/paxos/member-set.ts';
 import { checkNotGivenUp, ExcludedMembers } from '../../../../src/storage/datadir/excluded-members.ts';
 import type { NodeFile } from '../../../../src/storage/datadir/node-metadata.ts';
 
-const test = suite('absentees');
+const test = suite('storage/datadir/excluded-members');
 
 const OWN = 10;
 let home = '';

@@ -13,7 +13,7 @@ import {
   writeDurably,
 } from '../../../../src/storage/datadir/files.ts';
 
-const test = suite('directory-files');
+const test = suite('storage/datadir/files');
 let root = '';
 
 test.before.each(() => {

@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { hasHeartbeat, LOCK_HEARTBEAT_MS, LockHeartbeat } from '../../../../src/storage/datadir/lock-heartbeat.ts';
 
-const test = suite('lock-pulse');
+const test = suite('storage/datadir/lock-heartbeat');
 let root = '';
 let path = '';
 

@@ -7,7 +7,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { lockDirectory } from '../../../../src/storage/datadir/lock.ts';
 
-const test = suite('directory-lock');
+const test = suite('storage/datadir/lock');
 let root = '';
 const path = (): string => join(root, 'lock');
 /** A holder that cannot be asked for is watched for so long. */

@@ -12,7 +12,7 @@ import {
 } from '../../../../src/storage/datadir/node-directory.ts';
 import type { NodeIdentity, OpenedNodeDirectory } from '../../../../src/storage/datadir/node-metadata.ts';
 
-const test = suite('node-directory');
+const test = suite('storage/datadir/node-directory');
 let root = '';
 
 test.before.each(() => {

@@ -8,7 +8,7 @@ import { remembers } from '../../../../src/base/generation-stamp.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
 import type { OpenedNodeDirectory } from '../../../../src/storage/datadir/node-metadata.ts';
 
-const test = suite('node-home');
+const test = suite('storage/datadir/node-metadata');
 let root = '';
 
 function open(bootstrap = false): OpenedNodeDirectory {

@@ -6,7 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { acceptStamp, hasStamp, StampStore, timeOf } from '../../../../src/storage/datadir/stamp-file.ts';
 
-const test = suite('stamp');
+const test = suite('storage/datadir/stamp-file');
 let home = '';
 
 test.before.each(() => {
