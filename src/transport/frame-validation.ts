@@ -1,6 +1,7 @@
 /**
- * Validates a frame from another node before it enters a ring, so that no field can make a reader index out of bounds.
- * A certificate proves who sent a frame, not that the frame is well formed.
+ * Validates a frame from another node before it is copied into a worker's ring buffer, so that no field can make the
+ * worker index out of bounds. This is needed even with TLS: a certificate proves who sent a frame, not that the frame
+ * is well formed.
  * @hot
  */
 import { assert } from '../base/assert.ts';
@@ -19,7 +20,7 @@ import {
   isFrame,
 } from './frame.ts';
 
-/** The high word of a number below 2^53 is less than this. */
+/** A number is below 2^53, and so exact in JavaScript, if its upper 32 bits are less than this value. */
 const HIGH_WORD_END = 2 ** 21;
 
 /** Returns true if the frame's sender is `from`, its group is below `groups`, and all its numbers are below 2^53. */
@@ -34,12 +35,18 @@ export function isValidFrame(words: Int32Array, word: number, size: number, from
   return areNumbersValid(words, word);
 }
 
-/** Only messages that describe a slot's value may carry the stop-sign flag. */
+/**
+ * Returns true if messages of this kind may carry the stop-sign flag, which marks a value as a membership change. Only
+ * messages that describe a slot's value may carry it.
+ */
 function mayStop(kind: number): boolean {
   return kind === ACCEPT || kind === LEARNED || kind === VOTE_VALUE || kind === PROMISE_VOTE;
 }
 
-/** Ballot, slot and watermark must not be negative. The two AUX fields may also be -1, which means absent. */
+/**
+ * Returns true if the frame's ballot, slot, commit watermark and two auxiliary (AUX) fields are all between 0 and 2^53.
+ * An auxiliary field may also be -1, which means absent.
+ */
 function areNumbersValid(words: Int32Array, word: number): boolean {
   if (words[word + FRAME_BALLOT_WORD + 1] >>> 0 >= HIGH_WORD_END) return false;
   if (words[word + FRAME_SLOT_WORD + 1] >>> 0 >= HIGH_WORD_END) return false;

@@ -1,14 +1,14 @@
 /**
- * A frame is one protocol message between two replicas: a 64-byte header, followed by the value if its kind has one. In
- * a peer ring, a frame is one record. Records are aligned to 64 bytes, so a value has the same alignment there as in
- * the WAL.
+ * A frame is one protocol message between two replicas: a 64-byte header, followed by a value if the message kind has
+ * one. In the ring buffers that connect replicas, each frame is one record. Records are aligned to 64 bytes, so a value
+ * has the same alignment there as in the WAL. "(2)" marks a field of two 32-bit words.
  *
- *   0   SIZE           header + value                 (owned by the ring)
+ *   0   SIZE           header + value                 (written by the ring buffer)
  *   4   TYPE           TYPE_FRAME << 24 | KIND << 8 | FROM
  *   8   GROUP          12  EPOCH
  *   16  BALLOT (2)     24  SLOT (2)
  *   32  COMMIT (2)     40  AUX (2)
- *   48  VALUE_LENGTH   52  VALUE_CRC           (STOP_SIGN is added to the length of a stop-sign)
+ *   48  VALUE_LENGTH   52  VALUE_CRC           (STOP_SIGN is added to VALUE_LENGTH if the value is a stop-sign)
  *   56  AUX2 (2)
  * @hot
  */
@@ -43,7 +43,10 @@ export const FRAME_VALUE_CRC_WORD = 13;
 export const FRAME_AUX2_WORD = 14;
 export const FRAME_HEADER_BYTES = 64;
 
-/** Writes a message into the frame header that starts at `word`. The ring has already written the size. */
+/**
+ * Writes the fields of `message` into the frame header that starts at index `word` of `words`. The size field is left
+ * alone, because the ring buffer wrote it when the frame's space was reserved.
+ */
 export function encodeFrame(words: Int32Array, word: number, group: GroupId, message: Float64Array): void {
   words[word + FRAME_TYPE_WORD] = (TYPE_FRAME << RECORD_TYPE_SHIFT) | (message[M_KIND] << 8) | message[M_FROM];
   words[word + FRAME_GROUP_WORD] = group;
@@ -73,7 +76,10 @@ export function decodeFrame(words: Int32Array, word: number, to: MemberIndex, me
   readField(words, word + FRAME_AUX2_WORD, message, M_AUX2);
 }
 
-/** Returns true if the record has the frame type and its value length matches its size. */
+/**
+ * Returns true if the ring buffer record at index `word` is marked as a frame, and the value length in its header
+ * agrees with the record's `size`.
+ */
 export function isFrame(words: Int32Array, word: number, size: number): boolean {
   if (size < FRAME_HEADER_BYTES) return false;
   if (words[word + FRAME_TYPE_WORD] >>> RECORD_TYPE_SHIFT !== TYPE_FRAME) return false;

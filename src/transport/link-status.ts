@@ -59,7 +59,10 @@ export function createLinkStatus(): SharedArrayBuffer {
   return new SharedArrayBuffer(LINES * LINE_BYTES);
 }
 
-/** Sets the state of a link that has no transport worker, that is, one between replicas in one process. */
+/**
+ * Marks the link to member index `line` as up or down. This is used for links between replicas in one process, which
+ * have no transport worker to maintain their status.
+ */
 export function setLinkUp(block: SharedArrayBuffer, line: number, isUp: boolean): void {
   Atomics.store(new Int32Array(block), line * LINE_WORDS + LINK_STATE_WORD, isUp ? LINK_UP : LINK_DOWN);
 }
@@ -98,8 +101,8 @@ export class LinkStatusWriter {
   }
 
   /**
-   * Marks the link as up. The state word is stored last, so a reader that sees the link as up also sees its new number
-   * and channel kind.
+   * Marks the link as up in shared memory. The state is stored last, so a reader that sees the link as up also sees its
+   * new link number and channel kind.
    */
   setUp(kind: ChannelKind, linkNumber: number): void {
     this.#store(LINK_NUMBER_WORD, linkNumber);
@@ -108,7 +111,7 @@ export class LinkStatusWriter {
     this.#store(LINK_STATE_WORD, LINK_UP);
   }
 
-  /** Records that the link has switched to another kind of channel. */
+  /** Records which kind of channel (tcp, tls, shm or rdma) now carries the link's frames. */
   setKind(kind: ChannelKind, provider = ''): void {
     this.#store(LINK_PROVIDER_WORD, Math.max(LINK_PROVIDERS.indexOf(provider), 0));
     this.#store(LINK_KIND_WORD, KIND_CODES[kind]);

@@ -1,13 +1,14 @@
 /**
- * The transport of a group worker, which consists of rings. Within one process, a worker's outbound ring is its peer's
- * inbound ring. Between nodes, the rings end at this node's transport worker.
+ * The transport of a group worker, which consists of ring buffers in shared memory. Within one process, a worker's
+ * outbound ring is its peer's inbound ring. For a peer on another node, the other end of the rings is this node's
+ * transport worker.
  *
  *   this worker ─ outboundBulk, outboundControl ─▶ peer's worker, or transport worker ══ socket ══ …
  *               ◀─ inboundBulk, inboundControl ───
  *
- * While a link is down, frames for it are dropped and counted, so that no stale frames are sent when it returns (S24).
- * Each direction has two streams, so that heartbeats never queue behind values. Peers are woken once per flush, not
- * once per frame.
+ * While a link is down, frames for it are dropped and counted, so that no stale frames are sent when it reconnects
+ * (rule S24). Each direction has a bulk and a control stream, so that heartbeats never queue behind values. Receivers
+ * are woken once per flush, not once per frame.
  * @hot
  */
 
@@ -20,12 +21,15 @@ import { RingConsumer, RingProducer } from '../platform/memory/ring.ts';
 import type { FrameHandler, Transport, WakeKind } from './transport.ts';
 
 const FRAME_ALIGNMENT = 64;
-/** A constant state word that always reads as "up". It is used for links that have no shared link status memory. */
+/**
+ * A stand-in for the shared link status memory that always reads as "up". It is used for links whose status is not
+ * tracked.
+ */
 const ALWAYS_UP = new Int32Array([LINK_UP]);
 
 /**
- * The shared memory of one link: its four rings, and the control memory of the thread at the other end. `PeerLinkData`
- * has the same shape.
+ * The shared memory of one link: its four ring buffers (bulk and control, in each direction), and the control memory
+ * through which the thread at the other end is woken. `PeerLinkData` has the same shape.
  */
 export interface MemoryLink {
   memberIndex: MemberIndex;
@@ -49,8 +53,9 @@ class LinkEnds {
   readonly inControl: RingConsumer;
   readonly doorbell: Doorbell;
   /**
-   * True if the other end of the rings is a group worker in this process. Such a worker wakes at every tick even if it
-   * is not signaled, whereas the transport worker must be signaled.
+   * True if the other end of the rings is a group worker in this process, and false if it is the transport worker. A
+   * group worker polls its rings at every timer tick, so it need not be woken for frames that can wait. The transport
+   * worker must always be woken.
    */
   readonly isLocal: boolean;
   /** True if frames were published since the last flush, so the next flush must wake the receiving thread. */
@@ -84,7 +89,10 @@ export class RingTransport implements Transport {
   private readonly linkOfMember = new Array<LinkEnds | undefined>(MEMBERS_MAX).fill(undefined);
   private readonly dropped = new Float64Array(MEMBERS_MAX);
   private readonly wakerOf: WakerOf;
-  /** The link and ring of the frames that are claimed but not yet published or abandoned. */
+  /**
+   * The link and the ring buffer in which `claim` has reserved space for frames that are not yet published or
+   * abandoned.
+   */
   private claimedLink: LinkEnds | undefined = undefined;
   private claimedRing: RingProducer | undefined = undefined;
 

@@ -11,16 +11,16 @@ export type FrameHandler = (words: Int32Array, bytes: Uint8Array, offset: number
 
 export interface Transport {
   /**
-   * Reserves a frame of `size` bytes for `member` and returns its offset in `outBytes`. Returns -1 if the link is down
-   * or its ring is full, which the Paxos layer treats like any lost message. The frame's size and record type are
-   * already written. The caller writes the other header fields and the value, and then calls `publish`.
+   * Reserves space for a frame of `size` bytes to `member`, and returns its offset in `outBytes`. Returns -1 if the
+   * link is down or its ring buffer is full, which the Paxos layer treats like any lost message. This call writes the
+   * frame's size and record type. The caller writes the other header fields and the value, and then calls `publish`.
    */
   claim(member: MemberIndex, size: number, bulk: boolean): number;
   readonly outBytes: Uint8Array;
   readonly outWords: Int32Array;
   /**
-   * Makes the claimed frames visible to the receiver. With `mayWait`, a receiving worker in this process is not woken,
-   * and finds the frames when it next polls.
+   * Makes the frames that were reserved with `claim` visible to the receiver. If `mayWait` is true and the receiver is
+   * a worker in this process, it is not woken, and finds the frames when it next polls.
    */
   publish(mayWait?: boolean): void;
   abandon(): void;
@@ -29,18 +29,21 @@ export interface Transport {
   /** Delivers at most `limit` inbound frames per link, control frames first, and returns their number. */
   poll(handler: FrameHandler, limit: number): number;
   hasInbound(): boolean;
-  /** Wakes the members for which frames were published since the last call. */
+  /** Wakes the threads that receive the frames that were published since the last call. */
   flush(): void;
 }
 
-/** The index of each stream. These numbers also appear on the wire. */
+/**
+ * The indices of a link's two streams: the bulk stream for values, and the control stream for small messages such as
+ * heartbeats. These numbers also appear on the wire.
+ */
 export const STREAM_BULK = 0;
 export const STREAM_CONTROL = 1;
 export const STREAMS = 2;
 
 /**
- * One link of a group worker. Its rings end at another replica's worker in the same process, or at this node's
- * transport worker.
+ * The ring buffers through which a group worker exchanges frames with one other replica. At their other end is that
+ * replica's worker if it runs in the same process, and otherwise this node's transport worker.
  */
 export interface PeerLinkData {
   memberIndex: number;

@@ -16,8 +16,8 @@ export interface Accepted {
   home: string;
   wasInDoubt: boolean;
   /**
-   * True if a peer has seen a later state of this member than the directory holds. The next election then needs all
-   * members.
+   * True if a peer has seen a later state of this member than the directory holds. The member then still cannot vote,
+   * except in an election in which all members respond.
    */
   needsAll: boolean;
   /** The wall-clock time in milliseconds at which the member last wrote `stamp.json`, or 0 if unknown. */

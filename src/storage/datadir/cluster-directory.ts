@@ -46,7 +46,10 @@ export interface StoredConfig {
   shards: number;
   /** The number of workers per replica. A new directory gets one log for each. */
   workers: number;
-  /** Whether to refuse to start if a replica's directory is missing, or to let it rejoin without its votes. */
+  /**
+   * What to do if a replica's directory is missing: fail to start ('refuse'), or let the replica catch up from the
+   * others before it votes again ('rejoin').
+   */
   lostReplicas: 'refuse' | 'rejoin';
 }
 
@@ -56,7 +59,10 @@ interface ClusterFile {
   replicas: number;
   shards: number;
   logs: number;
-  /** True if a key's hash tag selects its shard. Absent in directories that predate hash tags. */
+  /**
+   * True if a key's hash tag (the part in `{…}`) selects its shard. Absent in directories created before Synod
+   * supported hash tags.
+   */
   routesByTag?: boolean;
   /**
    * The number of cluster starts that every replica has recorded. A replica directory that records fewer starts is an
@@ -86,9 +92,9 @@ interface IdentityFile {
 }
 
 export interface OpenedDirectory extends ReplicaDirectories {
-  /** The number of logs per replica, which only resharding changes. */
+  /** The number of WALs per replica. Only resharding changes it. */
   logs: number;
-  /** What the user should know about this start. */
+  /** Warnings for the user about this start, for example that a replica's directory is an old copy. */
   warnings: readonly string[];
   /**
    * Records this start as completed. Call it once all WALs are open and have recorded any loss of state. `short` lists
@@ -157,9 +163,9 @@ export function replicaDirectoryOf(directory: string, replica: number): string {
 }
 
 /**
- * Classifies a replica's directory for `StampStore`. A lost replica counts as 'new', because its WALs will record the
- * loss. An old copy counts as 'empty', which makes it unverified even on a file system where `stamp.json` cannot detect
- * copies.
+ * Tells `StampStore` whether to trust a replica's directory. A replica whose files were lost is classified as 'new'
+ * (trusted), because its WALs will record the loss. An old copy is classified as 'empty' (not trusted until it has
+ * caught up), because on some file systems `stamp.json` cannot detect copies by itself.
  */
 function originOf(cluster: ClusterFile, loss: Loss | undefined): Origin {
   if (loss === 'old') return 'empty';
@@ -235,8 +241,8 @@ function completeSwitch(directory: string, switching: ClusterFile): ClusterFile 
   for (let replica = 0; replica < cluster.replicas; replica++) {
     const dataDir = replicaDirectoryOf(directory, replica);
     const path = join(dataDir, 'identity.json');
-    // A replica without an identity file or staged data is left unchanged. Startup later reports it as lost or as
-    // belonging to another cluster.
+    // Skip a replica that has no identity file or no resharded data to install. Startup later reports such a replica as
+    // lost or as belonging to another cluster.
     if (!existsSync(path)) continue;
     if (readJson<IdentityFile>(path).clusterId === cluster.clusterId) syncDirectory(dataDir);
     else if (installStage(dataDir, cluster.clusterId, cluster.logs)) writeFirstIdentity(dataDir, cluster, replica);
@@ -307,7 +313,10 @@ function writeFirstIdentity(dataDir: string, cluster: ClusterFile, replica: numb
   writeDurably(dataDir, join(dataDir, 'identity.json'), identity);
 }
 
-/** False if the replica's directory is absent or has never been started. Only then may it be created again. */
+/**
+ * Returns true if the replica's directory exists and has been started or holds WAL segments. Such a directory must not
+ * be initialized again.
+ */
 function wasUsed(dataDir: string): boolean {
   if (!existsSync(dataDir)) return false;
   const path = join(dataDir, 'identity.json');

@@ -1,10 +1,11 @@
 /**
- * Converts an in-process cluster into nodes, by opening each replica's folder as a node's data directory.
+ * Converts an in-process cluster into separate nodes, by opening each replica's folder as a node's data directory.
  *
  *   data/replica-0, -1, -2 ─ move each ─▶ openNode({ directory: 'replica-0', id: 1, cluster: 'moved-<cluster id>', … })
  *
- * Logs and snapshots contain the cluster's original id. A cluster name of this form stands for that id, so a node that
- * later replaces a lost one learns it from the same setting.
+ * WALs and snapshots contain the cluster's original id, so the nodes must keep that id. It is encoded in the cluster
+ * name, `moved-<cluster id>`, so that even a node that later starts with an empty directory learns the id from its
+ * settings.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -36,8 +37,9 @@ export interface AdoptedReplica extends ReplicaIdentity, ClusterShape {
 }
 
 /**
- * Parses the name of a converted cluster, and returns undefined for any other name. The suffix `-whole` means that keys
- * are routed without hash tags.
+ * Parses a cluster name of the form `moved-<cluster id>`, which an in-process cluster gets when it is converted into
+ * separate nodes. Returns undefined for any other name. The suffix `-whole` means that keys are routed by the whole
+ * key, not by hash tag.
  */
 export function movedCluster(name: string): { clusterId: number; routesByTag: boolean } | undefined {
   const [, id, whole] = MOVED.exec(name) ?? [];
@@ -101,8 +103,8 @@ function checkClosed(directory: string): void {
 }
 
 /**
- * Folders from earlier versions do not store their cluster's settings, so they are read from `cluster.json` in the
- * parent directory.
+ * Reads the cluster's settings from `cluster.json` in the parent directory. This is needed for replica folders that an
+ * earlier version of Synod wrote, which have no copy of the settings.
  */
 function readParentShape(directory: string): ClusterShape {
   const path = join(dirname(directory), 'cluster.json');

@@ -28,7 +28,10 @@ export function directoryState({ nodeId, isJoined, members }: StoredMembership):
   return members.members.some(({ id }) => id === nodeId) ? 'member' : 'waiting';
 }
 
-/** Throws ERR_SYNOD_DIRECTORY_MISMATCH if storing `members` would be an invalid transition. */
+/**
+ * Throws ERR_SYNOD_DIRECTORY_MISMATCH if the new membership `members` would change this node's state in an impossible
+ * way, for example from 'removed' back to 'member'.
+ */
 export function checkTransition(stored: StoredMembership, members: MemberSet): void {
   const from = directoryState(stored);
   const to = directoryState({ ...stored, members });

@@ -1,13 +1,15 @@
 /**
- * The members that the cluster continues without after `synod accept` (T16). Such a member may hold commands in slots
- * that the others then decide again, so no member may link with its directory.
+ * Tracks the members that the cluster excludes after `synod accept`, the command that lets a node with a possibly stale
+ * directory vote without waiting for absent members (rule T16). An absent member may hold commands in slots that the
+ * others then decide again, so no member may connect to it while it uses that directory.
  *
- *   accept ─▶ `absent.json`: all peers awaited ─▶ a majority has met: the rest is excluded ─▶ a majority has stored
- *   that ─▶ the accepted node's links carry frames
+ *   accept ─▶ `absent.json` lists all peers as awaited ─▶ a majority connects; the absent members are excluded
+ *   ─▶ a majority stores the exclusions ─▶ the accepted node takes part in consensus
  *
- * Exclusions spread with probes, also to later members. An excluded directory writes `given-up.json` when it learns of
- * this, and no longer opens. There is one exception. If the accepted directory is a copy of one that was closed in order,
- * a member that knows no later start of it holds nothing more, and the accepted node lifts its exclusion.
+ * Exclusions spread in probe messages, also to members that join later. An excluded node writes `given-up.json` when it
+ * learns of its exclusion, and its directory no longer opens. There is one exception: the accepted directory may be a
+ * copy that was made after a clean shutdown. A member that has seen no later start of the accepted node then holds no
+ * additional commands, and the accepted node lifts that member's exclusion.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -52,7 +54,10 @@ interface AbsentFile {
    * file.
    */
   incarnation: number;
-  /** The number of voters that must still connect before the members that are still absent are excluded. */
+  /**
+   * The number of additional voters that must connect to form a majority with this node. Once they have, all members
+   * that are still absent are excluded.
+   */
   needed: number;
   awaited: Absentee[];
   givenUp: Absentee[];
@@ -63,8 +68,8 @@ interface AbsentFile {
   /** The ids of the voters that have stored the exclusions. */
   confirmed?: number[];
   /**
-   * The last invocation of `synod accept`, and the ids of the members that have connected since. Absent in files of
-   * earlier versions.
+   * Describes the last invocation of `synod accept`: its random id, whether the accepted directory may have lost votes,
+   * and the ids of the members that have connected since. Absent in files of earlier versions.
    */
   last?: { decision: number; hasForgotten: boolean; met: number[] };
 }
@@ -93,8 +98,8 @@ export class ExcludedMembers {
   }
 
   /**
-   * The incarnations (data directory ids) whose connections are rejected outright. Exclusions that this node made and
-   * may still lift are left out.
+   * The incarnations (data directory ids) of excluded members, whose connections are rejected outright. A member that
+   * this node excluded itself and may still readmit is not listed.
    */
   get refused(): number[] {
     const mayLift = (one: Exclusion): boolean =>
@@ -120,8 +125,8 @@ export class ExcludedMembers {
   merge(reported: readonly Exclusion[]): boolean {
     const shared = merged(this.shared, reported);
     if (JSON.stringify(shared) === JSON.stringify(this.shared)) return false;
-    // Peers treat an exclusion that this node reports as durable here, so the in-memory list changes only after the
-    // file is written.
+    // Write the file before updating the in-memory list, because peers assume that every exclusion that this node
+    // reports is already on its disk.
     const file = { ...this.#file, shared };
     writeDurably(this.#dataDir, join(this.#dataDir, ABSENT), file);
     this.#file = file;
@@ -129,8 +134,9 @@ export class ExcludedMembers {
   }
 
   /**
-   * Counts voter `id` as having confirmed this node's exclusions if the list that it reported contains them all. The
-   * list is undefined if the voter's version cannot store exclusions, which also counts as a confirmation.
+   * Records that voter `id` has stored this node's exclusions of absent members, provided that the voter's own list
+   * (`reported`) contains all of them. `reported` is undefined if the voter's version of Synod cannot store exclusions,
+   * which also counts as a confirmation.
    */
   confirm(id: number, reported: readonly Exclusion[] | undefined): void {
     const { needed, confirmed = [], last } = this.#file;
@@ -139,7 +145,10 @@ export class ExcludedMembers {
     if (hasAll) this.#keep({ ...this.#file, confirmed: [...confirmed, id] });
   }
 
-  /** Starts waiting for the peers after `synod accept`. Earlier exclusions remain. */
+  /**
+   * After `synod accept`, records all other members as awaited. Those that are still absent once a majority has
+   * connected will be excluded. Earlier exclusions remain in force.
+   */
   awaitPeers(node: NodeFile, hasLostState: boolean): void {
     const voters = voterIdsOf(node);
     // A standby does not vote, so running `synod accept` on a standby excludes no member.
@@ -153,9 +162,9 @@ export class ExcludedMembers {
   }
 
   /**
-   * While the exclusions are still pending, adds the members that a peer knows of to those that this node waits for.
-   * This node's own list may be outdated: its directory may predate a membership change, or the replacement of an
-   * absent member's directory.
+   * Adds the members that a peer knows of to the members that this node waits for after `synod accept`. It has no
+   * effect once a majority has stored the exclusions. This node's own member list may be outdated, because its
+   * directory may predate a membership change or the replacement of an absent member's directory.
    */
   review(known: KnownMembers): void {
     if (this.isPending && this.#file.last !== undefined) this.#await(known);
@@ -180,14 +189,17 @@ export class ExcludedMembers {
   }
 
   /**
-   * Records a successful handshake with a member. Throws if the file cannot be written; `givenUp` is updated even then.
+   * Records a successful handshake with a member, so that the member no longer counts as absent. Throws if
+   * `absent.json` cannot be written; the in-memory list `givenUp` is updated even then.
    */
   meet(id: number, incarnation: number): void {
     const { needed, awaited, givenUp, last } = this.#file;
-    // A standby takes no part in the election, so it may keep commands that the new leader replaces. It therefore
-    // counts as arrived only if the accepted node has not lost votes.
+    // A standby (non-voting member) takes no part in the election, so it may keep commands that the new leader
+    // replaces. Connecting therefore saves a standby from exclusion only if this node, on which `synod accept` ran, has
+    // not lost votes.
     const isArrived = (one: Absentee): boolean => one.id === id && (one.isVoter || !one.hasForgotten);
-    // An exclusion of an earlier data directory of the same member is not lifted.
+    // An exclusion is lifted if the member's directory id was unknown, or if the member connects with the excluded
+    // directory and this node has not lost votes. An exclusion of an earlier directory of that member remains.
     const isLifted = (one: Absentee): boolean =>
       one.id === id && (one.incarnation === 0 || (one.incarnation === incarnation && !one.hasForgotten));
     const [arrived, lifted] = [awaited.filter(isArrived), givenUp.filter(isLifted)];

@@ -18,7 +18,7 @@ import { dirname } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import { DIRECTORY_FLUSH_FLAGS, renameOver } from '../../platform/os.ts';
 
-/** Cluster ids are random numbers below 2^53. */
+/** Returns a random positive integer below 2^53, for use as an id such as a cluster id. */
 export function mintId(): number {
   return Number(randomBytes(8).readBigUInt64LE() >> 11n) || 1;
 }

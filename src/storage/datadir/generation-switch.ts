@@ -1,12 +1,14 @@
 /**
- * Replaces the data of an in-process cluster with a new generation, which has its own cluster id, shard count and logs.
- * One atomic write of `cluster.json` decides which generation counts (cluster-directory.ts).
+ * After resharding, replaces the data of an in-process cluster with the new generation of data, which has its own
+ * cluster id, shard count and WALs. The commit point is one atomic write of `cluster.json` (cluster-directory.ts).
  *
- *   before the write   replica-<i>/snapshots/reshard-<id>.tmp/group-<g>/     is built; a start deletes it
- *   after the write    old logs and snapshots are deleted ─▶ .tmp becomes .new ─▶ its groups move up ─▶ new identity
+ *   before the write   replica-<i>/snapshots/reshard-<id>.tmp/group-<g>/ is built; a restart deletes it
+ *   after the write    old WALs and snapshots are deleted ─▶ .tmp is renamed to .new
+ *                      ─▶ its group-<g> directories move to snapshots/ ─▶ identity.json is rewritten
  *
- * A start repeats the steps after the write, so each is idempotent. The directory then has its usual layout. The stage
- * is inside `snapshots`, and log directories are emptied in place, because either may be on a disk of its own.
+ * After a crash, the next start repeats the steps after the write, so each step is idempotent. The directory then has
+ * its usual layout. The staging directory is inside `snapshots`, and WAL directories are emptied in place, because each
+ * of those directories may be on a disk of its own.
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -58,8 +60,8 @@ export function installStage(dataDir: string, clusterId: number, logs: number): 
     renameSync(staged, cleared);
   }
   if (!existsSync(cleared)) return false;
-  // Make the rename to `.new` durable first. If a crash undid it after a group's snapshots had moved, the next start
-  // would delete them as old data.
+  // Make the rename of the staging directory from `.tmp` to `.new` durable before moving the new snapshots out of it.
+  // If a crash undid the rename, the next start would delete the already moved snapshots as old data.
   syncDirectory(snapshots);
   for (const group of readdirSync(cleared)) renameSync(join(cleared, group), join(snapshots, group));
   syncDirectory(snapshots);
@@ -90,7 +92,8 @@ function removeIfPossible(directory: string): void {
   try {
     rmdirSync(directory);
   } catch {
-    // reason: a mount point or a symbolic link cannot be removed. It is empty and unused, so it may stay.
+    // reason: removal fails if the WAL directory is a mount point or a symbolic link. The directory is empty and
+    // unused, so it may stay.
   }
 }
 

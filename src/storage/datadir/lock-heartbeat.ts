@@ -6,8 +6,8 @@
  *   holder    every LOCK_HEARTBEAT_MS, on each thread that writes to the directory: read the owner ─▶ update the time
  *   newcomer  watches for WATCH_MS: if the time or the owner changes ─▶ the lock is held
  *
- * A thread checks before it works, so it writes and sends at most one iteration plus LOCK_HEARTBEAT_MS after its last
- * successful check.
+ * Each thread checks the lock before it does any work. After its last successful check, a thread therefore keeps
+ * writing and sending for at most LOCK_HEARTBEAT_MS plus one iteration of its event loop.
  */
 import { closeSync, fstatSync, openSync, readFileSync, utimesSync } from 'node:fs';
 import { SynodError } from '../../base/errors.ts';
@@ -52,7 +52,10 @@ export class LockHeartbeat {
     this.#touchedAtMs = nowMs;
   }
 
-  /** Updates the timestamp. Returns false if this process no longer holds the lock. */
+  /**
+   * Updates the lock file's timestamp, to show that the holder is alive. Returns false if this process no longer holds
+   * the lock.
+   */
   show(): boolean {
     const { path, content } = this.#name;
     try {

@@ -35,8 +35,8 @@ const NO_LINKS = new Set(['EPERM', 'EOPNOTSUPP', 'ENOTSUP', 'ENOSYS', 'EINVAL', 
 
 export interface HeldDirectory {
   /**
-   * The lock that writing threads must keep checking. It is undefined if the operating system holds the lock, which
-   * cannot be taken over.
+   * The lock file's path and expected contents. Threads that write to the directory must keep checking that they still
+   * match. Undefined if the operating system holds the lock, which then cannot be taken over.
    */
   name: LockOwner | undefined;
   /** False after the lock was released or taken over by another process. */
@@ -124,7 +124,10 @@ function heldBy(directory: string, holder: string): SynodError {
   return new SynodError('ERR_SYNOD_DIRECTORY_LOCKED', `${directory} is held by ${holder}. Close it there first.`);
 }
 
-/** Creates the lock file from `own`. Returns false if one already exists. */
+/**
+ * Creates the lock file `path` from `own`, a prepared file that identifies this process. Returns false if a lock file
+ * already exists.
+ */
 function tryCreateLock(own: string, path: string): boolean {
   try {
     linkSync(own, path);
@@ -158,8 +161,8 @@ function removeStale(directory: string, path: string, stale: string, watchMs?: n
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
     throw error;
   }
-  // If the contents differ, another process replaced the stale lock first and this process has just renamed that new
-  // lock. Put it back.
+  // If the renamed file is not the stale lock that was read above, another process replaced the stale lock first, and
+  // this process has just renamed that process's valid lock. Put the valid lock back.
   if (readIfThere(stale) !== content) tryCreateLock(stale, path);
   rmSync(stale, { force: true });
 }

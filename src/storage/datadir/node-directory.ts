@@ -1,15 +1,17 @@
 /**
- * The directory of one node: made by an explicit act (S13), checked at every start, held by one process at a time.
+ * The data directory of one node. It is created only on explicit request (rule S13), checked at every start, and locked
+ * by one process at a time.
  *
- *   <directory>/node.json     cluster, node, incarnation, starts, members, what peers showed of themselves
- *   <directory>/stamp.json    whether this is a copy (stamp-file.ts)
- *   <directory>/absent.json, given-up.json    after `synod accept` (excluded-members.ts)
- *   <directory>/lock          the holder
- *   <directory>/log-<k>/      segments
+ *   <directory>/node.json     cluster, node id, incarnation (directory id), start count, members, what peers reported
+ *   <directory>/stamp.json    detects a copied directory (stamp-file.ts)
+ *   <directory>/absent.json, given-up.json    members excluded after `synod accept` (excluded-members.ts)
+ *   <directory>/lock          the process that has the directory open
+ *   <directory>/log-<k>/      WAL segments
  *   <directory>/snapshots/group-<g>/
  *
- * An empty directory is a new member of a new cluster only where `bootstrap` says so. Otherwise it may have been lost: it is
- * refused, or comes back without votes (S12). Peers refuse an incarnation or a count of starts that they know better.
+ * An empty directory becomes a member of a new cluster only if `bootstrap` is set. Otherwise its data may have been
+ * lost, so the node either fails to start or rejoins without voting until it has caught up (rule S12). Peers reject a
+ * node whose incarnation or start count is older than one that they have already seen.
  */
 import { createHash, randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
@@ -64,9 +66,9 @@ function mintIncarnation(above = 0): number {
 }
 
 /**
- * Returns the incarnation (data directory id) to use for this start. A replacement directory that was created while the
- * clock was behind looks older than its predecessor, so peers reject it. Such a directory therefore gets a later
- * incarnation at each start, until a peer has accepted it.
+ * Returns the incarnation (data directory id, ordered by creation time) to use for this start. If a lost directory was
+ * replaced while the clock was behind, the replacement looks older than the lost directory, and peers reject it. A
+ * replacement therefore gets a newer incarnation at each start, until a peer has accepted it.
  */
 function presentIncarnation({ isReplacement, incarnation, peers }: NodeFile): number {
   const wasTaken = Object.keys(peers).length > 0;
@@ -93,8 +95,8 @@ export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
     const declared = { ...(machine !== undefined && { machine }), ...(addresses !== undefined && { addresses }) };
     const file = { ...stored, ...declared, incarnation: presentIncarnation(stored), boots: stored.boots + 1 };
     for (let log = 0; log < file.logs; log++) makeDirectory(join(identity.directory, `log-${log}`));
-    // A first start that was interrupted before it wrote `stamp.json` does not count, so the next start is a first
-    // start again.
+    // Decide whether this directory has been started before. A first start that was interrupted before it wrote
+    // `stamp.json` does not count.
     const isKnown = former !== undefined && (former.isSettled || hasStamp(identity.directory));
     const origin = isKnown ? 'known' : stored.isReplacement || stored.isJoined === true ? 'new' : 'empty';
     const metadata = new NodeMetadata(identity, path, file, held, origin);
@@ -176,7 +178,10 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
   };
 }
 
-/** Converts a replica directory of an in-process cluster into this node's directory, if it is one. */
+/**
+ * If the directory belonged to a replica of an in-process cluster, returns the `node.json` contents that turn it into
+ * this node's directory. Otherwise returns undefined.
+ */
 function adopted(identity: NodeIdentity): NodeFile | undefined {
   const { directory, cluster, memberIds } = identity;
   const replica = readReplica(directory, cluster, memberIds);
@@ -189,10 +194,14 @@ function adopted(identity: NodeIdentity): NodeFile | undefined {
   return agreed(identity, file);
 }
 
-/** Creates the identity of a directory that has none: for a bootstrap, a join or a rejoin. */
+/**
+ * Returns the initial `node.json` contents for a directory that has none, because the node bootstraps a new cluster,
+ * joins one, or rejoins after losing its data.
+ */
 function firstStart(identity: NodeIdentity, path: string): NodeFile {
   const { directory, cluster, id, memberIds, shards, workers, bootstrap, lostReplicas } = identity;
-  // Clusters with the same name and members have the same id, so leftover files of an earlier one would go undetected.
+  // Reject a directory that has WALs or snapshots but no `node.json`. They may come from an earlier cluster with the
+  // same name and members, which has the same cluster id, so no later check would notice.
   const used = readdirSync(directory).filter(
     (name) =>
       (name.startsWith('log-') && hasSegments(join(directory, name))) ||
@@ -293,7 +302,8 @@ function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
     throw mismatch(
       `${directory} belongs to node ${file.nodeId}, not ${id}. Check that each node has its own directory.`,
     );
-  // After a change of members, the ids in the settings no longer identify the cluster.
+  // The configured member ids identify the cluster only if the membership has never changed and this node did not join
+  // later. Otherwise the stored initial member ids are used for the check.
   const isFirstEpoch = file.members === undefined && file.isJoined !== true && identity.joined === undefined;
   const known = { ...identity, memberIds: isFirstEpoch ? memberIds : file.memberIds };
   if (
@@ -318,7 +328,9 @@ function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
   );
 }
 
-/** Returns the path of a log that was used and is now empty. */
+/**
+ * Returns the path of a WAL directory that has held data but is now empty or missing, or undefined if there is none.
+ */
 function emptyLog(directory: string, file: NodeFile): string | undefined {
   if (!file.isSettled || file.isForgotten) return undefined;
   for (let log = 0; log < file.logs; log++) {

@@ -1,8 +1,10 @@
 /**
- * A node's data directory while its process holds it: the contents of `node.json` and `stamp.json`, and their updates.
+ * The metadata of a running node's data directory: the contents of `node.json` and `stamp.json`, and their updates.
+ * Nodes exchange generation stamps (start number, nonce and counter) to detect directories that were rolled back.
  *
- *   a peer shows a new start ─▶ notePeer: durable at once   a new beat ─▶ recordPeerCounter: at the next renewal
- *   a peer knows a later stamp of this node ─▶ markRolledBack: a higher start, without voting rights
+ *   a peer reports a new start ─▶ notePeer: written to disk at once
+ *   a peer reports a higher counter ─▶ recordPeerCounter: written at the next `renew`
+ *   a peer knows a later stamp of this node ─▶ markRolledBack: this node raises its start number and stops voting
  */
 import { join } from 'node:path';
 import type { GenerationStamp } from '../../base/generation-stamp.ts';
@@ -36,7 +38,8 @@ export interface SeenPeer {
   incarnation: number;
   boots: number;
   /**
-   * The random nonce of the peer's newest generation stamp; absent or 0 if the peer's version of Synod has no stamps.
+   * The random nonce that the peer drew at its latest start, as part of its generation stamp. Absent or 0 if the peer's
+   * version of Synod has no generation stamps.
    */
   mark?: number;
   beat?: number;
@@ -51,7 +54,7 @@ export interface NodeFile {
   logs: number;
   incarnation: number;
   boots: number;
-  /** True once all logs have been opened. From then on an empty log means lost data. */
+  /** True once a start has opened all WALs. From then on, an empty WAL directory means that data was lost. */
   isSettled: boolean;
   /**
    * True if this directory replaces a lost one. Peers then accept that the node has a new, higher incarnation
@@ -62,8 +65,8 @@ export interface NodeFile {
   isForgotten: boolean;
   peers: Record<string, SeenPeer>;
   /**
-   * True if a key's hash tag selects its shard. Null until a new node has met the others; absent in directories from
-   * before hash tags.
+   * True if a key's hash tag (the part in `{…}`) selects its shard. Null until a new node has agreed on this with its
+   * peers. Absent in directories created before Synod supported hash tags.
    */
   routesByTag?: boolean | null;
   /**
@@ -71,7 +74,7 @@ export interface NodeFile {
    * cluster is not derived from its name.
    */
   cluster?: string;
-  /** The state machine named at the last start. */
+  /** The name of the state machine that the node ran at its last start. */
   machine?: string;
   addresses?: Readonly<Record<string, string>>;
   /**
@@ -79,17 +82,20 @@ export interface NodeFile {
    * members. If the WALs disagree with this field, they take precedence.
    */
   members?: MemberSet;
-  /** Departed members that a lagging shard may still need. */
+  /**
+   * Members that have been removed from the cluster, but that a shard which has not yet applied the removal may still
+   * need to contact.
+   */
   former?: readonly MemberEntry[];
-  /** This node's member index, once the members have changed. */
+  /** This node's index in the member table. It is stored only after the first membership change. */
   place?: number;
   /**
    * The newest membership epoch that this node learned from another node instead of from the replicated log (rule M26).
    */
   announcedEpoch?: number;
   /**
-   * True if this node, as the only voter, has acted as leader without reaching a standby. No peer has then confirmed
-   * that its disk was not rolled back.
+   * True if this node, as the only voter, has acted as leader without reaching any standby (non-voting member). In that
+   * case no peer has confirmed that this node's disk was not rolled back.
    */
   hasLedUnconfirmed?: boolean;
   /** True if the node joined an existing cluster, and so does not know the cluster's initial configuration. */
@@ -97,16 +103,19 @@ export interface NodeFile {
 }
 
 export interface OpenedNodeDirectory {
-  /** The absolute path; absent for volatile logs. */
+  /** The absolute path of the data directory; absent if the node keeps its WALs in memory. */
   readonly dataDir?: string;
   clusterId: number;
   logs: number;
   incarnation: number;
-  /** The durable count of starts, including this one. A detected rollback raises it. */
+  /**
+   * The number of times that this node has started, including this start. It is stored on disk, and is raised further
+   * if a rollback is detected.
+   */
   readonly boots: number;
   /**
-   * The generation stamps of this directory's recent starts, the current one last. If a peer reports a stamp of this
-   * node that is not among them, the directory was rolled back.
+   * The generation stamps (start number, nonce and counter) of this directory's recent starts, the current one last. If
+   * a peer reports a stamp of this node that is not in this list, the directory was rolled back.
    */
   readonly starts: readonly GenerationStamp[];
   /** True if the directory replaces a lost one. */
@@ -118,15 +127,22 @@ export interface OpenedNodeDirectory {
    */
   readonly isUnverified: boolean;
   /**
-   * True if a verified peer has seen a later generation stamp of this node than the directory holds, which proves a
-   * rollback. The node then votes only after a leader has been elected without it (rule S12).
+   * True if a peer with a verified directory has seen a newer state of this node than this directory holds, which
+   * proves that the disk was rolled back. This node then votes only after a leader has been elected without it (rule
+   * S12).
    */
   readonly isRolledBack: boolean;
-  /** Why the directory is unverified, for messages; otherwise ''. */
+  /**
+   * A phrase for messages that explains why the directory is not trusted to be up to date; '' if there is no such
+   * reason.
+   */
   readonly unverifiedReason: string;
   /** Marks the directory as verified. Call it once every group has caught up with the other members. */
   markVerified(): void;
-  /** True if a key's hash tag selects its shard. Undefined until the members have agreed on that. */
+  /**
+   * True if a key's hash tag (the part in `{…}`) selects its shard. Undefined until the members have agreed on how keys
+   * are routed.
+   */
   readonly routesByTag: boolean | undefined;
   /**
    * How keys are routed to shards, as announced in handshakes: by hash tag ('tag'), by the whole key ('plain'), or not
@@ -140,26 +156,35 @@ export interface OpenedNodeDirectory {
    * name.
    */
   readonly givenName: string | undefined;
-  /** Ids of the first epoch's members. */
+  /** The ids of the cluster's initial members, before any membership change. */
   readonly memberIds: readonly number[];
   readonly isJoined: boolean;
   readonly state: DirectoryState;
-  /** The newest membership epoch that another node has announced. It is written to disk with the next member set. */
+  /**
+   * The newest membership epoch that another node has announced. Setting it does not write to disk; the value is stored
+   * with the next write of `node.json`.
+   */
   announcedEpoch?: number;
   /**
-   * True if this node, as the only voter, has acted as leader without reaching a standby. Setting it writes
-   * `node.json`.
+   * True if this node, as the only voter, has acted as leader without reaching any standby (non-voting member) that
+   * could confirm that its disk is current. Setting it writes `node.json`.
    */
   hasLedUnconfirmed?: boolean;
-  /** This node's member index, or its last one if it was removed. */
+  /**
+   * This node's index in the member table. If the node was removed from the cluster, this is the index that it last
+   * had.
+   */
   readonly place: number;
-  /** The newest members that are stored; undefined in the first epoch. */
+  /** The newest stored membership; undefined if the membership has never changed. */
   readonly members: MemberSet | undefined;
-  /** Removed members that a lagging shard may still need to contact. */
+  /**
+   * Members that have been removed from the cluster, but that a shard which has not yet applied the removal may still
+   * need to contact.
+   */
   readonly former: readonly MemberEntry[];
   /**
-   * Durably stores the current members and the former ones that may still be needed. Throws on an invalid state
-   * transition.
+   * Durably stores the current membership, and the removed members that lagging shards may still need to contact.
+   * Throws if the new membership is impossible for this node, for example if it lists a removed node as a member again.
    */
   noteMembers(set: MemberSet, former?: readonly MemberEntry[]): void;
   /** Returns the path of a WAL's directory, or '' if the WALs are in memory. */
@@ -174,14 +199,15 @@ export interface OpenedNodeDirectory {
    */
   recordPeerCounter(nodeId: number, beat: number): void;
   /**
-   * Writes the peers' generation stamps in the background. If `worked` is true, it also increments the counter in this
-   * node's own stamp. Resolves with true once the incremented stamp is durable.
+   * Writes changed generation stamps of peers to disk in the background. If this node has done work since the last call
+   * (`worked`), it also increments the counter in its own stamp, by which peers detect a rollback of its disk. Resolves
+   * with true once the incremented stamp is durable.
    */
   renew(worked: boolean): Promise<boolean>;
   /**
    * Records that this directory was rolled back: node `by` has reported a generation stamp of this node that the
-   * directory does not know. The node raises its start count above that stamp's, and does not vote until it is
-   * verified.
+   * directory does not know. This node raises its start count above the reported one, and does not vote until its
+   * directory has been verified again.
    */
   markRolledBack(reported: GenerationStamp, by: number, isVerified: boolean): void;
   /**
@@ -194,9 +220,12 @@ export interface OpenedNodeDirectory {
    * WAL ends earlier than it did at the last clean shutdown (rule T18).
    */
   settle(short?: readonly number[]): void;
-  /** The lock that writers must recheck; undefined if no other process can take the directory over. */
+  /**
+   * The directory lock. Threads that write to the directory must regularly check that this process still holds it.
+   * Undefined if no other process can take the lock over.
+   */
   lock: LockOwner | undefined;
-  /** Releases the directory. After an orderly close, `ends` has the end position of each log. */
+  /** Unlocks the directory. After a clean shutdown, pass the end position of each WAL in `ends`. */
   release(ends?: readonly number[]): void;
 }
 
@@ -215,7 +244,10 @@ export class NodeMetadata implements OpenedNodeDirectory {
   /** True if a peer's generation stamp has changed in memory and is not yet written to `node.json`. */
   #isBehind = false;
 
-  /** Writes `file`, which already counts this start, to `path`, the path of `node.json`. */
+  /**
+   * Writes the metadata `file` to `path`, the path of `node.json`, and creates a new generation stamp. The boot count
+   * in `file` must already include this start.
+   */
   constructor(
     { directory, cluster }: { directory: string; cluster: string },
     path: string,
@@ -402,7 +434,8 @@ export class NodeMetadata implements OpenedNodeDirectory {
       `the disk of node ${nodeId} was rolled back to ${timeOf({ madeMs: this.#stamp.lastMs })}, and node ${by} ` +
       'has seen later responses from it';
     if (!this.#held.isOurs()) return;
-    // A sole voter is not barred from elections, because no other member could ever lead and verify it.
+    // A node with a proven rollback may not vote until another member has become leader. A sole voter is exempt,
+    // because no other member could ever become leader.
     const isFinal = isVerified && voterIdsOf(this.#file).length > 1;
     this.#stamp.markRolledBack(isFinal);
     this.#file.boots = Math.max(this.#file.boots, reported.start) + 1;
@@ -446,9 +479,9 @@ export function voterIdsOf({ members, memberIds }: NodeFile): readonly number[] 
 }
 
 /**
- * Returns the key routing rule that a node announces in handshakes; 'open' means not agreed yet. If the cluster was
- * converted from an in-process cluster, its name already determines the rule, so its nodes announce 'plain', as earlier
- * versions do.
+ * Returns the key routing rule that a node announces in handshakes: by hash tag ('tag'), by the whole key ('plain'), or
+ * not agreed yet ('open'). Nodes that were converted from an in-process cluster always announce 'plain', as they do in
+ * earlier versions of Synod, because their cluster name already determines the real rule.
  */
 export function keyRuleOf(cluster: string, routesByTag: boolean | null | undefined): 'tag' | 'plain' | 'open' {
   if (routesByTag === null) return 'open';
@@ -465,16 +498,19 @@ function describeUnverified({ copy, isUnverified, isRolledBack, mayLackVotes }: 
 
 export interface NodeIdentity {
   directory: string;
-  /** The cluster's name. With `memberIds` it determines the cluster id. */
+  /** The cluster's name. The cluster id is derived from this name and `memberIds`. */
   cluster: string;
   id: number;
   memberIds: readonly number[];
   shards: number;
-  /** The number of logs if the directory is created now. */
+  /** The number of worker threads. A newly created directory gets one WAL per worker. */
   workers: number;
   bootstrap: boolean;
   lostReplicas: 'refuse' | 'rejoin';
-  /** The name of the state machine. It and `addresses` (by member id) are stored in the directory for offline tools. */
+  /**
+   * The name of the state machine. This name and `addresses` (the members' addresses by id) are stored in the directory
+   * for use by offline tools.
+   */
   machine?: string;
   addresses?: Readonly<Record<string, string>>;
   /** The description of the cluster that this node is joining, as received from the existing members. */
@@ -487,7 +523,10 @@ export interface JoinedCluster {
   /** The ids of the cluster's initial members. Together with the cluster's name they determine the cluster id. */
   memberIds: readonly number[];
   shards: number;
-  /** True if a key's hash tag selects its shard. Undefined if the members have not agreed on that yet. */
+  /**
+   * True if a key's hash tag (the part in `{…}`) selects its shard. Undefined if the members have not yet agreed on how
+   * keys are routed.
+   */
   routesByTag?: boolean;
   /**
    * The cluster's name if the cluster was restored from a backup. The id of such a cluster is not derived from its

@@ -11,9 +11,14 @@ import { lastWritten } from './stamp-file.ts';
 export interface OfflineDirectory extends Pick<NodeFile, 'clusterId' | 'nodeId' | 'memberIds' | 'shards' | 'logs'> {
   directory: string;
   routesByTag: boolean;
-  /** The state machine of the last start; undefined if an earlier version did not record it. */
+  /**
+   * The name of the state machine that the node last ran; undefined if an earlier version of Synod did not record it.
+   */
   machine: string | undefined;
-  /** The current voters as far as the directory knows. `memberIds` are those of the first epoch. */
+  /**
+   * The ids of the current voters, as far as the directory knows. In contrast, `memberIds` lists the cluster's initial
+   * members.
+   */
   voterIds: readonly number[];
   /** The members' addresses by id; empty if an earlier version did not record them. */
   addresses: Readonly<Record<string, string>>;

@@ -11,7 +11,10 @@ import type { OpenedNodeDirectory } from './node-metadata.ts';
  */
 export interface ReplicaDirectories {
   clusterId: number;
-  /** True if a key's hash tag decides its shard. False for directories created before hash tags existed. */
+  /**
+   * True if a key's hash tag (the part in `{…}`) selects its shard. False for directories created before Synod
+   * supported hash tags.
+   */
   routesByTag: boolean;
   logDirectory(replica: number, log: number): string;
   snapshotDirectory(replica: number): string;
@@ -22,8 +25,8 @@ export interface ReplicaDirectories {
   /** True if the replica's directory may be a stale copy, or replaces a lost one (rule I24). */
   isUnverified(replica: number): boolean;
   /**
-   * True if peers have seen responses from this replica that are newer than its directory (rule S12). Absent if all
-   * replicas are in this process.
+   * Returns true if peers have seen responses from this replica that are newer than its directory, which proves that
+   * its disk was rolled back (rule S12). The method is absent if all replicas are in this process.
    */
   isRolledBack?(replica: number): boolean;
   /**
@@ -31,9 +34,15 @@ export interface ReplicaDirectories {
    * rolled back (rule T18).
    */
   endOf(replica: number, log: number): number;
-  /** Marks the replica as verified, once each of its groups has caught up with its peers. */
+  /**
+   * Records that the replica's directory is no longer suspected of being stale. Call it once each of the replica's
+   * groups has caught up with its peers.
+   */
   trust(replica: number): void;
-  /** The lock that writers must recheck; undefined if no other process can take the directory over. */
+  /**
+   * The directory lock. Threads that write to the directory must regularly check that this process still holds it.
+   * Undefined if no other process can take the lock over.
+   */
   lock: LockOwner | undefined;
 }
 

@@ -1,6 +1,7 @@
 /**
- * A directory between a restore or a forced recovery and its first start. It has one snapshot per shard and no log, and
- * can start as any node of any member set, or as an in-process cluster.
+ * Handles a data directory that a restore or a forced recovery has created and that has not been started yet. Such a
+ * directory has one snapshot per shard and no WAL. It can start as any node with any list of members, or as an
+ * in-process cluster.
  *
  *   restored.json │ snapshots/ ─┬─ openNode ─▶ node.json: the member with the lowest id sends the state to the others
  *                               └─ openCluster ─▶ cluster.json, replica-<i>/snapshots: every replica gets the state
@@ -28,8 +29,9 @@ export interface RestoredDirectory {
 }
 
 /**
- * Derives the id of a restored cluster from the backup's id, so that every member that restores it agrees. `shards` is
- * given if the restore changes the count, so that nodes with different counts never form a cluster.
+ * Derives the id of a restored cluster from the backup's id, so that all members that restore the same backup get the
+ * same cluster id. Pass `shards` if the restore changes the shard count, so that nodes with different shard counts get
+ * different ids and never form a cluster.
  */
 export function restoredClusterId(backup: number, shards?: number): number {
   const text = `synod backup ${backup}${shards === undefined ? '' : ` in ${shards} shards`}`;
@@ -46,8 +48,8 @@ export function isRestored(directory: string): boolean {
 }
 
 /**
- * Returns undefined unless the directory is restored and has not started. Throws ERR_SYNOD_DIRECTORY_MISMATCH for a
- * different number of shards.
+ * Reads `restored.json`, which exists only between a restore and the first start; returns undefined if it is missing.
+ * Throws ERR_SYNOD_DIRECTORY_MISMATCH if the directory was restored with a shard count other than `shards`.
  */
 export function readRestored(directory: string, shards: number): RestoredDirectory | undefined {
   if (!isRestored(directory)) return undefined;
@@ -83,7 +85,10 @@ export function matchesRestoredCluster(file: Pick<NodeFile, 'cluster' | 'memberI
   return isSame && file.cluster === asked.cluster;
 }
 
-/** Gives the restored state to the replica in `dataDir`. Snapshots are immutable, so replicas can share the files. */
+/**
+ * Links or copies the restored snapshots from `directory` into the replica directory `dataDir`. Snapshots are
+ * immutable, so replicas can share the files.
+ */
 export function shareState(directory: string, dataDir: string): void {
   const from = join(directory, SNAPSHOTS);
   for (const group of existsSync(from) ? readdirSync(from) : []) {
@@ -109,10 +114,12 @@ export function linkOrCopy(from: string, to: string): void {
 }
 
 /**
- * Turns a restored directory into an ordinary one, once it has a node or cluster identity. Two restores of the same
- * backup differ in their revision numbers, so `keepsState` is true for only one member of a cluster. Otherwise
- * `discard` is called on the restored snapshots. By default it deletes them, which suits an in-process cluster, whose
- * replicas each have a durable copy by then. A node passes a function that moves them aside instead.
+ * Turns a freshly restored directory into an ordinary one. Call it once `node.json` or `cluster.json` has been written.
+ *
+ * Two restores of the same backup differ in their revision numbers, so only one member of a cluster may keep its
+ * restored snapshots (`keepsState`). For all others, `discard` is called. By default it deletes the snapshots, which
+ * suits an in-process cluster, whose replicas each have a durable copy by then. A node passes a function that moves the
+ * snapshots aside instead.
  */
 export function forgetRestored(directory: string, keepsState: boolean, discard = deleteState): void {
   if (!isRestored(directory)) return;
@@ -126,9 +133,9 @@ function deleteState(directory: string): void {
 }
 
 /**
- * Resets a restored directory to its state before the first start, if that start listed other members and never reached
- * any of them. Such a node had no quorum, so its WALs hold nothing. `node.json` is deleted last, so the next start
- * repeats an interrupted reset.
+ * Resets a restored directory to its state before the first start, if it was first started with other members, never
+ * reached any of them, and is now started alone. Such a node had no quorum, so its WALs hold nothing. `node.json` is
+ * deleted last, so the next start repeats an interrupted reset.
  */
 export function undoMistakenStart(identity: NodeIdentity): void {
   const { directory } = identity;

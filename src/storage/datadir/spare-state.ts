@@ -1,6 +1,7 @@
 /**
- * In a restored cluster, one member sends its state to all others. Each of the others keeps its own restored snapshots
- * in `spare-snapshots/` until the received state is durable, so that starting with a wrong member list deletes nothing.
+ * When a cluster is restored from a backup, one member sends its state to all others. Each of the others moves its own
+ * restored snapshots to `spare-snapshots/` and keeps them until the received state is durable. That way no data is
+ * deleted if the node is started with a wrong member list and never receives the state.
  */
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +22,10 @@ export function setStateAside(directory: string): void {
   syncDirectory(directory);
 }
 
-/** Undoes `setStateAside`. The node must not have received anything from a peer. */
+/**
+ * Moves the node's own restored snapshots back from `spare-snapshots/` to `snapshots/`, undoing `setStateAside`. The
+ * node must not have received any state from a peer.
+ */
 export function putStateBack(directory: string): void {
   if (!existsSync(join(directory, SPARE))) return;
   rmSync(join(directory, SNAPSHOTS), { recursive: true, force: true });

@@ -1,13 +1,14 @@
 /**
- * `stamp.json` holds a member's generation stamp and the file's own inode. Copying a directory creates new files and a
- * crash does not, so a copy detects itself. A rolled-back volume keeps its inodes; only peers can detect that
- * (base/generation-stamp.ts).
+ * `stamp.json` holds a member's generation stamp, which identifies how recent its data directory is: a start number, a
+ * random nonce (`mark`) and a counter (`beat`). The file also records its own inode. Copying a directory creates new
+ * inodes and a crash does not, so a node can detect that it runs on a copy. A rolled-back volume keeps its inodes, so
+ * only peers can detect a rollback (base/generation-stamp.ts).
  *
- *   start ─▶ is this the file that it names? ─ no ─▶ unverified, until every group has caught up
- *         └▶ a new stamp (start, random mark), written atomically to a new file
- *   work ──▶ a new beat every STAMP_RENEWAL_MS, durable before a peer sees it
+ *   start ─▶ does the recorded inode match? ─ no ─▶ unverified, until every group has caught up
+ *         └▶ a new stamp (start number, nonce), written atomically to a new file
+ *   work ──▶ the counter increases every STAMP_RENEWAL_MS, and is durable before a peer sees it
  *
- * The unverified state is written together with the new stamp, so it survives a second start (T7).
+ * The unverified state is written together with the new stamp, so it survives another restart (rule T7).
  */
 import { randomInt } from 'node:crypto';
 import { existsSync, fstatSync, statfsSync, statSync } from 'node:fs';
@@ -34,19 +35,21 @@ interface StampFile {
   mark: number;
   isInDoubt: boolean;
   /**
-   * True if a verified peer has seen a later generation stamp of this member, which proves a rollback. The member then
-   * does not vote even in an election in which all members respond (rule T10).
+   * True if a peer with a verified directory has seen a newer state of this member than this directory holds, which
+   * proves that the disk was rolled back. This member then does not vote, not even in an election in which all members
+   * respond (rule T10).
    */
   isRefuted?: boolean;
   /**
-   * True if this member may have lost votes even though no peer has seen a later generation stamp of it. `synod accept`
-   * then excludes absent members permanently.
+   * True if this directory may lack votes that the member cast, even if no peer can prove that the directory is
+   * outdated. If the operator then runs `synod accept`, the members that are absent are excluded from the cluster
+   * permanently.
    */
   hasForgotten?: boolean;
   /** The inode and birth time of this file; empty if the file system does not keep them stable. */
   file: string;
   writtenMs: number;
-  /** True after an orderly close: nothing was acknowledged after this write. */
+  /** True if this file was written at a clean shutdown, so the member acknowledged nothing afterwards. */
   isClosed: boolean;
   /**
    * The end position of each WAL at the last clean shutdown. It is kept until the next start has checked that no WAL
@@ -54,15 +57,15 @@ interface StampFile {
    */
   ends?: readonly number[];
   /**
-   * The generation stamps of this member's most recent starts. They include the current start, and starts that only
-   * peers remembered.
+   * The generation stamps (start number, random nonce, counter) of this member's most recent starts, including the
+   * current one. After a rollback, the list also contains starts that the directory had lost and a peer reported.
    */
   starts: StoredStart[];
 }
 
 /**
- * What the directory was before this start: 'known' was used before, 'new' was just created and is trusted, and 'empty'
- * may replace lost state.
+ * What the data directory was before this start. 'known': it has been used before. 'new': it was just created, and is
+ * trusted. 'empty': it has no usable history and may stand in for lost state, so it is not trusted.
  */
 export type Origin = 'known' | 'new' | 'empty';
 
@@ -75,7 +78,7 @@ export class StampStore {
    * if the original had been shut down cleanly.
    */
   readonly copy: { madeMs: number; isWhole: boolean } | undefined;
-  /** When the previous start last wrote the file, or 0 if unknown. */
+  /** The wall-clock time in milliseconds at which `stamp.json` was last written before this start, or 0 if unknown. */
   readonly lastMs: number;
 
   /**
@@ -103,7 +106,7 @@ export class StampStore {
     this.#write();
   }
 
-  /** The remembered stamps, oldest first. The last one is the current one. */
+  /** The generation stamps of this member's recent starts, oldest first. The last one belongs to the current start. */
   get starts(): readonly GenerationStamp[] {
     return this.#file.starts.map(([start, mark, beat = 0]) => ({ start, mark, beat }));
   }
@@ -120,20 +123,23 @@ export class StampStore {
     return this.#file.isRefuted === true;
   }
 
-  /** True if the directory is unverified because it is an old copy, rather than new. */
+  /**
+   * True if the directory is not trusted yet because it is an old copy that may lack votes. False if it is trusted, or
+   * is untrusted only because it is new.
+   */
   get mayLackVotes(): boolean {
     return this.#file.isInDoubt && this.#file.hasForgotten === true;
   }
 
-  /** Returns the end position that a WAL had at the last clean shutdown, or 0 if unknown. */
+  /** Returns the end position that WAL number `log` had at the last clean shutdown, or 0 if unknown. */
   endOf(log: number): number {
     return this.#file.ends?.[log] ?? 0;
   }
 
   /**
-   * Records the result of comparing the WALs with their end positions at the last clean shutdown. If one is shorter, it
-   * was rolled back separately from the directory, which becomes unverified (rule T18). Otherwise the stored end
-   * positions are discarded.
+   * Records the result of comparing the WALs with their end positions at the last clean shutdown. If a WAL is now
+   * shorter (`isShort`), it was rolled back, and the directory is marked as unverified (rule T18). Otherwise the stored
+   * end positions are discarded.
    */
   checked(isShort: boolean): void {
     if (isShort) this.markRolledBack(false);
@@ -146,16 +152,16 @@ export class StampStore {
   }
 
   /**
-   * Records that the disk was rolled back. `isFinal` is true if the evidence came from a peer whose own directory is
-   * verified (rule T11).
+   * Records that the disk was rolled back. `isFinal` is true if the rollback is proven, because the peer that reported
+   * it is known not to be running on a stale directory itself (rule T11).
    */
   markRolledBack(isFinal: boolean): void {
     this.#change({ isInDoubt: true, hasForgotten: true, isRefuted: isFinal || this.isRolledBack });
   }
 
   /**
-   * Adds a generation stamp of this member that a peer reported to the history, and creates a new stamp with the higher
-   * start number `start`.
+   * Call this after a peer has reported a generation stamp of this member that the directory does not know. It adds the
+   * reported stamp to the history, and creates a new current stamp with the higher start number `start`.
    */
   learn(reported: GenerationStamp, start: number): void {
     this.#change(newStart(start, [...this.#file.starts, [reported.start, reported.mark, reported.beat]]));
@@ -177,13 +183,14 @@ export class StampStore {
     );
   }
 
-  /** Records an orderly close. `ends` has the end position of each log. */
+  /** Records a clean shutdown in `stamp.json`. `ends` has the end position of each WAL. */
   close(ends: readonly number[] = []): void {
     if (this.#file.isClosed) return;
     try {
       this.#change({ isClosed: true, ends: this.isUnverified ? [] : ends });
     } catch {
-      // The disk may be full. An unrecorded close counts as a crash, which loses nothing.
+      // The write may fail on a full disk. That is harmless: the next start treats the shutdown as a crash, and no data
+      // is lost.
     }
   }
 
@@ -202,8 +209,9 @@ export class StampStore {
 }
 
 /**
- * Returns true if the directory may lack votes even though no peer has seen a later generation stamp of it. That holds
- * for a copy of a running member's directory, because the original continued to vote under the same stamp.
+ * Returns true if the directory may lack votes without any peer being able to detect that. This is the case for a copy
+ * that was made while the member was running: the original went on voting under the same generation stamp, by which
+ * peers recognize outdated directories.
  */
 function mayLackUnseenVotes({ isInDoubt, hasForgotten: hasLostState, isClosed }: StampFile, isCopy: boolean): boolean {
   return (isInDoubt && hasLostState === true) || (isCopy && !isClosed);
@@ -224,10 +232,12 @@ export function hasStamp(dataDir: string): boolean {
 }
 
 /**
- * Marks a stopped member as verified on the operator's authority (`synod accept`). If a peer has proved that the member
- * was rolled back, the member stays unverified like an ordinary copy, and the result has `needsAll` set. Otherwise two
- * such members could elect each other and overwrite commands that the peer has applied. `beforeVoting` is called before
- * the member becomes verified.
+ * Marks the directory of a stopped member as verified on the operator's authority (`synod accept`), so that the member
+ * may vote again. `beforeVoting` is called just before that.
+ *
+ * The exception is a member that a peer has proved to be rolled back. It stays unverified like an ordinary copy, and
+ * the result has `needsAll` set. Otherwise two rolled-back members could elect each other and overwrite commands that
+ * the peer has applied.
  */
 export function acceptStamp(
   dataDir: string,
@@ -255,7 +265,7 @@ export function lastWritten(dataDir: string): number {
   return readStamp(dataDir)?.writtenMs ?? 0;
 }
 
-/** Formats the time at which the original of a copy was last written. */
+/** Formats `madeMs`, the time up to which a copied or rolled-back directory is current, for use in messages. */
 export function timeOf({ madeMs }: { madeMs: number }): string {
   return madeMs === 0 ? 'unknown age' : new Date(madeMs).toISOString().slice(0, 16).replace('T', ' ');
 }

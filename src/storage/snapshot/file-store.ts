@@ -1,7 +1,7 @@
 /**
- * Stores one group's snapshots as files. Appends go to the page cache. Flushing, verifying and renaming can block for
- * long, so they are sent to another thread, whose result arrives through `settle`. A file is flushed in parts, so that
- * neither the dirty pages nor the final fsync grow with the snapshot.
+ * Stores one group's snapshots as files. Appends go to the page cache. Flushing, verifying and renaming can block for a
+ * long time, so another thread performs them, and its results arrive through `settle`. A file is flushed in parts, so
+ * that neither the number of dirty pages nor the duration of the final fsync grows with the snapshot's size.
  *
  *   <directory>/<watermark, 16 hex digits>.snap.<id>.tmp ──published──▶ <watermark>.snap ──damaged──▶ <watermark>.snap.damaged
  */
@@ -65,11 +65,14 @@ const FLUSH_BYTES = 8 << 20;
 const FLUSHES_MAX = 2;
 const BEHIND_BYTES = 4 * FLUSH_BYTES;
 /**
- * With more unflushed bytes than this, flushes no longer wait for WAL writes. That happens only if the writer had to
- * ignore `mayAppend`.
+ * Snapshot flushes normally yield to WAL writes, but not once more than this many bytes of the snapshot are unflushed.
+ * That happens only if the snapshot's writer had to keep appending although `mayAppend` was false.
  */
 const URGENT_BYTES = 2 * BEHIND_BYTES;
-/** A snapshot up to this size is published without waiting for WAL writes, because it cannot delay them for long. */
+/**
+ * A snapshot up to this size is synced without first waiting for WAL writes to finish, because so little data cannot
+ * delay the WAL for long.
+ */
 const SMALL_BYTES = 2 << 20;
 
 export const snapshotFileName = (watermark: Slot): string =>
@@ -165,7 +168,10 @@ export class FileSnapshotStore implements SnapshotStore {
     this.#publish({ ...part, id, directory: this.#directory, final, clusterId, group });
   }
 
-  /** Delivers a task's result; `failure` is empty on success. Returns false if the id belongs to another group. */
+  /**
+   * Delivers the result of a background flush, publish or verify task; `failure` is empty on success. Returns false if
+   * this store did not request the task `id`, which then belongs to another group.
+   */
   settle(id: number, failure: string): boolean {
     const settled = this.#asked.get(id);
     if (settled === undefined) return false;
@@ -216,7 +222,10 @@ class FileTarget implements SnapshotTarget {
   readonly #request: RequestTask;
   #file: number;
   #state = SNAPSHOT_WRITING;
-  /** The bytes that are flushed, and the bytes that will be once the flushes in flight finish. */
+  /**
+   * `#flushed` is the number of bytes that have been flushed to disk. `#asked` also includes the bytes whose flush is
+   * in flight.
+   */
   #flushed = 0;
   #asked = 0;
   #flushes = 0;
@@ -248,7 +257,8 @@ class FileTarget implements SnapshotTarget {
         if (failure !== '') this.#settle(failure);
         else if (this.#flushes > 0) return;
         else if (this.#state === SNAPSHOT_PUBLISHING) this.#name();
-        // An append normally starts the next flush, but appends may be paused until more data is flushed.
+        // Start the next flush now. Normally `append` starts it, but the writer may have paused until more data is
+        // flushed.
         else if (this.#file >= 0 && this.size - this.#asked >= FLUSH_BYTES) this.#flush();
       },
     );

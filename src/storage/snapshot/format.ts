@@ -1,18 +1,20 @@
 /**
- * The snapshot format: a sequence of checksummed blocks, each bound to its position and its snapshot.
+ * The snapshot format: a sequence of checksummed blocks. Each block records its own index and the snapshot's watermark.
+ * The state machine supplies its state as chunks (byte arrays).
  *
- *   | HEADER | DATA | DATA | … | END |          a chunk of the image is one or more DATA blocks; the last is marked
+ *   | HEADER | DATA | DATA | … | END |          a chunk is one or more DATA blocks, of which the last has KIND 3
  *
  * A block has a header of SNAPSHOT_BLOCK_HEADER_BYTES, a payload, and zeros up to a multiple of 8.
  *
  *   0   MAGIC            4   KIND               1 header, 2 data, 3 data that ends its chunk, 4 end
  *   8   LENGTH           12  CRC                crc32c of the rest of the block, seeded with the previous block's CRC
- *   16  INDEX (2)        24  WATERMARK (2)      the block's number; the image includes all slots below the watermark
+ *   16  INDEX (2)        24  WATERMARK (2)      the block's number; the snapshot covers all slots below the watermark
  *
  * The checksums are chained, so that blocks from two snapshots never combine into a valid third one.
  *
- * The payload of HEADER is the version, the group and the cluster id (2 words). Version 3, used after the first epoch,
- * adds the members at the watermark (M13). The payload of END is the number of preceding blocks (2 words).
+ * The payload of HEADER is the version, the group and the cluster id (two 32-bit words). Version 3, used after the
+ * first membership change, adds the membership as of the watermark (rule M13). The payload of END is the number of
+ * preceding blocks (two 32-bit words).
  */
 import { assert } from '../../base/assert.ts';
 import { align, fromWords, highWord, lowWord } from '../../base/bits.ts';
@@ -24,7 +26,7 @@ import type { GroupId, Slot } from '../../base/types.ts';
 import { decodeMembers, encodeMembers, type MemberSet } from '../../paxos/member-set.ts';
 
 export const SNAPSHOT_FORMAT_VERSION = 2;
-/** The format version whose header includes the members. */
+/** The format version in which the snapshot's header also lists the cluster's members. */
 const VERSION_WITH_MEMBERS = 3;
 export const SNAPSHOT_BLOCK_HEADER_BYTES = 32;
 const MAGIC = 0x5a7c5d02;
@@ -56,8 +58,9 @@ export interface SnapshotSource {
 const NOTHING = new Uint8Array(0);
 
 /**
- * A buffer for blocks. It is shared memory, so that it is registered with the addon once, and it is reused, because the
- * addon accepts only a limited number of registrations.
+ * A buffer in which snapshot blocks are assembled or read. It is shared memory, so that it can be registered once with
+ * the native addon, which computes the checksums. Buffers are pooled, because the addon accepts only a limited number
+ * of registrations.
  */
 interface Scratch {
   readonly bytes: Uint8Array;
@@ -103,7 +106,10 @@ export class SnapshotEncoder {
     this.#finish(KIND_HEADER, SMALL_PAYLOAD_BYTES + named.length);
   }
 
-  /** Writes one block of `chunk`, starting at `from`, and returns the offset at which the next block starts. */
+  /**
+   * Encodes as much of `chunk`, starting at offset `from`, as fits in one snapshot block. Returns the offset in `chunk`
+   * at which the next call must continue.
+   */
   put(chunk: Uint8Array, from: number): number {
     assert(!this.#isClosed, 'nothing follows the end of a snapshot');
     assert(from >= 0 && from <= chunk.length, 'a block begins inside its chunk');
@@ -121,7 +127,10 @@ export class SnapshotEncoder {
     this.close();
   }
 
-  /** Releases the buffer. `end` calls it, and so must a caller that abandons the snapshot. It is idempotent. */
+  /**
+   * Returns the encoder's buffer to the pool. `end()` does this itself; a caller that abandons the snapshot must call
+   * `close()`. It is idempotent.
+   */
   close(): void {
     if (!this.#isClosed) idleScratch.push(this.#scratch);
     this.#isClosed = true;
@@ -151,7 +160,10 @@ export function snapshotBytes(chunks: Iterable<Uint8Array>): number {
   return bytes;
 }
 
-/** Returns the checksum of the block at `at`, whose `size` includes its padding. */
+/**
+ * Returns the checksum of the snapshot block at offset `at` of `bytes`. `size` includes the block's padding, and
+ * `chained` is the checksum of the previous block.
+ */
 function blockCrc(crc: Crc, bytes: Uint8Array, at: number, size: number, chained: number): number {
   return crc(bytes, at + CRC_END, size - CRC_END, crc(bytes, at, CRC_AT, chained)) | 0;
 }
@@ -176,7 +188,8 @@ export function* readSnapshot(source: SnapshotSource, name: SnapshotName, crc: C
       length += payload.length;
       if (blocks.kind === KIND_DATA) continue;
       yield chunk.subarray(0, length);
-      // The machine may keep a reference to the chunk, so reusing its memory could corrupt the restored state.
+      // Start a new buffer for the next chunk. The state machine may keep a reference to the yielded chunk, so reusing
+      // its memory could corrupt the restored state.
       chunk = NOTHING;
       length = 0;
     }
@@ -224,8 +237,8 @@ function readFirstBlock(source: SnapshotSource): Int32Array | undefined {
 }
 
 /**
- * Returns a copy of `chunk` that can hold `length` bytes. It has extra capacity only if more blocks of the chunk
- * follow, because most chunks consist of one small block.
+ * Returns a copy of `chunk` that can hold `length` bytes. Extra capacity is added only if more data will be appended
+ * (`isLast` is false), because most chunks are small and are complete after one snapshot block.
  */
 function grown(chunk: Uint8Array<ArrayBuffer>, length: number, isLast: boolean): Uint8Array<ArrayBuffer> {
   const larger = new Uint8Array(isLast ? length : Math.max(4 * SNAPSHOT_BLOCK_BYTES, 2 * length));
@@ -234,8 +247,8 @@ function grown(chunk: Uint8Array<ArrayBuffer>, length: number, isLast: boolean):
 }
 
 /**
- * Verifies a snapshot as it grows, without assembling its chunks. Throws ERR_SYNOD_SNAPSHOT_DAMAGED like
- * `readSnapshot`.
+ * Verifies the checksums of a snapshot while it is being written, without decoding its contents. Throws
+ * ERR_SYNOD_SNAPSHOT_DAMAGED at the first damaged block.
  */
 export class SnapshotVerifier {
   readonly #source: { size: number; read: SnapshotSource['read'] };
@@ -250,7 +263,8 @@ export class SnapshotVerifier {
   }
 
   /**
-   * Verifies the blocks that are certain to end within the first `size` bytes. It does nothing unless `size` has grown.
+   * Reports that the snapshot now has `size` bytes, and verifies the new blocks that are certain to be complete. It
+   * does nothing unless `size` has grown since the last call.
    */
   advance(size: number): void {
     if (size <= this.#source.size) return;
@@ -281,14 +295,17 @@ export class SnapshotVerifier {
   }
 }
 
-/** Iterates over blocks, reading many at a time from storage. */
+/** Iterates over the checksummed blocks of a snapshot, reading many at a time from storage. */
 class BlockReader {
   readonly #source: SnapshotSource;
   readonly #name: SnapshotName;
   readonly #crc: Crc;
   readonly #bytes: Uint8Array;
   readonly #words: Int32Array;
-  /** The file offset of the buffer, the number of bytes in it, and the current block's offset within it. */
+  /**
+   * `#base` is the file offset of the buffer's first byte, `#held` the number of bytes in the buffer, and `#at` the
+   * offset of the current block in the buffer.
+   */
   #base = 0;
   #held = 0;
   #at = 0;
@@ -375,13 +392,19 @@ class BlockReader {
     );
   }
 
-  /** True if the current block ends the file and has the right count of preceding blocks. */
+  /**
+   * Returns true if the current block, an END block, is the last one in the file and states the correct number of
+   * preceding blocks.
+   */
   isEnd(): boolean {
     const payload = SNAPSHOT_BLOCK_HEADER_BYTES / 4;
     return this.end === this.#source.size && fromWords(this.#word(payload), this.#word(payload + 1)) === this.#index;
   }
 
-  /** The error for a valid snapshot of another cluster or shard, which must not be discarded as damaged. */
+  /**
+   * Builds the error for an intact snapshot that belongs to another cluster or shard. It has its own error code, so
+   * that callers do not discard the file as damaged.
+   */
   foreign(): SynodError {
     const { group, watermark } = this.#name;
     return new SynodError(

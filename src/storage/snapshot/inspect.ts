@@ -16,11 +16,16 @@ const GROUP = /^group-(\d+)$/;
 
 export interface SnapshotInspection {
   path: string;
-  /** -1 if neither the directory's name nor the file identifies the shard. */
+  /**
+   * The shard that the snapshot belongs to, or -1 if neither the directory's name nor the file's header identifies it.
+   */
   shard: number;
   watermark: number;
   bytes: number;
-  /** 'setAside' is a damaged file. 'unfinished' is being written, or was left by a process that exited. */
+  /**
+   * 'setAside' means that the file was found damaged and renamed. 'unfinished' means that it is still being written, or
+   * was left by a process that exited.
+   */
   state: 'published' | 'setAside' | 'unfinished';
   publishedAt: string;
   ageMs: number;

@@ -1,8 +1,9 @@
 /**
- * Stores the snapshots of a group with a volatile log in memory that the application thread owns. A restarted worker
- * finds them as it finds the log (S4), so the log can be truncated behind them.
+ * Stores the snapshots of a group whose WAL is in memory. The application thread owns the snapshot buffers, so a
+ * restarted worker finds the snapshots again, as it does the WAL (rule S4). The WAL records that a snapshot covers can
+ * therefore be truncated.
  *
- *   place     a buffer that grows on demand: one published, one being written, one being received
+ *   place     a growable buffer for one snapshot: one is published, one being written, one being received
  *   control   per place: | SIZE | AT: when published, ms | WATERMARK + 1, 0 = unpublished |     WATERMARK is written last
  */
 import { assert } from '../../base/assert.ts';
@@ -27,9 +28,9 @@ const WATERMARK = 2;
 const GROW_BYTES = 1 << 22;
 
 /**
- * Returns the number of WAL bytes after which a group takes its next snapshot. The result is twice the snapshot's size,
- * so that snapshots cost only a fraction of what WAL writes cost. It is at most `everyBytes` (0 means never) and at
- * most an eighth of the WAL's capacity.
+ * Returns the number of bytes that a group writes to an in-memory WAL before it takes its next snapshot. The result is
+ * normally twice the snapshot's size, so that snapshots cost only a fraction of what WAL writes cost. It is at most
+ * `everyBytes` (0 means never) and at most an eighth of the WAL's capacity.
  */
 export function volatileInterval(everyBytes: number, logBytes: number, imageBytes: number): number {
   return Math.min(everyBytes, logBytes / 8, Math.max(VOLATILE_INTERVAL_BYTES, 2 * imageBytes));
@@ -39,7 +40,7 @@ interface Place {
   readonly memory: SharedArrayBuffer;
   /** A view that tracks the buffer's length as it grows. */
   readonly bytes: Uint8Array;
-  /** The number of readers and writers. */
+  /** The number of readers and writers that are using this buffer. It is reused only when there are none. */
   users: number;
 }
 
@@ -103,7 +104,8 @@ export class MemorySnapshotStore implements SnapshotStore {
   }
 
   /**
-   * The snapshot was verified when it was published and has stayed in this process's memory, so it is not read again.
+   * Reports a published snapshot as valid without reading it. The snapshot was verified when it was published, and has
+   * stayed in this process's memory since.
    */
   verify(watermark: Slot): () => number {
     const state = this.list().includes(watermark) ? SNAPSHOT_PUBLISHED : SNAPSHOT_FAILED;
@@ -153,7 +155,7 @@ class SharedTarget implements SnapshotTarget {
   readonly #end: (size: number) => void;
   #state = SNAPSHOT_WRITING;
 
-  /** `end` is called once, with the published size, or with 0 on failure. */
+  /** `end` is called once: with the snapshot's size when it is published, or with 0 if it fails or is abandoned. */
   constructor(
     name: { clusterId: number; group: GroupId; watermark: Slot },
     place: Place,

@@ -14,7 +14,7 @@ const PART_BYTES = 1 << 20;
 export interface OpenImage {
   readonly slot: Slot;
   readonly bytes: number;
-  /** Yields the whole snapshot, once. The caller owns the yielded buffers. */
+  /** Yields the snapshot's bytes in consecutive parts. Call it only once. The caller owns the yielded buffers. */
   parts(): AsyncGenerator<Uint8Array>;
   close(): Promise<void>;
 }
@@ -24,7 +24,10 @@ export interface SnapshotReader {
   open(from: Slot): Promise<OpenImage | undefined>;
 }
 
-/** Published files never change, and one that is deleted while it is open can still be read to its end. */
+/**
+ * Returns a reader for the snapshot files in `directory`. It needs no coordination with the worker, because a published
+ * file never changes, and an open file stays readable even if it is deleted.
+ */
 export function fileSnapshotReader(directory: string): SnapshotReader {
   return {
     async open(from) {
@@ -56,7 +59,8 @@ function gone(error: unknown): undefined {
 }
 
 /**
- * The worker may reuse a buffer while it is being read, so the snapshot is copied and used only if its checksums match.
+ * Returns a reader for snapshots that are kept in shared memory. The worker may overwrite a snapshot's buffer during a
+ * read, so the reader copies the snapshot and returns the copy only if its checksums match.
  */
 export function memorySnapshotReader(memory: ImageMemory, clusterId: number, group: GroupId, crc: Crc): SnapshotReader {
   return {

@@ -17,13 +17,13 @@ export interface SnapshotTarget {
   /** The number of bytes appended. */
   readonly size: number;
   append(bytes: Uint8Array): void;
-  /** False while too much data is waiting to be flushed. */
+  /** False while too much appended data is waiting to be flushed to disk. The writer should then pause. */
   readonly mayAppend: boolean;
   /** Starts making the snapshot durable and verifying it, without blocking. Poll `state` for the result. */
   publish(): void;
-  /** Returns a SNAPSHOT_* constant. It may become SNAPSHOT_FAILED at any time. */
+  /** Returns the snapshot's state as a SNAPSHOT_* constant. The state may change to SNAPSHOT_FAILED at any time. */
   state(): number;
-  /** The reason for SNAPSHOT_FAILED. */
+  /** The error message, if the state is SNAPSHOT_FAILED. */
   readonly failure: string;
   /** Discards what was written. It is idempotent, and has no effect once the snapshot is published. */
   abandon(): void;
@@ -34,16 +34,22 @@ export interface OpenSnapshot extends SnapshotSource {
 }
 
 export interface SnapshotStore {
-  /** Returns the watermarks of the published snapshots in ascending order. */
+  /**
+   * Returns the watermarks of the published snapshots in ascending order. A snapshot covers all slots below its
+   * watermark.
+   */
   list(): Slot[];
   open(watermark: Slot): OpenSnapshot;
   create(watermark: Slot): SnapshotTarget;
   remove(watermark: Slot): void;
-  /** Removes a damaged snapshot from the list. The file store keeps the most recent such file for inspection. */
+  /**
+   * Removes a damaged snapshot from the published ones. The file-based store keeps the most recent damaged file for
+   * inspection.
+   */
   setAside(watermark: Slot): void;
   /**
-   * Verifies a published snapshot without blocking. The returned function gives SNAPSHOT_PUBLISHING until the result is
-   * SNAPSHOT_PUBLISHED (valid) or SNAPSHOT_FAILED.
+   * Starts verifying a published snapshot in the background, and returns a function to poll for the result. That
+   * function returns SNAPSHOT_PUBLISHING while the check runs, and then SNAPSHOT_PUBLISHED (valid) or SNAPSHOT_FAILED.
    */
   verify(watermark: Slot): () => number;
   /** Returns the total size of the group's snapshots in bytes. */

@@ -1,10 +1,16 @@
-/** Classifies failed storage calls and turns them into errors for the user. Errnos are positive here. */
+/**
+ * Classifies failed storage calls and turns them into errors for the user. The functions in this file use positive
+ * errno values.
+ */
 import { constants } from 'node:os';
 import { SynodError } from '../../base/errors.ts';
 
 const { EBUSY, EDQUOT, EIO, EMFILE, ENFILE, ENOMEM, ENOSPC } = constants.errno;
 
-/** True if the call may succeed later and earlier writes are unaffected. Any other error permanently fails the WAL. */
+/**
+ * Returns true if a storage call that failed with `errno` may succeed later and has left earlier writes intact. Any
+ * other error permanently fails the WAL.
+ */
 export function isTransient(errno: number): boolean {
   return [ENOSPC, EDQUOT, ENOMEM, EMFILE, ENFILE].includes(errno);
 }

@@ -1,32 +1,35 @@
 /**
- * The log on its medium, drawn once. `native/generate-layout.ts` turns the constants into a C++ header.
+ * The on-disk format of the write-ahead log (WAL). `native/generate-layout.ts` turns the constants into a C++ header.
  *
- * A replica's log is a sequence of segment files of LOG_SEGMENT_BYTES. A log *position* is a byte count that only grows:
- * segment n (0-based, in file order of one directory) holds positions [n * LOG_SEGMENT_BYTES, (n + 1) * LOG_SEGMENT_BYTES).
+ * A WAL is a sequence of segment files of LOG_SEGMENT_BYTES. A *position* is a byte offset in the whole WAL, and only
+ * grows: segment n (counted from 0) holds positions [n * LOG_SEGMENT_BYTES, (n + 1) * LOG_SEGMENT_BYTES). A
+ * *submission* is one device write with a batch of records. It starts on a new disk block and is never rewritten (rule
+ * S11). An *incarnation* is one run of the WAL writer.
  *
  *   segment   | segment header, one block | submission | submission | … | zeros |
- *   submission| header 64 B | record | record | … | zeros to the end of the block |      (fresh block, immutable, S11)
+ *   submission| header 64 B | record | record | … | zeros to the end of the block |
  *   record    | header 64 B | value … | zeros to a multiple of 64 |
  *
- * Segment header (first block of each segment; durable before any record of the segment; carries the cut, S11):
+ * Segment header (the first block of each segment, durable before any record of the segment is written):
  *
  *   0   MAGIC            4   VERSION
  *   8   CLUSTER_LOW      12  CLUSTER_HIGH       cluster id, 53 bits
- *   16  NODE             20  LOG                node id, log number in the directory
- *   24  GENERATION_LOW   28  GENERATION_HIGH    segment generation: grows with every header written in this log
- *   32  INCARNATION_LOW  36  INCARNATION_HIGH   log incarnation: grows with every opening of the log
+ *   16  NODE             20  LOG                node id, number of this WAL in the data directory
+ *   24  GENERATION_LOW   28  GENERATION_HIGH    increases with every segment header that is written in this WAL
+ *   32  INCARNATION_LOW  36  INCARNATION_HIGH   increases each time the WAL is opened
  *   40  BASE_LOW         44  BASE_HIGH          position of this segment's first byte
- *   48  CUT_LOW          52  CUT_HIGH           everything before CUT that passed recovery is valid; nothing of an older
- *                                               incarnation at or after CUT ever is
- *   56  FORGOTTEN        60  CRC                1 where durable records are missing before this incarnation (S12); crc32c of bytes 0–59
+ *   48  CUT_LOW          52  CUT_HIGH           where recovery found the end of the WAL; data that older incarnations
+ *                                               wrote at or after CUT is invalid (rule S11)
+ *   56  FORGOTTEN                               1 if durable records of earlier incarnations were lost (rule S12)
+ *   60  CRC                                     crc32c of bytes 0–59
  *
  * Submission header:
  *
  *   0   MAGIC            4   SIZE               bytes of the submission without the block padding, header included
- *   8   SERIAL_LOW       12  SERIAL_HIGH        submission serial in this incarnation, from 1
+ *   8   SERIAL_LOW       12  SERIAL_HIGH        serial number of the submission in this incarnation, from 1
  *   16  INCARNATION_LOW  20  INCARNATION_HIGH
- *   24  POSITION_LOW     28  POSITION_HIGH      position of this header (a misplaced block is refused)
- *   32  FLOOR_LOW        36  FLOOR_HIGH         durable floor: all positions below were durable at submit
+ *   24  POSITION_LOW     28  POSITION_HIGH      position of this header, so that a misplaced block is rejected
+ *   32  FLOOR_LOW        36  FLOOR_HIGH         all positions below this one were durable when the write was submitted
  *   40  RECORDS          44  reserved
  *   48  reserved         52  reserved
  *   56  reserved         60  CRC                crc32c of bytes 0–59
@@ -38,10 +41,11 @@
  *   8   GROUP            12  EPOCH
  *   16  BALLOT_LOW       20  BALLOT_HIGH
  *   24  SLOT_LOW         28  SLOT_HIGH
- *   32  SEQUENCE_LOW     36  SEQUENCE_HIGH      the group's persist sequence
- *   40  COMMIT_LOW       44  COMMIT_HIGH        commit watermark when the record was written (S6)
- *   48  VALUE_LENGTH     52  VALUE_CRC          crc32c of the value, equal on every replica; STOP_SIGN is added to the length of one
- *   56  INCARNATION_LOW  60  CRC                recordCrc: crc32c of bytes 0–59 continued over the position's two words
+ *   32  SEQUENCE_LOW     36  SEQUENCE_HIGH      the sequence number of the group's request to persist this record
+ *   40  COMMIT_LOW       44  COMMIT_HIGH        commit watermark when the record was written (rule S6)
+ *   48  VALUE_LENGTH                            length of the value; STOP_SIGN is added if the value is a stop-sign
+ *   52  VALUE_CRC                               crc32c of the value, equal on every replica
+ *   56  INCARNATION_LOW  60  CRC                crc32c of bytes 0–59 followed by the record's position (see recordCrc)
  */
 export const LOG_FORMAT_VERSION = 1;
 
@@ -85,11 +89,11 @@ export const ENTRY_CRC_WORD = 15;
 export const ENTRY_HEADER_BYTES = 64;
 export const ENTRY_ALIGNMENT = 64;
 
-/** A vote, followed by its value. */
+/** A record of a vote (an accepted proposal). The accepted value follows the header. */
 export const KIND_VOTE = 1;
-/** A vote without a value. An earlier record of the same slot holds the identical value. */
+/** A record of a vote that omits the value, because an earlier record for the same slot holds the identical value. */
 export const KIND_VOTE_AGAIN = 2;
-/** A promise of BALLOT. */
+/** A record of a Paxos promise for the ballot in the header's BALLOT field. */
 export const KIND_PROMISE = 3;
 /** A chosen value that was fetched from a peer. It never counts as a vote (rule S5). */
 export const KIND_LEARNED = 4;
@@ -99,12 +103,12 @@ export const KIND_LEARNED = 4;
  */
 export const KIND_FLOOR = 5;
 /**
- * A checkpoint of a group's hard state: BALLOT is promised, and all slots below SLOT are in a published snapshot (rules
- * S14, S16).
+ * A record that checkpoints a group's hard state. The ballot in its BALLOT field is promised, and a published snapshot
+ * covers all slots below its SLOT field (rules S14, S16).
  */
 export const KIND_MARK = 6;
 /**
- * Replaces KIND_MARK after the first membership change, so that versions of Synod without membership changes reject the
- * WAL.
+ * The record kind that is written instead of KIND_MARK (a checkpoint of a group's hard state) after the first
+ * membership change. Versions of Synod that lack membership changes do not know this kind, and so reject the WAL.
  */
 export const KIND_EPOCH_MARK = 7;

@@ -1,6 +1,6 @@
 /**
- * The WAL device that needs no addon. It writes synchronously with node:fs, so a submission is durable when `submit`
- * returns and the worker blocks for the whole write.
+ * The WAL device that needs no native addon. It writes synchronously with node:fs, so the data is durable when `submit`
+ * returns, and the worker blocks for the whole write.
  */
 import * as nodeFs from 'node:fs';
 import { constants as osConstants } from 'node:os';
@@ -18,7 +18,9 @@ import type { WalDevice } from './wal.ts';
 const { constants } = nodeFs;
 const { EIO } = osConstants.errno;
 const ZEROS = new Uint8Array(1 << 20);
-/** A few descriptors suffice, because old segments are read one at a time. */
+/**
+ * The maximum number of segment files that are kept open. A few suffice, because old segments are read one at a time.
+ */
 const OPEN_FILES_MAX = 8;
 /** A new segment is zeroed under this name and then renamed, so recovery never sees a partly created one. */
 const FILL_NAME = 'fill.tmp';
@@ -169,7 +171,7 @@ export class FsDevice implements WalDevice {
     return join(this.#directory, segmentFileName(base));
   }
 
-  /** Returns once the bytes are durable. */
+  /** Writes the bytes to the file at offset `at`, and returns once they are durable. */
   #write(file: number, bytes: Uint8Array, offset: number, size: number, at: number): void {
     this.#put(file, bytes, offset, size, at);
     if (this.#flush.openFlag === 0) this.#fs.fdatasyncSync(file);

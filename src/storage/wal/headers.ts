@@ -1,10 +1,11 @@
 /**
- * Writes and validates the headers of records, submissions and segments. Their layouts are in format.ts.
+ * Writes and validates the headers of WAL records, submissions (batches of records) and segments. Their layouts are in
+ * format.ts.
  *
  *   WalWriter ── write*Header ──▶ in-memory tail ──▶ disk ──▶ recovery, locate ── is*Valid, read*
  *
- * All functions take word indices into a view that starts at a segment or block boundary, so a position and its byte
- * offset in the view agree modulo 64.
+ * The `index` parameters count 32-bit words in an Int32Array. That array starts at a segment or disk block boundary, so
+ * a record's WAL position and its byte offset in the array are equal modulo 64.
  * @hot
  */
 
@@ -43,8 +44,7 @@ export interface SegmentHeader {
   base: number;
   cut: number;
   /**
-   * True if durable records had been lost when the WAL was opened for this incarnation, that is, this run of the writer
-   * (rule S12).
+   * True if the replica had lost durable records when it last opened the WAL before writing this segment (rule S12).
    */
   hasLostState: boolean;
 }
@@ -59,7 +59,10 @@ export function recordCrc(words: Int32Array, index: number, positionLow: number,
   return crc32cPair(positionLow, positionHigh, crc32cWords(words, index, layout.ENTRY_CRC_WORD, 0));
 }
 
-/** Writes the record header at `index`. The value, if any, must already follow it. */
+/**
+ * Writes a record header into `words` at `index`. If the record has a value, the value must already be in the bytes
+ * after the header.
+ */
 export function writeRecordHeader(
   words: Int32Array,
   index: number,
@@ -85,7 +88,10 @@ export function writeRecordHeader(
   words[index + layout.ENTRY_CRC_WORD] = recordCrc(words, index, positionLow, positionHigh);
 }
 
-/** True if `index` holds a valid record header for `position`. The value is not checked. */
+/**
+ * Returns true if `words` holds, at `index`, a valid header for a record at the WAL position `position`. The record's
+ * value is not checked.
+ */
 export function isRecordHeaderValid(words: Int32Array, index: number, position: number): boolean {
   const size = words[index + layout.ENTRY_SIZE_WORD];
   if (size < layout.ENTRY_HEADER_BYTES || size > layout.ENTRY_HEADER_BYTES + VALUE_BYTES_MAX) return false;
@@ -136,7 +142,10 @@ export const PLACE_POSITION = 2;
 export const PLACE_FLOOR = 3;
 export const PLACE_FIELDS = 4;
 
-/** Writes the submission header at `index`. `place` is indexed by PLACE_*. */
+/**
+ * Writes the header of a submission (one device write with a batch of records) into `words` at `index`. `place`
+ * supplies further header fields, indexed by the PLACE_* constants.
+ */
 export function writeSubmissionHeader(
   words: Int32Array,
   index: number,
@@ -161,7 +170,10 @@ export function writeSubmissionHeader(
   words[index + layout.SUBMISSION_CRC_WORD] = crc32cWords(words, index, layout.SUBMISSION_CRC_WORD, 0);
 }
 
-/** True if `index` holds a valid submission header for `position`. The records are not checked. */
+/**
+ * Returns true if `words` holds, at `index`, a valid header for a submission (batch of records) at the WAL position
+ * `position`. The records themselves are not checked.
+ */
 export function isSubmissionHeaderValid(words: Int32Array, index: number, position: number): boolean {
   if (words[index + layout.SUBMISSION_MAGIC_WORD] !== layout.SUBMISSION_MAGIC) return false;
   const crc = crc32cWords(words, index, layout.SUBMISSION_CRC_WORD, 0);
@@ -216,7 +228,7 @@ export function readSegmentHeader(words: Int32Array): SegmentHeader | undefined 
   };
 }
 
-/** Stores a number below 2^53 as two words, low then high. */
+/** Stores a number below 2^53 as two 32-bit words, the low word first. */
 export function writePair(words: Int32Array, index: number, value: number): void {
   words[index] = lowWord(value);
   words[index + 1] = highWord(value);

@@ -40,7 +40,9 @@ export interface SegmentInspection {
   generation: number;
   incarnation: number;
   cut: LogPosition;
-  /** True if durable records had been lost when the WAL was opened for the run that wrote this segment (rule S12). */
+  /**
+   * True if the replica had lost durable records when it last opened the WAL before writing this segment (rule S12).
+   */
   isForgotten: boolean;
 }
 
@@ -52,7 +54,7 @@ export interface GroupInspection {
   promisedBallot: string;
   commitWatermark: Slot;
   truncationPoint: Slot;
-  /** The lowest and highest slots that have a value record; -1 if there is none. */
+  /** The lowest and highest slots for which the WAL stores a value; -1 if it stores none. */
   firstSlot: Slot;
   lastSlot: Slot;
   /** True if the group lost votes and no later promise or vote shows that it has rejoined. */
@@ -96,9 +98,10 @@ export interface DumpedRecord {
 }
 
 /**
- * Returns the WAL directories in the directory of a WAL, replica, node or cluster, in order.
+ * Returns the paths of all WALs under `directory`, in numerical order. `directory` may belong to a single WAL, a
+ * replica, a node or a cluster.
  *
- * @throws {SynodError} `ERR_SYNOD_DIRECTORY` if there is none.
+ * @throws {SynodError} `ERR_SYNOD_DIRECTORY` if no WAL is found.
  */
 export function findLogs(directory: string): string[] {
   const names = namesIn(directory);
@@ -196,7 +199,9 @@ class GroupTracker {
     group.lastSlot = Math.max(group.lastSlot, record.slot);
   }
 
-  /** Marks all groups as rejoining, including those whose first record comes later. */
+  /**
+   * Records that the WAL lost votes: marks every group as rejoining, including groups whose first record is read later.
+   */
   forget(): void {
     this.#hasLostState = true;
     for (const group of this.#groups.values()) group.isRejoining = true;

@@ -1,10 +1,11 @@
 /**
- * Maps the segments of an in-memory WAL to chunks of memory. The table is in the control block, which outlives the
- * worker (S4).
+ * Maps the segments of an in-memory WAL to chunks of memory. The table is in the shared buffer `control`, which
+ * outlives the worker, so that a replacement worker finds the records (rule S4).
  *
  *   control   Float64: | END | FIRST | chunk of segment n at n % chunks | … |
  *
- * The most recently freed chunk is reused first, so a WAL that is truncated as it grows touches little fresh memory.
+ * The most recently freed chunk is reused first, so a WAL that is regularly truncated keeps using the same few chunks
+ * and leaves the others untouched.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -12,7 +13,7 @@ import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { VOLATILE_TABLE } from '../../platform/memory/volatile-memory.ts';
 
-/** The position after the last complete record. */
+/** The index of the field that holds the WAL position just after the last complete record. */
 const END = 0;
 /** The index of the field that holds the start position of the oldest retained segment. */
 const FIRST = 1;
@@ -41,8 +42,8 @@ export class MemoryChunks {
   }
 
   /**
-   * Takes over the previous worker's segments, from FIRST to the one that contains END. Any later segment is still
-   * empty.
+   * Takes over the segments that the previous worker left, from the oldest retained one to the one with the last
+   * record, and marks all other memory chunks as free. Any later segment holds no record yet.
    */
   #adopt(): void {
     const end = this.#control[END];
@@ -80,7 +81,7 @@ export class MemoryChunks {
     return this.#control[VOLATILE_TABLE + (Math.floor(position / LOG_SEGMENT_BYTES) % this.bytes.length)];
   }
 
-  /** Assigns a chunk to the next segment and returns it. */
+  /** Starts the next segment in a free memory chunk, and returns the index of that chunk. */
   enterNext(): number {
     this.#last[0] += LOG_SEGMENT_BYTES;
     return this.#take(this.#last[0]);
@@ -90,8 +91,8 @@ export class MemoryChunks {
   retireFirst(): void {
     assert(this.#control[FIRST] < this.#last[0], 'the current segment must not be released');
     const chunk = this.chunkOf(this.#control[FIRST]);
-    // If the worker dies after advancing FIRST and before freeing the chunk, the replacement worker finds the chunk
-    // unused and frees it.
+    // Advance the WAL's start position before freeing the chunk. If the worker dies between the two steps, the
+    // replacement worker finds the chunk unused and frees it.
     this.#control[FIRST] += LOG_SEGMENT_BYTES;
     this.#give(chunk);
   }

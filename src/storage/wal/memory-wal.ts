@@ -1,12 +1,12 @@
 /**
- * A worker's WAL for durability `memory`. The application thread owns the chunks and the control block, so a
- * replacement worker finds every vote of its predecessor (S4).
+ * A worker's WAL for durability `memory`. The application thread owns the WAL's memory, so if the worker dies, its
+ * replacement finds every vote that was recorded (rule S4). Each segment occupies one chunk of that memory.
  *
  *   chunk     | unused block (the place of a segment header) | record | record | … | SIZE 0: continues in the next chunk
  *
- * Records have the layout of format.ts, with incarnation 1 and without submissions. A segment is retired, and its chunk
- * reused, once the groups' snapshots cover it (replica/worker/wal-truncator.ts). Those snapshots also outlive the
- * worker (storage/snapshot/memory-store.ts).
+ * Records have the layout of format.ts, except that their incarnation is always 1 and they are not grouped into
+ * submissions. A segment is released, and its chunk reused, once the groups' snapshots cover it
+ * (replica/worker/wal-truncator.ts). Those snapshots also outlive the worker (storage/snapshot/memory-store.ts).
  * @hot
  */
 
@@ -31,10 +31,10 @@ import type { Wal, WalDevice } from './wal.ts';
 const INCARNATION = 1;
 const NONE = -1;
 
-/** Indices into `#numbers`. */
+/** Indices into `#numbers`, the Float64Array that holds this WAL's positions. */
 const SEGMENT_BASE = 0;
 const DURABLE = 1;
-/** Position of the record appended last. */
+/** The index of the entry that holds the WAL position of the most recently appended record. */
 const APPENDED = 2;
 const NUMBERS = 3;
 
@@ -54,7 +54,10 @@ export class MemoryWal implements Wal {
   #readChunk = 0;
   #readOffset = 0;
 
-  /** Continues after the last complete record, which `recoverVolatileLog` has read. */
+  /**
+   * Opens the WAL for appending after the last complete record in `chunks`. The existing records are read separately,
+   * by `recoverVolatileLog`.
+   */
   constructor(device: WalDevice, chunks: MemoryChunks) {
     assert(!device.durable, 'an in-memory log must not have a disk device');
     this.device = device;
@@ -99,7 +102,10 @@ export class MemoryWal implements Wal {
     return this.#readOffset;
   }
 
-  /** True if values have been rejected for a while, because no snapshot has freed space. */
+  /**
+   * True if `stage` has rejected values for at least VOLATILE_FULL_TICKS ticks, because the WAL's memory is full and no
+   * snapshot has allowed it to be truncated.
+   */
   get isFull(): boolean {
     return this.#fullTicks >= VOLATILE_FULL_TICKS;
   }
@@ -118,7 +124,10 @@ export class MemoryWal implements Wal {
     return this.#staged + ENTRY_HEADER_BYTES;
   }
 
-  /** This method is small enough to be inlined, so the returned position is not boxed. */
+  /**
+   * Appends a record and returns its position. The work is done in `#write`, so that V8 can inline this method and need
+   * not allocate the returned number on the heap.
+   */
   append(header: Float64Array): LogPosition {
     this.#write(header);
     return this.#numbers[APPENDED];
@@ -146,7 +155,7 @@ export class MemoryWal implements Wal {
     this.#numbers[APPENDED] = position;
   }
 
-  /** Marks everything appended as durable at once. */
+  /** Marks all appended records as durable immediately, because an in-memory WAL has no device to wait for. */
   submit(_alone: boolean): number {
     const appended = this.appendedPosition;
     if (appended === this.#numbers[DURABLE]) return 0;
@@ -169,7 +178,9 @@ export class MemoryWal implements Wal {
     return this.#chunks.first;
   }
 
-  /** Never retires the segment that is being filled. */
+  /**
+   * Releases the segments that lie entirely below `position`, except the one being filled, and returns their number.
+   */
   retire(position: LogPosition): number {
     let retired = 0;
     while (this.#chunks.first + LOG_SEGMENT_BYTES <= position && this.#chunks.first < this.#numbers[SEGMENT_BASE]) {
@@ -219,7 +230,7 @@ export class MemoryWal implements Wal {
 
 export interface VolatileRecovery {
   records: number;
-  /** Bytes read. */
+  /** The number of WAL bytes that recovery read. */
   bytes: number;
 }
 

@@ -1,7 +1,7 @@
 /**
  * The addon's WAL devices: asynchronous O_DIRECT + O_DSYNC writes (by io_uring or threads), write + fdatasync, or
- * stores to persistent memory. A submission costs one native call, and its completion is reported through a word in the
- * worker block.
+ * stores to persistent memory. Starting a write costs one native call. The addon reports completed writes by updating a
+ * counter in the worker's shared memory.
  * @hot
  */
 import { constants } from 'node:os';

@@ -30,7 +30,7 @@ export interface DeviceOptions {
 
 export interface OpenedDevice {
   device: WalDevice;
-  /** True only if a completed submission survives a power cut. */
+  /** True only if a write that the device has completed survives a power cut. */
   durable: boolean;
   reason: string;
   /** A warning for the operator about a capability that the file system lacks. */
@@ -87,8 +87,8 @@ function bestMode(probe: PathProbe): NativeMode {
 }
 
 /**
- * Throws if the path does not support `mode`. dax is allowed on a volatile file system, where no mode is durable
- * anyway.
+ * Throws if the directory's file system does not support the write mode `mode`. As an exception, 'dax' (persistent
+ * memory) is allowed on a RAM file system such as tmpfs, where no mode is durable anyway.
  */
 function refuseUnless(probe: PathProbe, mode: NativeMode, directory: string): void {
   if (mode === 'dax' && !probe.dax && !probe.volatile) {

@@ -1,7 +1,9 @@
 /**
- * Opens a durable WAL: recovers the records on disk, then begins a new incarnation in a new segment.
+ * Opens a durable WAL. It recovers the records on disk, and then begins a new incarnation (run of the WAL writer) in a
+ * new segment. That segment's header records the cut, where the recovered data ends, and is durable before the replica
+ * votes (rule S11).
  *
- *   SegmentReader ──recoverWal──▶ visitor, report ──cut, incarnation + 1──▶ WalWriter.open (durable before any vote, S11)
+ *   SegmentReader ──recoverWal──▶ visitor, report ──cut, incarnation + 1──▶ WalWriter.open
  */
 import { assert } from '../../base/assert.ts';
 import type { Checksum } from '../../base/crc32c.ts';
@@ -18,14 +20,18 @@ import { WalWriter } from './writer.ts';
 export interface OpenLogOptions {
   device: WalDevice;
   reader: SegmentReader;
-  /** The in-memory tail that the device writes from, in chunks of LOG_SEGMENT_BYTES. Recovery borrows the first one. */
+  /**
+   * The memory buffers, of LOG_SEGMENT_BYTES each, in which the newest segments are built and from which the device
+   * writes. Recovery temporarily uses the first one as its read buffer.
+   */
   chunks: readonly SharedArrayBuffer[];
   checksum: Checksum;
   identity: LogIdentity;
   visitor: RecordVisitor;
   /**
-   * Called if durable records were lost, which means that all groups of this WAL must rejoin without their votes (rule
-   * S12). It is called before `visitor` receives any record that was written after the loss.
+   * Called if durable records were lost. All groups of this WAL have then forgotten votes, and must catch up from their
+   * peers before they vote again (rule S12). The call precedes any record that was written after the loss being passed
+   * to `visitor`.
    */
   onStateLost(): void;
   onProgress?: ScanProgress;

@@ -17,7 +17,10 @@ import { isRecordHeaderValid } from './headers.ts';
 import type { TailCache } from './tail-cache.ts';
 import type { WalDevice } from './wal.ts';
 
-/** Space for the largest record at any offset in its first block. */
+/**
+ * The size of the buffer for reading a record from disk. Reads cover whole disk blocks, so the buffer fits the largest
+ * record even if that record starts in the middle of a block.
+ */
 const SCRATCH_BYTES = align(ENTRY_HEADER_BYTES + VALUE_BYTES_MAX, LOG_BLOCK_BYTES) + LOG_BLOCK_BYTES;
 
 export class RecordReader {
@@ -59,7 +62,10 @@ export class RecordReader {
     );
   }
 
-  /** Reads the record's first block, then the rest of it. */
+  /**
+   * Reads a record from the device and verifies its checksums. The disk block with the record's header is read first,
+   * because the header gives the record's size.
+   */
   #readBack(position: LogPosition): void {
     const offset = position % LOG_BLOCK_BYTES;
     const block = position - offset;

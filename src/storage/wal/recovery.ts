@@ -1,14 +1,17 @@
 /**
- * Reads a WAL after a shutdown, a crash or a power cut, and determines where it ends (S11).
+ * Reads a WAL after a shutdown, a crash or a power cut, and determines where its valid data ends (rule S11). That end
+ * is called the cut. An incarnation is one run of the WAL writer, and a submission ("sub") is one device write.
  *
  *   incarnation 1            │ void │ incarnation 2                       │ gap │ discarded
  *   header sub sub sub sub   cut₂   header sub sub │ header sub sub sub   cut   sub (durable, but after a gap)
  *
- * Serials are consecutive within an incarnation, so a gap is detected even between segments. An older incarnation must
- * be complete up to the cut that its successor records. In the newest incarnation, complete submissions after a gap are
- * normal, because several were in flight. If one of them has a durable floor beyond the gap, the gap is damage, which
- * is reported and never truncated. Otherwise the gap was never acknowledged, and the WAL is cut there. A segment's
- * header is durable before its first submission, so a segment with submissions but no header is damaged too.
+ * The submissions of an incarnation are numbered consecutively, so a gap is detected even between segments. An older
+ * incarnation must be complete up to the cut that its successor records. In the newest incarnation, complete
+ * submissions after a gap are normal, because several writes were in flight. Each submission records how much of the
+ * WAL was already durable when it was written. If a later submission shows that the missing data was durable, the gap
+ * is damage, which is reported and never truncated. Otherwise the missing write was never acknowledged, and the WAL
+ * ends at the gap. A segment's header is durable before its first submission, so a segment with submissions but no
+ * header is damaged too.
  */
 import { assert } from '../../base/assert.ts';
 import { align } from '../../base/bits.ts';
@@ -36,7 +39,7 @@ export interface RecoveryReport {
   /** The number of records passed to the visitor, and the total size of the valid device writes that hold them. */
   records: number;
   bytes: number;
-  /** Segments found. */
+  /** The number of segment files that were found. */
   segments: number;
   /** The position at which the valid WAL ends, called the cut. All recovered records are before it. */
   endPosition: LogPosition;
@@ -45,8 +48,8 @@ export interface RecoveryReport {
   /** The position at which the reopened WAL starts its first new segment. No valid segment begins at or after it. */
   nextBase: LogPosition;
   /**
-   * The incarnation in the newest segment header, which counts how often the WAL has been opened. It is 0 if the WAL
-   * has never had a segment.
+   * How often the WAL has been opened for writing, according to the newest segment header. It is 0 if the WAL has never
+   * had a segment.
    */
   lastIncarnation: number;
   lastGeneration: number;
@@ -57,8 +60,8 @@ export interface RecoveryReport {
   /** The first damage found. Only the records before it were visited. */
   damage: LogDamage | undefined;
   /**
-   * The segments that have unused space after their last valid record. That space can be released once the first
-   * segment header of the reopened WAL is durable.
+   * The segments that have unused space after their last valid record. The caller may truncate these files, but only
+   * after the reopened WAL has durably written its first segment header.
    */
   unusedTails: UnusedTail[];
 }
@@ -80,7 +83,8 @@ export type ScanProgress = (bytes: number, total: number) => void;
 
 /**
  * Passes every valid record to `visitor` in order, then closes the reader. Nothing on disk is changed.
- * @param onStateLost Called when a segment header says that earlier records were lost, before its records are visited.
+ * @param onStateLost Called when a segment's header says that earlier records were lost, before that segment's records
+ * are visited.
  * @param lent A buffer of LOG_SEGMENT_BYTES to read segments into.
  */
 export function recoverWal(
@@ -104,7 +108,7 @@ class Recovery {
   readonly #onStateLost: () => void;
   readonly #scan: SegmentScan;
   readonly #report: RecoveryReport;
-  /** Bytes of all segments. */
+  /** The total size of all segment files in bytes, for progress reports. */
   #total = 0;
 
   /**
@@ -112,7 +116,9 @@ class Recovery {
    * fields describe that incarnation.
    */
   #incarnation = 0;
-  /** The position up to which all submissions (device writes) of this incarnation are complete and without a gap. */
+  /**
+   * The WAL position up to which the writes of the incarnation (writer run) being scanned are complete and have no gap.
+   */
   #prefixEnd = 0;
   /**
    * The serial number that the next submission (device write) must have. 0 accepts any number, because earlier segments
@@ -120,13 +126,12 @@ class Recovery {
    */
   #serial = 0;
   /**
-   * True if `#prefixEnd` is followed by something other than the next submission: the unused end of a segment, or a
-   * gap.
+   * True if the last valid write is not directly followed by the next one. The scan has then reached either the unused
+   * end of a segment or a gap, and valid data can resume only at the start of the next segment.
    */
   #isSuspended = false;
   /**
-   * True once a submission (device write) is certainly missing, so that no later one of this incarnation may be
-   * replayed.
+   * True once a write is known to be missing. No later write from the same run of the WAL writer may then be replayed.
    */
   #isEnded = false;
   #floor = 0;
@@ -188,8 +193,8 @@ class Recovery {
   }
 
   /**
-   * Finds the segments with unused space after their valid data, newest first. The search stops at a header that
-   * reports lost records, because older segments may hold the evidence of the damage.
+   * Finds the segments that have unused space after their valid data, newest first. The search stops at a segment whose
+   * header reports lost records, so that older segments, which may hold evidence of the damage, are not truncated.
    */
   #findUnusedTails(segments: readonly Segment[]): UnusedTail[] {
     const tails: UnusedTail[] = [];
@@ -240,9 +245,9 @@ class Recovery {
   }
 
   /**
-   * Scans the incarnations (runs of the WAL writer) in order. Each incarnation records a cut, the position from which
-   * older data is invalid. An incarnation is therefore scanned only up to the lowest cut of all later ones, which may
-   * exclude it entirely.
+   * Scans the incarnations (runs of the WAL writer) in order. Each incarnation records a cut: the position from which
+   * the data of earlier incarnations is invalid. An incarnation is therefore scanned only up to the lowest cut that any
+   * later incarnation records, and is skipped if it starts at or after that cut.
    */
   #walkIncarnations(segments: Segment[]): void {
     let first = 0;
@@ -320,7 +325,10 @@ class Recovery {
     }
   }
 
-  /** True if `view` is the next submission: directly after the previous one, or at the start of the next segment. */
+  /**
+   * Returns true if `view` is the write that must be replayed next. It must be complete, have the expected serial
+   * number, and lie directly after the previous write or at the start of the next segment.
+   */
   #continuesPrefix(view: SubmissionView): boolean {
     if (this.#isEnded || !view.isWhole) return false;
     if (this.#isSuspended && view.offset !== LOG_BLOCK_BYTES) return false;
@@ -345,9 +353,9 @@ class Recovery {
   }
 
   /**
-   * Checks a segment that has no valid header. Normally such a segment was never completed or holds only discarded
-   * data. But if it contains a write from `incarnation` or a later one, its header was once durable, and it is reported
-   * as corrupt.
+   * Checks a segment that has no valid header. Normally the creation of such a segment was interrupted, or it holds
+   * only discarded data. But if it contains a write from the writer run `incarnation` or a later run, its header must
+   * once have been durable, so the segment is reported as corrupt.
    */
   #checkHeaderless(base: LogPosition, incarnation: number): void {
     this.#scan.load(base);
@@ -362,7 +370,7 @@ class Recovery {
     this.#damage(base, 'the segment header is corrupt');
   }
 
-  /** Records damage, unless some was found before. */
+  /** Records damage at `position` in the report. Only the first damage is kept. */
   #damage(position: LogPosition, reason: string): void {
     if (this.#report.damage !== undefined) return;
     assert(position >= 0, 'damage must have a position');
@@ -374,8 +382,9 @@ class Recovery {
 }
 
 /**
- * Returns the newest incarnation (run of the WAL writer) whose recorded cut discarded the segment at `base`, or 0 if
- * none did. Data that this incarnation or a later one wrote to the segment was not discarded.
+ * Each incarnation (run of the WAL writer) discards all older data from a recorded position on. Returns the newest
+ * incarnation that discarded the segment at `base` in this way, or 0 if none did. Data in that segment is still valid
+ * if the returned incarnation or a later one wrote it.
  */
 function discardingIncarnation(behind: readonly Segment[], base: LogPosition): number {
   return Math.max(

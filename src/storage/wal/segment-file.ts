@@ -12,13 +12,13 @@ import { alignedMemory } from '../../platform/memory/aligned-memory.ts';
 
 /** The size of a read, large enough for sequential disk throughput. */
 const BUFFER_BYTES = 1 << 20;
-/** Undefined on systems without O_DIRECT. */
+/** The open flag O_DIRECT, or undefined on systems that lack it. */
 const DIRECT: number | undefined = constants.O_DIRECT;
 
 export class SegmentFile {
   readonly #path: string;
   #descriptor: number;
-  /** Undefined if reads go through the page cache. */
+  /** The page-aligned buffer for O_DIRECT reads. It is undefined if reads go through the page cache. */
   #buffer: Uint8Array | undefined;
 
   /**
@@ -31,7 +31,10 @@ export class SegmentFile {
     this.#descriptor = this.#open();
   }
 
-  /** Creates the aligned buffer that all files of one reader share. */
+  /**
+   * Creates the page-aligned buffer that O_DIRECT reads need, or returns undefined if the system lacks O_DIRECT.
+   * Several files can share the buffer.
+   */
   static makeBuffer(): Uint8Array | undefined {
     return DIRECT === undefined ? undefined : new Uint8Array(alignedMemory(BUFFER_BYTES), 0, BUFFER_BYTES);
   }
@@ -71,7 +74,8 @@ export class SegmentFile {
   }
 
   /**
-   * Falls back to cached reads. Some file systems accept O_DIRECT on open but reject the read, or have larger blocks.
+   * Reopens the file without O_DIRECT, so that reads use the page cache. This is needed on file systems that accept
+   * O_DIRECT on open but reject the read, or that require a larger alignment.
    */
   #readThroughCache(): void {
     closeSync(this.#descriptor);

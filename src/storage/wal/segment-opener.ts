@@ -1,12 +1,13 @@
 /**
- * Opens the segments of a WAL in order and before they are needed, so that a full disk is a recoverable state.
+ * Opens the segments of a WAL in order and before they are needed, so that a full disk is noticed while the current
+ * segment still has space.
  *
  *   segment n half full ──ensure(n + 1)──▶ device.openAhead ──true──────▶ open for submissions
  *                                                           ──false─────▶ in progress: poll in the next iteration
  *                                                           ──disk full─▶ retry every SPACE_RETRY_TICKS
  *
- * If the disk is full, the remaining half segment takes the commands in flight and then only hard state, so elections
- * continue (S14).
+ * If the disk is full, the remaining half of the current segment first stores the commands in flight, and after that
+ * only Paxos hard state such as promises, so that elections still work (rule S14).
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -17,8 +18,8 @@ import { type LogIdentity, writeSegmentHeader } from './headers.ts';
 import type { WalDevice } from './wal.ts';
 
 /**
- * The segment header fields that are shared by one incarnation, which is one run of the WAL writer from open to close
- * or crash.
+ * The header fields that all segments of one incarnation have in common. An incarnation is one run of the WAL writer,
+ * from opening until it is closed or crashes.
  */
 export interface Incarnation {
   identity: LogIdentity;
@@ -34,11 +35,14 @@ export interface Incarnation {
   hasLostState: boolean;
 }
 
-/** Indices into `#numbers`. */
+/**
+ * Indices into the Float64Array `#numbers`. The entry OPENED holds the WAL position at which the newest open segment
+ * starts.
+ */
 const OPENED = 0;
 /**
- * The index of the start position of the segment that is being opened, whose header is in `#block`. The entry is NONE
- * if no segment is being opened.
+ * The index of the entry that holds the start position of the segment that is being opened, or NONE if no segment is
+ * being opened. That segment's header is in `#block`.
  */
 const REQUESTED = 1;
 const GENERATION = 2;
@@ -77,7 +81,10 @@ export class SegmentOpener {
     this.#finish(base);
   }
 
-  /** Requests the segment at `base`, which is at most one past the newest open one. Returns true once it is open. */
+  /**
+   * Starts or continues opening the segment that begins at `base`, and returns true once it is open. Segments must be
+   * opened in order, without skipping any.
+   */
   ensure(base: LogPosition): boolean {
     if (base <= this.#numbers[OPENED]) return true;
     assert(base === this.#numbers[OPENED] + LOG_SEGMENT_BYTES, 'segments must be opened in order');
@@ -97,7 +104,7 @@ export class SegmentOpener {
     if (opened <= filling) this.ensure(opened + LOG_SEGMENT_BYTES);
   }
 
-  /** The number of the newest open segment; NONE before the first. */
+  /** The number of the newest open segment, or NONE if no segment has been opened yet. */
   get openedSegment(): number {
     return this.#openedSegment;
   }
@@ -107,7 +114,9 @@ export class SegmentOpener {
     return this.#isFull;
   }
 
-  /** Counts down to the next retry on a full disk. */
+  /**
+   * Counts down the ticks until the next attempt to open a segment, after an attempt failed because the disk was full.
+   */
   tick(): void {
     if (this.#waitTicks > 0) this.#waitTicks -= 1;
   }

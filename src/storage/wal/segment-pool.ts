@@ -1,10 +1,11 @@
 /**
- * Recycles retired WAL segments. This is the TypeScript counterpart of native/src/log/segment_pool.cc.
+ * Recycles the files of WAL segments that are no longer needed. This is the TypeScript counterpart of
+ * native/src/log/segment_pool.cc.
  *
  *   retire ──rename, sync directory──▶ spare-<number>.tmp ──take: rename──▶ segment
  *
- * Every old header in a recycled file names another position, so recovery cannot mistake its contents for new data
- * (S11).
+ * A recycled file is not erased. Every old header in it is bound to its former WAL position, so recovery cannot mistake
+ * the old contents for new data (rule S11).
  */
 import { join } from 'node:path';
 import { LOG_SEGMENT_BYTES, LOG_SPARE_SEGMENTS_MAX } from '../../base/limits.ts';
@@ -73,7 +74,8 @@ export class SegmentPool {
     const name = segmentFileName(base);
     const path = join(this.#directory, name);
     const spare = join(this.#directory, `spare-${name.slice(0, -'.seg'.length)}.tmp`);
-    // A segment that was trimmed at a restart no longer has its space reserved, so it cannot be recycled.
+    // Only a full-size file is recycled. A segment whose unused end was truncated at a restart no longer has all of its
+    // disk space allocated.
     const isWhole = this.#fs.statSync(path, { throwIfNoEntry: false })?.size === LOG_SEGMENT_BYTES;
     const isKept = isWhole && this.#paths.length < LOG_SPARE_SEGMENTS_MAX;
     const isGone = this.#remove(() => (isKept ? this.#fs.renameSync(path, spare) : this.#fs.unlinkSync(path)));
@@ -81,7 +83,7 @@ export class SegmentPool {
     if (isGone && isKept) this.#paths.push(spare);
   }
 
-  /** Returns false if the file was already gone. */
+  /** Runs `action`, which renames or deletes a file. Returns false if the file no longer existed. */
   #remove(action: () => void): boolean {
     try {
       action();

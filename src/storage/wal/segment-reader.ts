@@ -17,15 +17,16 @@ const NAME = /^[0-9a-f]{16}\.seg$/;
 
 /** The storage operations that recovery needs. */
 export interface SegmentReader {
-  /** Returns the base positions of the existing segments in ascending order. */
+  /** Returns the WAL positions at which the existing segments start, in ascending order. */
   list(): LogPosition[];
   /**
-   * Returns the size of the segment's file. If it is below LOG_SEGMENT_BYTES, the missing bytes were never written or
-   * have been trimmed.
+   * Returns the size of the segment's file. If the size is below LOG_SEGMENT_BYTES, the end of the segment was never
+   * written, or was unused and has been truncated.
    */
   sizeOf(base: LogPosition): number;
   /**
-   * Reads `size` bytes from `offset`, all of which must be below `sizeOf`. A media error is thrown with the cause EIO.
+   * Reads `size` bytes of a segment, starting at `offset`. The range must lie within the file. On a media error it
+   * throws an error whose `cause` has the code EIO.
    */
   read(base: LogPosition, offset: number, target: Uint8Array, targetOffset: number, size: number): void;
   /** Returns the segment's name for messages, normally the path of its file. */
@@ -92,7 +93,7 @@ export class FileSegmentReader implements SegmentReader {
     try {
       truncateSync(this.nameOf(base), size);
     } catch {
-      // reason: the segment is valid at either length, and the next start tries again.
+      // reason: a failed truncation only wastes space. The segment remains valid, and the next start tries again.
     }
   }
 

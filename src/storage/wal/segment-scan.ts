@@ -1,6 +1,6 @@
 /**
- * Loads one segment and parses its submissions for recovery. A submission counts only if its header, all record headers
- * and all values are valid.
+ * Loads one WAL segment for recovery and parses its submissions (batches of records that were written to the device as
+ * one). A submission is valid only if its own header, all of its record headers and all of its values are valid.
  *
  *   SegmentReader ──read, 1 MiB at a time──▶ SegmentScan ──submissionAt(offset)──▶ recovery
  */
@@ -34,13 +34,13 @@ export type RecordVisitor = (record: RecoveredRecord, bytes: Uint8Array, words: 
 /** A submission (one write to the WAL device, holding a batch of records) that was found at a block boundary. */
 export interface SubmissionView {
   offset: number;
-  /** Bytes without the block padding. */
+  /** The size of the write in bytes, without the padding up to the next disk block. */
   size: number;
   serial: number;
   incarnation: number;
   floor: number;
   records: number;
-  /** False if the header is valid but a record is not. */
+  /** False if the header of this batch is valid but one of its records is not. */
   isWhole: boolean;
 }
 
@@ -66,8 +66,8 @@ export class SegmentScan {
   #scanned = 0;
 
   /**
-   * `onLoaded` receives the bytes loaded so far from all segments. `lent` is a buffer of LOG_SEGMENT_BYTES for the
-   * scan's exclusive use.
+   * `onLoaded` is called with the number of bytes read so far from all segments. `lent` is an optional read buffer of
+   * LOG_SEGMENT_BYTES, which nothing else may use during the scan.
    */
   constructor(
     reader: SegmentReader,
@@ -120,7 +120,10 @@ export class SegmentScan {
     return this.#size;
   }
 
-  /** Returns the submission at `offset`, a multiple of LOG_BLOCK_BYTES, or undefined if there is no valid header. */
+  /**
+   * Returns the submission (batch of records) that starts at `offset`, a multiple of LOG_BLOCK_BYTES, or undefined if
+   * no valid submission header is there.
+   */
   submissionAt(offset: number): SubmissionView | undefined {
     assert(offset % LOG_BLOCK_BYTES === 0, 'a submission must start at a block boundary');
     if (!this.#ensure(offset + layout.SUBMISSION_HEADER_BYTES)) return undefined;
@@ -140,8 +143,9 @@ export class SegmentScan {
   }
 
   /**
-   * Passes the records of a complete submission (device write) to `visitor`. KIND_FLOOR records are skipped unless they
-   * carry a checkpoint of the reply digest.
+   * Passes the records of a complete submission (device write) to `visitor`. KIND_FLOOR records, which mark how much of
+   * the WAL was durable, are skipped unless they also carry a checkpoint of the reply digest (the running hash of a
+   * state machine's replies).
    */
   visit(view: SubmissionView, visitor: RecordVisitor): void {
     assert(view.isWhole, 'only complete submissions may be visited');
@@ -155,12 +159,18 @@ export class SegmentScan {
     }
   }
 
-  /** True if the first word of the block at `offset` is not zero. */
+  /**
+   * Returns true if the disk block at `offset` appears to hold data, judging by whether its first four bytes are
+   * nonzero.
+   */
   hasBytesAt(offset: number): boolean {
     return this.#ensure(offset + 4) && this.#words[offset >> 2] !== 0;
   }
 
-  /** True if a block in the range is unreadable. That is damage, never a torn write. */
+  /**
+   * Returns true if the disk failed to read a block in the given range. A read error always counts as damage, never as
+   * a torn write.
+   */
   isUnreadable(offset: number, size: number): boolean {
     assert(offset % LOG_BLOCK_BYTES === 0, 'reads must be block-aligned');
     for (
@@ -196,7 +206,7 @@ export class SegmentScan {
     return crc === this.#words[index + layout.ENTRY_VALUE_CRC_WORD];
   }
 
-  /** Loads the segment up to `end`. Returns false if the segment is shorter. */
+  /** Reads the segment into the buffer up to the offset `end`. Returns false if the segment is shorter than that. */
   #ensure(end: number): boolean {
     if (end > this.#size) return false;
     while (this.#loaded < end) {
@@ -219,7 +229,7 @@ export class SegmentScan {
     }
   }
 
-  /** Returns false on a media error (EIO), and throws any other error. */
+  /** Reads a range of a segment into `target`. Returns false on a media error (EIO), and throws any other error. */
   #reads(base: LogPosition, offset: number, target: Uint8Array, targetOffset: number, size: number): boolean {
     try {
       this.#reader.read(base, offset, target, targetOffset, size);

@@ -1,5 +1,6 @@
 /**
- * Tracks submissions from when they are closed until they are durable.
+ * Tracks submissions (batches of WAL records that are written to the device as one) from when they are complete until
+ * they are durable.
  *
  *   open ──push──▶ waiting … waiting ──accept──▶ in flight … in flight ──retire──▶ durable
  * @hot
@@ -12,12 +13,17 @@ import {
   VALUE_BYTES_MAX,
 } from '../../base/limits.ts';
 
-/** The capacity for waiting and in-flight submissions together. It must be a power of two. */
+/**
+ * The capacity of the queue, counting both the writes that wait for the device and those in flight. It must be a power
+ * of two.
+ */
 const ENTRIES = 256;
 const ENTRY_MASK = ENTRIES - 1;
-/** With this many bytes in flight, further concurrent submissions do not raise throughput. */
+/**
+ * Once this many bytes are being written to the device, starting further concurrent writes does not raise throughput.
+ */
 const BULK_BYTES = 1 << 20;
-/** This many submissions may be in flight regardless of BULK_BYTES. */
+/** This many device writes may always be in flight, even if together they exceed the byte limit BULK_BYTES. */
 const BULK_IN_FLIGHT_MAX = 2;
 
 assert(SUBMISSIONS_IN_FLIGHT_MAX < ENTRIES / 2, 'the queue must hold all in-flight and waiting submissions');
@@ -26,8 +32,8 @@ assert(SUBMISSION_BYTES_MAX >= 2 * VALUE_BYTES_MAX, 'too many closed submissions
 
 export class SubmissionQueue {
   /**
-   * Wrapping counts of the submissions that are durable (`#retired`), were handed to the device (`#accepted`) and were
-   * queued (`#pushed`). Always retired <= accepted <= pushed.
+   * Counts of the writes that are durable (`#retired`), were handed to the device (`#accepted`) and were queued
+   * (`#pushed`). The counts wrap at 32 bits; apart from that, retired <= accepted <= pushed.
    */
   #retired = 0;
   #accepted = 0;
@@ -47,7 +53,10 @@ export class SubmissionQueue {
     return (this.#pushed - this.#accepted) | 0;
   }
 
-  /** True if the device should get another submission. Many small ones may be in flight, but only a few large ones. */
+  /**
+   * True if the device should be given another write. Many small writes may be in flight at once, but only a few large
+   * ones.
+   */
   get canAccept(): boolean {
     const inFlight = this.inFlight;
     if (inFlight >= SUBMISSIONS_IN_FLIGHT_MAX) return false;
@@ -71,7 +80,10 @@ export class SubmissionQueue {
     this.#pushed = (this.#pushed + 1) | 0;
   }
 
-  /** Returns the index of the oldest waiting submission, for the accessors below. */
+  /**
+   * Returns the queue index of the oldest write that is waiting for the device. Pass the index to `chunkAt`, `offsetAt`
+   * and the other accessors.
+   */
   first(): number {
     assert(this.waiting > 0, 'a submission must be waiting');
     return this.#accepted & ENTRY_MASK;
@@ -97,14 +109,14 @@ export class SubmissionQueue {
     return this.#segments[entry];
   }
 
-  /** Records that the device has taken the oldest waiting submission. */
+  /** Records that the device has accepted the oldest waiting write, which is now in flight. */
   accept(): void {
     assert(this.waiting > 0, 'a submission must be waiting');
     this.#bytesInFlight += this.#sizes[this.#accepted & ENTRY_MASK];
     this.#accepted = (this.#accepted + 1) | 0;
   }
 
-  /** Records that the oldest submission in flight is durable, and returns its index. */
+  /** Records that the oldest write in flight is durable, and returns its queue index. */
   retire(): number {
     assert(this.inFlight > 0, 'a submission must be in flight');
     const entry = this.#retired & ENTRY_MASK;

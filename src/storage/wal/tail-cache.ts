@@ -1,11 +1,11 @@
 /**
- * The in-memory tail of the WAL: its newest segments in shared memory (S23). The device, the transport and `apply` read
- * records from it without copying.
+ * The in-memory tail of the WAL: its newest segments, each in one chunk of shared memory (rule S23). The device, the
+ * transport and the state machine read records from the chunks without copying.
  *
  *   segment n (positions n * S … (n + 1) * S) ──▶ chunk n % chunks.length        S = LOG_SEGMENT_BYTES
  *
- * A chunk is reused only when all of it is durable, and its old segment is then read from the device. An in-memory WAL
- * uses memory-chunks.ts instead.
+ * A chunk is reused only when all of its contents are durable. The segment that it held must from then on be read from
+ * the device. An in-memory WAL uses memory-chunks.ts instead.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -16,7 +16,7 @@ export class TailCache {
   readonly chunks: readonly SharedArrayBuffer[];
   readonly bytes: readonly Uint8Array[];
   readonly words: readonly Int32Array[];
-  /** The position of each chunk's first byte; -1 while the chunk is unused. */
+  /** For each memory chunk, the WAL position of its first byte; -1 while the chunk is unused. */
   readonly #bases: Float64Array;
   /** For each chunk, the position up to which the WAL must be durable before the chunk is reused. */
   readonly #ends: Float64Array;
@@ -31,24 +31,36 @@ export class TailCache {
     this.#ends = new Float64Array(chunks.length);
   }
 
-  /** Returns the chunk that holds `position` while it is resident. */
+  /**
+   * Returns the index of the memory chunk that holds the WAL position `position`, provided that its segment is still
+   * cached.
+   */
   chunkOf(position: LogPosition): number {
     return Math.floor(position / LOG_SEGMENT_BYTES) % this.chunks.length;
   }
 
-  /** True until the segment of `position` is evicted by a newer one. */
+  /**
+   * Returns true if the segment that contains `position` is still cached in memory, and false once a newer segment has
+   * evicted it.
+   */
   isResident(position: LogPosition): boolean {
     const segment = Math.floor(position / LOG_SEGMENT_BYTES);
     return this.#bases[segment % this.chunks.length] === segment * LOG_SEGMENT_BYTES;
   }
 
-  /** True if the chunk for the segment at `base` holds only durable data and can be reused. */
+  /**
+   * Returns true if the segment that starts at `base` can be cached now. That requires that all data in the memory
+   * chunk that it would overwrite is durable.
+   */
   canEnter(base: LogPosition, durablePosition: LogPosition): boolean {
     const segment = Math.floor(base / LOG_SEGMENT_BYTES);
     return this.#ends[segment % this.chunks.length] <= durablePosition;
   }
 
-  /** Assigns the segment at `base` to its chunk, evicting the previous one. Returns the chunk's index. */
+  /**
+   * Starts caching the segment that begins at `base`, and evicts the older segment that occupied the same memory chunk.
+   * Returns the index of that chunk.
+   */
   enter(base: LogPosition, durablePosition: LogPosition): number {
     assert(base % LOG_SEGMENT_BYTES === 0, 'a segment must start at a multiple of the segment size');
     assert(this.canEnter(base, durablePosition), 'a chunk may be reused only when all of it is durable');

@@ -1,10 +1,11 @@
 /**
- * The two interfaces of the write-ahead log.
+ * The two interfaces of the write-ahead log (WAL).
  *
- * `WalDevice` makes byte ranges of the in-memory tail durable. It has native, `fs`, in-memory and simulated
- * implementations, of which a worker uses only one.
+ * `WalDevice` writes byte ranges from the WAL's memory buffers to durable storage. It has native, `fs`, in-memory and
+ * simulated implementations, of which a worker uses only one.
  *
- * `Wal` is what a group's driver uses to stage values, append records, learn what is durable and read records back.
+ * `Wal` is what the driver of a Paxos group uses to reserve space for values, append records, learn which records are
+ * durable, and read records back.
  */
 
 import { ENTRY_RESERVE_BYTES } from '../../base/limits.ts';
@@ -17,25 +18,29 @@ import { ENTRY_HEADER_BYTES } from './format.ts';
  * the order in which they were submitted.
  */
 export interface WalDevice {
-  /** 'direct' | 'buffered' | 'fs' | 'memory' | 'dax' | 'sim'. */
+  /** The kind of device: 'direct', 'buffered', 'fs', 'memory', 'dax' or 'sim'. */
   readonly name: string;
-  /** True only if a completed submission survives a power cut. */
+  /** True only if a write that the device has completed survives a power cut. */
   readonly durable: boolean;
-  /** The device's write unit, to which submissions are padded with zeros. The default is LOG_BLOCK_BYTES. */
+  /**
+   * The device's write unit in bytes. Every write is padded with zeros to a multiple of it. The default is
+   * LOG_BLOCK_BYTES.
+   */
   readonly unitBytes?: number;
   /**
-   * Submits the bytes [offset, offset + size) of a chunk for writing at the same offset of a segment. The range starts
-   * at a block boundary, its size is a multiple of `unitBytes`, and it lies within the segment. The caller must not
-   * change the bytes until they are durable. Successive submissions have the serials 1, 2, 3, … (wrapping).
+   * Starts writing the bytes [offset, offset + size) of a memory chunk to the same offset of a segment file. The range
+   * starts at a disk block boundary, its size is a multiple of `unitBytes`, and it lies within the segment. The caller
+   * must not change the bytes until they are durable. Successive writes have the serial numbers 1, 2, 3, … (wrapping).
    *
-   * @param segment The segment's base divided by LOG_SEGMENT_BYTES, a small integer that needs no boxing.
+   * @param segment The segment's start position divided by LOG_SEGMENT_BYTES, a small integer that needs no heap
+   * allocation.
    * @param alone Hints that the caller has no other work, so the device may finish the write before it returns.
-   * @returns False if SUBMISSIONS_IN_FLIGHT_MAX submissions are in flight; try again later.
+   * @returns False if SUBMISSIONS_IN_FLIGHT_MAX writes are in flight; try again later.
    */
   submit(chunkIndex: number, offset: number, size: number, segment: number, alone: boolean): boolean;
   /**
-   * Returns how many submissions have become durable since the device was opened, counting only up to the first that is
-   * still in flight. The count wraps at 32 bits. A call costs one atomic load.
+   * Returns how many submitted writes have become durable since the device was opened. Writes that finished after one
+   * that is still in flight are not counted yet. The count wraps at 32 bits. A call costs one atomic load.
    */
   durableCount(): number;
   /** Returns the errno that permanently failed the device, or 0. A failed device never makes anything durable again. */
@@ -43,8 +48,8 @@ export interface WalDevice {
   /** Synchronously reads durable bytes into `target`. Throws ERR_SYNOD_LOG_FAILED if the disk fails. */
   read(position: LogPosition, target: Uint8Array, targetOffset: number, size: number): void;
   /**
-   * Opens the segment at `base`, a multiple of LOG_SEGMENT_BYTES, and blocks until `header` (one block) is durable in
-   * it. It is used at startup.
+   * Opens the segment that starts at the WAL position `base`, a multiple of LOG_SEGMENT_BYTES, and blocks until
+   * `header` is durable as the segment's first disk block. This method is used at startup.
    */
   openSegment(base: LogPosition, header: Uint8Array): void;
   /**
@@ -65,41 +70,45 @@ export interface WalDevice {
 /** The WAL as a group's driver sees it. Several groups of a worker share one WAL. */
 export interface Wal {
   readonly device: WalDevice;
-  /** The end of the appended records. Later records are at or after this position. */
+  /** The WAL position just after the last appended record. Future records start at or after this position. */
   readonly appendedPosition: LogPosition;
-  /** The number of submissions to the device since opening. */
+  /** The number of writes that have been submitted to the device since the WAL was opened. */
   readonly submissions: number;
   /** All positions below this one are durable. */
   readonly durablePosition: LogPosition;
 
   /**
-   * Reserves space for a record with a value of at most `valueBytes`. Only one value is staged at a time, and staging
-   * again replaces the reservation.
+   * Reserves space for a record with a value of at most `valueBytes`. There is only one reservation at a time, and a
+   * second call replaces the first one's.
    *
-   * @returns The offset in `stagedBytes` at which to write the value, a multiple of 64; or -1 while the in-memory tail
-   * or the disk is full.
+   * @returns The offset in `stagedBytes` at which to write the value, a multiple of 64; or -1 while the WAL's memory
+   * buffer or the disk is full.
    */
   stage(valueBytes: number): number;
-  /** The chunk in which `stage` reserved space. */
+  /** The memory buffer in which `stage` reserved space. The caller writes the record's value into it. */
   readonly stagedBytes: Uint8Array;
   readonly stagedWords: Int32Array;
 
   /**
-   * Appends a record and returns its position. `header` has HEADER_FIELDS fields, with a KIND_* in M_KIND. If that kind
-   * has a value, the staged value is used. There is always space for a record without a value (S23).
+   * Appends a record and returns its position. `header` has HEADER_FIELDS fields, and its field M_KIND holds a KIND_*
+   * constant. If records of that kind have a value, the caller must have written the value into the space that `stage`
+   * reserved. There is always space for a record without a value (rule S23).
    */
   append(header: Float64Array): LogPosition;
   /** The number of bytes that are reserved for records without a value, such as promises; see `reserveBytesFor`. */
   reserveBytes: number;
 
-  /** Submits as much of the appended data as the device accepts. Returns the number of submissions. */
+  /**
+   * Starts writing as much of the appended data as the device accepts. Returns the number of device writes that were
+   * started.
+   */
   submit(alone: boolean): number;
   /** Updates `durablePosition` from the device. Returns true if it advanced. */
   poll(): boolean;
 
   /**
-   * Finds the record at `position` in the in-memory tail, or reads it from the device. Its header is then at
-   * `readOffset` of `readBytes` and `readWords`, until the next `locate` or `append`.
+   * Finds the record at `position` in the WAL's memory buffers, or reads it from the device. The record's header is
+   * then at byte `readOffset` of `readBytes` and `readWords`, until the next call of `locate` or `append`.
    */
   locate(position: LogPosition): void;
   readonly readBytes: Uint8Array;
@@ -121,11 +130,11 @@ export interface Wal {
   /** Advances logical time, which drives the retries on a full disk. */
   tick(): void;
 
-  /** The position of the oldest record that can still be located. */
+  /** The WAL position at which the retained data starts. Earlier records have been truncated and cannot be read. */
   readonly firstPosition: LogPosition;
   /**
-   * Retires all segments that lie entirely below `position`, and returns their number. Their records can no longer be
-   * located.
+   * Truncates the WAL: releases all segments that lie entirely below `position`, and returns their number. Their
+   * records can no longer be read.
    */
   retire(position: LogPosition): number;
 }
@@ -140,7 +149,10 @@ export function reserveBytesFor(groups: number): number {
 
 /** The length of the header that `append` takes. It uses the field indices of a message (M_*), up to M_SEQUENCE. */
 export const HEADER_FIELDS = M_SEQUENCE + 1;
-/** A record stores its group in the field that a message uses for its sender. */
+/**
+ * The index of the group id in a record header. Record headers share their field indices with messages, and the group
+ * id takes the index that a message uses for its sender.
+ */
 export const HEADER_GROUP = M_FROM;
 
 /** A valid record, as recovery passes it to a group. Records arrive in WAL order. */

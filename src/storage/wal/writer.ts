@@ -1,15 +1,16 @@
 /**
- * A worker's WAL on a durable device. It builds submissions in the in-memory tail, hands them to the device, and tracks
- * the durable prefix.
+ * A worker's WAL on a durable device. It collects records into submissions (batches that are written to the device as
+ * one) in the in-memory tail of the WAL, hands them to the device, and tracks the position up to which the WAL is
+ * durable.
  *
  *   stage, append ──▶ open submission ──close──▶ SubmissionQueue ──submit──▶ WalDevice
  *                     (TailCache chunk)                          ◀──poll── durable count
  *
- * A submission starts on a new block, is padded to the device's write unit, and never changes once the device has it
- * (S11). It gathers records until `submit` finds the device ready, it reaches SUBMISSION_BYTES_MAX, or its segment
- * ends. A segment is opened before its first submission, and the next one is requested when it is half full
- * (segment-opener.ts). Offsets within a segment are small integers; values that may exceed 2^31 are kept in `#numbers`
- * to avoid boxing.
+ * A submission starts on a new disk block, is padded to the device's write unit, and never changes once the device has
+ * it (rule S11). It gathers records until `submit` finds the device ready, it reaches SUBMISSION_BYTES_MAX, or its
+ * segment file ends. A segment is opened before its first submission, and the next segment is requested when the
+ * current one is half full (segment-opener.ts). Offsets within a segment are small integers; values that may exceed
+ * 2^31 are kept in the typed array `#numbers`, so that V8 does not allocate them on the heap.
  * @hot
  */
 
@@ -46,7 +47,7 @@ import { HEADER_FIELDS, type Wal, type WalDevice } from './wal.ts';
 export interface LogStart extends Incarnation {
   /** The start position of the first segment that this writer fills. */
   base: LogPosition;
-  /** The base of the oldest segment on disk, or `base` if there is none. */
+  /** The start position of the oldest segment on disk. It equals `base` if the disk has no segment yet. */
   firstBase: LogPosition;
   /**
    * Once a segment is filled to this offset, the writer starts opening the next segment. The space after the offset
@@ -55,30 +56,34 @@ export interface LogStart extends Incarnation {
   aheadOffset: number;
 }
 
-/** Indices into `#numbers`. */
+/** Indices into `#numbers`, the Float64Array that holds the writer's WAL positions and large counters. */
 const SEGMENT_BASE = 0;
 const DURABLE = 1;
-/** The serial of the last submission that the device accepted. */
+/** The index of the entry that holds the serial number of the last write that the device accepted. */
 const SERIAL = 2;
-/** Position of the record appended last. */
+/** The index of the entry that holds the WAL position of the most recently appended record. */
 const APPENDED = 3;
-/** The index of the start position of the oldest retained segment. */
+/** The index of the entry that holds the WAL position at which the oldest retained segment starts. */
 const FIRST = 4;
 const NUMBERS = 5;
 
 /**
- * A record that ends at least `reserveBytes` before this offset fits in the current segment regardless of padding, so
- * `#findRoom` need not check whether the next segment is available.
+ * An offset near the end of a segment. A record that ends at least `reserveBytes` before this offset fits in the
+ * current segment regardless of padding, so `#findRoom` need not check whether the next segment is available.
  */
 const NEAR_END = LOG_SEGMENT_BYTES - LOG_BLOCK_BYTES - SUBMISSION_HEADER_BYTES;
 
 /**
- * On a full disk, values are accepted until the segment is filled to this multiple of `aheadOffset`, so that commands
- * in flight complete. The remaining space is kept for hard state, such as promises (rule S14).
+ * When the disk has no space for another segment, records with values are still accepted until the current segment is
+ * filled to this multiple of `aheadOffset` (by default half a segment), so that commands in flight complete. The rest
+ * of the segment is kept for Paxos hard state, such as promises (rule S14).
  */
 const LAST_VALUES = 1.5;
 
-/** The value of `#open` while no submission is being filled, and of `#staged` while no value is staged. */
+/**
+ * Means "no offset". `#open` has this value while no batch of records is being collected, and `#staged` while no space
+ * is reserved for a value.
+ */
 const NONE = -1;
 
 export class WalWriter implements Wal {
@@ -97,17 +102,29 @@ export class WalWriter implements Wal {
   readonly #place = new Float64Array(PLACE_FIELDS);
   #deviceCount = 0;
 
-  /** The number of the segment being filled, its chunk, and the offset of the next free byte. */
+  /**
+   * The number of the segment being filled, the index of the memory chunk that buffers it, and the offset of its next
+   * free byte.
+   */
   #segment = 0;
   #chunk = 0;
   #offset = LOG_BLOCK_BYTES;
-  /** The offset of the open submission's header, and its number of records. */
+  /**
+   * The segment offset at which the batch of records that is being collected for the next device write starts, and the
+   * number of records in that batch.
+   */
   #open = NONE;
   #openRecords = 0;
-  /** The offset of the staged record (NONE if there is none), and the space reserved for its value. */
+  /**
+   * The segment offset that `stage` reserved for the next record (NONE if nothing is reserved), and the number of bytes
+   * reserved for that record's value.
+   */
   #staged = NONE;
   #stagedRoom = 0;
-  /** True if a record has been appended since `writeFloor` last wrote a floor record. */
+  /**
+   * True if a record has been appended since `writeFloor` last wrote a floor record, which states that all earlier
+   * records are durable.
+   */
   #owesFloor = false;
 
   constructor(device: WalDevice, store: TailCache, checksum: Checksum, start: LogStart) {
@@ -148,8 +165,8 @@ export class WalWriter implements Wal {
   }
 
   /**
-   * The end of the appended records. If `stage` has begun a new submission (device write) that has no record yet, its
-   * header is not counted.
+   * The WAL position just after the last appended record. If `stage` has begun a new batch that has no record yet, the
+   * header of that batch is not counted.
    */
   get appendedPosition(): LogPosition {
     const end = this.#open !== NONE && this.#openRecords === 0 ? this.#open : this.#offset;
@@ -190,8 +207,8 @@ export class WalWriter implements Wal {
   }
 
   /**
-   * Reserves space for a value. Calling `submit`, or appending a record without a value, cancels the reservation, so
-   * the caller must then call `stage` again.
+   * Reserves space for the value of the next record. Calling `submit`, or appending a record without a value, cancels
+   * the reservation, so the caller must then call `stage` again.
    */
   stage(valueBytes: number): number {
     assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value must not exceed VALUE_BYTES_MAX');
@@ -203,7 +220,10 @@ export class WalWriter implements Wal {
     return this.#staged + ENTRY_HEADER_BYTES;
   }
 
-  /** This method is small enough to be inlined, so the returned position is not boxed. */
+  /**
+   * Appends a record and returns its position. The work is done in `#write`, so that V8 can inline this method and need
+   * not allocate the returned number on the heap.
+   */
   append(header: Float64Array): LogPosition {
     this.#write(header);
     return this.#numbers[APPENDED];
@@ -273,7 +293,10 @@ export class WalWriter implements Wal {
     return this.#numbers[FIRST];
   }
 
-  /** Never retires the segment being filled or one that is not yet durable. */
+  /**
+   * Releases the segments that lie entirely below `position`, and returns their number. The segment being filled, and
+   * segments that are not yet durable, are always kept.
+   */
   retire(position: LogPosition): number {
     const limit = position < this.#numbers[DURABLE] ? position : this.#numbers[DURABLE];
     let retired = 0;
@@ -303,8 +326,9 @@ export class WalWriter implements Wal {
   }
 
   /**
-   * Finds space for a record in the open submission, a new one, or the next segment. Returns its offset in `#chunk`, or
-   * NONE. `reserve` bytes stay free at the end of the tail.
+   * Finds space for a record: in the batch that is being collected, in a new batch, or in the next segment. Returns the
+   * record's offset in the current memory chunk, or NONE if there is no space. While the next segment cannot be
+   * buffered yet, `reserve` bytes stay free at the end of the current segment.
    */
   #findRoom(recordBytes: number, reserve: number): number {
     const isNear = this.#offset + recordBytes > NEAR_END - this.reserveBytes;
@@ -335,14 +359,17 @@ export class WalWriter implements Wal {
     this.#offset = LOG_BLOCK_BYTES;
   }
 
-  /** Pads and queues the open submission, or discards it if it is empty. */
+  /**
+   * Finishes the batch of records that is being collected: pads it with zeros and queues it for the device. An empty
+   * batch is discarded.
+   */
   #close(): void {
     if (this.#open === NONE) return;
     if (this.#openRecords === 0) {
       this.#offset = this.#open;
     } else {
       const end = align(this.#offset, LOG_BLOCK_BYTES);
-      // Fill words rather than bytes, because V8 fills shared memory element by element.
+      // Zero the padding as 32-bit words rather than as bytes, because V8 fills shared memory one element at a time.
       this.#store.words[this.#chunk].fill(0, this.#offset >> 2, align(this.#offset, this.#unitBytes) >> 2);
       this.#queue.push(this.#chunk, this.#open, this.#offset - this.#open, this.#openRecords, this.#segment);
       this.#store.extend(this.#chunk, end);
@@ -353,8 +380,8 @@ export class WalWriter implements Wal {
   }
 
   /**
-   * Writes the header of the oldest waiting submission and submits it. Returns false if the device or the segment is
-   * not ready.
+   * Fills in the header of the oldest queued batch of records, and submits the batch to the device. Returns false if
+   * the device is busy or the batch's segment is not open yet.
    */
   #handOver(alone: boolean): boolean {
     const entry = this.#queue.first();

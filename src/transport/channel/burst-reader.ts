@@ -1,9 +1,10 @@
 /**
- * Splits a byte stream into bursts, one at a time, using a buffer that is allocated once.
+ * Splits a socket's byte stream into bursts (the units of transfer, each a header and a body). It reads one burst at a
+ * time into a buffer that is allocated once.
  *
  *   chunk ─▶ header (32 bytes) ─ validated ─▶ body ─▶ shared buffer ─ checksum ─▶ isComplete
  *
- * The checksum is verified after the body has been copied out of the socket's memory (S24).
+ * The checksum is verified after the body has been copied out of the socket's memory (rule S24).
  */
 
 import type { Reason } from '../../api/link-reasons.ts';
@@ -21,7 +22,9 @@ export class BurstReader {
   readonly body: Uint8Array;
   readonly bodyWords: Int32Array;
   isComplete = false;
-  /** Set once the stream has violated the protocol. No more bytes are read after that. */
+  /**
+   * How the received data violated the protocol, or undefined if it has not. After a violation, no more bytes are read.
+   */
   violation: Reason | undefined = undefined;
   readonly #bulk: BulkCopy;
   #headerFilled = 0;
@@ -36,7 +39,10 @@ export class BurstReader {
     this.#bulk = bulk;
   }
 
-  /** Consumes `chunk` from `offset` until a burst is complete or the chunk ends, and returns the new offset. */
+  /**
+   * Consumes the received bytes in `chunk`, starting at `offset`, until a burst (header and body) is complete or the
+   * chunk ends. Returns the offset of the first unconsumed byte.
+   */
   take(chunk: Uint8Array, offset: number): number {
     assert(!this.isComplete, 'a burst must be consumed before the next is read');
     assert(offset >= 0 && offset <= chunk.length, 'the offset must be inside the chunk');

@@ -1,10 +1,10 @@
 /**
- * A burst is the unit of transfer on a connection: a 32-byte header and a body.
+ * A burst is the unit of transfer on a connection: a 32-byte header and a body. The header has these fields:
  *
  *   0   MAGIC
  *   4   VERSION << 24 | KIND << 16 | STREAM << 8
- *   8   LENGTH        bytes of the body: whole frames for DATA, any bytes for NOTE, otherwise 0
- *   12  LINK          the connection's link number; a burst from another connection is rejected (S24)
+ *   8   LENGTH        bytes of the body: whole frames for DATA, any bytes for NOTE (a control message), otherwise 0
+ *   12  LINK          the number that identifies the connection; a burst from another one is rejected (rule S24)
  *   16  SEQUENCE      counts the bursts of this stream and direction from 0, and wraps
  *   20  BODY_CRC      crc32c of the body
  *   24  STAMP         the sender's clock in PING (echoed in PONG), or a reason code in GOODBYE
@@ -47,14 +47,17 @@ const STAMP_WORD = 6;
 const HEADER_CRC_WORD = 7;
 const CHECKED_BYTES = HEADER_CRC_WORD * 4;
 
-/** Returns the largest body of a DATA burst on this stream. */
+/**
+ * Returns the maximum number of bytes of frames that one burst (unit of transfer) may carry on the stream `lane`, which
+ * is either the bulk or the control stream.
+ */
 export function burstBytesMax(lane: number): number {
   return lane === STREAM_CONTROL ? CONTROL_BURST_BYTES_MAX : BURST_BYTES_MAX;
 }
 
 /**
- * Writes the burst headers of one stream and direction into a circular buffer. A header stays unchanged there while the
- * socket is still sending it.
+ * Writes the headers of the bursts (units of transfer) that one stream sends. The headers go into a circular buffer, so
+ * that each stays unchanged while the socket is still sending it.
  */
 export class BurstHeaders {
   readonly bytes: Uint8Array;
@@ -64,7 +67,10 @@ export class BurstHeaders {
   private readonly lane: number;
   private sequence = 0;
 
-  /** `count` is the number of headers that can be in flight. */
+  /**
+   * `count` is the number of headers that the circular buffer holds, and so the maximum number that may be waiting to
+   * be sent.
+   */
   constructor(count: number, link: number, lane: number) {
     assert(count > 0, 'at least one header must fit in flight');
     this.words = new Int32Array(count * BURST_HEADER_WORDS);
@@ -95,7 +101,10 @@ export class BurstHeaders {
   }
 }
 
-/** Validates the headers of one stream and direction. Copy a header into `bytes`, then call `violation`. */
+/**
+ * Validates the headers of the bursts (units of transfer) that arrive on one stream. Copy each header into `bytes`, and
+ * then call `violation()`.
+ */
 export class BurstValidator {
   readonly bytes: Uint8Array;
   private readonly words: Int32Array;
@@ -150,7 +159,10 @@ export class BurstValidator {
     return (this.words[FORM_WORD] >>> 16) & 0xff;
   }
 
-  /** The length is read as unsigned, so that a negative one cannot pass the limit check. */
+  /**
+   * The body length that the header states. It is read as unsigned, so that a negative value cannot pass the check
+   * against the maximum length.
+   */
   get length(): number {
     return this.words[LENGTH_WORD] >>> 0;
   }

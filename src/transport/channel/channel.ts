@@ -1,14 +1,16 @@
 /**
- * A channel is one stream of an established link to another node. It carries ranges of ring bytes in order.
+ * A channel is one stream of an established link to another node. It carries frames (protocol messages) in order, from
+ * this node's outbound ring buffers to the peer's inbound ring buffers.
  *
  *   outbound rings ─ StreamSender ─ send(range) ─▶ Channel ─▶ … ─▶ Channel ─ onRecords(range) ─▶ inbound rings
  *                             ◀─ onReleased(bytes) ─┘
  *
- * A link has a bulk and a control channel, which may overtake each other (S24). A range consists of whole frames, each
- * aligned to 64 bytes. It contains no padding records and does not wrap around the ring.
+ * A link has a bulk and a control channel, whose frames may overtake each other (rule S24). Each byte range that is
+ * sent consists of whole frames, each aligned to 64 bytes. It contains no padding records and does not wrap around the
+ * end of the ring.
  *
  * Channels use sockets (tcp, tls), shared memory (shm) or libfabric (rdma). A link's sockets always stay open. They
- * carry the handshake, the notes that negotiate a faster pair of channels, and the frames if that pair fails.
+ * carry the handshake, the messages that negotiate a faster pair of channels, and the frames if that pair fails.
  *
  * All of this runs on the transport worker's event loop, and no call blocks.
  */
@@ -16,7 +18,7 @@
 import type { Reason } from '../../api/link-reasons.ts';
 import type { ChannelKind } from '../../api/status.ts';
 
-/** The callbacks of a channel's owner. None is called from within `send`. */
+/** The callbacks by which a channel reports to its owner. They are never called from within `Channel.send`. */
 export interface ChannelEvents {
   /**
    * Delivers whole, checksummed records at [offset, offset + size), and returns how many of those bytes the owner took.
@@ -24,7 +26,10 @@ export interface ChannelEvents {
    * `resume`. The memory is valid only during the call.
    */
   onRecords(words: Int32Array, bytes: Uint8Array, offset: number, size: number): number;
-  /** Reports that the next `size` bytes that were passed to `send` may be overwritten. */
+  /**
+   * Reports that the channel has finished with the oldest `size` bytes that were passed to `send` and not yet released.
+   * The owner may now overwrite them.
+   */
   onReleased(size: number): void;
   /**
    * Called once when the channel ends, for any reason. After this call, all sent bytes that were still in flight may be
@@ -42,23 +47,26 @@ export interface Channel {
    * S24).
    */
   readonly linkNumber: number;
-  /** Returns how many bytes `send` accepts now. It is 0 while too much is in flight. */
+  /** Returns how many bytes `send` can accept now. The result is 0 while too much sent data is still in flight. */
   room(): number;
   /**
-   * Sends the bytes [offset, offset + size) of an outbound ring. `bytes` must be the same object in every call for that
-   * ring, and must cover the ring's whole SharedArrayBuffer. `size` must not exceed `room()`, and the bytes must not
-   * change until `onReleased` reports them.
+   * Sends the bytes [offset, offset + size) of an outbound ring buffer. `bytes` must be the same object in every call
+   * for that ring, and must cover the ring's whole SharedArrayBuffer. `size` must not exceed `room()`, and the bytes
+   * must not change until `onReleased` reports them.
    */
   send(bytes: Uint8Array, offset: number, size: number): void;
-  /** Transmits everything sent since the last flush, with one system call for many ranges. */
+  /** Transmits all data that was passed to `send` since the last flush, batching it into one system call. */
   flush(): void;
-  /** Makes a stalled channel deliver records again, because its owner has space for them. */
+  /**
+   * Resumes the delivery of received records. The owner calls this when it has space again, after `onRecords` took only
+   * part of the data.
+   */
   resume(): void;
   /** Closes the channel, and sends the reason to the peer if that is still possible. Idempotent. */
   close(reason: Reason, detail: string): void;
 }
 
-/** Both channels of a link, indexed by stream. */
+/** The two channels of a link, bulk and control, indexed by STREAM_BULK and STREAM_CONTROL. */
 export type ChannelPair = readonly [bulk: Channel, control: Channel];
 
 /** What a `ChannelUpgrader` needs from an established socket link in order to negotiate faster channels for it. */
@@ -79,24 +87,29 @@ export interface UpgradeLink {
    */
   sendNote(bytes: Uint8Array): void;
   /**
-   * Returns the callbacks for a new fast channel. `lane` is the channel's stream, bulk or control. `channelOf` must
-   * return the channel once it exists.
+   * Returns the callbacks for a new shared-memory or RDMA channel. `lane` is the channel's stream, bulk or control.
+   * `channelOf` is a getter for that channel, which is created only after its callbacks.
    */
   eventsOf(lane: number, channelOf: () => Channel): ChannelEvents;
   /** Asks the transport worker to poll soon. */
   wake(): void;
   /**
-   * Switches sending from the sockets to this pair of faster channels. Receiving on them works earlier, as soon as
-   * `eventsOf` has supplied their callbacks. If either channel closes, frames go over the sockets again and
-   * `onDowngraded` is called.
+   * Makes the link send over this pair of faster channels instead of its sockets. Receiving on the new channels works
+   * even before this call. If either channel closes, frames go over the sockets again and `onDowngraded` is called.
    */
   adopt(pair: ChannelPair): void;
 }
 
-/** Creates faster channels for established links. Each transport worker has one upgrader per mechanism. */
+/**
+ * Negotiates channels that are faster than sockets for established links. Each transport worker has one upgrader for
+ * shared memory and one for RDMA.
+ */
 export interface ChannelUpgrader {
   readonly kind: ChannelKind;
-  /** Called at both ends when a link comes up. Returns undefined if this mechanism cannot serve the link. */
+  /**
+   * Starts negotiating faster channels for a link; both nodes call it when the link comes up. Returns undefined if this
+   * upgrader's mechanism (shared memory or RDMA) cannot be used with the peer.
+   */
   begin(link: UpgradeLink): UpgradeSession | undefined;
   close(): void;
 }
@@ -104,7 +117,10 @@ export interface ChannelUpgrader {
 export interface UpgradeSession {
   /** Receives a negotiation message from the peer's upgrader for the same mechanism (shared memory or RDMA). */
   onNote(bytes: Uint8Array): void;
-  /** Called on every iteration to poll the channels for arrivals and completions. Returns the amount of work done. */
+  /**
+   * Called in every iteration of the transport worker's event loop, to poll the channels for received data and
+   * completed sends. Returns the amount of work done.
+   */
   poll(): number;
   /**
    * Reports that the fast channels in use have failed, and that frames go over the sockets again. The session may offer
@@ -113,6 +129,9 @@ export interface UpgradeSession {
   onDowngraded(reason: Reason, detail: string): void;
   /** Called every HOUSEKEEPING_MS to handle retries and deadlines. */
   onTick(nowMs: number): void;
-  /** Called when the sockets have closed. It must close the channels that were created for this link. */
+  /**
+   * Called when the link's sockets have closed. The session must then close the shared-memory or RDMA channels that it
+   * created for the link.
+   */
   close(): void;
 }

@@ -1,11 +1,13 @@
 /**
- * A channel over one of the addon's mailbox links, which use shared memory or libfabric.
+ * A channel over shared memory or libfabric, implemented by the native addon. The sender writes each burst (batch of
+ * frames) directly into the peer's mailbox, which is a receive buffer.
  *
  *   send ─▶ linkSend ─▶ peer's mailbox          (directly from the ring; retried if the provider's queue is full)
  *   poll ─▶ linkReleased ─▶ onReleased
  *        ─▶ linkPoll ─▶ private copy, checksummed ─▶ onRecords; if it takes only a part: stall until resume
  *
- * Some providers never report that a peer is gone, so the channel closes if no send completes for FABRIC_SILENT_MS_MAX.
+ * Some libfabric providers never report that a peer is gone, so the channel closes if no send completes for
+ * FABRIC_SILENT_MS_MAX.
  * @hot
  */
 import { constants } from 'node:os';
@@ -25,7 +27,10 @@ import { burstBytesMax } from './burst.ts';
 import type { Channel, ChannelEvents } from './channel.ts';
 
 const { EBADMSG, EPROTO } = constants.errno;
-/** `linkPoll` puts a header of this size before each burst. Its first word is the burst's length. */
+/**
+ * The addon's `linkPoll` puts a header of this size before each received burst (batch of frames). The header's first
+ * 32-bit word is the burst's length.
+ */
 const ENTRY_HEADER_BYTES = 64;
 
 export interface MailboxBinding
@@ -42,13 +47,13 @@ export interface MailboxChannelOptions {
   kind: 'shm' | 'rdma';
   /** The libfabric provider's name, for status output. */
   provider: string;
-  /** The addon's handle of the link. The channel closes it. */
+  /** The handle by which the native addon identifies the connection. The channel owns the handle and closes it. */
   link: number;
   linkNumber: number;
   lane: number;
   /**
-   * Maps each outbound ring to the id by which the addon refers to its memory. The ids stay valid for the life of the
-   * worker.
+   * Maps each outbound ring buffer to the id by which the native addon refers to its memory. The ids stay valid until
+   * the worker exits.
    */
   regions: RegionIds;
   events: ChannelEvents;
@@ -78,7 +83,7 @@ export class MailboxChannel implements Channel {
   readonly kind: 'shm' | 'rdma';
   readonly provider: string;
   readonly linkNumber: number;
-  /** True while polling is paused because the receiver has no space. */
+  /** True while the channel has stopped receiving, because the local consumer of its frames has no space for more. */
   isStalled = false;
   readonly #binding: MailboxBinding;
   readonly #link: number;
@@ -88,8 +93,8 @@ export class MailboxChannel implements Channel {
   readonly #now: () => number;
   readonly #burstMax: number;
   /**
-   * The receive buffer, which holds bursts up to offset `#filled`. `#at` is the offset of the burst being delivered,
-   * and `#taken` is the number of its bytes already delivered.
+   * The receive buffer, which holds bursts (batches of frames) up to offset `#filled`. `#at` is the offset of the burst
+   * being delivered, and `#taken` is the number of its bytes that have been delivered.
    */
   readonly #bytes: Uint8Array;
   readonly #words: Int32Array;
@@ -97,7 +102,10 @@ export class MailboxChannel implements Channel {
   #filled = 0;
   #at = 0;
   #taken = 0;
-  /** The sizes of the bursts in flight, as a circular buffer indexed by `#sent` and `#released`. */
+  /**
+   * The sizes of the sends that have not completed yet, as a circular buffer. `#sent` counts the sends that were
+   * started, and `#released` those that have completed.
+   */
   readonly #sizes = new Int32Array(MAILBOX_BURSTS_MAX);
   #sent = 0;
   #released = 0;
@@ -157,8 +165,8 @@ export class MailboxChannel implements Channel {
   }
 
   /**
-   * Releases the sent bytes of a shared-memory channel, because `send` has already copied them. With RDMA this does
-   * nothing, because the network card reports completion later.
+   * On a shared-memory channel, tells the owner that it may reuse the sent bytes, which `send` has already copied. On
+   * an RDMA channel this does nothing, because the network card reports completion later.
    */
   flush(): void {
     if (this.kind === 'shm') this.#settle();
@@ -206,7 +214,10 @@ export class MailboxChannel implements Channel {
     if (taken !== 0) this.#waitingSize = 0;
   }
 
-  /** Releases the bursts whose transfer has completed. */
+  /**
+   * Tells the owner that it may reuse the bytes of the sends that have completed. Returns 1 if there were any, and
+   * otherwise 0.
+   */
   #settle(): number {
     if (this.#sent === this.#released) return 0;
     const released = this.#binding.linkReleased(this.#link);
@@ -234,7 +245,10 @@ export class MailboxChannel implements Channel {
     return 1;
   }
 
-  /** Delivers the received bursts until the receiver runs out of space. */
+  /**
+   * Passes the received frames to `onRecords`. If the callback takes only part of them, the channel stalls until
+   * `resume` is called.
+   */
   #use(): void {
     while (this.#at < this.#filled && !this.#isClosed) {
       const length = this.#words[this.#at >> 2];

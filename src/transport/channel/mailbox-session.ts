@@ -1,15 +1,17 @@
 /**
- * Negotiates a pair of mailbox links between the two ends of a link, by notes over the authenticated sockets.
+ * Negotiates two shared-memory or RDMA connections, one for each stream, between nodes that are already connected by
+ * sockets. These are called mailbox links, because each end writes into the other's receive buffer. The negotiation
+ * messages (notes) travel over the authenticated sockets.
  *
  *   dialer                                       acceptor
  *   open two links ── OFFER ─────────────────▶   same host or provider? open two, connect to the dialer's
  *   connect to the acceptor's ◀────── ANSWER ──  (or REFUSAL)
  *   both up: adopt ── READY ─────────────────▶   both up: adopt
  *
- * Each attempt has a number, a deadline and new links with fresh memory. If the pair fails, frames go over the sockets
- * at once, and the dialer offers again with exponential backoff.
+ * "Adopt" means switching the frames to the new links. Each attempt has a number, a deadline and new links with fresh
+ * memory. If the pair fails, frames go over the sockets at once, and the dialer offers again with exponential backoff.
  *
- *   Note:  0 KIND   4 ATTEMPT   8 bulk LINK   12 control LINK   16 context   48 bulk offer, control offer
+ *   Note (byte offsets):  0 KIND   4 ATTEMPT   8 bulk LINK   12 control LINK   16 context   48 bulk and control offers
  */
 
 import type { Reason } from '../../api/link-reasons.ts';
@@ -23,14 +25,20 @@ import { MailboxChannel, type MailboxChannelOptions } from './mailbox-channel.ts
 /** The mechanism, shared memory or libfabric, by which a peer writes into this node's mailboxes (receive buffers). */
 export interface Mechanism {
   readonly kind: 'shm' | 'rdma';
-  /** Returns CONTEXT_BYTES bytes that must be equal at both ends, such as a digest of the host's boot id. */
+  /**
+   * Returns CONTEXT_BYTES bytes that must be equal on both nodes for this mechanism to work between them. For shared
+   * memory, they are a digest of the host's boot id.
+   */
   context(): Uint8Array;
   readonly offerBytes: number;
   /** Returns true if the mechanism is available, so that an upgrade can be attempted now. */
   isReady(): boolean;
-  /** Returns the libfabric provider's name, or ''. */
+  /** Returns the name of the libfabric provider, or '' if none is in use. */
   provider(): string;
-  /** Opens a link for one stream. Returns its handle, or a negative errno. */
+  /**
+   * Opens a shared-memory or RDMA connection for the stream `lane` (bulk or control). Returns its handle, or a negative
+   * errno.
+   */
   open(lane: number, onWake: () => void): number;
   offerOf(link: number): Uint8Array;
   meet(link: number, offer: Uint8Array, isDialer: boolean, onWake: () => void): number;
@@ -101,14 +109,16 @@ export class MailboxSession implements UpgradeSession {
     for (let lane = STREAM_CONTROL; lane >= STREAM_BULK && this.#attempt === attempt; lane--) {
       work += (attempt.channels[lane] as MailboxChannel).poll();
     }
-    // Until the link has switched to the new channels, only this session notices that one of them has closed.
+    // Abandon the attempt if one of its new channels has closed. Before the link has switched to these channels, no
+    // other code would notice.
     if (this.#attempt === attempt && attempt.channels.some((channel) => channel.isClosed))
       this.#giveUp('closed', 'lost');
     return work;
   }
 
   onDowngraded(_reason: Reason, _detail: string): void {
-    // Every upgrader gets this call, so check that the failed channel belongs to this session.
+    // The link reports a failure to the sessions of all mechanisms (shared memory and RDMA), so check that the failed
+    // channel belongs to this session.
     if (this.#attempt?.channels?.some((channel) => channel.isClosed) === true) this.#giveUp('closed', 'downgraded');
   }
 
@@ -198,8 +208,9 @@ export class MailboxSession implements UpgradeSession {
   }
 
   /**
-   * Switches the link to the new channels if they are ready. The dialing node switches once both mailbox links are up,
-   * and then sends READY. The accepting node also waits for that READY.
+   * Switches the link from its sockets to the new shared-memory or RDMA channels, if they are ready. The dialing node
+   * switches once both new connections are up, and then sends a READY message. The accepting node also waits for that
+   * message.
    */
   #maybeAdopt(attempt: Attempt): void {
     if (attempt.isAdopted || !attempt.hasMet) return;
@@ -218,8 +229,8 @@ export class MailboxSession implements UpgradeSession {
   }
 
   /**
-   * Creates the bulk and control channels of an attempt. The accepting node does this before it switches to them,
-   * because the dialer's first frames may arrive together with READY.
+   * Creates the bulk and control channels for an upgrade attempt. The accepting node creates them before it starts
+   * sending on them, because the dialing node's first frames may arrive at the same time as its READY message.
    */
   #makeChannels(attempt: Attempt): void {
     if (attempt.channels !== undefined) return;

@@ -1,10 +1,10 @@
 /**
- * Upgrades links to libfabric, so that the peer writes directly into this node's registered mailboxes. See
- * native/src/fabric.
+ * Upgrades links from sockets to RDMA through libfabric, so that the peer writes directly into this node's registered
+ * receive buffers. See native/src/fabric.
  *
- * The provider is opened when the first eligible link comes up. It is reopened after repeated failures if no link uses
- * it, because a network card may have been reset. Addresses, keys and tokens are exchanged over the sockets, so the
- * upgrade requires TLS, loopback or the `insecure` setting.
+ * The libfabric provider is opened when the first eligible link comes up. It is reopened after repeated failures if no
+ * link uses it, because a network card may have been reset. RDMA addresses, keys and tokens are exchanged over the
+ * sockets, so the upgrade requires TLS, a loopback connection or the `insecure` setting.
  */
 import { createHash } from 'node:crypto';
 import { CONTROL_MAILBOX_BYTES, MAILBOX_BYTES, UPGRADE_RETRY_MS_MAX } from '../../base/limits.ts';
@@ -22,20 +22,22 @@ import { MailboxSession, type Mechanism } from './mailbox-session.ts';
 import { isThisHost } from './shm-upgrader.ts';
 
 const OFFER_BYTES = 208;
-/** The provider is reopened after this many consecutive failed attempts. */
+/**
+ * The libfabric provider is closed and reopened after this many consecutive failed attempts to upgrade a link to RDMA.
+ */
 const FAILURES_MAX = 3;
 
 export interface RdmaUpgraderOptions {
   binding: NativeBinding | undefined;
   isEnabled: boolean;
   provider: 'auto' | 'verbs' | 'efa' | 'tcp' | 'shm';
-  /** The local IP address on which to open the provider. With '', the provider chooses. */
+  /** The local IP address on which to open the libfabric provider. With '', the provider chooses the address. */
   address: string;
-  /** Also upgrades links to peers on this host, which otherwise use shared memory. */
+  /** If true, RDMA is used even for peers on this host, which would otherwise use shared memory. */
   isForSameHost: boolean;
   /** The `insecure` setting: upgrades may be negotiated over unencrypted connections. */
   isInsecureAllowed: boolean;
-  /** Called when the provider becomes ready or fails. */
+  /** Called when the libfabric provider becomes ready or fails. */
   onStatus(status: FabricStatus): void;
   now(): number;
 }
@@ -47,7 +49,7 @@ export class RdmaUpgrader implements ChannelUpgrader {
   #domain = 0;
   #status: FabricStatus = { state: 'opening', why: '' };
   #openedMs = 0;
-  /** The number of consecutive failed attempts. */
+  /** The number of consecutive failed attempts to upgrade a link to RDMA. */
   #failures = 0;
   readonly #links = new Set<number>();
 
@@ -56,7 +58,7 @@ export class RdmaUpgrader implements ChannelUpgrader {
     this.#regions = options.binding === undefined ? undefined : new RegionIds(options.binding);
   }
 
-  /** The provider in use, or the reason why there is none. */
+  /** The state of libfabric: the provider in use, or the reason why none is available. */
   get status(): FabricStatus {
     return this.#status;
   }
@@ -88,7 +90,10 @@ export class RdmaUpgrader implements ChannelUpgrader {
     this.#domain = domain;
   }
 
-  /** Returns true if the provider is ready. Reopens it first if it has been failing. */
+  /**
+   * Returns true if the libfabric provider is ready. If the provider has failed, or upgrades keep failing while no link
+   * uses it, this first closes and reopens it.
+   */
   #isReady(binding: NativeBinding): boolean {
     const isStale = this.#status.state === 'failed' || (this.#failures >= FAILURES_MAX && !this.#hasLinkUp(binding));
     if (this.#domain !== 0 && isStale && this.#options.now() - this.#openedMs > UPGRADE_RETRY_MS_MAX) {

@@ -1,8 +1,8 @@
 /**
- * Upgrades links between processes on one host to mailboxes in shared memory. See native/src/shm.
+ * Upgrades links between processes on one host from sockets to shared memory. See native/src/shm.
  *
- * A peer is on this host if it has one of this host's addresses and the same boot id. Mapping its memory also requires
- * the same user and PID namespace. If that fails, the link stays on its sockets.
+ * A peer is on this host if it has one of this host's addresses and the same kernel boot id. Mapping the peer's memory
+ * also requires the same user and PID namespace. If the mapping fails, the link keeps using its sockets.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -25,7 +25,10 @@ const NONCE_BYTES = 16;
 export interface ShmUpgraderOptions {
   binding: NativeBinding | undefined;
   isEnabled: boolean;
-  /** How long a waiting thread polls before it sleeps. It should be 0 unless there are spare cores. */
+  /**
+   * How long, in nanoseconds, a thread that waits for data in shared memory busy-polls before it sleeps. It should be 0
+   * unless there are spare cores.
+   */
   spinNs: number;
   now(): number;
 }

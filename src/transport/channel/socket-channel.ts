@@ -1,11 +1,13 @@
 /**
- * A channel over a socket or any other duplex stream. The format of its bursts is in transport/channel/burst.
+ * A channel over a socket or any other duplex stream. It sends frames in bursts (a header and a body), whose format is
+ * in transport/channel/burst.
  *
  *   send ─▶ checksum ─▶ header + the ring's own bytes ─ corked ─ flush ─▶ one writev ─ callback ─▶ onReleased
  *   data ─▶ BurstReader ─▶ onRecords; if it takes only a part: pause, keep the rest, continue on resume
  *
- * The stream reads directly from the ring, so the ring may reuse those bytes only after the write callback. A PING is
- * answered at once, and the time since the last received byte detects a half-open connection.
+ * The socket sends directly from the outbound ring buffer, so the ring may reuse those bytes only after the write
+ * callback. A PING is answered at once, and a half-open connection is detected by the time since the last received
+ * byte.
  */
 import type { Duplex } from 'node:stream';
 import { REASONS, type Reason, reasonOf } from '../../api/link-reasons.ts';
@@ -27,8 +29,8 @@ import { BurstReader } from './burst-reader.ts';
 import type { Channel, ChannelEvents } from './channel.ts';
 
 /**
- * The most bursts that may be written to the socket but not yet completed. `DATA_BURSTS_MAX` is lower, to leave space
- * for pings, pongs and upgrade negotiation messages.
+ * The maximum number of bursts (units of transfer) whose socket write has not completed yet. The limit for bursts with
+ * frames, `DATA_BURSTS_MAX`, is lower, to leave space for pings, pongs and upgrade negotiation messages.
  */
 const BURSTS_MAX = 128;
 const DATA_BURSTS_MAX = 112;
@@ -41,7 +43,7 @@ const PINGS_SKIPPED_MAX = 9;
 export interface SocketEvents extends ChannelEvents {
   onNote(bytes: Uint8Array): void;
   onRoundTrip(microseconds: number): void;
-  /** Called when `send` accepts data again. */
+  /** Called when the channel was full and can now accept data for sending again. */
   onRoom(): void;
 }
 
@@ -59,7 +61,10 @@ export interface SocketChannelOptions {
 export class SocketChannel implements Channel {
   readonly kind: 'tcp' | 'tls';
   readonly linkNumber: number;
-  /** True while reading is paused because the receiver has no space. */
+  /**
+   * True while the channel has stopped reading from the socket, because the local consumer of its frames has no space
+   * for more.
+   */
   isStalled = false;
   readonly #stream: Duplex;
   readonly #lane: number;
@@ -69,23 +74,29 @@ export class SocketChannel implements Channel {
   readonly #headers: BurstHeaders;
   readonly #reader: BurstReader;
   /**
-   * For each burst in flight, oldest first, the number of outbound ring bytes that it carries. The number is 0 for
-   * bursts without frames, such as pings.
+   * For each unfinished socket write, oldest first, the number of bytes that it takes from the outbound ring buffers.
+   * The number is 0 for writes without frames, such as pings.
    */
   readonly #written: number[] = [];
   #bytesInFlight = 0;
   #isFull = false;
   #isCorked = false;
   #isClosed = false;
-  /** How many bytes of the current burst the receiver has taken. */
+  /** The number of bytes of the current burst (received batch of frames) that `onRecords` has already accepted. */
   #taken = 0;
-  /** While delivery is stalled, the received bytes that follow the partly delivered burst. */
+  /**
+   * Bytes that were read from the socket but not parsed yet, because delivery stalled. `resume` processes them.
+   * Undefined unless the channel is stalled.
+   */
   #rest: Uint8Array | undefined = undefined;
   #heardMs: number;
   #wasPinged = false;
   #pingsSkipped = PINGS_SKIPPED_MAX;
 
-  /** Starts reading at once, so the owner must be ready for callbacks. */
+  /**
+   * The constructor starts reading from the socket at once, so the callbacks in `options.events` must be ready to be
+   * called.
+   */
   constructor(options: SocketChannelOptions) {
     const { stream, kind, linkNumber, lane, bulk, events, now } = options;
     this.kind = kind;
@@ -149,8 +160,9 @@ export class SocketChannel implements Channel {
   }
 
   /**
-   * Sends a note, which is a small control message outside the stream of frames. The note is dropped if too many bursts
-   * are in flight. A channel upgrade that waits for a dropped note times out and retries.
+   * Sends a note, which is a small control message outside the stream of frames. The note is dropped if too many socket
+   * writes are unfinished. If it was part of a shared-memory or RDMA negotiation, that negotiation times out and is
+   * retried.
    */
   sendNote(bytes: Uint8Array): void {
     assert(bytes.length > 0 && bytes.length <= NOTE_BYTES_MAX, 'a note must be within its size limits');
@@ -175,8 +187,9 @@ export class SocketChannel implements Channel {
 
   close(reason: Reason, detail: string): void {
     if (this.#isClosed) return;
-    // Send GOODBYE only if no frames are in flight. Closing lets the ring reuse the bytes in flight, so keeping the
-    // socket open for a GOODBYE queued after them could transmit overwritten data.
+    // Send a GOODBYE message only if no frames are waiting to be written; otherwise destroy the socket at once. After
+    // closing, the outbound ring buffer may overwrite those frames, so a socket that stayed open could transmit corrupt
+    // data.
     if (this.#bytesInFlight === 0 && this.#stream.writable && this.#hasBurstRoom()) this.#sayGoodbye(reason);
     else this.#stream.destroy();
     this.#end(reason, detail);
@@ -210,7 +223,10 @@ export class SocketChannel implements Channel {
     this.flush();
   }
 
-  /** Writes a burst header. If no body follows, the header's write callback completes the burst. */
+  /**
+   * Writes a burst header to the socket. For a burst without a body, such as a ping, the completion callback is
+   * attached to this write; otherwise the caller attaches it to the write of the body.
+   */
   #writeHeader(kind: number, length: number, crc: number, stamp: number): void {
     if (!this.#isCorked) {
       this.#isCorked = true;
@@ -239,7 +255,8 @@ export class SocketChannel implements Channel {
     if (this.#isClosed) return;
     this.#heardMs = this.#now();
     if (this.#rest !== undefined) {
-      // The stream had already read this chunk when it was paused.
+      // Delivery is stalled and the socket is paused, but it had already read this chunk. Keep the chunk until
+      // `resume`.
       this.#rest = Buffer.concat([this.#rest, chunk]);
       return;
     }
@@ -262,7 +279,10 @@ export class SocketChannel implements Channel {
     }
   }
 
-  /** Handles the current burst. Returns false if the receiver took only part of it. */
+  /**
+   * Handles the burst (unit of transfer) that has just been read. Returns false if `onRecords` accepted only some of
+   * its frames, so that the others must be delivered later.
+   */
   #use(): boolean {
     const { header, body, bodyWords } = this.#reader;
     switch (header.kind) {

@@ -36,7 +36,10 @@ export class Backoff {
     this.#dueMs = wasStable ? nowMs : nowMs + step * (0.5 + this.#prng.float() / 2);
   }
 
-  /** Allows the next attempt at once, after an address or certificate has changed. */
+  /**
+   * Clears the backoff, so that the next connection attempt is made at once. It is used when, for example, the peer's
+   * address or a certificate has changed.
+   */
   reset(): void {
     this.#failures = 0;
     this.#dueMs = 0;

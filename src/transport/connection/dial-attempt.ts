@@ -1,8 +1,9 @@
 /**
- * One attempt to connect to a peer. It succeeds only if both streams do.
+ * One attempt to connect to a peer. It opens two sockets, one for the bulk stream and one for the control stream, and
+ * succeeds only if both complete their handshakes.
  *
  *   dial stream 0 ─ handshake ─┐
- *   dial stream 1 ─ handshake ─┴▶ onConnected        the first failure, or the deadline, ends both
+ *   dial stream 1 ─ handshake ─┴▶ onConnected        the first failure, or the deadline, closes both sockets
  */
 
 import type { Reason } from '../../api/link-reasons.ts';

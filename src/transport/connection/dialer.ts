@@ -39,7 +39,10 @@ export interface DialEvents {
   onFailed(reason: Reason, detail: string): void;
 }
 
-/** Opens one connection, and later calls exactly one of the events. Returns a function that cancels the attempt. */
+/**
+ * Opens one connection to `target`, and later calls either `onLine` with the connected socket or `onFailed`. Returns a
+ * function that cancels the attempt.
+ */
 export type Dial = (target: Target, events: DialEvents) => () => void;
 
 /**
@@ -70,8 +73,8 @@ export function makeDial(material: TlsCertificates | undefined, isInsecure: bool
       socket.setNoDelay(true);
       events.onLine(lineOf(socket, material, address));
     });
-    // Cancelling leaves the socket open once it has been passed to `onLine`. The handshake then owns the socket, and
-    // may still be sending a rejection.
+    // Return the function that cancels the attempt. It does not close a socket that has already connected and been
+    // passed to `onLine`, because the handshake then owns the socket and may still be sending a rejection.
     return () => {
       if (isOver) return;
       isOver = true;

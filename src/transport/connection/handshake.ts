@@ -26,8 +26,8 @@ import { MachineExchange } from './machine-block.ts';
 import { describeError, type PeerSocket, reasonOfError } from './peer-socket.ts';
 
 /**
- * The size of the magic number that starts a hello. It is checked before the remaining bytes are awaited, so that other
- * protocols are rejected at once.
+ * The size of the magic number that starts a hello (handshake message). The magic number is checked as soon as it
+ * arrives, so that clients of other protocols are rejected at once.
  */
 const MAGIC_BYTES = 4;
 /** How long a connection stays open so that the peer can read a rejection or the response to a probe. */
@@ -35,8 +35,8 @@ const LINGER_MS = 500;
 const ANNOUNCEMENT_BYTES_MAX = 1 << 16;
 
 /**
- * What the dialing node puts in its first hello: the id of the node that it wants to reach, the stream (bulk or
- * control) and the connection's link number.
+ * What the dialing node puts in its first hello (handshake message): the id of the node that it wants to reach, the
+ * stream (`lane`: bulk or control), and the number that identifies the connection.
  */
 export interface Dialled {
   nodeId: number;
@@ -49,8 +49,8 @@ export interface HandshakePorts {
   /** Returns what this node knows about the member with this id, or undefined if no member has the id. */
   expect(nodeId: number): Expected | undefined;
   /**
-   * Called when the handshake has succeeded, with the peer's hello. The stream is paused and has only an error
-   * listener.
+   * Called when the handshake has succeeded, with the peer's hello. The socket is handed over paused, and the only
+   * listener left on it is one that ignores errors.
    */
   onDone(line: PeerSocket, hello: Hello): void;
   /**
@@ -58,11 +58,20 @@ export interface HandshakePorts {
    * claimed, or 0 if it sent no hello.
    */
   onFailed(failure: HandshakeFailure): void;
-  /** Returns the description of the cluster that this node sends, after its hello, in response to a probe. */
+  /**
+   * Returns the description of the cluster that this node sends in response to a probe (a connection that only asks for
+   * the node's identity and the cluster's members).
+   */
   about?(): string;
-  /** Called when a probe from an authenticated node of this cluster carries that node's description of the cluster. */
+  /**
+   * Called when an authenticated node of this cluster sends its own description of the cluster along with a probe (a
+   * request for this node's identity and member list).
+   */
   onAnnouncement?(nodeId: number, text: string): void;
-  /** If true, only probes are answered. A peer that wants a link is refused and retries. */
+  /**
+   * If true, this node only answers probes (requests for its identity and member list). A peer that wants to establish
+   * a link is rejected, and retries later.
+   */
   answersOnly?: boolean;
 }
 
@@ -88,7 +97,10 @@ export class Handshake {
   #peer: Hello | undefined = undefined;
   #isOver = false;
 
-  /** Starts the handshake at once. Without `dialled` this is the accepting side. */
+  /**
+   * Starts the handshake at once. The node that opened the connection passes `dialled`; the node that accepted it does
+   * not.
+   */
   constructor(line: PeerSocket, ports: HandshakePorts, dialled?: Dialled) {
     this.line = line;
     this.#ports = ports;
@@ -156,10 +168,12 @@ export class Handshake {
       (hello.nodeId !== dialled.nodeId || hello.lane !== dialled.lane || hello.linkNumber !== dialled.linkNumber);
     const violation = helloViolation(self, hello, this.#ports.expect(hello.nodeId));
     const isProven = this.line.isNode(hello.nodeId);
-    // A dialer that presents an outdated generation stamp is not rejected yet. It must first receive the second hello,
-    // which carries the newer stamp that this node knows, so that it detects its own rollback.
+    // Do not yet reject a dialing node whose generation stamp (the version of its data directory) is outdated. It must
+    // first receive this node's hello, which reports the newer stamp that this node has seen, so that it learns that
+    // its disk was rolled back.
     const isToLearn = violation === 'oldBoot' && this.#step === 1 && hello.stamp !== undefined;
-    // Only an authenticated member may convince this node that it was rolled back.
+    // Act on a claim that this node's disk was rolled back ('wentBack') only if the peer has proved its identity. An
+    // unauthenticated peer is rejected for its certificate instead.
     const isRefused = violation !== undefined && !isToLearn && (isProven || violation !== 'wentBack');
     if (isRefused) this.#refuse(violation, describeHello(hello, self, violation));
     else if (isOther) this.#refuse('notMember', `node ${hello.nodeId} answered for node ${dialled.nodeId}`);
@@ -173,8 +187,8 @@ export class Handshake {
   }
 
   /**
-   * Answers a probe with this node's identity and its description of the cluster, and then closes the connection.
-   * Closing a probe's connection is not logged as a rejection.
+   * Answers a probe (a connection that only asks for information) with this node's identity and its description of the
+   * cluster, and then closes the connection. This close is not logged as a rejection.
    */
   #answer({ lane, linkNumber, nodeId, clusterId }: Hello): void {
     const { stream } = this.line;
@@ -200,7 +214,10 @@ export class Handshake {
     read();
   }
 
-  /** Checks that the third hello comes from the same sender and names the same link. */
+  /**
+   * Completes the handshake on the accepting side. The third hello must name the same sender, stream and link number as
+   * the first, and must pass the same checks.
+   */
   #finishAccepting(hello: Hello): void {
     const peer = this.#peer as Hello;
     assert(peer !== undefined, 'the first hello came before the third');

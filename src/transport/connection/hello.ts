@@ -39,8 +39,9 @@ const HELLO_MAGIC = 0x684e5953;
 const FLAG_REPLACEMENT = 1;
 const KEYS_WORD = 21;
 /**
- * The protocol version that this release supports. Level 0 is the first release. Level 1 adds the commands of the
- * upgraded kv state machine, level 2 adds membership changes, and level 3 adds version 3 of the kv state machine.
+ * The protocol version (level) that this release supports. Level 0 is the first release. Level 1 adds the commands of
+ * the second version of the built-in key-value (kv) state machine, level 2 adds membership changes, and level 3 adds
+ * version 3 of the kv state machine.
  */
 export const LEVEL = 3;
 const PROBE_WORD = 22;
@@ -49,8 +50,9 @@ const CHECKED_BYTES = CRC_WORD * 4;
 
 /**
  * The rule that maps a key to its shard, which never changes for a cluster. 'tag' hashes the key's hash tag (its `{…}`
- * part) if it has one. 'plain' hashes the whole key, unless the cluster was moved and its name specifies a rule. 'open'
- * marks a new node that will adopt the rule of the other nodes.
+ * part) if it has one. 'plain' hashes the whole key; but nodes that were converted from an in-process cluster always
+ * announce 'plain', and take the real rule from their cluster name. 'open' marks a new node that will adopt the rule of
+ * the other nodes.
  */
 export type KeyRule = 'plain' | 'tag' | 'open';
 const KEY_RULES: readonly KeyRule[] = ['plain', 'tag', 'open'];
@@ -88,8 +90,8 @@ export interface SenderStamp {
 }
 
 /**
- * This node's identity, together with the history of its own generation stamps and the members that are excluded from
- * the cluster.
+ * This node's identity for handshakes. It also has the generation stamps of the node's recent starts, against which a
+ * peer's report is checked to detect a rollback, and the members that are excluded from the cluster.
  */
 export interface Self extends Identity {
   machine?: OwnMachine | undefined;
@@ -103,8 +105,9 @@ export interface Self extends Identity {
 }
 
 /**
- * The receiver's newest generation stamp that the sender of a hello has seen. `directory` identifies the receiver's
- * data directory that had this stamp.
+ * In a hello, the sender reports the newest generation stamp that it has seen from the receiver, so that the receiver
+ * can detect whether its own disk was rolled back. `directory` identifies the receiver's data directory that had this
+ * stamp.
  */
 export interface ReportedStamp extends GenerationStamp {
   directory: number;
@@ -114,13 +117,16 @@ export interface ReportedStamp extends GenerationStamp {
 export interface Expected {
   nodeId: number;
   /**
-   * The expected id of the member's data directory. With 0, any incarnation is accepted, and the first one presented is
-   * expected from then on.
+   * The incarnation (data directory id) that the member must present. If it is 0, any incarnation is accepted, and the
+   * first one presented is expected from then on.
    */
   incarnation: number;
-  /** The highest boot counter that the member has presented. */
+  /** The highest boot counter (number of starts) that the member has presented in a handshake. */
   bootCounter: number;
-  /** The nonce of the last generation stamp that the member presented, or 0. */
+  /**
+   * The random nonce in the generation stamp that the member last presented, or 0 if it has presented none. A member
+   * draws a new nonce at each start.
+   */
   mark?: number;
   beat?: number;
   /** True if a link to the member is up. */
@@ -128,7 +134,7 @@ export interface Expected {
 }
 
 export interface Hello extends Identity {
-  /** The wire version. The other fields are valid only for a supported version. */
+  /** The version of the wire format. The other fields are meaningful only if this version is supported. */
   wireVersion: number;
   step: number;
   lane: number;
@@ -136,10 +142,13 @@ export interface Hello extends Identity {
   receiverId: number;
   /** The reason for which the sender rejects the connection, or undefined if this hello is not a rejection. */
   refusal: Reason | undefined;
-  /** The sender's protocol level (LEVEL). */
+  /** The protocol version that the sender supports, that is, the value of LEVEL in its release. */
   level: number;
   reported?: ReportedStamp;
-  /** True for a probe, which wants an answer and no link (probe.ts). */
+  /**
+   * True if the sender only asks for this node's identity and member list, and does not want to establish a link
+   * (probe.ts).
+   */
   isProbe?: boolean;
   /**
    * Says whether the sender can read a state machine description (READS_BLOCK) or sends one after this hello
@@ -253,7 +262,10 @@ export function helloViolation(self: Self, hello: Hello, expected: Expected | un
   return isDouble(hello, expected) ? 'runsElsewhere' : disagreement(self, hello);
 }
 
-/** Checks the settings that all nodes must share, because they determine the shard of a key. */
+/**
+ * Compares the settings that determine a key's shard, which all nodes must share: the shard count and the key routing
+ * rule. Returns the reason to reject the peer if they conflict.
+ */
 function disagreement(self: Identity, hello: Identity): Reason | undefined {
   if (hello.shards !== self.shards) return 'shards';
   const rules = [self.keys ?? 'plain', hello.keys ?? 'plain'];
@@ -261,16 +273,18 @@ function disagreement(self: Identity, hello: Identity): Reason | undefined {
 }
 
 /**
- * Returns true if this node's own history contains the generation stamp that the peer last saw from it. False means
- * that this node's data directory was rolled back. A stamp that belongs to a previous data directory is not checked.
+ * Checks the generation stamp (data directory version) that a peer last saw from this node against this node's own
+ * history. Returns false if the history lacks it, which means that this node's data directory was rolled back. A stamp
+ * that belongs to a previous data directory is not checked.
  */
 function isRemembered({ incarnation, starts = [] }: Self, reported: ReportedStamp | undefined): boolean {
   return reported === undefined || reported.directory !== lowWord(incarnation) || remembers(starts, reported);
 }
 
 /**
- * Returns true if the sender must be rejected because this node has excluded it. The sender may hold commands that were
- * chosen with votes that this node has since lost (rule T16).
+ * Returns true if the sender must be rejected because this node excluded it after `synod accept`, when this node
+ * resumed from an outdated directory while the sender was absent. The sender may hold commands that were chosen with
+ * votes that this node has lost (rule T16).
  */
 function isGivenUp(self: Self, { incarnation, reported }: Hello): boolean {
   const knowsMore = !isRemembered(self, reported);
@@ -289,14 +303,17 @@ function isOlder({ bootCounter, stamp }: Hello, expected: Expected): boolean {
 }
 
 /**
- * Returns true if the sender is an unverified copy of a member whose original is still connected to this node. The copy
- * must not displace the original (rule T15).
+ * Returns true if the sender appears to run on a copy of a member's data directory while the original member is still
+ * connected to this node. The copy must not displace the original (rule T15).
  */
 function isDouble({ stamp }: Hello, { mark, isLinked = false }: Expected): boolean {
   return isLinked && stamp?.isVerified === false && stamp.mark !== mark;
 }
 
-/** Returns the hello's `reported` field: the last generation stamp that this node saw from the member. */
+/**
+ * Builds the `reported` field of an outgoing hello: the last generation stamp that this node saw from the receiver. The
+ * receiver uses it to detect whether its own disk was rolled back.
+ */
 export function reportedStamp(expected: Expected | undefined): Pick<Hello, 'reported'> {
   if (expected === undefined || expected.bootCounter === 0) return {};
   const { bootCounter, incarnation, mark = 0, beat = 0 } = expected;

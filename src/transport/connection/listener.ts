@@ -15,7 +15,11 @@ import { lineOf } from './dialer.ts';
 import { describeError, isLoopback, type PeerSocket } from './peer-socket.ts';
 
 export interface ListenerEvents {
-  /** A connection was accepted, with TLS if configured. Call `release` when its handshake ends. */
+  /**
+   * Called with an accepted connection, after TLS has been established if it is configured. The callee must call
+   * `release` when the Synod handshake ends, so that the connection no longer counts toward the limit on pending
+   * handshakes.
+   */
   onLine(line: PeerSocket, release: () => void): void;
   onRefused(reason: Reason, detail: string, address: string): void;
 }
@@ -111,7 +115,7 @@ export class Listener {
       const isUnproven = authorizationError !== undefined && authorizationError !== null;
       const reason = isUnproven ? 'certificate' : reasonOfClientError(error);
       const detail = isUnproven ? String(authorizationError) : describeError(error);
-      // A client that connects and disconnects is not reported.
+      // Do not report a client that merely disconnected during the TLS handshake.
       if (reason !== 'closed') this.#events.onRefused(reason, detail, socket.remoteAddress ?? '');
       socket.destroy();
     });

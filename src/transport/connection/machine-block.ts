@@ -1,14 +1,15 @@
 /**
  * The part of the handshake in which nodes tell each other which state machine they run. The description is a
- * fixed-size block that follows a hello. Earlier releases neither set nor answer the READS_BLOCK flag, so they are
- * never sent a block.
+ * fixed-size block that follows a hello. A block is sent only to a peer whose hello has the flag READS_BLOCK or
+ * SENDS_BLOCK, so earlier releases, which set neither, never receive one.
  *
  *   dialer     HELLO 1 (READS_BLOCK) ─▶        HELLO 3 (SENDS_BLOCK) │ block ─▶
  *   acceptor          ◀─ HELLO 2 (SENDS_BLOCK) │ block
  *
  *   block: the JSON of an AnnouncedMachine, padded with spaces to BLOCK_BYTES
  *
- * The dialer sends its block even if HELLO 3 rejects the acceptor's machine, so that both nodes can log both names.
+ * The dialer sends its block even if it rejects the acceptor's state machine in HELLO 3, so that both nodes can log the
+ * names of both state machines.
  */
 import type { Readable } from 'node:stream';
 import { type AnnouncedMachine, machineConflict, machineLabel } from '../../api/machine-identity.ts';
@@ -27,8 +28,9 @@ export interface PeerMachine {
 }
 
 /**
- * The state machine that this node announces, and the callback for the announcements of peers. All handshakes of a node
- * share this object. Without `announced`, the node announces nothing, like an earlier release.
+ * The description of the state machine that this node announces in handshakes, and the callback that receives the
+ * descriptions that peers announce. All handshakes of a node share this object. If `announced` is undefined, the node
+ * announces nothing, as earlier releases did.
  */
 export interface OwnMachine {
   announced: AnnouncedMachine | undefined;

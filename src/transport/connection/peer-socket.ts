@@ -8,8 +8,8 @@ export interface PeerSocket {
   /** The address of the other end, or '' if it has none. */
   readonly address: string;
   /**
-   * Returns false if the peer's certificate names another node. A plain-text connection proves nothing, and always
-   * returns true.
+   * Returns true if the peer's certificate names the node `nodeId`. On an unencrypted connection there is no
+   * certificate to check, so it always returns true.
    */
   isNode(nodeId: number): boolean;
 }

@@ -22,7 +22,7 @@ export interface ProbeResult {
   about: string;
 }
 
-/** A failed probe, with a readable reason. */
+/** The error with which a failed probe is rejected. Its message explains why the node did not answer. */
 export class NoAnswer extends Error {
   readonly reason: Reason;
 
@@ -66,8 +66,9 @@ export function createProber(
 }
 
 /**
- * Probes one node and resolves to its response, or rejects with NoAnswer. `announcement` is sent after the hello, and
- * the hello's link number field carries the announcement's length in bytes.
+ * Asks one node for its identity and its description of the cluster. Resolves to the response, or rejects with
+ * NoAnswer. `announcement` is optional text that is sent after the hello. A probe establishes no link, so the hello's
+ * link number field is reused for the announcement's length in bytes.
  */
 export function probeNode(
   dial: Dial,

@@ -1,8 +1,10 @@
 /**
- * Pairs the two sockets of a connection. Each has its own handshake, and both must carry the same link number.
+ * Pairs the two sockets of a connection, one for the bulk stream and one for the control stream. Each socket has its
+ * own handshake, and both must present the same link number, which identifies the connection. A socket with a different
+ * number replaces the waiting one, because the peer has begun a new attempt.
  *
  *   stream 0, number N ─┐
- *   stream 1, number N ─┴▶ complete        a socket with another number replaces both, because the peer has started over
+ *   stream 1, number N ─┴▶ complete
  */
 import type { PeerSocket } from './peer-socket.ts';
 

@@ -1,12 +1,12 @@
 /**
  * Decides when a connection that has completed its handshake may carry frames. Until then its data waits in the
- * sockets.
+ * sockets. The handshake exchanges generation stamps, which identify how recent a node's data directory is.
  *
- *   this node starts ─▶ wait until every member has answered, or for ASK_MS_MAX ─┐
- *   a peer presents the stamp of a new start ─▶ store it durably here ───────────┴▶ establish
+ *   this node starts ─▶ wait until every member has answered, or for ASK_MS_MAX ──────┐
+ *   a peer presents the stamp of a new start ─▶ store that stamp on this node's disk ─┴▶ establish
  *
- * A node whose disk was rolled back thus finds out before it promises or votes, and a peer that relied on its responses
- * still knows its stamp after a restart.
+ * The first wait lets a node whose disk was rolled back find that out before it promises or votes. The second ensures
+ * that a node that relies on a peer's responses still knows that peer's stamp after a restart.
  */
 import { ASK_MS_MAX, HANDSHAKE_MS_MAX } from '../../base/limits.ts';
 import type { Established } from './peer-link.ts';
@@ -17,11 +17,14 @@ export class Admission {
   readonly #establish: Establish;
   readonly #waiting = new Map<number, Established>();
   /**
-   * By member index, the nonce of each peer generation stamp that this node has not yet stored durably. The link to
-   * such a peer must wait.
+   * The peers whose new generation stamp (data directory version) this node has not yet written to disk, as a map from
+   * member index to the stamp's nonce. The link to such a peer carries no frames until the stamp is durable.
    */
   readonly #unpersistedNonces = new Map<number, number>();
-  /** Members that have not answered since this node started. */
+  /**
+   * The indices of the members that have not completed a handshake since this node started. No link is established
+   * until they have, or the wait times out.
+   */
   readonly #unheard: Set<number>;
   #askedMs = -1;
   /**
@@ -31,7 +34,10 @@ export class Admission {
   #isHeld = false;
   #isPaused = false;
 
-  /** `asked` lists the members that must answer, or time out, before any link is established. */
+  /**
+   * `asked` lists the members to wait for at startup. No link is established until each of them has completed a
+   * handshake or the wait has timed out.
+   */
   constructor(asked: readonly number[], establish: Establish) {
     this.#unheard = new Set(asked);
     this.#establish = establish;
@@ -71,9 +77,9 @@ export class Admission {
   }
 
   /**
-   * Stops waiting for silent members once the startup wait has timed out, and drops waiting connections that have
-   * closed. `isTalking` is true while a handshake is in progress. The timeout is then longer, because distant members
-   * need several round trips.
+   * Stops waiting for members that have not answered since startup, once that wait has timed out. It also discards
+   * waiting connections that have closed. `isTalking` is true while a handshake is in progress; the timeout is then
+   * longer, because a handshake with a distant member takes several slow round trips.
    */
   onTick(nowMs: number, isTalking: boolean): void {
     if (this.#askedMs < 0) this.#askedMs = nowMs;
@@ -83,7 +89,7 @@ export class Admission {
     this.#admit();
   }
 
-  /** Drops waiting connections, and establishes none until `release`. */
+  /** Closes the connections that are waiting to become links, and establishes no link until `release` is called. */
   hold(): void {
     this.#isHeld = true;
     for (const memberIndex of [...this.#waiting.keys()]) this.drop(memberIndex);

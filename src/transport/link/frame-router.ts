@@ -1,12 +1,12 @@
 /**
- * The receiving half of a link. It passes a peer's frames to the inbound rings of the workers that host their groups.
- * Nodes may have different numbers of workers, so each frame is routed by its GROUP field.
+ * The receiving half of a link. It copies each of a peer's frames to the inbound ring buffer of the worker that hosts
+ * the frame's group. Nodes may have different numbers of workers, so each frame is routed by its GROUP field.
  *
- *   burst ─ validate frame ─ group ─▶ worker ─▶ its inbound ring for this stream ─ publish once per burst ─▶ doorbell
- *                                                 │ full: the burst waits, and the connection is not read
- *                                                 └ full for STALL_*_MS: its frames are dropped, so other workers get theirs
+ *   received frames ─ validate ─ group ─▶ worker ─▶ its inbound ring for this stream ─ publish per batch ─▶ wake it
  *
- * An invalid frame closes the connection.
+ * If a ring is full, the frames wait and the connection is not read. If the ring stays full for STALL_BULK_MS or
+ * STALL_CONTROL_MS, frames for it are dropped, so that the other workers still receive their frames. An invalid frame
+ * closes the connection.
  */
 import { assert } from '../../base/assert.ts';
 import { align } from '../../base/bits.ts';
@@ -38,7 +38,7 @@ export interface RouterPorts {
   addDropsIn(frames: number): void;
 }
 
-/** One inbound ring. */
+/** A worker's inbound ring buffer for one stream, with the doorbell that wakes that worker. */
 interface Target {
   ring: RingProducer;
   doorbell: Doorbell;
@@ -47,7 +47,7 @@ interface Target {
   hasClaims: boolean;
 }
 
-/** The result of `route` if the burst contains an invalid frame. */
+/** The value that `route` returns if the received data contains an invalid frame. */
 export const UNSOUND = -1;
 
 export class FrameRouter {
@@ -89,7 +89,8 @@ export class FrameRouter {
     let isValid = true;
     while (at < end && isValid) {
       const frameSize = words[at >> 2];
-      // Check the size before aligning it, because a size near 2^31 would overflow.
+      // Check the frame's size before rounding it up to the alignment, because rounding a size near 2^31 would
+      // overflow.
       isValid = frameSize <= end - at && isValidFrame(words, at >> 2, frameSize, this.#ports.peer, this.#ports.shards);
       if (!isValid) break;
       const length = align(frameSize, FRAME_ALIGNMENT);

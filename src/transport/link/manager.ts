@@ -44,7 +44,7 @@ const HELD_UP_MS = 1.5 * HOUSEKEEPING_MS_MAX;
 
 export interface PeerMember extends Expected, Elsewhere {
   memberIndex: number;
-  /** The rings between the group workers and this member. */
+  /** For each group worker, the ring buffers that carry its frames to and from this member. */
   workers: readonly LinkWorker[];
 }
 
@@ -62,7 +62,10 @@ export interface LinkManagerPorts {
   now(): number;
   /** Schedules an iteration of the event loop. */
   wake(): void;
-  /** Returns the description of the cluster that this node sends in response to a probe. */
+  /**
+   * Returns the description of the cluster that this node sends in response to a probe (a connection that only asks for
+   * the node's identity and the cluster's members).
+   */
   about?(): string;
 }
 
@@ -71,7 +74,10 @@ interface Peer {
   link: PeerLink;
   status: LinkStatusWriter;
   backOff: Backoff;
-  /** Collects the two sockets of a link that the peer dials. */
+  /**
+   * When the peer connects to this node, holds the first of the link's two sockets (bulk and control) until the second
+   * has completed its handshake.
+   */
   accepting: SocketPair;
   attempt: { it: DialAttempt; startedMs: number } | undefined;
   pingMs: number;
@@ -83,7 +89,7 @@ export class LinkManager {
   readonly admission: Admission;
   readonly #peers: Peer[] = [];
   readonly #refusals: PeerRejections;
-  /** The handshakes of inbound connections. */
+  /** The unfinished handshakes of the connections that this node has accepted. */
   readonly #handshakes = new Map<Handshake, { startedMs: number; release: () => void }>();
   readonly #prng: Prng;
   #housekeptMs = 0;
@@ -93,14 +99,15 @@ export class LinkManager {
   constructor(ports: LinkManagerPorts) {
     this.#ports = ports;
     this.#self = { ...ports.self };
-    // Before any link carries frames, wait for each peer's hello, which reports the last generation stamp that it saw
-    // from this node and so reveals a rollback. A node without a stamp does not wait.
+    // At startup, no link carries frames until each peer has completed a handshake or the wait has timed out. In the
+    // handshake, a peer reports the newest version (generation stamp) of this node's data directory that it has seen,
+    // which reveals a rollback. A node without a stamp does not wait.
     const asked = ports.self.stamp === undefined ? [] : ports.peers.map(({ memberIndex }) => memberIndex);
     this.admission = new Admission(asked, (memberIndex, established) =>
       this.#peerOf(memberIndex)?.link.establish(established),
     );
-    // Derive a separate random sequence for each run of the worker. The seed is the same in every run, and link numbers
-    // of an earlier run must not recur (rule S24).
+    // Link numbers, which identify connections, must not repeat those from before a restart (rule S24). The seed is the
+    // same in every run, so mix in the node's boot counter and the number of this worker run.
     this.#prng = new Prng(ports.seed).fork(`boot ${ports.self.bootCounter} life ${ports.workerRun}`);
     this.#linkNumber = this.#prng.next32();
     for (const member of ports.peers) this.#peers.push(this.#makePeer(member));
@@ -164,7 +171,9 @@ export class LinkManager {
     }
   }
 
-  /** Takes an inbound connection. `release` is called when its handshake ends. */
+  /**
+   * Starts the handshake on a connection that the listener has accepted. `release` is called when the handshake ends.
+   */
   accept(line: PeerSocket, release: () => void): void {
     if (this.#isClosed || this.admission.isHeld) {
       line.stream.destroy();
@@ -229,9 +238,9 @@ export class LinkManager {
   }
 
   /**
-   * Updates the generation stamps and excluded members that this node uses in handshakes, and sends the stamp's new
-   * counter to peers that support stamps. `isAfterRollback` is true when the node resumes after a detected rollback,
-   * and allows links to be established again.
+   * Updates the generation stamps (data directory versions) and the excluded members that this node uses in handshakes.
+   * It also sends the current stamp's counter to the peers that support stamps. Pass `isAfterRollback` when the node
+   * resumes after detecting that its disk was rolled back; that allows links to be established again.
    */
   renewStamp({ starts, isVerified, givenUp, excluded, isPaused = false }: OwnStamps, isAfterRollback = false): void {
     const { start, mark, beat } = starts[starts.length - 1];
@@ -337,7 +346,8 @@ export class LinkManager {
       },
       onFailed: (reason, detail, failure) => this.#onDialFailed(peer, reason, detail, failure),
     });
-    // Recording the attempt only now is safe: network callbacks run later, so the attempt cannot have failed yet.
+    // It is safe to store the attempt only after constructing it. `onFailed` and `onConnected`, which clear this field,
+    // run later, from network callbacks.
     peer.attempt = { it: attempt, startedMs: nowMs };
   }
 
@@ -356,7 +366,8 @@ export class LinkManager {
     const { line, reason, detail, nodeId, isByPeer, hello } = failure;
     if (reason === 'wentBack' && !isByPeer && hello?.reported !== undefined)
       this.#onRollbackDetected(hello, hello.reported);
-    // These are ordinary ends of a connection, and are not reported as refusals.
+    // Do not report these reasons as rejections: the connection simply closed, a node is stopping, or a rollback was
+    // detected, which is reported separately.
     if (['closed', 'stopping', 'wentBack'].includes(reason)) return;
     const memberIndex = this.#peers.find(({ member }) => member.nodeId === nodeId)?.member.memberIndex ?? dialled;
     this.#refusals.add({ memberIndex, isByPeer, address: line.address, reason, detail });

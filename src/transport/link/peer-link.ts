@@ -1,10 +1,11 @@
 /**
- * The transport worker's link to one peer: the current connection, if any, and the rings on both sides of it.
+ * The transport worker's link to one peer: the current connection, if any, and the ring buffers through which the group
+ * workers send to and receive from that peer.
  *
  *   down ── establish(two sockets, one link number) ──▶ up ── either stream ends ──▶ down
  *             older queued frames are discarded              frames in flight are lost; the other stream and upgrades close
  *
- *   up:  sockets [bulk, control] ── always open; carry the handshake, pings and notes
+ *   up:  sockets [bulk, control] ── always open; carry the handshake, pings and notes (small control messages)
  *        fast    [bulk, control] ── an optional shared-memory or RDMA pair, which carries the frames while it works
  */
 
@@ -21,17 +22,18 @@ import { FrameRouter, type RouterWorker, UNSOUND } from './frame-router.ts';
 import { StreamSender } from './stream-sender.ts';
 
 /**
- * The first byte of a note (a small control message) that is meant for the peer's application thread. Notes for channel
- * upgraders start with codes from 0 upward. Older releases ignore notes with this code.
+ * The first byte of a note (a small control message) selects its recipient. This value selects the peer's application
+ * thread; values from 0 upward select the shared-memory and RDMA negotiators. Older releases ignore notes with this
+ * value.
  */
 const APP_MESSAGE_NOTE = 255;
 /**
- * The largest message that can be sent to a peer's application thread. It travels in a note, whose first byte is used
- * for APP_MESSAGE_NOTE.
+ * The largest message that can be sent to a peer's application thread. The message travels in a note (a small control
+ * message), of which one byte is needed for the type code.
  */
 export const APP_MESSAGE_BYTES_MAX = NOTE_BYTES_MAX - 1;
 
-/** A group worker's rings towards and from this peer. */
+/** The ring buffers through which one group worker sends frames to this peer and receives frames from it. */
 export interface LinkWorker extends RouterWorker {
   outboundBulk: SharedArrayBuffer;
   outboundControl: SharedArrayBuffer;
@@ -49,11 +51,14 @@ export interface PeerLinkPorts {
   /** Schedules an iteration of the transport worker's event loop, because the link has work or can send again. */
   wake(): void;
   onUp(kind: 'tcp' | 'tls'): void;
-  /** Receives a message for the application thread. */
+  /** Called with a message that the peer has sent to this node's application thread. */
   onPeerMessage?(bytes: Uint8Array): void;
   /** The connection has ended. `isViolation` is true if this node closed it because of invalid data. */
   onDown(reason: Reason, detail: string, isViolation: boolean, address: string): void;
-  /** Called when the peer has advanced the counter (`beat`) of its generation stamp. */
+  /**
+   * Called when the peer reports a new counter (`beat`) in its generation stamp. The peer increments this counter as it
+   * writes, so that a rollback of its disk can be detected.
+   */
   onStampCounter(beat: number): void;
 }
 
@@ -184,7 +189,7 @@ export class PeerLink {
       this.#sendNote(this.#connection, APP_MESSAGE_NOTE, bytes);
   }
 
-  /** Pings both streams. */
+  /** Pings the peer on both sockets, bulk and control. */
   ping(): void {
     if (this.#connection !== undefined) for (const socket of this.#connection.sockets) socket.ping();
   }
@@ -197,7 +202,10 @@ export class PeerLink {
     for (const socket of this.#connection?.sockets ?? []) socket.forgive();
   }
 
-  /** Closes the connection if it has been silent for too long, and checks the deadlines of upgrades. */
+  /**
+   * Closes the connection if the peer has been silent for too long. It also lets the shared-memory and RDMA
+   * negotiations check their deadlines.
+   */
   check(nowMs: number, silentMsMax: number): void {
     for (const socket of this.#connection?.sockets ?? []) {
       const silentMs = socket.silentMs(nowMs);
@@ -206,7 +214,10 @@ export class PeerLink {
     for (const { session } of this.#upgrades) session.onTick(nowMs);
   }
 
-  /** True if there are frames that the link can send now, or must drop. */
+  /**
+   * Returns true if outbound frames are waiting and can be handled now: either a channel can accept them, or the link
+   * is down and they must be dropped.
+   */
   isDue(): boolean {
     const channels = this.#fast ?? this.#connection?.sockets;
     if (channels === undefined) return this.#senders.some((pump) => pump.hasWaiting());
@@ -239,7 +250,10 @@ export class PeerLink {
     return channel.it;
   }
 
-  /** Returns the event handlers for any channel of this link. */
+  /**
+   * Returns the handlers for received frames and completed sends that all channels of this link use, whether over
+   * sockets, shared memory or RDMA.
+   */
   #eventsOf(lane: number, channelOf: () => Channel): ChannelEvents {
     return {
       onRecords: (words, bytes, offset, size) => {
@@ -256,8 +270,8 @@ export class PeerLink {
       },
       onReleased: (size) => {
         this.#sender(lane).release(channelOf(), size);
-        // A stream switches to another channel only when nothing is in flight on the old one, so this release may have
-        // unblocked waiting frames.
+        // Wake the loop if frames can be sent now. A stream switches to a new channel only once all sends on the old
+        // channel have completed, so frames may have been waiting for this completion.
         if (this.isDue()) this.#ports.wake();
       },
       onClosed: () => {},
@@ -308,8 +322,8 @@ export class PeerLink {
   }
 
   /**
-   * Sends a note (a small control message) over the control socket. `kindCode` becomes its first byte, and selects the
-   * upgrader or other handler that receives it at the peer.
+   * Sends a note (a small control message) over the control socket. `kindCode` becomes the note's first byte, and tells
+   * the peer which handler the note is for.
    */
   #sendNote(connection: Connection, kindCode: number, bytes: Uint8Array): void {
     if (connection !== this.#connection) return;
@@ -320,8 +334,8 @@ export class PeerLink {
   }
 
   /**
-   * Sends the new counter of this node's generation stamp to the peer. Call it only for peers that support generation
-   * stamps.
+   * Sends the peer the new counter of this node's generation stamp, which the peer remembers in order to detect a later
+   * rollback of this node's disk. Call it only for peers that support generation stamps.
    */
   sendStampCounter(beat: number): void {
     const note = new DataView(new ArrayBuffer(5));

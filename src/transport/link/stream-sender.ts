@@ -1,13 +1,13 @@
 /**
- * The sending half of one stream to one peer. It sends from the outbound rings of all group workers, round-robin, onto
- * one channel.
+ * The sending half of one stream (bulk or control) to one peer. It takes frames from the outbound ring buffers of all
+ * group workers, round-robin, and sends them over one channel in bursts (batches of frames).
  *
  *   ring of worker 0 ─┐
  *   ring of worker 1 ─┼─ one burst from each in turn ─▶ channel        in flight, oldest first: [ring, bytes] …
  *   ring of worker 2 ─┘                                    └ onReleased ─▶ the ring may reuse the bytes
  *
- * A stream switches channels only when nothing is in flight on the old one, because ring bytes must be released in
- * order.
+ * A stream switches to a new channel only when nothing is in flight on the old one, because a ring's bytes must be
+ * released in the order in which they were sent.
  */
 import { assert } from '../../base/assert.ts';
 import { BURST_BYTES_TARGET, FRAME_ALIGNMENT } from '../../base/limits.ts';
@@ -36,14 +36,18 @@ export class StreamSender {
     this.#meter = meter;
   }
 
-  /** Sends as many waiting frames as `channel` accepts, and returns the number of bursts. */
+  /**
+   * Sends as many waiting frames as `channel` accepts, and returns the number of bursts (batches of frames) that were
+   * sent.
+   */
   pump(channel: Channel): number {
     if (channel !== this.#channel) {
       if (this.#flights.length > 0) return 0;
       this.#channel = channel;
     }
     let bursts = 0;
-    // Stop after a full pass in which no ring had anything to send.
+    // Visit the workers' ring buffers round-robin. Stop when the channel is full, or after a full pass in which no ring
+    // had anything to send.
     for (let idle = 0; idle < this.#rings.length && channel.room() > 0; ) {
       const ring = this.#rings[this.#turn] as RangeConsumer;
       this.#turn = (this.#turn + 1) % this.#rings.length;
@@ -67,7 +71,10 @@ export class StreamSender {
     return true;
   }
 
-  /** Releases the oldest `size` bytes in flight. Calls from an abandoned channel are ignored. */
+  /**
+   * Lets the outbound ring buffers reuse the oldest `size` bytes that were in flight, because `channel` has finished
+   * sending them. The call is ignored if `channel` is no longer the one in use.
+   */
   release(channel: Channel, size: number): void {
     if (channel !== this.#channel) return;
     let left = size;
@@ -83,8 +90,8 @@ export class StreamSender {
   }
 
   /**
-   * Releases the ring bytes that were in flight on a closed channel. Their frames are lost, and the Paxos layer
-   * retransmits them.
+   * Call this when `channel` has closed. It lets the outbound ring buffers reuse the bytes that were still in flight on
+   * it. Those frames are lost, and the Paxos layer retransmits them.
    */
   lose(channel: Channel): void {
     if (channel !== this.#channel) return;
@@ -93,7 +100,10 @@ export class StreamSender {
     this.#channel = undefined;
   }
 
-  /** Drops all waiting frames and returns their number. Old frames must not be sent when the link comes back (S24). */
+  /**
+   * Drops all frames that are waiting to be sent, and returns their number. This is done while the link is down, so
+   * that stale frames are not sent when it reconnects (rule S24).
+   */
   discard(): number {
     assert(this.#flights.length === 0, 'nothing is in flight on a link that is down');
     let frames = 0;

@@ -13,8 +13,8 @@ export interface TransportMember extends Elsewhere {
   memberIndex: number;
   nodeId: number;
   /**
-   * The expected id of the member's data directory (rule S13). With 0, the first incarnation that connects is accepted
-   * and reported.
+   * The incarnation (data directory id) that the member must present (rule S13). If it is 0, the first incarnation that
+   * the member presents is accepted, and reported to the application thread.
    */
   incarnation: number;
   /**
@@ -22,7 +22,10 @@ export interface TransportMember extends Elsewhere {
    * member's data directory and is rejected.
    */
   bootCounter: number;
-  /** The nonce of the last generation stamp that the member presented. Absent or 0 if it has presented none. */
+  /**
+   * The random nonce in the generation stamp that the member last presented; a member draws a new nonce at each start.
+   * Absent or 0 if it has presented no stamp.
+   */
   mark?: number;
   beat?: number;
 }
@@ -61,13 +64,16 @@ export interface OwnStamps {
   starts: readonly GenerationStamp[];
   /** False if the node has lost state, or if its data directory may be a stale copy and has not been verified yet. */
   isVerified: boolean;
-  /** The peers that this node has excluded. */
+  /**
+   * The peers that this node has excluded from the cluster, because they were absent when it resumed after `synod
+   * accept`.
+   */
   givenUp?: readonly ExcludedMember[];
   /** The incarnations (data directory ids) that other members have excluded from the cluster. */
   excluded?: readonly number[];
   /**
-   * True while links must not carry frames, because the operator's `synod accept` decision is not yet durable on a
-   * majority.
+   * True while links must not carry frames. After the operator has run `synod accept` on this node, it excludes the
+   * absent members, and must wait until a majority has stored those exclusions.
    */
   isPaused?: boolean;
   /**
@@ -80,8 +86,8 @@ export interface OwnStamps {
 /** The startup data of a node's transport worker, which runs as a piscina task (workers/transport-worker.ts). */
 export interface TransportData {
   /**
-   * Identifies this run of the worker. As for group workers, the number is stored in WORKER_OWNER_WORD of `block`
-   * before the task starts.
+   * A number that identifies this run of the transport worker, and changes when the worker is restarted. The same
+   * number is stored at WORKER_OWNER_WORD of the shared memory `block` before the worker starts.
    */
   ownerEpoch: number;
   memberIndex: number;
@@ -89,7 +95,7 @@ export interface TransportData {
   clusterId: number;
   /** The id of this node's data directory, assigned when the node first started with that directory. */
   incarnation: number;
-  /** True if the directory replaces a lost one (S13). */
+  /** True if this node's data directory replaces one that was lost (rule S13). */
   isReplacement?: boolean;
   /**
    * The number of times that the node has started with this data directory. It is stored durably before this worker
@@ -106,7 +112,10 @@ export interface TransportData {
   shards: number;
   /** All members of the cluster, including this node. */
   members: TransportMember[];
-  /** The description of the cluster that this node sends in response to a probe. */
+  /**
+   * The description of the cluster that this node sends in response to a probe (a connection that only asks for the
+   * node's identity and the cluster's members).
+   */
   about?: string;
   /** The address to listen on. With port 0 the system chooses a port, which the 'ready' message reports. */
   listen: { host: string; port: number };
@@ -122,7 +131,8 @@ export interface TransportData {
   workers: TransportWorker[];
   /**
    * The transport worker's shared control memory, laid out by the WORKER_* constants. It holds the doorbell that wakes
-   * the worker's event loop, and the words STOP, CONTROL, BEAT, THREAD_ID, OWNER and READY.
+   * the worker's event loop, the stop flag, the signal for control messages, the heartbeat counter, the thread id, the
+   * number of the current run, and the ready flag.
    */
   block: SharedArrayBuffer;
   /**
@@ -136,8 +146,9 @@ export interface TransportData {
 }
 
 /**
- * The messages that the application thread sends to the transport worker on the control port. The sender signals each
- * one through WORKER_CONTROL_WORD and wakes the worker with its doorbell.
+ * The messages that the application thread sends to the transport worker on the control port. After posting one, the
+ * application thread updates WORKER_CONTROL_WORD in shared memory and wakes the worker, so that the worker reads the
+ * port.
  */
 export type TransportControl =
   /** Reload the certificate files now. Even without this message, the worker notices changed files within seconds. */
@@ -154,8 +165,8 @@ export type TransportControl =
    */
   | { kind: 'news'; memberIndex: number; bytes: Uint8Array }
   /**
-   * Confirms that the member's generation stamp with the nonce `mark`, which a 'seen' message reported, is now stored
-   * durably.
+   * The response to a 'seen' message. It confirms that the member's generation stamp with the nonce `mark` is now
+   * stored durably, so the link to that member may carry frames.
    */
   | { kind: 'kept'; memberIndex: number; mark: number }
   /**
@@ -168,7 +179,10 @@ export type TransportControl =
    * member.
    */
   | { kind: 'member'; member: TransportMember; links: TransportLink[] }
-  /** Replaces the description of the cluster that this node sends in response to a probe. */
+  /**
+   * Replaces the description of the cluster that this node sends in response to a probe (a request for its identity and
+   * the cluster's members).
+   */
   | { kind: 'about'; text: string }
   /** Closes all links permanently, because this node was removed or has stopped serving. */
   | { kind: 'leave' };
@@ -180,7 +194,7 @@ export type TransportMessage =
   | { kind: 'warning'; message: string }
   /** A link came up or went down. The shared link status memory already shows the new state. */
   | { kind: 'link'; memberIndex: number; isUp: boolean; transport: 'tcp' | 'tls' | 'shm' | 'rdma'; reason: string }
-  /** A connection was refused or cut off. `memberIndex` is -1 if the peer was not identified as a member. */
+  /** A connection was rejected or aborted. `memberIndex` is -1 if the peer was not identified as a member. */
   | { kind: 'refused'; memberIndex: number; isByPeer: boolean; address: string; reason: string; message: string }
   /** Sent for each hello from a member. It reports the member's key-to-shard rule and protocol version. */
   | { kind: 'told'; memberIndex: number; keys: KeyRule; level: number; incarnation?: number }
@@ -202,9 +216,15 @@ export type TransportMessage =
    * rolled back. No link is established until a 'stamps' message arrives with `isAfterRollback`.
    */
   | { kind: 'wentBack'; memberIndex: number; reported: GenerationStamp; isVerified: boolean }
-  /** Another node of this cluster sent a probe that carries its description of the cluster. */
+  /**
+   * Another node of this cluster has announced its own description of the cluster, for example a newer membership, over
+   * a short-lived probe connection.
+   */
   | { kind: 'announced'; nodeId: number; text: string }
-  /** A member has excluded this node's directory. All links are closed permanently. */
+  /**
+   * A member has excluded this node's data directory from the cluster and continued without it. All links have been
+   * closed permanently.
+   */
   | { kind: 'givenUp'; memberIndex: number };
 
 /** The events that the links report. The transport worker forwards them to the application thread. */
@@ -213,11 +233,11 @@ export interface LinkReports {
   onRefusal(refusal: PeerRejection, message: string): void;
   /** Called for each hello from a member, with the member's key-to-shard rule and protocol version. */
   onPeerHello(memberIndex: number, keys: KeyRule | undefined, level: number, incarnation: number): void;
-  /** A message from a member's application thread. */
+  /** Called with a message that the application thread of the member `memberIndex` has sent to this node. */
   onPeerMessage?(memberIndex: number, bytes: Uint8Array): void;
   /**
-   * Called when a member presents a higher boot counter, a newer generation stamp, or an incarnation that this node did
-   * not know.
+   * Called when a member presents new values that this node must remember: a higher boot counter, a newer generation
+   * stamp (`mark` and `beat`), or a new incarnation (data directory id).
    */
   onSeen(memberIndex: number, incarnation: number, bootCounter: number, mark: number, beat: number): void;
   /**

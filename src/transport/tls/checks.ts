@@ -1,7 +1,7 @@
 /**
  * Finds mistakes in a node's certificate files at startup. Otherwise their only symptom would be a cluster without a
- * leader. Each error names the file and the fix. Validity dates are not checked here, because the clock may be what is
- * wrong.
+ * leader. Each error names the file and the fix. Validity dates are not checked, because a date mismatch may be caused
+ * by a wrong system clock rather than by the certificate.
  */
 import { X509Certificate } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';

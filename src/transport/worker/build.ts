@@ -65,8 +65,8 @@ export async function buildTransport(
   onLoaded();
   const material = data.tls === undefined ? undefined : await TlsCertificates.load(data.tls);
   const now = (): number => performance.now();
-  // The links need a callback that wakes the event loop, which is created after them. Until then the callback does
-  // nothing, which is safe because the loop runs only after the caller calls `run`.
+  // The links need a callback that wakes the event loop, but the loop is created after the links, so it is stored here
+  // later. Wake-ups before that are ignored, which is safe because the loop has not started running yet.
   const late: { agent: TransportLoop | undefined } = { agent: undefined };
   let { about = '' } = data;
   const machine = ownMachine(data.machine, (heard) => post({ kind: 'machine', ...heard }));
@@ -149,7 +149,7 @@ function makeUpgraders(
       isForSameHost: transport === 'rdma',
       isInsecureAllowed: insecureTransport,
       onStatus: (status) => {
-        // Under `auto`, missing RDMA hardware is normal. Only an explicit `rdma` setting gets a warning.
+        // With `transport: 'auto'`, missing RDMA hardware is normal, so warn only if the setting is explicitly 'rdma'.
         if (status.state === 'failed' && transport === 'rdma') {
           post({ kind: 'warning', message: `RDMA is not available, so sockets are used: ${status.why}` });
         }

@@ -2,9 +2,10 @@
  * The main loop of the transport worker. It runs on Node's event loop, so it waits with `Atomics.waitAsync` and never
  * blocks.
  *
- *   doorbell, socket capacity, upgrades ─▶ iteration: outbound rings ─▶ channels; if idle: announce sleep, recheck, wait
- *   socket data ─▶ inbound rings ─▶ doorbells of the group workers
- *   every HOUSEKEEPING_MS, or less often while all links are up: dials, pings, deadlines, heartbeat
+ *   woken by a group worker, a writable socket or a fast channel ─▶ send frames from the outbound rings
+ *   nothing to send ─▶ flag this worker as sleeping, check once more, wait
+ *   socket data ─▶ inbound rings ─▶ wake the group workers
+ *   every HOUSEKEEPING_MS, or less often while all links are up ─▶ reconnect, ping, check deadlines, heartbeat
  */
 import { HOUSEKEEPING_MS, HOUSEKEEPING_MS_MAX } from '../../base/limits.ts';
 import type { Sleeper } from '../../platform/memory/doorbell.ts';
@@ -33,11 +34,11 @@ export interface AgentLinks {
 }
 
 export interface TransportAgentPorts {
-  /** The worker's shared control block. */
+  /** The transport worker's shared control memory, which holds its stop flag and heartbeat counter. */
   words: Int32Array;
   sleeper: Sleeper;
   now(): number;
-  /** Called after each round of housekeeping. */
+  /** Called after each round of periodic housekeeping (reconnecting, pinging and checking deadlines). */
   onHousekeeping(nowMs: number): void;
 }
 
@@ -57,7 +58,10 @@ export class TransportLoop {
     this.#ports = ports;
   }
 
-  /** Runs until the application thread sets the STOP word. */
+  /**
+   * Runs the loop. The promise resolves once the application thread has set the stop flag (WORKER_STOP_WORD) in shared
+   * memory.
+   */
   run(): Promise<void> {
     return new Promise((resolve) => {
       this.#onStop = resolve;
@@ -66,7 +70,10 @@ export class TransportLoop {
     });
   }
 
-  /** Adjusts the housekeeping interval to the state of the links. */
+  /**
+   * Sets how often housekeeping (reconnecting, pinging and checking deadlines) runs: less often while all links are up
+   * and no handshake is in progress.
+   */
   #adjustInterval(): void {
     const pauseMs = this.#links.isSettled ? HOUSEKEEPING_MS_MAX : HOUSEKEEPING_MS;
     if (pauseMs === this.#pauseMs) return;
@@ -75,7 +82,7 @@ export class TransportLoop {
     this.#housekeeping = setInterval(() => this.#housekeep(), pauseMs);
   }
 
-  /** Schedules an iteration. */
+  /** Schedules an iteration of the loop, unless one is already scheduled. */
   readonly wake = (): void => {
     if (this.#isScheduled || this.#isStopped) return;
     this.#isScheduled = true;
@@ -111,8 +118,9 @@ export class TransportLoop {
    * earlier wait is still pending, no new wait is started.
    */
   #sleep(): void {
-    // Here the housekeeping interval may only be shortened, never lengthened. Each change restarts the timer, so if
-    // probes from a peer could switch the interval back and forth, housekeeping might never run.
+    // Speed up the housekeeping timer if a link is down or a handshake is in progress, but leave slowing it down to
+    // housekeeping itself. Each change restarts the timer, so if a peer's short-lived connections could switch the
+    // interval back and forth, housekeeping might never run.
     if (!this.#links.isSettled) this.#adjustInterval();
     if (this.#isWaiting) return;
     const { sleeper, words } = this.#ports;
