@@ -46,7 +46,7 @@ function none(violations: readonly string[]): void {
   throw error;
 }
 
-/** Areas whose handlers open with numbered contracts. */
+/** The source folders whose functions have numbered `requires` and `ensures` contracts. */
 const CONTRACT_AREAS = ['src/paxos/', 'src/replica/', 'src/engine/calls/'];
 
 /** Returns the top-level names that Git tracks. Untracked files, such as a CPU profile, are ignored. */

@@ -7,7 +7,10 @@ import type { SourceFile } from './source-file.ts';
 const LAYER_2 = ['api/', 'config/', 'paxos/', 'platform/'];
 const LAYER_3 = ['storage/', 'transport/', 'machine/'];
 
-/** Prefixes below `src/`. The longest prefix that matches a file selects its row. */
+/**
+ * Maps each area, a path prefix below `src/`, to the prefixes that it may import. The longest prefix that matches a
+ * file selects its row.
+ */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'base/': [],
   'api/': [],
@@ -61,7 +64,10 @@ function isAllowed(area: string, target: string): boolean {
 /** The driver, and the queue that holds its messages until their records are durable. */
 const OUTBOX_READERS = ['src/replica/group/driver', 'src/replica/group/pending-sends.ts'];
 
-/** The Outbox has one reader: the order persist → send → apply → complete is decided in one file. */
+/**
+ * Reports imports of the Paxos core's Outbox outside the core and the group driver. With a single reader, the order
+ * persist → send → apply → complete is decided in one place.
+ */
 export function outboxViolations(file: SourceFile): string[] {
   if (['src/paxos/', ...OUTBOX_READERS].some((prefix) => file.path.startsWith(prefix))) return [];
   return file.imports
@@ -69,7 +75,7 @@ export function outboxViolations(file: SourceFile): string[] {
     .map(({ line }) => `${file.path}:${line}: only replica/group/driver reads the Outbox`);
 }
 
-/** Import cycles, each as the path that closes it. Type imports count. */
+/** Returns each import cycle as a chain of file paths. Type imports count. */
 export function importCycles(files: readonly Pick<SourceFile, 'path' | 'imports'>[]): string[] {
   const byPath = new Map(files.map((file) => [file.path, file]));
   const finished = new Set<string>();

@@ -41,10 +41,10 @@ const TEST_BANS: readonly Ban[] = [[/setTimeout\((?:r|res|resolve|done|settle)\b
 
 /** These apply to every line of every text file, including comments. */
 const TEXT_BANS: readonly Ban[] = [
-  // reason: the rules name what they ban
+  // reason: this pattern must spell out the markers that it bans
   [/\b(?:TODO|FIXME|XXX|HACK)\b/, 'finish it, or write down the limit'],
   [/(?:^|[^\w.])\/(?:home|Users|root|work|mnt)\/[\w.-]+/, "no path of one person's machine"],
-  // reason: see above
+  // reason: this pattern must spell out the directive that it bans
   [/@ts-nocheck/, 'fix the type error'],
   [/biome-ignore [^:]*$|biome-ignore [^:]*: *(?:<explanation>)?$/, 'a suppression says why'],
 ];

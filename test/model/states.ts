@@ -1,4 +1,4 @@
-/** All states that a search has found, in one array, with a hash table of their places. */
+/** Stores all states that a search has found in one array, with a hash table of their indexes. */
 
 export type State = Int32Array;
 
@@ -27,7 +27,7 @@ export class States {
     return h >>> 0;
   }
 
-  /** Returns false where the state was known. */
+  /** Adds a state. Returns false if it was already stored. */
   add(s: State, parent: number): boolean {
     const { width } = this;
     let place = this.#hash(s, 0) & (this.#table.length - 1);

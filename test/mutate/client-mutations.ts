@@ -5,14 +5,18 @@
 import { type Mutation, m } from './mutation.ts';
 
 export const CLIENT_MUTATIONS: readonly Mutation[] = [
-  m('server/http/server', 'if (!isLoopback(host))', 'if (false)', 'a web page reaches loopback by a name of its own', [
+  m(
     'server/http/server',
-  ]),
+    'if (!isLoopback(host))',
+    'if (false)',
+    'a web page can reach a loopback server by DNS rebinding',
+    ['server/http/server'],
+  ),
   m(
     'server/http/routes',
     "route.method === 'POST' && exchange.mediaType !== BINARY",
     'false',
-    'a web page sends commands',
+    'a web page can send commands, because the media type is not checked',
     ['server/http/server'],
   ),
   m(
@@ -26,72 +30,86 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     'server/http/server',
     'tls === undefined && insecure !== true && !isLoopback(listen.host)',
     'false',
-    'plain HTTP beyond loopback, unasked',
+    'plain HTTP is served beyond loopback without the insecure option',
     ['server/http/server'],
   ),
-  m('server/http/routes', '.catch(asTimeout)', '', 'a query is told to be in doubt', ['server/http/server']),
-  m(
+  m('server/http/routes', '.catch(asTimeout)', '', 'a failed read is reported as having an unknown outcome', [
+    'server/http/server',
+  ]),
+  m('client/http/http-client', "kind: 'write'", "kind: 'read'", 'an unanswered command is retried at the next node', [
     'client/http/http-client',
-    "kind: 'write'",
-    "kind: 'read'",
-    'a command without an answer is sent to the next node',
-    ['client/http/http-client'],
-  ),
+  ]),
   m('client/http/http-client', 'isConnected = true;', '', 'a command that was sent counts as not sent', [
     'client/http/http-client',
   ]),
-  m('config/validate', "if (!get(resolved, 'insecure'))", 'if (false)', 'plain text between machines, unasked', [
+  m(
     'config/validate',
-  ]),
-  m('config/load', 'given?.value === true', 'false', 'a file makes a new cluster at every start (S13)', [
+    "if (!get(resolved, 'insecure'))",
+    'if (false)',
+    'nodes connect without TLS although the insecure option is not set',
+    ['config/validate'],
+  ),
+  m(
     'config/load',
-  ]),
+    'given?.value === true',
+    'false',
+    'a configuration file can bootstrap a new cluster at every start (S13)',
+    ['config/load'],
+  ),
   m(
     'config/resolve',
     '.find((given) => given !== undefined)',
     '.findLast((given) => given !== undefined)',
-    'the weakest source wins',
+    'the configuration source with the lowest precedence wins',
     ['config/resolve'],
   ),
-  m('config/config-file', 'maxAliasCount: 0', 'maxAliasCount: -1', 'a small file names a value of any size', [
+  m(
     'config/config-file',
-  ]),
+    'maxAliasCount: 0',
+    'maxAliasCount: -1',
+    'YAML aliases can expand a small file without limit',
+    ['config/config-file'],
+  ),
   m(
     'engine/workers/topology',
     'return workerOfLog(logOfGroup(groupId, logs), workers);',
     'return groupId % workers;',
-    'a group is looked for at a worker that does not host its log (S15)',
+    'a group is routed to a worker that does not host its log (S15)',
     ['engine/workers/topology', 'open-cluster'],
   ),
   m(
     'platform/memory/layout',
     'WORKER_WORDS + (index - 1) * LINE_WORDS',
     'WORKER_DURABLE_WORD',
-    'two logs of a worker share the word that says durable',
+    'two logs of a worker share one durability counter',
     ['platform/memory/layout', 'open-cluster'],
   ),
   m(
     'replica/apply/session-table',
     'if (known >= 0)',
     'if (known >= 0 && this.#ids[known] !== 0)',
-    'a late opening revives a session that was closed (S17)',
+    'a late request to open a session revives the closed session (S17)',
     ['unit/replica/apply/session-table'],
   ),
-  m('replica/apply/session-table', 'while (id === this.ids[index])', 'while (false)', 'resume under the same id (E4)', [
-    'unit/replica/apply/session-table',
-  ]),
+  m(
+    'replica/apply/session-table',
+    'while (id === this.ids[index])',
+    'while (false)',
+    'a resumed session keeps its old id (E4)',
+    ['unit/replica/apply/session-table'],
+  ),
   m(
     'engine/calls/handle',
     'one.lane.isReads ? failure : publishedBefore(failure)',
     'failure',
-    'call retryable what may take effect elsewhere (S18)',
+    'a command that may still be applied elsewhere is reported as retryable (S18)',
     ['unit/engine/node'],
   ),
   m(
     'engine/calls/router',
     'if (this.#isFatal(view, member, status))\n                view.failure = error;\n            this.#host.onGroupError(group, member, error);',
     'this.#host.onGroupError(group, member, error);\n            if (this.#isFatal(view, member, status))\n                view.failure = error;',
-    'tell of an error before the shard counts as failed',
+    'an error is reported before the shard is marked as failed',
     ['unit/engine/calls/handle'],
   ),
 ];

@@ -1,7 +1,10 @@
 /** Mutations that let an outdated member fork the data, or keep a live majority from serving. */
 import { type Mutation, m } from './mutation.ts';
 
-/** Random histories find each of these. The scripted cases keep doing so when a change shifts the seeds. */
+/**
+ * The random histories of the node simulator detect these mutations. The scripted cases still detect them if a code
+ * change alters what each seed does.
+ */
 const SIM = ['sim/nodes/nodes.long.test', 'sim/nodes/cases.test'];
 
 export const OUTDATED_MUTATIONS: readonly Mutation[] = [
@@ -9,14 +12,14 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     'engine/membership/announcements',
     'isHeld: isUnverified ? voters <= 2 :',
     'isHeld: isUnverified ? false :',
-    'outdated: an old copy of the first node serves at once (T19)',
+    'outdated: an old copy of the first node serves without waiting for its peers (T19)',
     SIM,
   ),
   m(
     'engine/identity/stamp-exchange',
     '?.merge(reported ?? []);',
     '?.merge([]); reported = undefined;',
-    'outdated: only the accepted node knows its exclusions (T16)',
+    'outdated: only the node that ran `synod accept` knows which members it excluded (T16)',
     SIM,
   ),
   m(
@@ -30,21 +33,21 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     'engine/membership/announcements',
     'unlinked.includes(member) ||',
     '(unlinked.includes(member) && member.id > id) ||',
-    'outdated: only the lower id probes (T19)',
+    'outdated: only the node with the lower id probes its peer (T19)',
     SIM,
   ),
   m(
     'engine/membership/changes',
     'this.#adoptAnnounced(about.set);',
     'if (directory.isUnverified) this.#adoptAnnounced(about.set);',
-    'outdated: a member that missed a change adopts no later members (T19)',
+    'outdated: a member that missed a change never adopts a later member set (T19)',
     SIM,
   ),
   m(
     'paxos/election',
     '(!state.isUnverified || state.configuration.peers === 0)',
     'state.configuration.peers === 0',
-    'outdated: a sole voter needs its standby',
+    'outdated: a sole voter cannot be elected without its standby',
     SIM,
   ),
   m(
@@ -58,7 +61,7 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     'storage/datadir/stamp-file',
     ' || (isCopy && !isClosed)',
     '',
-    'outdated: the accepted copy of a running member lifts an exclusion (T16)',
+    'outdated: accepting a copy taken from a running member lifts an exclusion (T16)',
     ['unit/storage/datadir/stamp-file'],
   ),
   m(
@@ -79,7 +82,7 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     'replica/group/frame-sender',
     'if (((this.#diverged >>> message[M_FROM]) & 1) === 1)',
     'if (false)',
-    'outdated: the votes of a member with another state count',
+    'outdated: votes of a member whose state has diverged still count',
     ['unit/replica/group/driver'],
   ),
 ];

@@ -2,54 +2,63 @@
 import { type Mutation, m } from './mutation.ts';
 
 export const READ_MUTATIONS: readonly Mutation[] = [
-  m('paxos/lease', '- this.#terms.leaseMs;', '- 2 * this.#terms.leaseMs;', 'a lease too long', [
-    'unit/paxos/lease',
-    'property/lease',
-  ]),
+  m(
+    'paxos/lease',
+    '- this.#terms.leaseMs;',
+    '- 2 * this.#terms.leaseMs;',
+    'a leader uses its lease for twice the granted time',
+    ['unit/paxos/lease', 'property/lease'],
+  ),
   m(
     'paxos/lease-grant',
     'return leaseMs * this.#stretch + ROUNDING_MS;',
     'return leaseMs;',
-    'the drift of the clocks is forgotten',
+    'a lease grant ignores clock drift',
     ['unit/paxos/lease-grant', 'property/lease'],
   ),
   m(
     'replica/group/driver',
     'checkLease() {\n        this.readClock();',
     'checkLease() {',
-    'no look at the clock after the query',
+    'the clock is not read again after a query under a lease',
     ['unit/replica/group/driver'],
   ),
   m(
     'replica/requests/read-queue',
     'if (this.#waits === FOR_LEASE && !this.#driver.checkLease()) {',
     'if (false) {',
-    'a lease is not looked at after the query',
+    'the lease is not checked again after the query',
     ['unit/replica/requests/read-queue'],
   ),
-  m('replica/group/driver', 'this.replica.leasePromise.restart();', '', 'a restarted acceptor promises at once', [
-    'unit/replica/group/driver',
+  m(
+    'replica/group/driver',
+    'this.replica.leasePromise.restart();',
+    '',
+    'a restarted acceptor promises before an earlier lease grant can have expired',
+    ['unit/replica/group/driver'],
+  ),
+  m('paxos/lease', 'this.#isRevoked = true;', '', 'a leadership transfer does not revoke the lease', [
+    'unit/paxos/lease',
   ]),
-  m('paxos/lease', 'this.#isRevoked = true;', '', 'a transfer does not give the lease up', ['unit/paxos/lease']),
   m(
     'paxos/quorum',
     'return popcount(members & this.voters) + this.prepareQuorum > this.#voterCount;',
     'return popcount(members) + this.prepareQuorum >= this.#voterCount;',
-    'grants that a prepare quorum can do without',
+    'a lease is valid with grants that do not intersect every prepare quorum',
     ['unit/paxos/lease', 'property/lease'],
   ),
   m(
     'paxos/read-index',
     'this.#wanted[mode] = this.#asked[mode] + 1;\n            return this.#wanted[mode];',
     'return this.#asked[mode];',
-    'a later read takes the answer to an earlier question',
+    'a later read uses the response to an earlier read-index request',
     ['unit/paxos/read-index', 'property/lease'],
   ),
   m(
     'replica/apply/session-table',
     'this.noteUnknown(before);\n        this.#assignNewId(index);',
     '',
-    'an earlier life may go on with a resumed session',
+    'the previous owner of a resumed session can still use it',
     ['unit/replica/apply/session-table', 'property/session'],
   ),
 ];

@@ -6,20 +6,20 @@ export const REST_MUTATIONS: readonly Mutation[] = [
     'paxos/quiescence',
     'message[M_COMMIT] === state.commitWatermark && ',
     '',
-    'a member rests that lacks chosen values',
+    'a member quiesces although it lacks chosen values',
     ['unit/paxos/quiescence'],
   ),
   m(
     'paxos/quiescence',
     'this.#roles.catchUp.isAlive(m)',
     'false',
-    'a leader rests while a member has something to do',
+    'a leader quiesces while a live member still has work to do',
     ['unit/paxos/quiescence'],
   ),
-  m('paxos/election', 'this.#isDue || !state.mayLead', 'this.#isDue', 'who may not lead campaigns', [
+  m('paxos/election', 'this.#isDue || !state.mayLead', 'this.#isDue', 'a member that may not lead campaigns', [
     'unit/paxos/election',
   ]),
-  m('paxos/proposer', ' && !this.#state.isLeaving', '', 'something follows the last value of a leadership', [
+  m('paxos/proposer', ' && !this.#state.isLeaving', '', 'a leader that is leaving proposes after its last command', [
     'unit/replica/worker/scheduler',
     'property/last-command',
   ]),

@@ -1,4 +1,4 @@
-/** The command lines of the simulator's tools: tables of flags, parsed as those of `synod` are. */
+/** Command-line parsing for the simulator's tools, with the same flag tables and parser as the `synod` command. */
 import {
   describeFlags,
   FlagError,
@@ -8,7 +8,7 @@ import {
   parseFlags,
 } from '../../src/cli/args/flags.ts';
 
-/** A flag with a whole number, of which 0 may mean something of its own. */
+/** Defines a flag that takes an integer from `min` to `max`. */
 export function whole(name: string, preset: number | undefined, min: number, max: number, doc: string): FlagSetting {
   return { name, default: preset, doc, ...integerIn(min, max) };
 }
@@ -16,7 +16,7 @@ export function whole(name: string, preset: number | undefined, min: number, max
 export const JSON_FLAG: FlagSetting = { name: 'json', default: false, allowed: 'no value', doc: 'one JSON line' };
 const HELP: FlagSetting = { name: 'help', default: false, allowed: 'no value', doc: 'this text' };
 
-/** Runs a command; what is wrong with its arguments is one line and exit code 2. */
+/** Parses the flags and runs `command`. An invalid argument prints one line and sets exit code 2. */
 export async function runCommand(
   usage: string,
   table: readonly FlagSetting[],

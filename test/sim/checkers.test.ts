@@ -1,4 +1,4 @@
-/** Each checker fires on what it exists for. */
+/** Shows that each checker of the simulator reports the violation that it is meant to detect. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Configuration } from '../../src/paxos/configuration.ts';

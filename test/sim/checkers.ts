@@ -1,15 +1,24 @@
 /**
- * What must hold after every event. Each check has a test that shows it fire (checkers.test.ts).
+ * The invariants that the simulator checks after every event. checkers.test.ts shows that each check can fail.
  *
- *   agreement      every replica, in every life, has the same digest at the same watermark
- *   persistence    what a member answered for (promise, vote) it still knows after any crash (S1, S2)
- *   monotony       promises, votes and watermarks of one life never go back (I1, I13)
- *   leadership     at most one member ever led in a ballot
+ *   agreement      every replica has the same digest at the same watermark, across restarts
+ *   persistence    a member still knows every promise and vote that it acknowledged after any crash (S1, S2)
+ *   monotonicity   promises, votes and watermarks never decrease while a member runs (I1, I13)
+ *   leadership     at most one member ever leads in a ballot
  *
- * What judges which rule of safety: S1, S2, S4 persistence · S3, S5–S9 agreement and the invariants that the core asserts while contracts are on ·
- * S7, S17, S18 the machine's own count per session and the history · S11, S12 the damage book (fault-damage: a damaged log must say so) and
- * `isForgetful` · S13 wiped and refused directories · S14, S16 snapshots and truncation under rot and crashes, judged by agreement · S19 log time, by agreement ·
- * S20 the history of reads · S22–S24 links and lives are made anew at each start. S10, S15, S21 and S26 are of code that is not there yet, or of names.
+ * The simulator covers the safety rules as follows:
+ *
+ *   S1, S2, S4     the persistence check
+ *   S3, S5–S9      the agreement check, and the core's own assertions while contracts are enabled
+ *   S7, S17, S18   the machine's command count per session, and the clients' history
+ *   S11, S12       fault-damage.ts, which requires a damaged log to report its loss, and `isForgetful`
+ *   S13            wiped and rejected directories
+ *   S14, S16       the agreement check, with snapshots and truncation under corruption and crashes
+ *   S19            the agreement check, which includes log time
+ *   S20            the history of reads
+ *   S22–S24        links and volatile state are recreated at each start
+ *
+ * These checkers do not cover S10, S15, S21 and S26.
  */
 
 import { MEMBERS_MAX } from '../../src/base/limits.ts';
@@ -31,7 +40,9 @@ export class AgreementChecker {
   }
 }
 
-/** What each member has told others about itself; it may never be forgotten. */
+/**
+ * Tracks the promises and votes that each member has acknowledged, and checks that it still has them after a restart.
+ */
 export class PersistenceChecker {
   readonly #promised: number[];
   readonly #votes: Map<Slot, Ballot>[];
@@ -42,12 +53,15 @@ export class PersistenceChecker {
     this.#votes = Array.from({ length: MEMBERS_MAX }, () => new Map<Slot, Ballot>());
   }
 
-  /** A member entered an epoch: what it voted for before is chosen, or void (M5). */
+  /**
+   * Clears the tracked votes of a member that entered a new epoch, because its earlier votes are chosen or void (rule
+   * M5).
+   */
   onEpoch(member: MemberIndex): void {
     (this.#votes[member] as Map<Slot, Ballot>).clear();
   }
 
-  /** A member answered for a ballot (PROMISE) or for votes at a ballot (ACCEPTED for slots [first, end)). */
+  /** Records that a member sent a PROMISE for `ballot`, or an ACCEPTED for slots [first, end) in `ballot`. */
   onAnswer(member: MemberIndex, kind: number, ballot: Ballot, first: Slot, end: Slot): void {
     if (kind === PROMISE) this.#promised[member] = Math.max(this.#promised[member], ballot);
     if (kind !== ACCEPTED) return;
@@ -55,7 +69,9 @@ export class PersistenceChecker {
     for (let slot = first; slot < end; slot++) votes.set(slot, Math.max(votes.get(slot) ?? 0, ballot));
   }
 
-  /** After recovery: nothing that was answered for is gone. */
+  /**
+   * Checks that a restarted member has recovered every promise and vote that it acknowledged, unless it is rejoining.
+   */
   onRecovered(member: MemberIndex, state: ReplicaState): void {
     if (state.isRejoining) {
       this.#promised[member] = 0;
@@ -74,7 +90,10 @@ export class PersistenceChecker {
   }
 }
 
-/** One life of one member. */
+/**
+ * Checks that the epoch, promise, commit watermark and next slot of one member never decrease between a start and a
+ * crash.
+ */
 export class MonotonyChecker {
   #promised = 0;
   #commit = 0;

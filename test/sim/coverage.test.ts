@@ -1,4 +1,4 @@
-/** Coverage tells what ran from what did not, over several reports. */
+/** Tests that the coverage meter finds the lines that never ran, and merges several reports. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CoverageMeter, mergeCoverage, percentOf } from './coverage.ts';

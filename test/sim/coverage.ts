@@ -1,7 +1,8 @@
 /**
- * Which lines of the compiled core a run executed, by the engine's own block counts. Costs speed: asked for with `--coverage`.
+ * Measures which lines of the compiled core a run executes, using V8's block counts. This slows the run, so it is done
+ * only on request.
  *
- *   inspector ── ranges with counts, nested ──▶ per line: the innermost range at its first character ──▶ missed lines ──▶ merged over jobs
+ *   inspector ─▶ nested ranges with counts ─▶ innermost range at each line's start ─▶ missed lines ─▶ merged over jobs
  */
 import { readFileSync } from 'node:fs';
 import { Session } from 'node:inspector';
@@ -9,9 +10,9 @@ import { fileURLToPath } from 'node:url';
 
 export interface FileCoverage {
   file: string;
-  /** Lines with code in them. */
+  /** The number of lines that contain code. */
   lines: number;
-  /** Those never executed, from 1. */
+  /** The numbers of the lines that never ran, counting from 1. */
   missed: number[];
 }
 
@@ -20,7 +21,7 @@ interface ScriptCoverage {
   functions: { ranges: { startOffset: number; endOffset: number; count: number }[] }[];
 }
 
-/** Lines that hold nothing but punctuation or a comment say nothing. */
+/** Matches lines with only punctuation or a comment, which are not counted. */
 const NO_CODE = /^\s*(\/\/.*|\/?\*.*|[{}()[\];,\s]*)$/;
 
 export class CoverageMeter {
@@ -60,7 +61,10 @@ function coverageOf(script: ScriptCoverage): FileCoverage {
   return { file: script.url.slice(script.url.lastIndexOf('/') + 1), lines, missed };
 }
 
-/** Executions per character: inner ranges come after the ones around them. */
+/**
+ * Returns the execution count of each character. V8 lists an inner range after its enclosing range, so the innermost
+ * count wins.
+ */
 function countsOf(script: ScriptCoverage, length: number): Float64Array {
   const counts = new Float64Array(length).fill(1);
   for (const { ranges } of script.functions) {
@@ -69,7 +73,7 @@ function countsOf(script: ScriptCoverage, length: number): Float64Array {
   return counts;
 }
 
-/** A line counts as executed where any of the reports executed it. */
+/** Merges reports by file. A line counts as executed if any report executed it. */
 export function mergeCoverage(reports: readonly FileCoverage[]): FileCoverage[] {
   const merged = new Map<string, FileCoverage>();
   for (const { file, lines, missed } of reports) {
@@ -80,7 +84,7 @@ export function mergeCoverage(reports: readonly FileCoverage[]): FileCoverage[] 
   return [...merged.values()].sort((a, b) => a.file.localeCompare(b.file));
 }
 
-/** Share of executed lines over all files, in percent with one digit. */
+/** Returns the percentage of executed lines over all files, rounded to one decimal place. */
 export function percentOf(files: readonly FileCoverage[]): number {
   const lines = files.reduce((sum, file) => sum + file.lines, 0);
   const missed = files.reduce((sum, file) => sum + file.missed.length, 0);

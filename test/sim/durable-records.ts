@@ -1,4 +1,7 @@
-/** The records of one submission, as they stand on a medium: for judges that ask the media and not the members. */
+/**
+ * Decodes the records of one WAL submission from its bytes, for checkers that rely on the disks rather than on what
+ * members report.
+ */
 import { align } from '../../src/base/bits.ts';
 import type { LogPosition } from '../../src/base/types.ts';
 import {
@@ -12,7 +15,7 @@ import type { RecoveredRecord } from '../../src/storage/wal/wal.ts';
 
 const record = emptyRecord();
 
-/** Shows each record; what is shown is written over by the next one. */
+/** Calls `visit` for each record. The record object is reused, so `visit` must not keep it. */
 export function visitRecords(position: LogPosition, bytes: Uint8Array, visit: (record: RecoveredRecord) => void): void {
   const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length >> 2);
   let at = SUBMISSION_HEADER_BYTES;

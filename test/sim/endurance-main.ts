@@ -1,6 +1,6 @@
 /**
- * `npm run verify -- endurance`: a simulated cluster at full load for a day (default 24 virtual hours), with
- * disk and memory sampled. Exits 1 where either grew, or members differ.
+ * `npm run verify -- endurance` runs a simulated cluster at full load, for 24 virtual hours by default, and samples its
+ * disk and memory use. It exits with 1 if either grows, or if members diverge.
  */
 import { collectGarbage } from '../../src/platform/memory/gc-pressure.ts';
 import { JSON_FLAG, runCommand, whole } from './arguments.ts';

@@ -1,11 +1,14 @@
-/** A cluster that runs on and on takes up no more disk than before; what would grow is noticed. `npm run verify -- endurance` runs a day. */
+/**
+ * Tests that the disk use of a long-running cluster does not grow, and that growth would be detected. `npm run verify
+ * -- endurance` simulates a whole day.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { effort } from '../support/effort.ts';
 import { Endurance, type EnduranceSample } from './endurance.ts';
 
-/** Short hours: members lose power all the time, and stay away. */
+/** A simulated hour is shortened to this many ticks, so that the hourly power cuts and outages are frequent. */
 const HOUR_TICKS = 1500;
 const HOURS = 13;
 

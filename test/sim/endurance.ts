@@ -1,8 +1,8 @@
 /**
- * A simulated cluster that runs for a day at full load: what its members take up on disk and in memory must not grow. No judge looks on, because
- * judges remember everything; the members' digests are compared at every sample.
+ * Runs a simulated cluster at full load for a day, to check that its disk and memory use do not grow. The usual
+ * checkers are off because their own memory grows. The members' digests are compared at every sample instead.
  *
- *   tick │ clients, members … │ hourly: one member loses power; every sixth hour one is away until it needs a snapshot │ samples
+ * Every hour one member loses power. Every sixth hour one stays down until it needs a snapshot to catch up.
  */
 
 import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
@@ -18,14 +18,17 @@ export const TICKS_PER_HOUR = 360_000;
 const TURNS = 6;
 const AWAY_EVERY_HOURS = 6;
 const AWAY_TICKS = TICKS_PER_HOUR / 6;
-/** What may be more at the end than before: one segment more or less, and what a heap is off by. */
+/** The growth that is tolerated, because the number of WAL segments and the heap size fluctuate. */
 const DISK_SLACK_BYTES = 2 * LOG_SEGMENT_BYTES;
 const MEMORY_SLACK_BYTES = 8 << 20;
 
 export interface EnduranceSample {
   tick: number;
   commands: number;
-  /** The largest member's: segments of its log, log not given back, snapshots. */
+  /**
+   * The size of the WAL segments, of the log that is not truncated yet, and of the snapshots, each as the maximum over
+   * all members.
+   */
   segmentBytes: number;
   logKeptBytes: number;
   snapshotBytes: number;
@@ -34,7 +37,7 @@ export interface EnduranceSample {
   memoryBytes: number;
 }
 
-/** Remembers nothing. */
+/** A history that records no operations, so that it uses no memory. */
 class NoHistory extends History {
   override add(): void {}
   override addWeak(): void {}
@@ -52,7 +55,7 @@ export class Endurance {
   readonly #memory: () => number;
   #tick = 0;
 
-  /** `hourTicks`: ticks of an hour, fewer in tests; `memory` tells the bytes in use. */
+  /** `hourTicks` is the length of a simulated hour, which tests shorten. `memory` returns the bytes in use. */
   constructor(seed: number, hourTicks: number, memory: () => number) {
     this.#prng = new Prng(seed);
     this.#hourTicks = hourTicks;
@@ -90,7 +93,7 @@ export class Endurance {
     this.#members[member]?.crash(this.#tick + ticks);
   }
 
-  /** Runs for so many hours, with so many samples each. */
+  /** Runs for `hours` simulated hours, and passes each sample to `onSample`. */
   run(hours: number, samplesPerHour: number, onSample: (sample: EnduranceSample) => void): void {
     const every = Math.floor(this.#hourTicks / samplesPerHour);
     const end = Math.floor(hours * this.#hourTicks);
@@ -152,7 +155,7 @@ export class Endurance {
     return sample;
   }
 
-  /** Members that applied the same have the same state. */
+  /** Checks that members at the same applied watermark have the same digest. */
   #compare(): void {
     const digests = new Map<number, number>();
     for (const { life } of this.#members) {
@@ -165,7 +168,10 @@ export class Endurance {
     }
   }
 
-  /** What grew, in words; empty where nothing did. The first quarter is warming up. */
+  /**
+   * Describes the figures that grew between the second and the last quarter of the samples, or returns '' if none did.
+   * The first quarter is warm-up.
+   */
   growth(): string {
     const quarter = Math.floor(this.samples.length / 4);
     const before = this.samples.slice(quarter, 2 * quarter);

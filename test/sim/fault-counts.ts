@@ -1,7 +1,10 @@
-/** The fault classes of the simulator, each with its counter. A new class is a field here, a rate in faults.ts, and a strike where it belongs. */
+/**
+ * Counters for the simulator's fault classes. A new class needs a field here, a rate in faults.ts, and code that
+ * injects it.
+ */
 import { LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../src/platform/memory/layout.ts';
 
-/** What members made of faults: no fault itself. */
+/** The counters that record how members reacted, rather than injected faults. */
 const OUTCOMES: ReadonlySet<string> = new Set([
   'rejoin',
   'snapshot',
@@ -23,12 +26,12 @@ const OUTCOMES: ReadonlySet<string> = new Set([
   'rest',
 ]);
 
-/** How often each fault class struck; a class that exists and never struck makes a swarm run worthless. */
+/** Counts how often each fault class was injected. A swarm of runs fails if some class never occurred. */
 export class FaultCounts {
   loss = 0;
   duplicate = 0;
   delay = 0;
-  /** Frames that took their link's ticks, and times that one had no room. */
+  /** `farFrame` counts the frames delayed by link latency, and `fullRing` the times that a link had no capacity. */
   farFrame = 0;
   fullRing = 0;
   replay = 0;
@@ -90,10 +93,16 @@ export class FaultCounts {
   snapshotRot = 0;
   snapshotFallback = 0;
   snapshotInstall = 0;
-  /** Crashes at a step of writing, publishing, installing or removing a snapshot, and between the steps in which it replaces the machine's state. */
+  /**
+   * Crashes while a snapshot is written, published, installed or removed, and crashes while the machine is restored
+   * from one.
+   */
   crashAtSnapshot = 0;
   crashWhileRestoring = 0;
-  /** Names that a crash brought back, or left untold. */
+  /**
+   * Deleted snapshots that reappeared after a crash, and snapshots that survived a crash before their publication was
+   * reported.
+   */
   snapshotComesBack = 0;
   snapshotUntold = 0;
   retiredSegment = 0;
@@ -103,11 +112,11 @@ export class FaultCounts {
   largeCommand = 0;
   withdrawnCommand = 0;
   poisonedGroup = 0;
-  /** No fault: what a report tells besides; nothing has to have happened. */
+  /** The number of reconfigurations. It is only a statistic, and may be 0 in a passing swarm. */
   reconfiguration = 0;
-  /** New members at the place of one that left. */
+  /** The number of new members that took the member index of a removed one. */
   reusedPlace = 0;
-  /** Ticks in which a group rested on a member. */
+  /** The number of ticks in which a group was quiesced on a member. */
   rest = 0;
 
   onLogState(state: number): void {
@@ -116,12 +125,12 @@ export class FaultCounts {
     if (state === LOG_FAILED) this.logFailed += 1;
   }
 
-  /** True for what may not have happened in a whole swarm. */
+  /** True for a counter that is only a statistic, and so may stay 0 in a whole swarm. */
   isReport(name: string): boolean {
     return name === 'reconfiguration' || name === 'reusedPlace';
   }
 
-  /** Injected faults; what members made of them is counted, and is none. */
+  /** The number of injected faults. Counters of the members' reactions are not included. */
   get total(): number {
     const counts = Object.entries(this) as [string, number][];
     return counts.reduce((sum, [name, count]) => sum + (OUTCOMES.has(name) ? 0 : count), 0);

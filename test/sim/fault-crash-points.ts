@@ -1,10 +1,10 @@
 /**
- * Crashes exactly at a persist point: the device passes one each time it takes, makes or tells something durable, and the armed one throws
- * the power out of the member's turn, or out of its recovery.
+ * Injects crashes at persist points, which are the moments at which the device accepts a write, makes it durable, or
+ * reports it as durable. An armed point throws `PowerLoss` out of the member's event loop iteration or recovery.
  *
- *   submit ─ before ─▶ taken ─ after ─▶ … ─ before ─▶ on the medium ─▶ counted ─ after ─▶ votes count, answers leave
- *   open a segment ─ at (before or after its header is durable)
- *   create, fill, name, open, remove a snapshot ─ at: the turn ends with it, and what was not durable is drawn
+ *   submit ─ before ─▶ accepted ─ after ─▶ … ─ before ─▶ on disk ─▶ reported ─ after ─▶ responses are sent
+ *   open a segment                                 crash before or after its header is durable
+ *   create, write, name, open, remove a snapshot   crash at the end of the iteration; unsynced changes may survive
  */
 import type { Prng } from '../../src/base/prng.ts';
 import type { FaultCounts } from './fault-counts.ts';
@@ -26,7 +26,7 @@ const POINTS: readonly PersistPoint[] = [
 const PASSES_MAX = 24;
 const RESTORING_PASSES_MAX = 4;
 
-/** The power went in the middle of a turn. */
+/** Thrown to simulate a power cut in the middle of an event loop iteration. */
 export class PowerLoss extends Error {
   readonly point: PersistPoint;
 
@@ -49,19 +49,25 @@ export class CrashPoints {
     return this.#armed !== undefined;
   }
 
-  /** The power will go at a drawn one of the next persist points of a drawn kind. */
+  /** Arms a power cut at a random upcoming persist point of a random kind. */
   draw(prng: Prng): void {
     this.#armed = prng.pick(POINTS);
     this.#passesLeft = prng.range(1, PASSES_MAX);
   }
 
-  /** The power will go at the next segment: in recovery, before or after the new incarnation is durable. */
+  /**
+   * Arms a power cut for the next opening of a WAL segment, as in recovery, before or after the segment's header is
+   * durable.
+   */
   drawSegment(prng: Prng): void {
     this.#armed = 'crashAtSegment';
     this.#passesLeft = prng.range(1, 3);
   }
 
-  /** The power will go at one of the next steps of a snapshot; while one is put in place there are few of them. */
+  /**
+   * Arms a power cut at one of the next snapshot steps. During a restore it comes sooner, because a restore has few
+   * steps.
+   */
   drawSnapshot(prng: Prng, isRestoring: boolean): void {
     this.#armed = 'crashAtSnapshot';
     this.#passesLeft = prng.range(1, isRestoring ? RESTORING_PASSES_MAX : PASSES_MAX);
@@ -71,13 +77,19 @@ export class CrashPoints {
     this.#armed = undefined;
   }
 
-  /** A step of a snapshot. Nothing of it is durable before it is told, so the power may as well go at the end of the turn: `passSnapshot`. */
+  /**
+   * Counts one snapshot step. The power cut is deferred to `passSnapshot` at the end of the iteration, which is
+   * equivalent because no snapshot step is durable before it is reported.
+   */
   note(): void {
     if (this.#armed !== 'crashAtSnapshot' || this.#passesLeft === 0) return;
     this.#passesLeft -= 1;
   }
 
-  /** The turn ends, with so much work done. */
+  /**
+   * Called at the end of an event loop iteration. Throws `PowerLoss` if a crash at a snapshot step is due, and
+   * otherwise returns `work`.
+   */
   passSnapshot(work: number): number {
     if (this.#armed === 'crashAtSnapshot' && this.#passesLeft === 0) {
       this.#passesLeft = 1;
@@ -86,7 +98,7 @@ export class CrashPoints {
     return work;
   }
 
-  /** The device is at `point`; throws PowerLoss where it was armed for this one. */
+  /** Called when the device reaches `point`. Throws `PowerLoss` if the armed crash is due there. */
   pass(point: PersistPoint): void {
     if (this.#armed !== point) return;
     this.#passesLeft -= 1;

@@ -1,9 +1,11 @@
 /**
- * What the medium of one simulated log does to bytes that were durable: rot in a record or a segment header, a write at another block's
- * place, a lost directory. It knows which submissions recovery must miss, so that a damaged log that is taken for whole shows.
+ * Damages durable data in one simulated WAL: it corrupts a record or a segment header, misdirects a write, or loses the
+ * directory. It tracks the submissions whose loss recovery must detect, and fails if a damaged log is opened as intact.
+ *
+ * Each submission carries a "durable floor", the position below which the log was durable when it was written.
  *
  *   submissions in log order   s1 s2 s3 │ s4 s5 │ s6
- *                              live     │ void  │ not below any durable floor: rot cannot be told from a torn write (S11)
+ *                              live     │ void  │ above every durable floor: corruption looks like a torn write (S11)
  */
 
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
@@ -30,28 +32,28 @@ interface Submission {
   bytes: number;
   /** Bytes of the first record's value. */
   valueBytes: number;
-  /** Nothing but a floor record: it says something about others, and nobody misses it. */
+  /** True if the submission only records which earlier data is durable, so that losing it loses no data. */
   isFloor: boolean;
 }
 
-/** Turns bits over at a position of the medium. */
+/** Flips the bits of `mask` in the byte at a position of the disk. */
 export type Corrupt = (position: LogPosition, mask: number) => void;
 
 export class DiskDamage {
   readonly #counts: FaultCounts;
   #submissions: Submission[] = [];
-  /** Everything live below it is known durable by what stands behind it. */
+  /** Later records state that all live data below this position is durable. */
   #floor = 0;
-  /** The next write that finds a victim lands at the victim's place. */
+  /** If true, the next write is misdirected onto an earlier durable submission, as soon as a suitable one exists. */
   isMisdirecting = false;
-  /** Base of the segment in which recovery must find damage; -1 where there is none. */
+  /** The base position of the segment in which recovery must find damage, or -1 if there is none. */
   #damagedBase = -1;
 
   constructor(counts: FaultCounts) {
     this.#counts = counts;
   }
 
-  /** Recovery must find damage, or will have to. */
+  /** True if the log is damaged, or a misdirected write is about to damage it. */
   get isComing(): boolean {
     return this.isMisdirecting || this.isPending;
   }
@@ -60,7 +62,7 @@ export class DiskDamage {
     return this.#damagedBase >= 0;
   }
 
-  /** A submission reached the medium. */
+  /** Records a submission that has reached the disk. */
   onWritten(position: LogPosition, bytes: Uint8Array): void {
     const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length >> 2);
     const first = SUBMISSION_HEADER_BYTES >> 2;
@@ -77,8 +79,8 @@ export class DiskDamage {
   }
 
   /**
-   * The first segment of an incarnation is durable, and with it the cut: what lies before it must stay whole. Where something was damaged, the
-   * segment says so, or the log was taken for a whole one.
+   * Called when the first segment after a restart is durable. Its header records where recovery cut the log, and all
+   * data before that cut must stay intact. Throws if the log was damaged and the header does not record the loss.
    */
   onOpened(base: LogPosition, header: Uint8Array): void {
     const words = new Int32Array(header.buffer, header.byteOffset, header.length >> 2);
@@ -96,8 +98,8 @@ export class DiskDamage {
   }
 
   /**
-   * Rot in a drawn live record, old or new, or in the header of its segment; false where nothing is covered yet. Once the log was idle for a
-   * while everything is.
+   * Corrupts a random live record, or the header of its segment. Only records that a later record declares durable are
+   * eligible, which in an idle log is all of them. Returns false if there is none.
    */
   rot(prng: Prng, isIdle: boolean, corrupt: Corrupt): boolean {
     const victim = this.#victim(prng, isIdle);
@@ -116,8 +118,8 @@ export class DiskDamage {
   }
 
   /**
-   * Where the first block of the write at `position` lands; -1 where it finds its place. Never in another segment: the place that it leaves
-   * empty must be missed as long as the one that it spoils.
+   * Returns the wrong position at which the first block of the write at `position` lands, or -1 if the write is not
+   * misdirected. It is always in the same segment, so that the gap and the overwritten block are truncated together.
    */
   misdirect(prng: Prng, position: LogPosition): LogPosition {
     if (!this.isMisdirecting) return -1;
@@ -129,7 +131,7 @@ export class DiskDamage {
     return victim.position - (victim.position % LOG_BLOCK_BYTES);
   }
 
-  /** Everything is gone. */
+  /** Forgets all submissions, because the directory was lost. */
   wipe(): void {
     this.#submissions = [];
     this.#floor = 0;
@@ -137,7 +139,9 @@ export class DiskDamage {
     this.isMisdirecting = false;
   }
 
-  /** Half of the time the newest submission that recovery can miss, else any. */
+  /**
+   * Picks a submission whose loss recovery must detect: the newest one half of the time, and otherwise a random one.
+   */
   #victim(prng: Prng, isIdle: boolean, base = -1): Submission | undefined {
     const covered = this.#submissions.filter(
       ({ position, bytes, isFloor }) =>

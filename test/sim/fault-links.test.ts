@@ -1,4 +1,7 @@
-/** Links are cut as their drawing says, flap, and all stand again after healing; a clog holds everything back and then lets it through. */
+/**
+ * Tests the simulator's link faults: partial meshes, partitions, flapping links, replayed frames, and clogged links
+ * that delay all frames and then deliver them.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';
@@ -10,7 +13,7 @@ import { SimNetwork } from './sim-network.ts';
 
 const MEMBERS = 5;
 
-/** Links that stand, as pairs a < b; fails where one stands in one direction only. */
+/** Returns the links that are up, as pairs a < b. Fails if a link is up in only one direction. */
 function standing(cuts: LinkCuts): string[] {
   const links: string[] = [];
   for (let a = 0; a < MEMBERS; a++) {

@@ -1,9 +1,9 @@
 /**
- * Which links of the simulated network stand: partitions in two halves or of one link, both ways or one way; partial meshes, in which
- * nobody or only a bridge reaches everybody; links that go up and down.
+ * Decides which links of the simulated network are up. A partition cuts the network in two or cuts one link, in one or
+ * both directions. In a partial mesh, at most a bridging member reaches all others. A flapping link goes up and down.
  *
  *   star      only A reaches all        chain     A─B─C─D─E           bridge    two halves, one member in both
- *   drawn     each link stands or not   flap      one link, up and down in drawn intervals
+ *   random    each link is up or down   flap      one link, up and down at random intervals
  */
 import type { Prng } from '../../src/base/prng.ts';
 import type { MemberIndex } from '../../src/base/types.ts';
@@ -20,7 +20,9 @@ interface Flap {
 
 const FLAP_CHANGES_MAX = 16;
 
-/** True where a link of the drawn mesh stands; `places` is the drawn order of the members. */
+/**
+ * Returns true if the link between positions `a` and `b` of the mesh is up. `places` is a random order of the members.
+ */
 type Mesh = (a: number, b: number, places: readonly number[]) => boolean;
 
 const isStar: Mesh = (a, b) => a === 0 || b === 0;
@@ -34,7 +36,7 @@ export class LinkCuts {
   readonly #count: number;
   readonly #prng: Prng;
   readonly #counts: FaultCounts;
-  /** cut[from][to]: no frame passes. */
+  /** `cut[from][to]` is true if no frame passes in that direction. */
   readonly #cut: boolean[][];
   readonly #flaps: Flap[] = [];
   #healTick = 0;
@@ -51,7 +53,7 @@ export class LinkCuts {
     return this.#flaps.some(({ a, b, isDown }) => isDown && ((a === from && b === to) || (a === to && b === from)));
   }
 
-  /** Two halves or one link, both ways or one way. */
+  /** Splits the network in two or cuts one link, in one or both directions, until `untilTick`. */
   partition(untilTick: number): void {
     this.#begin(untilTick);
     this.#counts.partition += 1;
@@ -66,7 +68,7 @@ export class LinkCuts {
     });
   }
 
-  /** Only the links of a drawn graph stand. */
+  /** Keeps only the links of a randomly chosen graph up until `untilTick`. */
   mesh(untilTick: number): void {
     this.#begin(untilTick);
     this.#counts.mesh += 1;
@@ -78,13 +80,13 @@ export class LinkCuts {
     this.#cutWhere((from, to) => from !== to && !mesh(places[from], places[to], places));
   }
 
-  /** Frames pass from the first to the second of these pairs until `heal`, and nowhere else. */
+  /** Cuts all links except the given [from, to] directions, until `heal` is called. */
   keepOnly(links: readonly (readonly [MemberIndex, MemberIndex])[]): void {
     this.#begin(0);
     this.#cutWhere((from, to) => from !== to && !links.some(([a, b]) => a === from && b === to));
   }
 
-  /** A link begins to go up and down; one at a time, or nobody would ever reach anybody. */
+  /** Makes a random link go up and down. Only one link flaps at a time, so that members can still communicate. */
   flap(now: number, intervalTicks: number): void {
     if (this.#flaps.length > 0) return;
     this.#counts.flap += 1;
@@ -125,7 +127,7 @@ export class LinkCuts {
     return [a, (a + this.#prng.range(1, this.#count)) % this.#count];
   }
 
-  /** Members in drawn order: order[member] is its place. */
+  /** Returns a random permutation, in which `order[member]` is the member's position in the mesh. */
   #order(): number[] {
     const order = Array.from({ length: this.#count }, (_, i) => i);
     for (let i = order.length - 1; i > 0; i--) {

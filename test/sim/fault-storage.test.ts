@@ -1,4 +1,7 @@
-/** The medium damages only what recovery must miss, and says so when a damaged log is opened as a whole one; crashes come at their point. */
+/**
+ * Tests the simulator's storage faults. Corruption hits only data whose loss recovery must detect, a damaged log that
+ * opens as intact is reported, and crashes occur at the chosen persist point.
+ */
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -15,7 +18,7 @@ import { DiskDamage } from './fault-damage.ts';
 const RECORD_BYTES = 64;
 const IDENTITY = { clusterId: 1, nodeId: 1, logNumber: 0 };
 
-/** One block: a submission with one record. */
+/** Builds a one-block WAL submission with one record. */
 function submission(position: number, floor: number, kind = KIND_PROMISE): Uint8Array {
   const words = new Int32Array(LOG_BLOCK_BYTES / 4);
   const header = new Float64Array(HEADER_FIELDS);
@@ -32,7 +35,7 @@ function segmentHeader(cut: number, hasLostState: boolean): Uint8Array {
   return new Uint8Array(words.buffer);
 }
 
-/** Two submissions; the second says that the first is durable. */
+/** Returns a log with two submissions, of which the second declares the first durable. */
 function twoWritten(): DiskDamage {
   const damage = new DiskDamage(new FaultCounts());
   damage.onWritten(LOG_BLOCK_BYTES, submission(LOG_BLOCK_BYTES, LOG_BLOCK_BYTES));
@@ -40,7 +43,7 @@ function twoWritten(): DiskDamage {
   return damage;
 }
 
-/** Blocks that rot in fifty draws. */
+/** Returns the numbers of the blocks that are corrupted in fifty random trials. */
 function rottenBlocks(make: () => DiskDamage, isIdle: boolean): number[] {
   const blocks = new Set<number>();
   for (let n = 0; n < 50; n++)

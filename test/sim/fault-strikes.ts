@@ -1,10 +1,11 @@
 /**
- * Draws the faults of a tick and lets them strike: network, power, members, media, clients. Each class has its own generator, so that turning
- * one off leaves the draws of the others as they were.
+ * Chooses and injects the faults of each tick. The fault classes use separate random generators, so that turning one
+ * off does not change the choices of the others.
  *
- *   tick ─▶ network ─▶ power ─▶ each member: crash, pause, clock, persist point, disk ─▶ one medium ─▶ clients
+ *   tick ─▶ network ─▶ power ─▶ each member: crash, pause, clock, persist point, disk ─▶ damage to one disk ─▶ clients
  *
- * At most one member at a time may have forgotten what it said: two at once wait for an operator (S12).
+ * At most one member at a time may lose its promises and votes, because two such members would need an operator (rule
+ * S12).
  */
 import type { Prng } from '../../src/base/prng.ts';
 import type { MemberIndex } from '../../src/base/types.ts';

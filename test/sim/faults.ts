@@ -26,7 +26,7 @@ export interface FaultMix {
   /** Chance per tick that a partition begins (kind drawn), and its mean length. */
   partition: number;
   partitionTicks: number;
-  /** Chance per tick and member. */
+  /** Chance per tick that a given member crashes. */
   crash: number;
   restartTicks: number;
   pause: number;
@@ -39,7 +39,7 @@ export interface FaultMix {
   /** Chance per tick and member that its disk is sluggish, and for how long: every write takes a timeout or more. */
   sluggish: number;
   sluggishTicks: number;
-  /** Chance per submission that the device fails and latches. */
+  /** Chance per submission that the device fails, and stays failed until the member restarts. */
   diskError: number;
   /** Member clocks run at a rate of 1 ± `drift`. Leases allow for that drift, and last `leaseTicks`. */
   drift: number;

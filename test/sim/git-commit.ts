@@ -1,4 +1,4 @@
-/** The commit that a run belongs to. */
+/** Identifies the Git commit of a simulator run, and derives seeds from it. */
 import { execFileSync } from 'node:child_process';
 
 const SEED_SPAN = 1_000_000_000;
@@ -14,7 +14,10 @@ export function gitCommit(): string {
   }
 }
 
-/** First seed of the run that belongs to this commit: another commit draws others, and whoever repeats the run gets the same. */
+/**
+ * Derives the first seed of a run from the commit, so that each commit tests different seeds and a rerun tests the same
+ * ones.
+ */
 export function seedOfCommit(commit = gitCommit()): number {
   const digits = Number.parseInt(commit.slice(0, 7), 16);
   return Number.isNaN(digits) ? Math.floor(Date.now() / 1000) % SEED_SPAN : 1000 * (digits % (SEED_SPAN / 1000));

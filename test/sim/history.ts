@@ -1,7 +1,8 @@
 /**
- * The clients' history and its judgement. Replies carry the place in the group's order, which is a witness: the history is
- * linearizable exactly when the witness order respects real time and every answer is right at its place. (Per group; keys of one
- * group share one order, which is stronger than a check key by key.) Besides, and without the witness, each key's history is judged by itself.
+ * Records the clients' operations on one group, and checks that they are linearizable. Each reply carries its `place`,
+ * the position in the group's command order. The history is linearizable if that order respects real time and every
+ * result is correct at its position. All keys of a group share the order, so this is stronger than a check per key.
+ * Each key's history is also checked separately, without using the reported positions.
  */
 
 import { judgeUniqueWrites, type RegisterOperation } from './linearizability.ts';
@@ -9,29 +10,35 @@ import { judgeUniqueWrites, type RegisterOperation } from './linearizability.ts'
 export interface Operation {
   isRead: boolean;
   key: number;
-  /** What was written; for reads what was read. */
+  /** The value that was written or read. */
   value: number;
   invokedAt: number;
   respondedAt: number;
-  /** Writes: place in the order, from 1. Reads: commands applied before it. */
+  /**
+   * For a write, its position in the group's command order, from 1. For a read, the number of commands applied before
+   * it.
+   */
   place: number;
 }
 
 export class History {
   readonly operations: Operation[] = [];
-  /** Highest place among operations that had been answered by a time: ascending in both. */
+  /**
+   * Parallel ascending arrays: the time of each response, and the highest position in the command order that had been
+   * reported by then.
+   */
   readonly #frontierTime: number[] = [];
   readonly #frontierPlace: number[] = [];
   readonly #writes = new Map<number, Operation>();
   readonly #weak: Operation[] = [];
   violation = '';
-  /** Writes that were never answered. */
+  /** Writes that never got a response. */
   pending: (RegisterOperation & { key: number })[] = [];
   reads = 0;
-  /** Keys judged without the witness. */
+  /** The number of keys that were checked for linearizability without using the reported positions. */
   judgements = 0;
 
-  /** An operation was answered; operations arrive in order of their answers. */
+  /** Records a completed operation. Operations must be added in the order of their responses. */
   add(operation: Operation): void {
     this.operations.push(operation);
     const floor = this.#frontierBefore(operation.invokedAt);
@@ -45,7 +52,7 @@ export class History {
     this.#frontierPlace.push(Math.max(last, operation.place));
   }
 
-  /** A read that may show the past: only what it saw at its place is judged. */
+  /** Records a read that is allowed to be stale. Only its value at its reported position is checked. */
   addWeak(operation: Operation): void {
     this.#weak.push(operation);
     this.reads += 1;
@@ -57,7 +64,7 @@ export class History {
     this.#writes.set(operation.place, operation);
   }
 
-  /** Highest place answered strictly before `time`. */
+  /** Returns the highest position in the command order that was reported strictly before `time`. */
   #frontierBefore(time: number): number {
     let low = 0;
     let high = this.#frontierTime.length;
@@ -69,7 +76,10 @@ export class History {
     return low === 0 ? 0 : this.#frontierPlace[low - 1];
   }
 
-  /** At the end: reads must show the newest write at or below their place, if that write was answered. */
+  /**
+   * Runs the final checks, and returns a violation or ''. Each read must return the newest write at or below its
+   * position, unless an unacknowledged write may lie between them.
+   */
   judge(): string {
     if (this.violation !== '') return this.violation;
     const places = [...this.#writes.keys()].sort((a, b) => a - b);
@@ -93,7 +103,10 @@ export class History {
     return this.#judgeKeys();
   }
 
-  /** Without the witness: what the clients saw of each key, and when, must fit some order. Clients' unanswered writes count as unknown. */
+  /**
+   * Checks that each key's history is linearizable, using only values and times. An unacknowledged write may or may not
+   * have taken effect.
+   */
   #judgeKeys(): string {
     const keys = new Map<number, RegisterOperation[]>();
     for (const operation of [...this.operations, ...this.pending]) {
@@ -108,7 +121,10 @@ export class History {
     return '';
   }
 
-  /** Places up to `end` that no answered write holds: commands whose answers never arrived. */
+  /**
+   * Returns the positions up to `end` that no acknowledged write occupies. They belong to commands whose responses
+   * never arrived.
+   */
   #unknownPlaces(places: number[], end: number): number[] {
     const unknown: number[] = [];
     let expected = 1;

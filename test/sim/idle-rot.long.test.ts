@@ -1,4 +1,7 @@
-/** The newest record of an idle log rots: an idle log has written a floor behind it, so recovery tells rot from a torn write (S11). */
+/**
+ * Corrupts the newest record of an idle log. An idle log appends a record that declares its earlier records durable, so
+ * recovery must not mistake the corruption for a torn write (rule S11).
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type FaultMix, NO_FAULTS } from './faults.ts';

@@ -1,8 +1,8 @@
 /**
- * Everything that judges the groups of a run while it runs, in one place. A new judge is a field of GroupJudges and a member of its `all`;
- * what it is told comes through the methods below, from media, frames and members.
+ * Collects the checkers that observe each group during a run. To add a checker, make it a field of `GroupJudges` and
+ * list it in `all`. The methods of `Judges` pass it events from disks, frames and members.
  *
- *   medium ─ onRecord ─┐
+ *   disks ── onRecord ─┐
  *   frames ─ onFrame ──┼─▶ GroupJudges (by group) ─ violation ─▶ the simulator ends the run
  *   members ─ on… ─────┘
  */

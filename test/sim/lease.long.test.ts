@@ -1,5 +1,8 @@
-/** Reads under what leases fear most: stopped processes, clocks that drift, partitions, hand-overs, restarts. What each mistake
- * with a lease would cost is shown by property/lease: here an election timeout hides most of them. */
+/**
+ * Checks reads under the faults that endanger leases most: paused processes, clock drift, partitions, leadership
+ * transfers and restarts. The election timeout masks most lease bugs in these runs, so property/lease tests for them
+ * individually.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { FaultCounts } from './fault-counts.ts';

@@ -1,4 +1,4 @@
-/** The judge of histories: right ones pass, wrong ones do not. */
+/** Tests that the linearizability checkers accept correct histories and reject incorrect ones. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -48,7 +48,10 @@ test('a search that takes too long is abandoned without a verdict', () => {
   assert.is(judgeRegister([...operations, read(99, 101, 102)], 50), 'unknown');
 });
 
-/** A run of a true register: each operation takes effect at a drawn moment between its question and its answer. */
+/**
+ * Generates histories of a correct register, in which each operation takes effect at a random moment between its call
+ * and its response.
+ */
 const histories = fc
   .array(
     fc.record({ at: fc.nat(200), before: fc.nat(10), after: fc.nat(10), isRead: fc.boolean(), isAnswered: fc.nat(9) }),
@@ -71,7 +74,7 @@ test('every history of a true register passes', () => {
   );
 });
 
-/** Anything at all: few values, each written once, read at any time. */
+/** Generates arbitrary histories, correct or not, in which each value is written once and may be read at any time. */
 const anything = fc
   .array(
     fc.record({
@@ -114,7 +117,7 @@ test('a stale read after everything else is found', () => {
       const isOver = writes.some((newer) => old !== undefined && newer.invokedAt > old.respondedAt);
       const mayBe = operations.some(({ isRead, respondedAt }) => !isRead && respondedAt === NEVER);
       if (old === undefined || !isOver || mayBe) return true;
-      // Overwritten for sure: a write began after this one had ended.
+      // The old value was definitely overwritten, because another write began after its write had ended.
       return judgeRegister([...operations, read(old.value, end, end + 1)]) === 'violation';
     }),
     { numRuns: 300 },

@@ -1,24 +1,25 @@
 /**
- * Is a history of one register linearizable? Knows nothing of the log: only when each operation was asked and answered, and what it wrote or read.
- * Wing and Gong's search with Lowe's memory of (operations taken, value) pairs, over a linked list of calls and returns.
+ * Checks whether the history of one register is linearizable, using only the times and values of its operations. The
+ * search is Wing and Gong's, with Lowe's cache of (linearized operations, value) pairs, over a linked list of calls and
+ * returns.
  *
- *   events in time   c1 c2 r1 c3 r3 r2         an operation may be taken while its call stands before every return in the list;
- *                    └── try, lift, go on ──┘   at a return that was not taken: go back
+ *   events in time   c1 c2 r1 c3 r3 r2            an operation can be linearized if its call precedes every return
+ *                    └─ try, unlink, continue ─┘  left in the list; on reaching a return, backtrack
  *
- * An operation without answer may take effect at any later time or never. Times are ticks: what was answered in the tick in which
- * another was asked may have overlapped it.
+ * An operation without a response may take effect at any later time, or never. Times are ticks, so an operation that
+ * returns in the tick in which another is called may overlap it.
  */
 
 export interface RegisterOperation {
   isRead: boolean;
-  /** What was written, or what the read gave. */
+  /** The value that was written or read. */
   value: number;
   invokedAt: number;
-  /** Infinity where no answer came. */
+  /** The time of the response, or Infinity if there was none. */
   respondedAt: number;
 }
 
-/** 'unknown': the search was given up after `stepsMax` steps. */
+/** The result of a check. It is 'unknown' if the search was abandoned after `stepsMax` steps. */
 export type Verdict = 'linearizable' | 'violation' | 'unknown';
 
 interface Event {
@@ -26,21 +27,22 @@ interface Event {
   isCall: boolean;
   next: Event;
   previous: Event;
-  /** A call's return. */
+  /** For a call event, its return event. */
   match: Event | undefined;
 }
 
-/** Registers begin with 0. */
+/** Searches for a linearization of the operations. The register's initial value is 0. */
 export function judgeRegister(operations: readonly RegisterOperation[], stepsMax = 1_000_000): Verdict {
   return new Search(operations).run(stepsMax);
 }
 
 /**
- * The same question where every value is written once: exact and never given up (Gibbons and Korach, "Testing shared memories", 1997). All
- * operations of one value form a zone, from its first answer to its last question.
+ * Checks linearizability for a history in which each value is written once. It is exact and always terminates with a
+ * verdict (Gibbons and Korach, "Testing shared memories", 1997). The operations on one value form a zone between their
+ * earliest response and their latest call.
  *
- *   forward zone    answered before it was asked for again: the register held the value all that time, so forward zones are disjoint
- *   backward zone   all of it overlaps: it fits anywhere in it, but not inside a forward zone of another value
+ *   forward zone    the response precedes the call: the register held the value throughout, so these must be disjoint
+ *   backward zone   all operations overlap: the zone must not lie inside the forward zone of another value
  */
 export function judgeUniqueWrites(operations: readonly RegisterOperation[]): Verdict {
   const zones = new Map<number, Zone>([
@@ -62,7 +64,7 @@ export function judgeUniqueWrites(operations: readonly RegisterOperation[]): Ver
 }
 
 interface Zone {
-  /** First answer and last question of the value's operations. */
+  /** The earliest response time and the latest call time among the operations on one value. */
   first: number;
   last: number;
   writtenAt: number;
@@ -100,7 +102,7 @@ class Search {
         else event = event.next;
         continue;
       }
-      // Everything that was answered is taken; what is left may have happened or not.
+      // All completed operations are linearized. The remaining ones have no response, and need not have taken effect.
       if (operation.respondedAt === Number.POSITIVE_INFINITY) return 'linearizable';
       const last = this.#stack.pop();
       if (last === undefined) return 'violation';
@@ -110,7 +112,10 @@ class Search {
     return 'unknown';
   }
 
-  /** Takes the operation next, unless its value contradicts or the same was tried. */
+  /**
+   * Linearizes the operation next. Returns false if it is a read of another value, or if the resulting state was
+   * already tried.
+   */
   #take(call: Event, { isRead, value }: RegisterOperation): boolean {
     if (isRead && value !== this.#value) return false;
     const word = call.operation >> 5;
@@ -139,7 +144,10 @@ class Search {
   }
 }
 
-/** Calls and returns in order of time, in a ring with a head; at one time calls stand before returns. */
+/**
+ * Builds a circular list of all calls and returns in time order, and returns its head. At equal times, calls come
+ * first.
+ */
 function makeList(operations: readonly RegisterOperation[]): Event {
   const head = { operation: -1, isCall: false, match: undefined } as unknown as Event;
   const events = operations.flatMap((_, operation): Event[] => {
@@ -162,7 +170,7 @@ function makeList(operations: readonly RegisterOperation[]): Event {
   return head;
 }
 
-/** As subtraction would, but two infinities are equal. */
+/** Compares two times like `a - b`, except that two infinities are equal. */
 function compare(a: number, b: number): number {
   return a === b ? 0 : a - b;
 }

@@ -1,6 +1,6 @@
 /**
- * The heartbeats of the links between nodes, one for all groups: both ends hear of a link that was silent for long, be it cut or its other end down. Groups that
- * rest count on it.
+ * Simulates the heartbeats of the links between nodes, which all groups share. Both ends are notified if a link is
+ * silent for long, because it is cut or one end is down. Quiesced groups rely on this to detect failures.
  */
 import type { LinkCuts } from './fault-links.ts';
 import type { SimMember } from './sim-member.ts';
@@ -10,7 +10,7 @@ const SILENT_TICKS = 50;
 export class LinkWatch {
   readonly #members: readonly SimMember[];
   readonly #cuts: LinkCuts;
-  /** By pair, the ticks for which nothing can have passed. */
+  /** For each pair of members, the number of consecutive ticks in which their link has been unusable. */
   readonly #silent: Int32Array;
 
   constructor(members: readonly SimMember[], cuts: LinkCuts) {

@@ -1,21 +1,21 @@
 /**
- * How far the members of a run are from each other, and how much a link takes: the same for the whole run, healed or not.
+ * Simulates the latency and bandwidth of each link. They stay the same for the whole run, even after faults are healed.
  *
- *   send ─▶ ring: so many bytes ─▶ link: so many bytes per tick ─▶ its ticks ─▶ the other end        control frames pass the ring by
+ *   send ─▶ send buffer ─▶ bandwidth limit ─▶ latency ─▶ receiver        control frames have only the latency
  */
 import type { Prng } from '../../src/base/prng.ts';
 import type { MemberIndex } from '../../src/base/types.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { FaultMix } from './faults.ts';
 
-/** Of one direction of a link: some twenty of the batches of a run. */
+/** The size of the send buffer for one direction of a link. It holds about twenty of the simulator's batches. */
 const RING_BYTES = 1 << 16;
 
 export class LinkWays {
   readonly #count: number;
   readonly #ticks: Int32Array;
   readonly #bytesPerTick: number;
-  /** Bytes that wait in the ring of each direction. */
+  /** The number of bytes in the send buffer of each link direction. */
   readonly #waiting: Float64Array;
   readonly #counts: FaultCounts;
 
@@ -28,14 +28,16 @@ export class LinkWays {
   }
 
   hasRoom(from: MemberIndex, to: MemberIndex, size: number): boolean {
-    // Who asks for the room of a largest value asks for as much of a real ring.
+    // A request for the largest value would take half of a real ring, so it is capped at half of this smaller one.
     const needed = Math.min(size, RING_BYTES / 2);
     const isFree = this.#waiting[from * this.#count + to] + needed <= RING_BYTES;
     if (!isFree) this.#counts.fullRing += 1;
     return isFree;
   }
 
-  /** Ticks until a frame that is sent now arrives; a bulk one waits behind those before it. */
+  /**
+   * Returns the number of ticks until a frame that is sent now arrives. A bulk frame queues behind earlier bulk frames.
+   */
   pass(from: MemberIndex, to: MemberIndex, size: number, isBulk: boolean): number {
     const link = from * this.#count + to;
     const ticks = this.#ticks[link];
@@ -45,7 +47,7 @@ export class LinkWays {
     return this.#bytesPerTick === 0 ? ticks : ticks + Math.floor(this.#waiting[link] / this.#bytesPerTick);
   }
 
-  /** A member rings the doorbell of its transport, which takes all that a wide link takes at once. */
+  /** Called when a member flushes its transport. If bandwidth is unlimited, its send buffers are emptied at once. */
   flush(from: MemberIndex): void {
     if (this.#bytesPerTick === 0) this.#waiting.fill(0, from * this.#count, (from + 1) * this.#count);
   }
@@ -55,7 +57,7 @@ export class LinkWays {
       this.#waiting[link] = Math.max(0, this.#waiting[link] - this.#bytesPerTick);
   }
 
-  /** The longest way there and back. */
+  /** An upper bound on the round-trip latency of any link, in ticks. */
   get ticksMax(): number {
     return 2 * Math.max(...this.#ticks);
   }

@@ -1,7 +1,8 @@
 /**
- * `npm run sim -- --seed 42`: one run of the simulator; `--help` names the flags.
+ * `npm run sim -- --seed 42` runs the simulator once. `--help` lists the flags.
  *
- * A failure prints what would run it again, its last lines with every frame, and the smallest run that still fails in the same way.
+ * A failure prints the command that replays it, the end of its trace with every frame, and the smallest run that still
+ * fails in the same way.
  */
 import { FlagError, type FlagSetting, type FlagValues, oneOf } from '../../src/cli/args/flags.ts';
 import { JSON_FLAG, runCommand, whole } from './arguments.ts';
@@ -72,7 +73,8 @@ await runCommand('npm run sim --', FLAGS, async (values) => {
   };
   if (isJson) console.log(JSON.stringify(report));
   else print(result, failure);
-  // A full trace is the same to the byte every time: what depends on the machine goes elsewhere.
+  // A full trace on stdout must be byte-identical for a seed, so the machine-dependent speed goes to stderr in that
+  // case.
   if (!isJson) (isFull ? console.error : console.log)(describeSpeed(speed, boundBy));
   if (failure !== undefined || result.chosen === 0) process.exitCode = 1;
 });
@@ -93,7 +95,7 @@ function readMix(text: string): FaultMix {
   }
 }
 
-/** Runs it again with every frame in its trace, then makes it smaller. */
+/** Repeats a failed run with every frame traced, and then shrinks it. */
 function explain(options: SimOptions, result: SimResult): Failure {
   const again = new Simulator(options, new Trace(() => {})).run();
   const commit = gitCommit();

@@ -1,8 +1,10 @@
 /**
- * Members come and go while a run is under faults: what a node's own thread does in production, for every member and group.
+ * Adds and removes members during a faulty run. It does for every member and group what a node's application thread
+ * does in production.
  *
- *   a draw ─▶ some running member is asked for another set (sometimes two are, for two sets) ─▶ the first group decides, the others follow
- *   a new member starts once a set names it, perhaps at the place of one that left; who left every group and may go is taken away at once (M10)
+ * At random, a running member is asked for a new member set, and sometimes two are asked for different sets. The first
+ * group decides, and the other groups follow. A new member starts once a set includes it, and may reuse the index of a
+ * removed one. A removed member is shut down as soon as no group needs it (rule M10).
  */
 
 import type { Prng } from '../../src/base/prng.ts';
@@ -10,7 +12,7 @@ import { dueSteps, firstMembers, type MemberSet, nextMembers, type WantedMember 
 import { isUnsound, type Struck } from './fault-strikes.ts';
 import type { SimMember } from './sim-member.ts';
 
-/** Members that are not there at the start. */
+/** The number of extra nodes that are not members at the start, and can be added later. */
 export const SPARES = 3;
 const CHANGE_CHANCE = 0.01;
 const VOTERS_MAX = 5;
@@ -25,11 +27,11 @@ export class MemberChanges {
   readonly #members: readonly SimMember[];
   readonly #prng: Prng;
   #newest: MemberSet;
-  /** Of the newest epoch and the one before, in which some groups may be. */
+  /** The number of voters in the newest epoch and in the previous one, which some groups may still be in. */
   #voterCounts: number[];
-  /** The last epoch for which fewer than three voters were asked for. */
+  /** The last epoch for which fewer than three voters were requested. */
   #fewEpoch = 0;
-  /** Of the last set that was asked for. */
+  /** The epoch of the most recently requested member set. */
   #askedEpoch = 0;
 
   constructor(struck: Struck, founders: number, prng: Prng) {
@@ -41,7 +43,10 @@ export class MemberChanges {
     for (const member of this.#members.slice(founders)) member.isOut = true;
   }
 
-  /** So many members can stay down, whichever they are: nobody while another epoch may come. */
+  /**
+   * The number of arbitrary members that can stay down without losing a quorum. It is 0 while a reconfiguration may be
+   * pending.
+   */
   get spared(): number {
     return this.#newest.epoch >= this.#askedEpoch && this.#newest.wanted === undefined ? this.#spare : 0;
   }
@@ -50,12 +55,12 @@ export class MemberChanges {
     return (Math.min(...this.#voterCounts) - 1) >> 1;
   }
 
-  /** Who forgets needs two others that vote, also in the epoch that may begin next. */
+  /** True if a member may lose its state. It needs two other voters to recover, both now and in any requested epoch. */
   get mayForget(): boolean {
     return this.#spare > 0 && this.#newest.epoch >= this.#fewEpoch;
   }
 
-  /** A member knows a set of a group. */
+  /** Called when a member learns the member set of a group. Lets the nodes that are new in that set start. */
   onMembers(set: MemberSet): void {
     if (set.epoch <= this.#newest.epoch) return;
     this.#newest = set;
@@ -94,13 +99,19 @@ export class MemberChanges {
     if (isDrawing && this.#prng.chance(CHANGE_CHANCE)) this.#ask();
   }
 
-  /** Its directory is empty: the others tell it who the members are, or that it is none any more. */
+  /**
+   * Handles a member whose directory was wiped. It is given the current member set, or stays down if it has been
+   * removed.
+   */
   #takeBack(member: SimMember): void {
     if (this.#newest.removed.includes(member.index + 1)) member.wipe(false);
     else if (this.#newest.epoch > 1) member.seat.join(this.#newest);
   }
 
-  /** It slept while everybody that it knows left: whoever starts it anew names today's members. */
+  /**
+   * Restarts a member with the current member set, as an operator would, if all the peers that it knows have been
+   * removed.
+   */
   #wake({ index, seat }: SimMember): void {
     const { epoch, members } = this.#newest;
     if (seat.epoch >= epoch || members.every(({ id }) => id !== index + 1)) return;
@@ -125,7 +136,7 @@ export class MemberChanges {
     }
   }
 
-  /** Some of those who are there stay, some new ones come. */
+  /** Draws a random member set, which keeps some current members and adds some new ones. */
   #draw(): WantedMember[] {
     const { members, removed } = this.#newest;
     const fresh = this.#members.map(({ index }) => index + 1).filter((id) => !removed.includes(id));
@@ -135,7 +146,10 @@ export class MemberChanges {
   }
 }
 
-/** Without a link nobody tells a member to go, or what it missed. Each of the two must know the other, and others may have taken their places. */
+/**
+ * True if two members have a link, which requires that each is in the other's member table. A member without any link
+ * cannot learn of its removal or of the changes that it missed.
+ */
 function areLinked({ index, seat }: SimMember, other: SimMember): boolean {
   return other.index !== index && !other.isOut && seat.placeOf(other.index) >= 0 && other.seat.placeOf(index) >= 0;
 }

@@ -1,6 +1,7 @@
 /**
- * A member's clock: monotonic, at a rate of its own, going on while the member is paused or down. What the member knows of it is its last
- * reading; a process that was stopped goes on with the reading of before (S21). Its ticks are another matter: they jump and stand still.
+ * Simulates a member's monotonic clock, which has its own rate and keeps running while the member is paused or down.
+ * The member sees only its last reading, so a paused process resumes with a stale one (rule S21). The member's ticks
+ * are separate from this clock, and can jump or stall.
  */
 
 import {
@@ -15,7 +16,10 @@ import type { LeaseTerms, Timing } from '../../src/paxos/replica-state.ts';
 import type { WorkerClock } from '../../src/replica/worker/group-builder.ts';
 import type { FaultMix } from './faults.ts';
 
-/** Short waits and a small window reach their ends often; those of a real engine outlast the way between far members, or do not. */
+/**
+ * Short timeouts and a small window, so that runs often hit those limits. `REAL` has the production values, to test
+ * them against high latency.
+ */
 const SHORT: Timing = {
   heartbeatTicks: HEARTBEAT_TICKS,
   electionTimeoutTicks: ELECTION_TIMEOUT_TICKS,
@@ -33,16 +37,18 @@ const REAL: Timing = {
 
 const timingOf = ({ realTiming }: FaultMix): Timing => (realTiming === 0 ? SHORT : REAL);
 const TICK_MS = 10;
-/** Clocks of different members have nothing to do with each other. */
+/** The offset between the clocks of different members, so that their readings are not comparable. */
 const APART_MS = 1e7;
 
 export class MemberClock implements WorkerClock {
   readonly countsSuspend = true;
   readonly ms = new Float64Array(1);
-  /** Ticks of this member per virtual tick, and what is owed to it. */
+  /**
+   * `rate` is the number of the member's ticks per virtual tick, and `debt` the number that are due but have not run.
+   */
   rate = 1;
   debt = 0;
-  /** The member was stopped behind its last reading. */
+  /** True if the member was paused after its last clock reading. */
   wasStopped = false;
   readonly timing: Timing;
   readonly lease: LeaseTerms;
@@ -55,30 +61,33 @@ export class MemberClock implements WorkerClock {
     this.read();
   }
 
-  /** What it shows now. */
+  /** Stores the current time in `ms`. */
   read(): void {
     this.ms[0] = this.#now;
   }
 
-  /** A duty cycle begins; one that was stopped in the middle goes on instead. */
+  /**
+   * Reads the clock at the start of an event loop iteration. The first iteration after a pause keeps the stale reading,
+   * as if the pause had interrupted it.
+   */
   beginTurn(): void {
     if (this.wasStopped) this.wasStopped = false;
     else this.read();
   }
 
-  /** Virtual time passes. */
+  /** Advances the clock by one virtual tick, scaled by its rate. */
   pass(): void {
     this.#now += TICK_MS * this.rate;
   }
 
-  /** True while another tick of the member is due. */
+  /** Consumes one of the member's due ticks. Returns false if none is due. */
   takeTick(): boolean {
     if (this.debt < 1) return false;
     this.debt -= 1;
     return true;
   }
 
-  /** It runs true from now on. */
+  /** Removes all clock faults. */
   heal(): void {
     this.rate = 1;
     this.debt = 0;
@@ -86,7 +95,7 @@ export class MemberClock implements WorkerClock {
   }
 }
 
-/** Leases that are right for the clocks of a run. */
+/** Returns lease settings that allow for the clock drift of a run. */
 export function leaseTerms({ drift, leaseTicks }: FaultMix): LeaseTerms {
   return { leaseMs: leaseTicks * TICK_MS, driftPpm: drift * 1e6, countsSuspend: true };
 }

@@ -1,4 +1,4 @@
-/** What the life of a simulated member tells those who judge it. */
+/** The running state of a simulated member, and the events that it reports to the simulator's checkers. */
 
 import type { GroupId, MemberIndex, Slot } from '../../src/base/types.ts';
 import type { MemberSet } from '../../src/paxos/member-set.ts';
@@ -11,12 +11,12 @@ import type { MonotonyChecker } from './checkers.ts';
 import type { SimDevice } from './sim-disk.ts';
 import type { SimMachine } from './sim-machine.ts';
 
-/** One group of a living member. */
+/** One group of a running member. */
 export interface LifeGroup {
   host: GroupRunner;
   driver: GroupDriver;
   machine: SimMachine;
-  /** Undefined where all members live in one process. */
+  /** Forwards client requests to the leader. It is undefined if all members run in one process. */
   desk: Forwarding | undefined;
   monotony: MonotonyChecker;
 }
@@ -28,21 +28,21 @@ export interface Life {
   hasFailed: boolean;
 }
 
-/** What a member shows to the simulator. */
+/** The events that a member reports to the simulator. */
 export interface MemberEvents {
   onApplied(member: MemberIndex, group: GroupId, watermark: number, digest: number): void;
   onLeader(member: MemberIndex, group: GroupId, ballot: number): void;
-  /** A life begins: what it holds is shown by onRecord, from its recovery on. */
+  /** Called when a member starts. `onRecord` then reports each record that it recovers or writes. */
   onStart(member: MemberIndex): void;
-  /** A record is durable, and everything before it. */
+  /** Called when a record and all earlier records of its log are durable. */
   onRecord(member: MemberIndex, record: RecoveredRecord): void;
   onRecovered(member: MemberIndex, life: Life): void;
   onCommit(member: MemberIndex, group: GroupId, watermark: Slot): void;
-  /** It knows the members of an epoch that begins at `first`. */
+  /** Called when a member learns the member set of an epoch that begins at slot `first`. */
   onMembers(member: MemberIndex, group: GroupId, set: MemberSet, first: Slot): void;
-  /** The member must go down now: its power went at a persist point, or its worker could not go on. */
+  /** Called when the member must crash now, because of a power cut at a persist point or a failure of its worker. */
   onDown(member: MemberIndex, why: string): void;
   onViolation(text: string): void;
-  /** The machine of a group threw at a command that every machine throws at. */
+  /** Called when a group's machine throws on the injected poison command, as it does on every replica. */
   onPoisoned(group: GroupId): void;
 }

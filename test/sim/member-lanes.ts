@@ -1,11 +1,14 @@
-/** How clients reach a simulated member: by lanes that come and go with leadership, or as those of a node, which forwards. */
+/**
+ * Connects the lanes (request queues) of simulated clients to a member. A client either follows the leader, or stays
+ * with its own node, which forwards its requests.
+ */
 
 import type { MemberIndex } from '../../src/base/types.ts';
 import { LaneServer } from '../../src/replica/requests/lane-server.ts';
 import type { GroupRunner } from '../../src/replica/worker/group-runner.ts';
 import type { SimClient } from './sim-client.ts';
 
-/** Connects the lanes of a client to a group of member `index`, unless the client lives elsewhere. */
+/** Connects a client's request queues to a group of member `index`, unless the client belongs to another node. */
 export function addLanes(host: GroupRunner, index: MemberIndex, { home, lanes }: SimClient): void {
   if (home >= 0 && home !== index) return;
   for (const lane of lanes) {
@@ -14,7 +17,7 @@ export function addLanes(host: GroupRunner, index: MemberIndex, { home, lanes }:
   }
 }
 
-/** The client is gone. */
+/** Disconnects the request queues of a client that has died. */
 export function removeLanes(host: GroupRunner, { lanes }: SimClient): void {
   for (const { laneId } of lanes) host.removeLane(laneId);
 }

@@ -1,4 +1,7 @@
-/** Memory that the lives of a member use one after the other: nothing in it is read before it was written, and making it anew costs more than a life. */
+/**
+ * Buffers that a simulated member reuses across restarts, because allocating them would cost more than the rest of a
+ * run. Reuse is safe because they are always written before they are read.
+ */
 
 import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
@@ -6,9 +9,9 @@ import { Outbox } from '../../src/paxos/outbox.ts';
 
 const CHUNKS = 2;
 
-/** By member: chunks of 16 MiB, once per process. */
+/** The 16 MiB WAL buffers of each member, allocated once per process. */
 const chunkPool: SharedArrayBuffer[][] = [];
-/** By member and group: what a life emits is gone before the next one begins. */
+/** The outbox of each member and group. It can be reused, because it is drained before the member restarts. */
 const outboxPool: Outbox[][] = [];
 
 export function chunksOf(index: MemberIndex): SharedArrayBuffer[] {

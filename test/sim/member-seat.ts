@@ -1,6 +1,6 @@
 /**
- * Where a simulated node stands among the members of its groups, and whom it finds at the other places: what a real node keeps in its directory. A place that became free is given to
- * the next new member, so two nodes can take different ones to be there.
+ * The member table of a simulated node, which a real node keeps in its data directory: the node at each member index
+ * ("place"). A free index goes to the next new member, so two nodes may disagree about which node has it.
  */
 
 import type { MemberIndex } from '../../src/base/types.ts';
@@ -12,9 +12,9 @@ const HOSTING = { logs: 1, workers: 1 };
 export class Seat {
   readonly #id: number;
   #roster: MemberTable;
-  /** Of the set that it goes by. */
+  /** The epoch of the member set that this node currently uses. */
   epoch = 1;
-  /** With whom the node begins; undefined where it came later. */
+  /** The ids of the initial members, or undefined if this node joined later. */
   #founders: readonly number[] | undefined;
 
   constructor(index: MemberIndex, founders: number) {
@@ -25,7 +25,7 @@ export class Seat {
     this.#roster = new MemberTable(present, this.#id, index, HOSTING);
   }
 
-  /** Nodes by place, with those that left and were not followed by others. */
+  /** The node id at each member index. A removed node stays listed until its index is reused. */
   get idsByPlace(): readonly number[] {
     return this.#roster.topology.nodeIds;
   }
@@ -34,7 +34,7 @@ export class Seat {
     return this.#roster.topology.hosted[0] as MemberIndex;
   }
 
-  /** -1: it has no link to that node. */
+  /** Returns the member index that this node has for simulated node `index`, or -1 if it has no link to that node. */
   placeOf(index: MemberIndex): MemberIndex {
     return this.idsByPlace.indexOf(index + 1);
   }
@@ -44,14 +44,14 @@ export class Seat {
     return this.#founders ?? [];
   }
 
-  /** A node with an empty directory is told by the others who the members are. */
+  /** Initializes the table of a node with an empty directory from the member set that its peers report. */
   join(set: MemberSet): void {
     if (set.epoch > 1) this.#founders = undefined;
     this.#roster = new MemberTable(set, this.#id, this.place, HOSTING);
     this.epoch = set.epoch;
   }
 
-  /** A group here has learned another set. */
+  /** Adopts a member set that one of this node's groups has learned, if it is newer. */
   follow(set: MemberSet): void {
     if (set.epoch <= this.epoch) return;
     this.epoch = set.epoch;

@@ -1,4 +1,7 @@
-/** The snapshots of one simulated member: shelves that outlive its crashes, and what is taken, rots and is installed in its lives. */
+/**
+ * Manages the snapshots of one simulated member: their storage per group ("shelves"), which survives crashes, and their
+ * creation, corruption and installation.
+ */
 
 import { crc32c } from '../../src/base/crc32c.ts';
 import type { Prng } from '../../src/base/prng.ts';
@@ -14,14 +17,20 @@ import type { CrashPoints } from './fault-crash-points.ts';
 import type { FaultMix } from './faults.ts';
 import { rotNewest, SimSnapshots, type SnapshotShelf } from './sim-snapshots.ts';
 
-/** Log bytes between snapshots: drawn, and small, so that they are taken, installed and truncated behind all the time. */
+/**
+ * The choices for the log bytes between snapshots. They are small, so that snapshots, installations and truncations are
+ * frequent.
+ */
 const SNAPSHOT_BYTES = [1 << 17, 1 << 18, 1 << 20];
-/** So small that a transfer has many of them, and yet so large that the image of a long run arrives within the ticks that liveness has: one leaves per turn. */
+/**
+ * The choices for the size of a snapshot part. A transfer should have many parts, but only one is sent per iteration,
+ * so they must be large enough for it to finish before the liveness deadline.
+ */
 const PART_BYTES = [1024, 1 << 12, 1 << 14];
-/** Milliseconds between them, at most so many kept, and the rate at which peers get them. */
+/** The choices for the milliseconds between snapshots and, below, for the number of snapshots kept. */
 const SNAPSHOT_MS = [0, 3000, 20_000];
 const KEPT = [1, 2, 2, 3];
-/** Several hundred KiB must reach four receivers at once, too. */
+/** The choices for the snapshot send rate. Even the lowest must get several hundred KiB to four receivers in time. */
 const SEND_BYTES_PER_SECOND = [0, 1 << 20, 1 << 19];
 
 interface Group {
@@ -35,7 +44,7 @@ export class MemberSnapshots {
   readonly #prng: Prng;
   readonly #counts: FaultCounts;
   readonly #points: CrashPoints;
-  /** Media of the current life, by group. */
+  /** The snapshot store of each group since the member's last start. */
   readonly #media: SimSnapshots[] = [];
   readonly #everyMs: number;
   readonly #kept: number;
@@ -45,7 +54,7 @@ export class MemberSnapshots {
   #turn: SnapshotThrottle | undefined;
   #rottenGroup = 0;
   #rottenWatermark: Slot = -1;
-  /** Snapshots of peers installed in this life. */
+  /** The number of peers' snapshots installed since the member's last start. */
   #installed = 0;
 
   constructor(groups: number, prng: Prng, counts: FaultCounts, points: CrashPoints, now: () => number) {
@@ -61,7 +70,7 @@ export class MemberSnapshots {
     this.#now = now;
   }
 
-  /** Starts a group of a new life from its shelf. */
+  /** Creates the snapshot manager of a group at a start of the member, over the group's stored snapshots. */
   begin(
     driver: GroupDriver,
     transport: Transport,
@@ -104,24 +113,24 @@ export class MemberSnapshots {
     return snapshots;
   }
 
-  /** Bytes on all shelves. */
+  /** The total size of the stored snapshots of all groups. */
   get bytes(): number {
     let bytes = 0;
     for (const shelf of this.shelves) for (const { length } of shelf.values()) bytes += length;
     return bytes;
   }
 
-  /** One is being put in the place of a state. */
+  /** True if any of the groups is restoring its machine from a snapshot. */
   isRestoring(groups: readonly Group[] | undefined): boolean {
     return groups?.some(({ host }) => host.snapshots?.receiver.isRestoring) === true;
   }
 
-  /** The power goes. */
+  /** Called at a crash, to count the crashes that interrupt a restore. */
   crash(groups: readonly Group[] | undefined): void {
     if (this.isRestoring(groups)) this.#counts.crashWhileRestoring += 1;
   }
 
-  /** The shelves of an old copy take the place of these. */
+  /** Replaces the stored snapshots with those of an old disk copy. */
   putBack(copies: readonly SnapshotShelf[]): void {
     this.wipe();
     copies.forEach((copy, group) => {
@@ -135,8 +144,8 @@ export class MemberSnapshots {
   }
 
   /**
-   * The newest snapshot of a drawn group rots; false where nothing could take its place. While the log is whole from its begin an older one need not be there, and while
-   * one is put in place there is none: a peer has it.
+   * Corrupts the newest snapshot of a random group. Returns false if the member would have nothing to fall back on: an
+   * older snapshot, a log that was never truncated, or the peer whose snapshot it is restoring.
    */
   rot(prng: Prng, groups: readonly Group[] | undefined): boolean {
     this.#rottenGroup = prng.range(0, this.shelves.length);
@@ -146,18 +155,18 @@ export class MemberSnapshots {
     return this.#rottenWatermark >= 0;
   }
 
-  /** A snapshot rotted, and is still there or not replaced. */
+  /** True if a corrupted snapshot still exists, or has not been replaced yet. */
   isDoubtful(groups: readonly Group[] | undefined): boolean {
     if (this.#rottenWatermark < 0) return false;
     const isGone = this.shelves[this.#rottenGroup]?.has(this.#rottenWatermark) === false;
     const state = groups?.[this.#rottenGroup]?.driver.replica.state;
-    // Sound again once a snapshot stands before the log.
+    // The damage is repaired once an intact snapshot covers the truncated part of the log.
     const isReplaced = state !== undefined && !state.lacksImage && state.snapshotWatermark >= state.truncationPoint;
     if (isGone && isReplaced) this.#rottenWatermark = -1;
     return this.#rottenWatermark >= 0;
   }
 
-  /** Counts what the groups of this life installed; while one is put in place the power may go. */
+  /** Updates the count of installed snapshots. During a restore, each call is also a possible crash point. */
   count(groups: readonly Group[]): void {
     if (this.isRestoring(groups)) this.#points.note();
     const installed = groups.reduce((sum, { host }) => sum + (host.snapshots?.receiver.installed ?? 0), 0);

@@ -1,9 +1,10 @@
 /**
- * Partial meshes that broke other systems: while some member reaches an accept quorum, commands go on being acknowledged, and leadership settles.
+ * Tests partial connectivity that has broken other systems. As long as some member reaches an accept quorum, commands
+ * must be acknowledged and the leadership must stabilize.
  *
- *   cut link    A─B ✕ B─C, both reach A        quorum loss   all reach only A, the leader is elsewhere
+ *   cut link    B and C reach only A           quorum loss   all reach only A, which is not the leader
  *   chain       A─B─C─D─E                      bridge        {A B C} and {C D E}
- *   one way     a member is heard and hears nobody, or the reverse
+ *   one way     a member can send but not receive, or the reverse
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -12,7 +13,7 @@ import { type SimOptions, type SimResult, Simulator } from './simulator.ts';
 
 type Links = [number, number][];
 
-/** Frames pass both ways. */
+/** Adds the reverse direction of each link. */
 function bothWays(links: Links): Links {
   return links.flatMap(
     ([a, b]): Links => [
@@ -23,7 +24,10 @@ function bothWays(links: Links): Links {
 }
 
 const QUIET_TICKS = 300;
-/** Ten election timeouts to find a leader that can lead, then steady work. */
+/**
+ * The duration of a partial mesh: about ten election timeouts to find a viable leader, and as long again for steady
+ * work.
+ */
 const MESH_TICKS = 1500;
 const SEEDS = [1, 2, 3, 4];
 
@@ -41,7 +45,10 @@ function run(seed: number, replicas: number, mesh: SimOptions['mesh'], ticks: nu
   return result;
 }
 
-/** Member 0 leads when the mesh begins; commands go on in the second half of it, after a bounded number of elections. */
+/**
+ * Keeps only `links` up, starting while member 0 leads. Asserts that commands are acknowledged in the second half of
+ * that period, and that there are few elections.
+ */
 function requireProgress(replicas: number, links: Links): void {
   for (const seed of SEEDS) {
     const mesh = { fromTick: QUIET_TICKS, links };

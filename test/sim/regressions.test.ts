@@ -1,4 +1,7 @@
-/** Seeds that once failed, each with its story; where the old mistake can be put back, it must be found again. */
+/**
+ * Replays seeds that once failed, each with a description of the bug. If the bug can be injected again, the simulator
+ * must still detect it.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Replica } from '../../src/paxos/replica.ts';
@@ -22,7 +25,10 @@ interface Regression {
   clients?: number;
   changes?: boolean;
   story: string;
-  /** The old mistake: with it the seed, or one of the next, must fail again, in these words. */
+  /**
+   * The original bug. With it injected, this seed or one of the following seeds must fail with a violation that matches
+   * `found`.
+   */
   mistake?: Mistake & { found: RegExp; also?: Mistake };
 }
 
@@ -38,7 +44,7 @@ const REGRESSIONS: readonly Regression[] = [
       of: 'recoveryEnd',
       as: { get: () => 0 },
       found: /session \d+ was refused with status/,
-      // What has kept it from happening since.
+      // A later safeguard also prevents this bug, so it is disabled too.
       also: { in: SessionTable.prototype, of: 'wasIssued', as: { value: () => true } },
     },
   },
@@ -90,9 +96,12 @@ const REGRESSIONS: readonly Regression[] = [
 
 const test = suite('sim regressions');
 
-/** Longer ones run with the long tests. */
+/** Seeds that need more ticks than this run only with the long tests. */
 const SHORT_TICKS = 2000;
-/** Rates and draws change; so many seeds from the old one on must hold one that finds the old mistake. */
+/**
+ * The number of consecutive seeds that are tried to detect an injected bug, because changes to the simulator alter what
+ * each seed does.
+ */
 const SEEDS_AROUND = 60;
 
 for (const { seed, ticks, story, mistake, ...shape } of REGRESSIONS) {

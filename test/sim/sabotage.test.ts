@@ -1,4 +1,4 @@
-/** Whole runs of a core with a mistake in it: each judge of the simulator finds what it is there for. */
+/** Injects bugs into whole simulator runs, to show that each checker detects the kind of bug that it is meant for. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Election } from '../../src/paxos/election.ts';
@@ -19,7 +19,7 @@ const TICKS = 1500;
 const test = suite('sim sabotage');
 const more = effort(test.skip, test);
 
-/** Some seed must end in a violation that reads like this, and none in a silent one. */
+/** Asserts that at least one seed ends in a violation that matches `pattern`. */
 function expectFound(faults: Partial<FaultMix>, pattern: RegExp): void {
   const found: string[] = [];
   for (let seed = 1; seed <= SEEDS; seed++) {

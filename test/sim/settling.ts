@@ -1,4 +1,7 @@
-/** Whether a run has come to rest: everything asked is answered, and all members of every group that goes on stand at the same slot. */
+/**
+ * Decides whether a run has settled: all requests are answered, and in each group that has not stopped, all members
+ * have applied the same slots.
+ */
 import type { GroupId } from '../../src/base/types.ts';
 import type { SimClient } from './sim-client.ts';
 import type { SimMember } from './sim-member.ts';
@@ -7,7 +10,7 @@ export class Settling {
   readonly #members: readonly SimMember[];
   readonly #clients: readonly SimClient[];
   readonly #groups: number;
-  /** Groups whose machine cannot apply what the log holds: they stand still on every member, and nobody waits for them. */
+  /** The groups that have stopped at a command that their machine cannot apply. The run does not wait for them. */
   readonly stopped = new Set<GroupId>();
 
   constructor(members: readonly SimMember[], clients: readonly SimClient[], groups: number) {
@@ -47,7 +50,7 @@ export class Settling {
     return applied.every((watermark) => watermark === applied[0] && watermark > 0);
   }
 
-  /** Applied and commit watermarks of all members, and who still waits. */
+  /** Describes the applied and commit watermarks of all members, and the number of clients that are still waiting. */
   get where(): string {
     const groupsOf = (member: SimMember): string =>
       (member.life?.groups ?? [])
@@ -57,7 +60,7 @@ export class Settling {
     return `${this.#members.map((member) => groupsOf(member) || 'down').join(' ')}, ${waiting} clients wait`;
   }
 
-  /** A session whose acknowledged commands are missing in the machine of a member; empty where none is. */
+  /** Describes a member whose machine lacks acknowledged commands of a session, or is '' if there is none. */
   get loss(): string {
     for (const member of this.#members) {
       if (member.isOut) continue;

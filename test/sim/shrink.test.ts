@@ -1,4 +1,4 @@
-/** A failing run is made smaller only while it fails in the same way. */
+/** Tests that shrinking a failed run keeps only the reductions with which it still fails in the same way. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { FaultMix } from './faults.ts';
@@ -7,7 +7,7 @@ import type { SimOptions } from './simulator.ts';
 
 const OPTIONS: SimOptions = { seed: 7, ticks: 5000, replicas: 5, clients: 3, groups: 3, swarm: false };
 
-/** A bug that needs loss and crashes, and time. */
+/** A fake run that fails only with frame loss, crashes and at least 100 ticks. */
 function buggy({ faults, ticks }: SimOptions): { violation: string } {
   const { loss, crash } = faults as FaultMix;
   return { violation: loss > 0 && crash > 0 && ticks >= 100 ? `tick ${ticks}: member 3 lost slot ${ticks}` : '' };

@@ -6,7 +6,7 @@ import { type SimOptions, type SimResult, Simulator } from './simulator.ts';
 
 export interface Least {
   options: SimOptions;
-  /** The classes that are left on. */
+  /** The fault classes that are still enabled after shrinking. */
   faults: Partial<FaultMix>;
   violation: string;
 }
@@ -40,18 +40,21 @@ export function shrink(options: SimOptions, failed: Pick<SimResult, 'violation' 
   return { options: best, faults: left, violation };
 }
 
-/** What went wrong without when, who and where: a smaller run that fails in another way is another finding. */
+/**
+ * Strips the ticks, numbers and details from a violation, so that two runs can be compared for the same kind of
+ * failure.
+ */
 export function kindOf(violation: string): string {
   const [first = ''] = violation.replace(/^tick \d+: /, '').split('\n');
   return first.replace(/\d+/g, '#').replace(/\(.*\)/, '');
 }
 
-/** The line that runs it again. */
+/** Returns the command line that replays a shrunk run. */
 export function replayLine({ options, faults }: Pick<Least, 'options' | 'faults'>, commit: string): string {
   return `npm run sim -- ${runArguments(options).join(' ')} --mix '${JSON.stringify(faults)}'   # commit ${commit}`;
 }
 
-/** The arguments of `npm run sim` that stand for a run, its mix excepted. */
+/** Returns the arguments of `npm run sim` for a run, without its fault mix. */
 export function runArguments(options: SimOptions): string[] {
   const { seed, ticks, replicas, clients, groups = 1, nodes = false, changes = false, swarm } = options;
   const sizes = { seed, ticks, replicas, clients, groups };
@@ -62,7 +65,7 @@ export function runArguments(options: SimOptions): string[] {
   return words;
 }
 
-/** The mix that the failed run had; a run changes its own copy when it heals. */
+/** Returns a copy of the fault mix that a run with these options starts with. */
 function drawnFaults(options: SimOptions): FaultMix {
   return { ...new Simulator({ ...options, ticks: 0 }).mix };
 }

@@ -1,12 +1,11 @@
 /**
- * A client of one group: a lane for writes (one session) and one for reads of each consistency, on the production lane code. Writes and reads at
- * its own pace, remembers when it asked what, and adds each answer to the history.
+ * A simulated client of one group. It uses the production lanes (request queues): one for the writes of its session,
+ * and one for each read consistency. It writes and reads at random, and adds each completed operation to the history.
+ * Faults can resend its requests, delay them, or route them to a member that is not the leader.
  *
- * Its requests are sent again through the same leader, stay on their way for a while, or go to a member that is no leader (any more).
- *
- *   one process for all    lanes follow the leader; the client outlives every member
- *   nodes                  lanes stay with the member of its process, which forwards them; it dies with it: what it had asked is of unknown
- *                          outcome, and its next life resumes its session, or opens another, anywhere
+ *   single process   the lanes follow the leader, and the client survives the crash of any member
+ *   nodes            the lanes stay with the client's node, which forwards them. The client dies with that node, which
+ *                    leaves its requests with unknown outcomes. It restarts at any node, and may resume its session.
  */
 
 import { fromWords } from '../../src/base/bits.ts';
@@ -23,20 +22,25 @@ import { COMMAND_BYTES, LARGE_BYTES, POISON } from './sim-machine.ts';
 import { type ReadingClient, SimReads } from './sim-reads.ts';
 import { SimSession } from './sim-session.ts';
 
-/** Two large commands. */
+/** The size of a request queue, which holds two large commands. */
 const LANE_BYTES = 1 << 14;
 const IN_FLIGHT_MAX = 24;
 const KEYS = 8;
 export const CLIENTS_MAX = 64;
-/** Lanes of one life: writes, and reads of each kind. */
+/** The number of lane ids reserved for each start of a client, for its writes and each kind of read. */
 const LANES = 8;
-/** Per tick and client: with three clients about 60 commands and 6 reads per virtual second. */
+/**
+ * The chance per tick that a client writes or reads. Three clients make about 60 commands and 6 reads per virtual
+ * second.
+ */
 const WRITE_CHANCE = 0.1;
 const READ_CHANCE = 0.02;
-/** That a life goes on with the session of the one before. */
+/** The chance that a restarted client resumes its previous session. */
 const RESUME_CHANCE = 0.5;
 
-/** Rings of lives that ended: nobody holds them, and making one anew costs more than to clear it. */
+/**
+ * Completion rings of clients that have died, kept for reuse because clearing a ring is cheaper than allocating one.
+ */
 const idleRings: SharedArrayBuffer[] = [];
 
 function takeRing(): SharedArrayBuffer {
@@ -54,11 +58,11 @@ interface Asked {
 
 export class SimClient implements ReadingClient {
   readonly group: GroupId;
-  /** Member in whose process it lives, -1 where all live in one. */
+  /** The member in whose process the client runs, or -1 if all members share one process. */
   home = -1;
   writes: LaneClient;
   reads: SimReads;
-  /** Of earlier lives, where no later one went on with them. */
+  /** The client's earlier sessions that it did not resume. */
   readonly ended: SimSession[] = [];
   session: SimSession;
   readonly #id: number;
@@ -69,21 +73,21 @@ export class SimClient implements ReadingClient {
   readonly #readPrng: Prng;
   readonly #sessionPrng: Prng;
   readonly #sizePrng: Prng;
-  /** That a command is large. */
+  /** The chance that a command is large. */
   largeChance = 0;
   readonly history: History;
   readonly counts: FaultCounts;
   readonly now: () => number;
   #askedWrites: Asked[] = [];
   #nextValue: number;
-  /** Until then it believes in what it was told, and does not follow the leader. */
+  /** Until this tick the client keeps an injected route instead of following the leader. */
   #believesUntil = 0;
-  /** Until then what it asks stays on its way. */
+  /** Until this tick the client's new requests are held back. */
   #holdsUntil = 0;
   #held = 0;
-  /** In all lives. */
+  /** The number of acknowledged writes, across all restarts of the client. */
   acknowledgedEver = 0;
-  /** Something else went on with its session: it must begin anew. */
+  /** True if a late resume request took over the client's session, so that the client must restart with a new one. */
   isLost = false;
   seenPlace = 0;
   violation = '';
@@ -117,7 +121,10 @@ export class SimClient implements ReadingClient {
     this.#nextValue = (id + 1) * 1_000_000;
   }
 
-  /** Lanes of a life have names of their own: a session is never taken for one of an earlier life, unless it is resumed. */
+  /**
+   * Returns a lane id that is unique to this start of the client, so that a new session is never confused with an
+   * earlier one.
+   */
   #laneId(kind: number): number {
     return (this.#lives * CLIENTS_MAX + this.#id) * LANES + kind;
   }
@@ -141,7 +148,10 @@ export class SimClient implements ReadingClient {
     );
   }
 
-  /** What the lanes of a life are answered at is known to all of them. */
+  /**
+   * Creates the read lanes. They share the write lane's record of the newest position seen, which session reads depend
+   * on.
+   */
   #makeReads(): SimReads {
     this.seenPlace = 0;
     const reads = new SimReads((kind) => this.#makeLane(kind), this, this.#readPrng);
@@ -153,7 +163,7 @@ export class SimClient implements ReadingClient {
     return [this.writes, ...this.reads.lanes];
   }
 
-  /** Its process is gone with all but perhaps the name of its session; it begins anew at `home`. */
+  /** Restarts the client at member `home`. It loses all of its state, except that it may resume its session. */
   restart(home: MemberIndex): void {
     const respondedAt = Number.POSITIVE_INFINITY;
     const unanswered = this.#askedWrites.map(({ key, value, at }) => ({
@@ -176,7 +186,7 @@ export class SimClient implements ReadingClient {
     this.reads = this.#makeReads();
   }
 
-  /** Goes on with the session, where that can be and its token was kept, or begins another. */
+  /** Resumes the previous session at random if that is possible, and otherwise starts a new one. */
   #nextSession(): void {
     if (this.session.canResume && !this.isLost && this.#sessionPrng.chance(RESUME_CHANCE)) {
       this.counts.resumedSession += 1;
@@ -188,14 +198,17 @@ export class SimClient implements ReadingClient {
     this.isLost = false;
   }
 
-  /** Goes to the leader that it hears of, unless it believes in another. */
+  /** Routes the client's requests to `leader`, unless an injected route is still in force. */
   follow(leader: MemberIndex, serial: number): void {
     if (this.#believesUntil > this.now()) return;
     for (const lane of this.lanes)
       if (lane.routedTo !== leader || lane.routedSerial !== serial) lane.route(leader, serial);
   }
 
-  /** Sends its commands through a member that may lead no more, or through none (serial 0), until a tick. */
+  /**
+   * Until `untilTick`, routes the client's requests to a member that may not be the leader, or to no member if `serial`
+   * is 0.
+   */
   believe(member: MemberIndex, serial: number, untilTick: number): void {
     this.#believesUntil = untilTick;
     for (const lane of this.lanes) {
@@ -204,14 +217,14 @@ export class SimClient implements ReadingClient {
     }
   }
 
-  /** Sends everything unanswered again, through the same leader; returns how much that was. */
+  /** Resends all unanswered requests to the same leader, and returns their number. */
   sendAgain(): number {
     const count = this.inFlight;
     for (const lane of this.lanes) if (lane.routedTo >= 0) lane.route(lane.routedTo, lane.routedSerial);
     return count;
   }
 
-  /** Gives up what no worker has passed on: that must never show. */
+  /** Withdraws the commands that no worker has passed on yet. They must never be applied. */
   withdraw(): void {
     if (this.#held > 0) return;
     const before = this.writes.inFlight;
@@ -221,12 +234,12 @@ export class SimClient implements ReadingClient {
     this.counts.withdrawnCommand += count;
   }
 
-  /** What it asks from now on arrives at a tick, all at once. */
+  /** Holds back new requests until `untilTick`, and then sends them all at once. */
   hold(untilTick: number): void {
     this.#holdsUntil = untilTick;
   }
 
-  /** Polls, and while `isAsking` sometimes asks; returns the answers received. */
+  /** Polls for responses and, if `isAsking`, sometimes sends requests. Returns the number of responses. */
   turn(isAsking: boolean): number {
     if (isAsking && this.#prng.chance(WRITE_CHANCE)) this.#write();
     if (isAsking && this.#prng.chance(READ_CHANCE)) this.#read();
@@ -261,7 +274,9 @@ export class SimClient implements ReadingClient {
     return 4 * this.#sizePrng.range(LARGE_BYTES / 16, LARGE_BYTES / 4);
   }
 
-  /** Sends what no machine can apply until it is mended; false where there is no room. */
+  /**
+   * Sends a command on which every machine throws until the run is healed. Returns false if the request queue is full.
+   */
   poison(): boolean {
     const at = this.writes.claim(COMMAND_BYTES);
     if (at < 0) return false;
@@ -283,7 +298,7 @@ export class SimClient implements ReadingClient {
     else this.#held += 1;
   }
 
-  /** A lane publishes everything that was claimed. */
+  /** Publishes all requests that were held back. */
   #release(): void {
     this.counts.heldRequest += this.#held;
     this.#held = 0;
@@ -291,7 +306,7 @@ export class SimClient implements ReadingClient {
   }
 
   readonly #onWritten = (_number: number, status: number, bytes: Uint8Array, offset: number): void => {
-    // What a lost session had in flight is of unknown outcome: it stays among what was asked.
+    // The commands in flight of a lost session have an unknown outcome, so they stay in the list of unanswered writes.
     if (status !== REPLY_OK) {
       this.#onRefused(status);
       return;
@@ -302,7 +317,7 @@ export class SimClient implements ReadingClient {
     const words = new Int32Array(bytes.buffer, bytes.byteOffset);
     const place = fromWords(words[offset >> 2], words[(offset >> 2) + 1]);
     if (place > this.seenPlace) this.seenPlace = place;
-    // The reply tells what stood there before: a read of the place before it.
+    // The reply contains the key's previous value, which is recorded as a read at the preceding position.
     if (this.home >= 0) this.#remember(asked, true, words[(offset >> 2) + 2], place - 1);
     this.#remember(asked, false, asked.value, place);
   };

@@ -1,4 +1,7 @@
-/** Disks that go back to an old copy, and clusters that move: nothing acknowledged is lost, and everybody comes back (I24). */
+/**
+ * Rolls disks back to old copies, and moves whole clusters to copied disks. No acknowledged command may be lost, and
+ * every member must rejoin (rule I24).
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { FaultCounts } from './fault-counts.ts';

@@ -1,6 +1,7 @@
 /**
- * Disks that go back: the disk of a member is copied at any moment, and put back later in the place of what it became (a backup, another machine). The
- * directory knows that it is a copy, so the member starts in doubt; or the others say that they know better. And whole clusters that move: everybody is in doubt, and nobody forgot anything.
+ * Injects disk rollbacks: a member's disk is copied at a random time, and later replaced by that copy. The member then
+ * starts either as unverified, because it detects the copy, or as rolled back, because its peers know a later state. A
+ * whole cluster can also move to current copies, which makes every member unverified although no data is lost.
  */
 import type { Prng } from '../../src/base/prng.ts';
 import type { LogPosition } from '../../src/base/types.ts';
@@ -11,7 +12,7 @@ import type { SimDisk } from './sim-disk.ts';
 import type { SimMember } from './sim-member.ts';
 import type { SnapshotShelf } from './sim-snapshots.ts';
 
-/** What a backup of a directory holds. */
+/** A copy of a member's WAL segments and snapshots. */
 export interface DiskCopy {
   segments: Map<LogPosition, { bytes: Uint8Array; end: number }>;
   shelves: SnapshotShelf[];
@@ -22,7 +23,7 @@ export function copyOf(disk: SimDisk, shelves: readonly SnapshotShelf[]): DiskCo
   return { segments: new Map(segments), shelves: shelves.map((shelf) => new Map(shelf)) };
 }
 
-/** It may have forgotten votes, and others still make up for that. */
+/** True if the replica is rejoining or unverified, and so may have lost votes. */
 export function isOnWayBack({ replica: { state } }: GroupDriver): boolean {
   return state.isRejoining || state.isUnverified;
 }
@@ -39,7 +40,10 @@ export class Copies {
     this.#prng = prng;
   }
 
-  /** Copies a disk, puts one back, or moves everybody. `isSound`: nobody has forgotten anything, so one may. */
+  /**
+   * May copy a disk, roll one back, or move the whole cluster to copies. The last two happen only if `isSound`, which
+   * means that no member has lost state.
+   */
   strike(isSound: boolean): void {
     const { members, mayForget } = this.#struck;
     const prng = this.#prng;
@@ -60,7 +64,7 @@ export class Copies {
     const { counts, crash, say } = this.#struck;
     this.#copies.delete(member);
     crash(member.index, 'its disk is replaced');
-    // Every second one meets somebody who knows later answers of it.
+    // Every second rollback is one that a peer detects, because it knows later responses of the member.
     member.putBack(copy, counts.oldCopy % 2 === 1);
     counts.oldCopy += 1;
     say(`member ${member.index} gets an old copy of its disk`);

@@ -1,6 +1,6 @@
 /**
- * The medium under one simulated log: durable blocks in a map, writes in flight beside them. A crash decides block by block
- * which of the writes in flight reached the medium; rot, misdirected writes and a full disk strike what is durable.
+ * Simulates the disk and device under one WAL. At a crash, each block of the writes in flight may or may not reach the
+ * disk. Other faults corrupt durable data, misdirect writes, or fill the disk.
  */
 
 import { SynodError } from '../../src/base/errors.ts';
@@ -24,24 +24,29 @@ interface Flight {
 
 const EIO = 5;
 const ENOSPC = 28;
-/** Chance per submission that a full disk refuses it: most writes stay inside a segment that has its space. */
+/**
+ * The chance that a full disk rejects a submission. It is low because most writes go to a segment that is already
+ * allocated.
+ */
 const REFUSAL_CHANCE = 0.03;
-/** A write of a sluggish disk takes so long at least. */
+/** The minimum number of ticks that a write takes while the disk is sluggish. */
 const SLUGGISH_TICKS = 60;
-/** Files of retired segments that are kept. */
+/** The maximum number of truncated segment files that are kept for reuse. */
 const RETIRED_MAX = 2;
-/** Opening a segment in the background takes less than so long. */
+/** The upper bound on the ticks that opening a segment in the background takes. */
 const AHEAD_TICKS_MAX = 400;
 
 interface Segment {
-  /** What was ever written, doubling as it grows; zeros where nothing was. */
+  /** The segment's contents, with zeros in unwritten parts. The array doubles in size as needed. */
   bytes: Uint8Array;
   end: number;
 }
 
 const FIRST_BYTES = 1 << 16;
 
-/** Bytes that nobody holds any more, by their length: segments that are gone, and copies of writes that ended. Their garbage costs more than the bytes. */
+/**
+ * Unused buffers of deleted segments and completed writes, by length. They are reused to save garbage collection time.
+ */
 const idle = new Map<number, Uint8Array[]>();
 const IDLE_MAX = 16;
 
@@ -59,14 +64,14 @@ function takeZeros(size: number): Uint8Array {
   return takeIdle(size)?.fill(0) ?? new Uint8Array(size);
 }
 
-/** Survives crashes; a SimDevice is one opening of it. */
+/** The durable contents of a log, which survive crashes. Each start opens a new `SimDevice` on it. */
 export class SimDisk {
   readonly segments = new Map<LogPosition, Segment>();
   readonly damage: DiskDamage;
   readonly #retired: Segment[] = [];
-  /** No space until this tick. */
+  /** The disk is full until this tick. */
   fullUntil = 0;
-  /** Every write takes long until this tick. */
+  /** Every write is slow until this tick. */
   sluggishUntil = 0;
 
   constructor(counts: FaultCounts) {
@@ -89,7 +94,7 @@ export class SimDisk {
     if (end > segment.end) segment.end = end;
   }
 
-  /** Reads within one segment; zeros behind its end. */
+  /** Reads a range within one segment. Bytes past its end read as zeros. */
   read(position: LogPosition, target: Uint8Array, targetOffset: number, size: number): void {
     const base = position - (position % LOG_SEGMENT_BYTES);
     const from = position - base;
@@ -99,7 +104,7 @@ export class SimDisk {
     target.fill(0, targetOffset + held, targetOffset + size);
   }
 
-  /** Something that was durable rots; false where nothing is that recovery could miss. */
+  /** Corrupts durable data. Returns false if there is no data yet whose loss recovery could detect. */
   rot(prng: Prng, isIdle: boolean): boolean {
     return this.damage.rot(prng, isIdle, (position, mask) => {
       const base = position - (position % LOG_SEGMENT_BYTES);
@@ -108,7 +113,7 @@ export class SimDisk {
     });
   }
 
-  /** The segment's file is kept for another base, with everything that stands in it. */
+  /** Removes a segment from the log, and may keep its file for reuse, including its old contents. */
   retire(base: LogPosition): void {
     const segment = this.segments.get(base);
     this.segments.delete(base);
@@ -117,20 +122,23 @@ export class SimDisk {
     else giveBack(segment.bytes);
   }
 
-  /** Gives a retired file the name of the segment at `base`; its old header stands in it. False where there is none. */
+  /**
+   * Reuses a truncated segment's file, with its old header, as the segment at `base`. Returns false if there is no such
+   * file.
+   */
   reuse(base: LogPosition): boolean {
     const segment = this.#retired.pop();
     if (segment !== undefined) this.segments.set(base, segment);
     return segment !== undefined;
   }
 
-  /** An old copy of the directory is put in its place; what rotted since is gone with it. */
+  /** Replaces all segments with those of an old copy, which also discards any corruption since then. */
   putBack(segments: DiskCopy['segments']): void {
     this.wipe();
     for (const [base, segment] of segments) this.segments.set(base, segment);
   }
 
-  /** The directory is lost. */
+  /** Deletes all segments, as if the directory were lost. */
   wipe(): void {
     for (const { bytes } of [...this.#retired, ...this.segments.values()]) giveBack(bytes);
     this.#retired.length = 0;
@@ -158,14 +166,14 @@ export class SimDevice implements WalDevice {
   readonly #counts: FaultCounts;
   readonly #now: () => number;
   readonly #points: CrashPoints;
-  /** Told of each submission once it and everything before it is durable. */
+  /** Called for each submission once it and all earlier ones are durable. */
   readonly #onDurable: (position: LogPosition, bytes: Uint8Array) => void;
   #flights: Flight[] = [];
   #count = 0;
   #toldCount = 0;
   #error = 0;
   #isOpen = false;
-  /** Segment being opened in the background, and when it will be. */
+  /** The segment that is being opened in the background, and the tick at which it will be open. */
   #aheadBase = -1;
   #aheadTick = 0;
 
@@ -215,7 +223,10 @@ export class SimDevice implements WalDevice {
     return this.#disk.fullUntil > this.#now();
   }
 
-  /** Completes what is due, in any order; the durable count is the contiguous prefix. */
+  /**
+   * Completes the writes that are due, possibly out of order. A write counts as durable only once all earlier ones have
+   * completed.
+   */
   advance(): void {
     if (this.#error !== 0) return;
     if (this.#flights.length === 0) return;
@@ -245,7 +256,7 @@ export class SimDevice implements WalDevice {
     if (bytes.length > LOG_BLOCK_BYTES) this.#disk.write(position + LOG_BLOCK_BYTES, bytes.subarray(LOG_BLOCK_BYTES));
   }
 
-  /** The power goes: writes in flight vanish, or some of their blocks survive. */
+  /** Simulates a power cut. Each write in flight is lost, or some or all of its blocks survive. */
   crash(): void {
     for (const flight of this.#flights) {
       if (flight.isDone) continue;
@@ -299,7 +310,10 @@ export class SimDevice implements WalDevice {
     this.#points.pass('crashAtSegment');
   }
 
-  /** Opened in the background, which takes a while; a crash meanwhile may leave the header there or not. */
+  /**
+   * Opens a segment in the background, and returns true once it is open. A crash meanwhile may or may not leave its
+   * header on the disk.
+   */
   openAhead(base: LogPosition, header: Uint8Array): boolean {
     if (this.#aheadBase !== base) {
       this.#aheadBase = base;
@@ -319,7 +333,7 @@ export class SimDevice implements WalDevice {
   close(): void {}
 }
 
-/** What recovery reads. */
+/** Lets recovery read the segments of a simulated disk. */
 export class SimSegmentReader implements SegmentReader {
   readonly #disk: SimDisk;
 
@@ -331,7 +345,7 @@ export class SimSegmentReader implements SegmentReader {
     return [...this.#disk.segments.keys()].sort((a, b) => a - b);
   }
 
-  /** Zeros behind the last written block need not be read. */
+  /** Returns the size up to the last written block, so that recovery skips the zeros after it. */
   sizeOf(base: LogPosition): number {
     return this.#disk.segments.get(base)?.end ?? 0;
   }

@@ -1,9 +1,12 @@
 /**
- * The state machine of the simulation: registers by key, and per session the last request number, so that a command that is
- * applied twice, skipped or reordered shows at once. A session that is resumed gets another id, and keeps its name.
+ * The simulator's state machine: one register per key, and the last request number of each session, which exposes a
+ * command that is duplicated, skipped or reordered. Sessions are tracked by a name, because a resumed session gets a
+ * new id.
  *
- *   command  | key | value | session's name | … |      reply | position in the group's order (53 bits) | value before | …, as long as the command |
- *   query    | key |                         reply | commands applied so far      (53 bits) | value        |
+ *   command  | key | value | session name | … |   reply | position in the order (53 bits) | old value | padding |
+ *   query    | key |                              reply | commands applied (53 bits)      | value     |
+ *
+ * The reply to a command is padded to the length of the command.
  */
 
 import type { Command, Reply, StateMachine } from '../../src/api/state-machine.ts';
@@ -11,26 +14,29 @@ import { highWord } from '../../src/base/bits.ts';
 
 export const COMMAND_BYTES = 12;
 export const QUERY_BYTES = 8;
-/** A command of more than a batch; a reply has a quarter of its ring. */
+/** The maximum size of a large command. It exceeds a batch, and its reply takes a quarter of the completion ring. */
 export const LARGE_BYTES = 6144;
-/** The key at which every machine throws that is not mended. */
+/** A command with this key makes every machine throw, unless the machine was created as repaired (`isMended`). */
 export const POISON = -1;
-/** The key of what leaders add as they leave: it counts once, and changes no register. */
+/**
+ * The key of the command that a leader proposes as it steps down. It must be applied at most once, and changes no
+ * register.
+ */
 const FAREWELL = -2;
 const REPLY_BYTES = 12;
 const RESTORE_STEPS = 30;
 
-/** The last command of a leader; `number` names it. */
+/** Builds the last command of a leader that steps down. `number` makes it unique. */
 export function farewell(number: number): Uint8Array {
   return new Uint8Array(Int32Array.of(FAREWELL, 0, -number).buffer);
 }
 
 export class SimMachine implements StateMachine {
   readonly registers = new Map<number, number>();
-  /** Name of a session → last request number applied. */
+  /** Maps each session's name to its last applied request number. */
   readonly numbers = new Map<number, number>();
   applied = 0;
-  /** What went wrong, if anything did; the simulator looks. */
+  /** Describes a violation that the machine has detected, or is empty. The simulator polls it. */
   violation = '';
   isPoisoned = false;
   readonly #isMended: boolean;
@@ -78,7 +84,9 @@ export class SimMachine implements StateMachine {
     return [bytes.slice(0, 8), bytes.slice(8)];
   }
 
-  /** As slow as that of a machine of some MiB: other things happen in between. */
+  /**
+   * Restores the state in many steps, as a machine of several MiB would, so that other events occur during a restore.
+   */
   *restore(chunks: Iterable<Uint8Array>): Generator<void> {
     for (let step = 0; step < RESTORE_STEPS; step++) yield;
     const [first, rest] = [...chunks] as [Uint8Array, Uint8Array];

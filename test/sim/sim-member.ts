@@ -36,7 +36,9 @@ import { LARGE_BYTES, SimMachine } from './sim-machine.ts';
 import { type SimNetwork, SimTransport } from './sim-network.ts';
 import { NoDescriptor } from './sim-snapshots.ts';
 
-/** After this many idle ticks, a log has written a durable floor that covers its last records (rule S11). */
+/**
+ * After this many idle ticks, a log has appended a record that declares all of its earlier records durable (rule S11).
+ */
 const IDLE_TICKS = 4;
 
 /**
@@ -301,7 +303,8 @@ export class SimMember {
    * yet.
    */
   rot(prng: Prng, mayStrikeIdle: boolean): boolean {
-    // A stopped clock writes no durable floor, so records written since the last tick are not covered by one.
+    // A member whose ticks have stalled never declares its latest records durable, so a log with writes since the last
+    // tick does not count as idle.
     const isStill = this.life?.host.log.submissions === this.#submissions;
     const isIdle = isStill && this.#idleTicks >= IDLE_TICKS;
     this.isForgetful = this.disk.rot(prng, mayStrikeIdle && isIdle);
@@ -331,7 +334,7 @@ export class SimMember {
     this.disk.putBack(copy.segments);
     this.snapshots.putBack(copy.shelves);
     this.doubt(isRolledBack);
-    // The probes of the other members arrive while the node is still held (T19).
+    // The node learns the current epoch from its peers' probes before it may take part (rule T19).
     this.#announcedEpoch = this.seat.epoch;
   }
 

@@ -1,10 +1,10 @@
 /**
- * The network between simulated replicas: frames are lost, doubled, delayed, reordered; links are cut both ways or one way (link-cuts),
- * or clogged: they hold everything back for a while, then let it all through at once.
+ * Simulates the network between replicas. Frames can be lost, duplicated, delayed and reordered. A link can be cut in
+ * one or both directions, or clogged, which holds all of its frames for a while and then delivers them at once.
  *
- * Some frames turn up again much later, when their sender and receiver may have begun other lives.
+ * Some frames are delivered again much later, possibly after their sender and receiver have restarted.
  *
- *   send ─▶ cut? lost? doubled? ─▶ the way of its link (link-ways) ─▶ clogged link ─ flood ─▶ inbox ─▶ receive
+ *   send ─▶ cut? lost? duplicated? ─▶ latency and bandwidth (link-ways.ts) ─▶ clogged? ─▶ inbox ─▶ receive
  */
 
 import { ACCEPTOR_WINDOW_SLOTS } from '../../src/base/limits.ts';
@@ -18,26 +18,26 @@ import type { FaultMix } from './faults.ts';
 import { LinkWays } from './link-ways.ts';
 
 const FRAME_BYTES_MAX = 1 << 19;
-/** A control ring has room for a whole answer of phase 1 (limits.ts), and some more. */
+/** The capacity of an inbox in frames. Like a real control ring, it holds a complete phase 1 response and some more. */
 const ROOM_FRAMES = ACCEPTOR_WINDOW_SLOTS + 256;
-/** Frames are cut from slabs: a buffer of its own per frame costs more than what is in it. */
+/** Frames are allocated from shared buffers ("slabs") of this size, because a buffer per frame would be too slow. */
 const SLAB_BYTES = 1 << 20;
 
 interface Frame {
   from: MemberIndex;
   to: MemberIndex;
-  /** Of the slab that the frame stands in. */
+  /** The shared buffer that contains the frame at `offset`. */
   bytes: Uint8Array;
   words: Int32Array;
   offset: number;
   dueTick: number;
 }
 
-/** Frames kept to turn up again, at most, and the largest of them. */
+/** The maximum number, and the maximum size, of the frames that are kept to be delivered again later. */
 const OLD_FRAMES = 64;
 const OLD_BYTES_MAX = 1 << 12;
 
-/** One direction of a link that holds everything back until a tick. */
+/** One direction of a link that holds back all frames until `untilTick`. */
 interface Clog {
   from: MemberIndex;
   to: MemberIndex;
@@ -45,7 +45,7 @@ interface Clog {
   frames: Frame[];
 }
 
-/** Told of every frame that a member hands to the network; it begins at word `start`. */
+/** Called for every frame that a member sends. The frame begins at `words[start]`. */
 export type FrameWatcher = (from: MemberIndex, to: MemberIndex, words: Int32Array, start: number) => void;
 
 export class SimNetwork {
@@ -57,12 +57,15 @@ export class SimNetwork {
   readonly cuts: LinkCuts;
   readonly ways: LinkWays;
   readonly #inboxes: Frame[][];
-  /** Frames on their way, by the tick at which they arrive. */
+  /** The frames in flight, by arrival tick. */
   readonly #onWay = new Map<number, Frame[]>();
   readonly #clogs: Clog[] = [];
   readonly #count: number;
   frames = 0;
-  /** Copies: a slab would be kept for one frame. */
+  /**
+   * The frames that are kept to be delivered again. They are copies, so that one frame does not keep a whole shared
+   * buffer alive.
+   */
   readonly #old: Frame[] = [];
   readonly #replayPrng: Prng;
   #slabBytes = new Uint8Array(0);
@@ -89,7 +92,7 @@ export class SimNetwork {
     this.#inboxes = Array.from({ length: count }, () => []);
   }
 
-  /** Takes over `size` bytes of a frame. */
+  /** Copies a frame of `size` bytes from `source`, and sends it. */
   send(from: MemberIndex, to: MemberIndex, source: Int32Array, size: number, isBulk: boolean): void {
     this.frames += 1;
     const count = (size + 3) >> 2;
@@ -110,7 +113,7 @@ export class SimNetwork {
     else this.#old[this.#replayPrng.range(0, OLD_FRAMES)] = frame;
   }
 
-  /** A frame of long ago arrives again. */
+  /** Delivers a random old frame again. */
   replay(): void {
     if (this.#old.length === 0) return;
     const frame = this.#replayPrng.pick(this.#old);
@@ -171,7 +174,7 @@ export class SimNetwork {
     else others.push(frame);
   }
 
-  /** One direction of a drawn link holds everything back for a while. */
+  /** Makes one direction of a random link hold back all frames for a while. */
   clog(): void {
     const from = this.#prng.range(0, this.#count);
     const to = (from + this.#prng.range(1, this.#count)) % this.#count;
@@ -181,7 +184,10 @@ export class SimNetwork {
     this.#clogs.push({ from, to, untilTick, frames: [] });
   }
 
-  /** Time passes: frames arrive, links flap, clogs flood. */
+  /**
+   * Advances one tick: delivers the frames that are due, updates link cuts, and releases the frames of clogs that have
+   * ended.
+   */
   tick(): void {
     this.ways.tick();
     for (const frame of this.#onWay.get(this.#now()) ?? NO_FRAMES) (this.#inboxes[frame.to] as Frame[]).push(frame);
@@ -195,18 +201,21 @@ export class SimNetwork {
     }
   }
 
-  /** Frames that are due for a member, at most `limit`. */
+  /** Takes at most `limit` frames from a member's inbox. */
   receive(to: MemberIndex, limit: number): Frame[] {
     const inbox = this.#inboxes[to] as Frame[];
     return inbox.length === 0 ? NO_FRAMES : inbox.splice(0, limit);
   }
 
-  /** Nothing gets to a place where no member is. */
+  /**
+   * Returns the number of frames in a member's inbox. It is Infinity for an unknown member, so that sending to it
+   * fails.
+   */
   waiting(to: MemberIndex): number {
     return this.#inboxes[to]?.length ?? Infinity;
   }
 
-  /** A crashed member loses what was on its way to it. */
+  /** Discards all frames in flight to a member that has crashed. */
   drop(to: MemberIndex): void {
     this.#inboxes[to] = [];
     for (const [tick, frames] of this.#onWay)
@@ -217,7 +226,7 @@ export class SimNetwork {
     for (const clog of this.#clogs) if (clog.to === to) clog.frames = [];
   }
 
-  /** All links stand again, and what they held arrives. */
+  /** Restores all links, and releases the frames that clogged links were holding. */
   heal(): void {
     this.cuts.heal();
     for (const clog of this.#clogs) clog.untilTick = 0;
@@ -227,7 +236,7 @@ export class SimNetwork {
 
 const NO_FRAMES: Frame[] = [];
 
-/** A member's end of the network; outlives its crashes. */
+/** A member's endpoint of the simulated network. It is reused across the member's restarts. */
 export class SimTransport implements Transport {
   readonly outBytes = new Uint8Array(FRAME_BYTES_MAX);
   readonly outWords = new Int32Array(this.outBytes.buffer);
@@ -238,7 +247,7 @@ export class SimTransport implements Transport {
   #size = 0;
   #isBulk = false;
 
-  /** `idsByPlace`: of the nodes to which this one has links, by the places of their groups' members. */
+  /** `idsByPlace` returns the id of the node at each member index. This node has links only to those nodes. */
   constructor(network: SimNetwork, self: MemberIndex, idsByPlace: () => readonly number[]) {
     this.#network = network;
     this.#self = self;
@@ -274,7 +283,7 @@ export class SimTransport implements Transport {
   poll(handler: FrameHandler, limit: number): number {
     const frames = this.#network.receive(this.#self, limit);
     for (const { from, words, bytes, offset } of frames) {
-      // A link has two ends: whoever is not known here is turned away.
+      // Drop frames from a node that is not in this node's member table, because no link to it would exist.
       if (!this.#idsByPlace().includes(from + 1)) continue;
       handler(words, bytes, offset, words[(offset >> 2) + RECORD_SIZE_WORD]);
     }

@@ -1,4 +1,4 @@
-/** What a run of the simulator is told, and what it tells. */
+/** The options and the result of a simulator run. */
 import type { MemberIndex } from '../../src/base/types.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { FaultMix } from './faults.ts';
@@ -9,19 +9,25 @@ export interface SimOptions {
   ticks: number;
   replicas: number;
   clients: number;
-  /** Groups that share each member's log; client c asks group c modulo groups. 1 where nothing is said. */
+  /** The number of groups that share each member's log, 1 by default. Client c uses group `c % groups`. */
   groups?: number;
-  /** Every member is a node: clients live and die with one, which forwards what they ask. */
+  /**
+   * If true, each member is a separate node. A client runs in one node, which forwards its requests, and dies with that
+   * node.
+   */
   nodes?: boolean;
-  /** Members come and go. */
+  /** If true, members are added and removed during the run. */
   changes?: boolean;
   /** Draw the fault mix from the seed. */
   swarm: boolean;
-  /** Overrides, for shrinking. */
+  /** An explicit fault mix, which overrides `swarm`. Shrinking uses it. */
   faults?: FaultMix;
-  /** From a tick on frames pass only from the first to the second of these pairs, until everything is healed. */
+  /** Keeps only the listed [from, to] link directions up, from `fromTick` until all faults are healed. */
   mesh?: { fromTick: number; links: readonly (readonly [MemberIndex, MemberIndex])[] };
-  /** Plays the application: called in every tick, after members started and before their turns. */
+  /**
+   * Lets a test act as the application. It is called in every tick, after members have restarted and before they do any
+   * work.
+   */
   onTick?: (tick: number, members: readonly SimMember[]) => void;
 }
 
@@ -32,14 +38,14 @@ export interface SimResult {
   events: number;
   chosen: number;
   acknowledged: number;
-  /** Before everything was healed. */
+  /** The number of commands acknowledged before the faults were healed. */
   acknowledgedUnderFaults: number;
-  /** The same, of the client that had fewest. */
+  /** The lowest number of commands that any one client had acknowledged before the faults were healed. */
   acknowledgedLeast: number;
   reads: number;
   elections: number;
   counts: FaultCounts;
-  /** Histories of keys judged without the witness. */
+  /** The number of keys whose history was checked for linearizability by values and times alone. */
   judgements: number;
   faults: FaultMix;
   trace: string[];

@@ -1,9 +1,9 @@
 /**
- * The reads of a simulated client, each consistency on a lane of its own, and what each must have shown:
+ * The reads of a simulated client. Each consistency level has its own lane (request queue) and its own check:
  *
- *   linearizable, lease   the history judges them with the writes
- *   session               nothing before what this client had been answered when it asked, and the right value at its place
- *   stale                 the right value at its place
+ *   linearizable, lease   linearizable together with the writes
+ *   session               not older than any earlier response to this client, and correct at its log position
+ *   stale                 correct at its log position
  */
 import { fromWords } from '../../src/base/bits.ts';
 import type { Prng } from '../../src/base/prng.ts';
@@ -26,15 +26,15 @@ const KINDS = [LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STAL
 interface Asked {
   key: number;
   at: number;
-  /** Highest place that the client had been answered at. */
+  /** The highest position in the command order that the client had seen when it sent the read. */
   floor: number;
 }
 
-/** What reads need of their client. */
+/** The part of a simulated client that its reads need. */
 export interface ReadingClient {
   readonly history: History;
   readonly counts: FaultCounts;
-  /** Highest place in the group's order that it was answered at in this life. */
+  /** The highest position in the group's command order that the client has seen since it last started. */
   seenPlace: number;
   violation: string;
   now(): number;
@@ -52,7 +52,7 @@ class ReadLane {
     this.#client = client;
   }
 
-  /** Claims a read of a key; false where there is no room. */
+  /** Queues a read of `key` without publishing it. Returns false if the queue is full. */
   ask(key: number): boolean {
     if (this.lane.inFlight >= IN_FLIGHT_MAX) return false;
     const at = this.lane.claim(QUERY_BYTES);
@@ -69,7 +69,8 @@ class ReadLane {
   readonly #onRead = (_number: number, status: number, bytes: Uint8Array, offset: number): void => {
     const client = this.#client;
     const asked = this.#asked.shift() as Asked;
-    // Only a full disk says so, and nothing was asked: the simulator's other judges see to it that room is used again.
+    // A full disk rejected the read, so there is no result to check. Other checks ensure that service resumes once
+    // there is space.
     if (status === REPLY_NO_SPACE) return;
     if (status !== REPLY_OK) {
       client.violation ||= `a read was answered with status ${status}`;
@@ -107,7 +108,10 @@ export class SimReads {
     return this.#lanes.reduce((sum, { lane }) => sum + lane.inFlight, 0);
   }
 
-  /** Claims a read of a drawn consistency, most often the strictest; its lane, or undefined where there is no room. */
+  /**
+   * Queues a read with a random consistency, most often linearizable. Returns the lane to publish, or undefined if it
+   * is full.
+   */
   ask(key: number): LaneClient | undefined {
     const reads = this.#lanes[Math.max(0, this.#prng.range(0, KINDS.length + 1) - 1)] as ReadLane;
     return reads.ask(key) ? reads.lane : undefined;

@@ -1,4 +1,4 @@
-/** What a resumed session may say, and what it makes of writes that nobody answered. */
+/** Tests the checks on a resumed session, and how resuming decides the outcome of unanswered writes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { LaneClient } from '../../src/engine/calls/lane-client.ts';
@@ -16,7 +16,7 @@ const unanswered = (value: number) => ({
   respondedAt: Number.POSITIVE_INFINITY,
 });
 
-/** Two writes acknowledged, then a life that ends with two unanswered. */
+/** Returns a session that is being resumed after two acknowledged writes and two unanswered ones. */
 function interrupted() {
   const history = new History();
   const session = new SimSession(NAME, history);

@@ -1,8 +1,8 @@
 /**
- * The session of a simulated client over its lives: a next life goes on with it, or begins another. What a session tells when it is resumed is
- * checked: nothing acknowledged is missing, and what it says was not applied never shows.
+ * Tracks the session of a simulated client across the client's restarts. Resuming a session reports its last applied
+ * command number. That number must include every acknowledged command, and later commands must never take effect.
  *
- *   life ── ends, some writes unanswered ──▶ unsettled ── resumed: the last number applied ──▶ took effect │ never will
+ *   client dies, writes unanswered ─▶ outcome unknown ─▶ session resumed ─▶ each write was applied, or never will be
  */
 import type { LaneClient } from '../../src/engine/calls/lane-client.ts';
 import { REPLY_SESSION_EXPIRED } from '../../src/platform/memory/layout.ts';
@@ -11,19 +11,25 @@ import type { RegisterOperation } from './linearizability.ts';
 
 type PendingWrite = RegisterOperation & { key: number };
 
-/** So many of the last attempts to resume are remembered: a late duplicate of an older one takes the session over. */
+/**
+ * The cluster remembers this many recent attempts to resume a session. A late duplicate of an older attempt takes the
+ * session over.
+ */
 const ATTEMPTS_REMEMBERED = 2;
 
 export class SimSession {
-  /** The name it has over all lives. */
+  /** Identifies the session across restarts of its client. */
   readonly name: number;
-  /** Number of the last command whose outcome is known to be that it was applied. */
+  /** The number of the last command that is known to have been applied. */
   acknowledged = 0;
   readonly #history: History;
   #isOpened = false;
   #isResuming = false;
   #attempts = 0;
-  /** Attempts of lives that ended before the log told of them: they may come yet, and win. */
+  /**
+   * The number of resume attempts whose client died before they completed. Each may still be applied and take the
+   * session over.
+   */
   #rivals = 0;
   #unsettled: { number: number; write: PendingWrite }[] = [];
 
@@ -32,7 +38,7 @@ export class SimSession {
     this.#history = history;
   }
 
-  /** A life ends with these unanswered, in order. */
+  /** Records that the client died with the given writes unanswered, in the order in which they were sent. */
   end(lane: LaneClient, unanswered: readonly PendingWrite[]): void {
     this.#isOpened ||= lane.isOpen;
     if (this.#isResuming) this.#rivals += 1;
@@ -41,7 +47,7 @@ export class SimSession {
     this.#unsettled.push(...unanswered.map((write, i) => ({ number: this.acknowledged + 1 + i, write })));
   }
 
-  /** The log knows it: another life can go on with it. */
+  /** True if the session was opened in the log, so that a restarted client can resume it. */
   get canResume(): boolean {
     return this.#isOpened;
   }
@@ -51,12 +57,15 @@ export class SimSession {
     this.#attempts += 1;
   }
 
-  /** Something else may have gone on with it. */
+  /** True if `status` is an expiry that a late resume attempt could have caused by taking the session over. */
   mayBeLost(status: number): boolean {
     return status === REPLY_SESSION_EXPIRED && (this.#rivals > 0 || this.#attempts > ATTEMPTS_REMEMBERED);
   }
 
-  /** Where it was just resumed: settles what an earlier life left, and tells what is wrong, if anything is. */
+  /**
+   * If a resume has just completed, decides the outcome of the writes that were unanswered before it. Returns a
+   * violation, or ''.
+   */
   look(lane: LaneClient, now: number): string {
     if (!this.#isResuming || !lane.isOpen) return '';
     this.#isResuming = false;

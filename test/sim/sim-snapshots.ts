@@ -1,5 +1,6 @@
 /**
- * The snapshots of one simulated group: durable once published, which takes its time and may fail; a crash takes the rest.
+ * The snapshot store of one simulated group. Publishing a snapshot takes time and may fail. Published snapshots are
+ * durable, and a crash discards unfinished ones.
  */
 
 import { crc32c } from '../../src/base/crc32c.ts';
@@ -21,17 +22,20 @@ import type { FaultMix } from './faults.ts';
 
 const PUBLISH_TICKS_MAX = 20;
 const VERIFY_TICKS_MAX = 10;
-/** Chance per block that the medium falls behind, and that a snapshot which will fail does so at this block. */
+/**
+ * The chance per block that the disk applies backpressure, and the chance that a snapshot that is destined to fail does
+ * so at that block.
+ */
 const BEHIND_CHANCE = 0.1;
 const REFUSE_CHANCE = 0.3;
 
-/** What the system says when a process has as many files open as it may. */
+/** The error for a process that has run out of file descriptors. */
 export class NoDescriptor extends Error {
   readonly code = 'EMFILE';
   readonly errno = -24;
 }
 
-/** Survives crashes: bytes by watermark. */
+/** The durable snapshots of one group: the bytes of each, by watermark. */
 export type SnapshotShelf = Map<Slot, Uint8Array>;
 
 export interface SimSnapshotsOptions {
@@ -44,10 +48,10 @@ export interface SimSnapshotsOptions {
   now(): number;
 }
 
-/** One life of a group over its shelf. */
+/** The snapshot store of a group from one start of its member to the next crash. */
 export class SimSnapshots implements SnapshotStore {
   readonly #options: SimSnapshotsOptions;
-  /** Taken off the shelf, and not durably so: a crash may bring them back. */
+  /** The snapshots whose deletion is not durable yet. A crash may bring them back. */
   readonly #unsynced = new Map<Slot, Uint8Array>();
   readonly #targets = new Set<SimTarget>();
   #opened = 0;
@@ -83,7 +87,7 @@ export class SimSnapshots implements SnapshotStore {
     return target;
   }
 
-  /** The directory is made durable with the new name: what was taken out of it stays out. */
+  /** Stores a published snapshot. This syncs the directory, which also makes earlier deletions durable. */
   #name(watermark: Slot, bytes: Uint8Array): void {
     this.#options.shelf.set(watermark, bytes);
     this.#options.counts.snapshot += 1;
@@ -121,7 +125,7 @@ export class SimSnapshots implements SnapshotStore {
     return this.#options.now();
   }
 
-  /** The power went: names that were not durable may be the old ones or the new ones. */
+  /** Simulates a power cut, in which each deletion or rename that was not durable may or may not take effect. */
   lose(): void {
     const { shelf, prng, counts } = this.#options;
     for (const [watermark, bytes] of this.#unsynced) {
@@ -178,7 +182,7 @@ class SimTarget implements SnapshotTarget {
     this.#dueTick = this.#options.now() + this.#dueIn;
   }
 
-  /** The bytes that already have their name, though nobody was told. */
+  /** Returns the snapshot's bytes if its file has been renamed but the publication has not been reported yet. */
   named(): Uint8Array | undefined {
     const isNamed = this.#state === SNAPSHOT_PUBLISHING && !this.#fails && this.#dueTick - 1 <= this.#options.now();
     return isNamed ? new Uint8Array(Buffer.concat(this.#parts)) : undefined;
@@ -200,7 +204,7 @@ class SimTarget implements SnapshotTarget {
   }
 }
 
-/** Verified after writing, as the publisher does. */
+/** Verifies a written snapshot, as the production publisher does. Returns the error message, or '' if it is intact. */
 function whyDamaged(bytes: Uint8Array, group: GroupId, watermark: Slot): string {
   try {
     for (const _chunk of readSnapshot(sourceOf(bytes), { clusterId: 1, group, watermark }, crc32c));
@@ -218,7 +222,10 @@ function sourceOf(bytes: Uint8Array): OpenSnapshot {
   };
 }
 
-/** A bit of the newest snapshot turns over; its watermark, or -1 where nothing could take its place: no older one, and not what is left when it `isSpare`. */
+/**
+ * Flips a bit in the newest snapshot, and returns its watermark. Returns -1 instead if there is no older snapshot to
+ * fall back on, unless `isSpare` says that the member can recover without one.
+ */
 export function rotNewest(shelf: SnapshotShelf, prng: Prng, isSpare: boolean): Slot {
   if (shelf.size < (isSpare ? 1 : 2)) return -1;
   const newest = Math.max(...shelf.keys());

@@ -1,10 +1,11 @@
 /**
- * A whole cluster in one thread and virtual time, under the faults of a seed: the same core, driver, log writer, recovery and
- * session code as in production. Two phases: safety (anything may be down), then liveness (everything healed must finish).
+ * Simulates a whole cluster in one thread and in virtual time, with faults chosen by a seed. It runs the production
+ * core, driver, log writer, recovery and session code. The first phase checks safety under faults. The second heals the
+ * faults and checks that all work finishes.
  *
- *   tick │ draw faults → (members: disk, turn)* and clients, in drawn order, until quiet or TURNS → clocks → checkers
+ *   each tick: inject faults → run members and clients until idle, at most TURNS times → advance clocks → check
  *
- * Same seed, same commit: the same run to the byte.
+ * The same seed on the same commit gives an identical run.
  */
 import { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
@@ -26,13 +27,13 @@ import { Trace } from './trace.ts';
 export type { SimOptions, SimResult } from './sim-options.ts';
 
 const TURNS = 6;
-/** Liveness: ten election timeouts. */
+/** The time within which a healed cluster must finish all work: ten election timeouts. */
 const HEAL_TICKS = 10 * 70;
-/** And so many times the longest way there and back. */
+/** The deadline after healing is extended by this many round trips of the slowest link. */
 const HEAL_WAYS = 40;
 const LULL = 1 / 600;
 const LULL_TICKS_MAX = 200;
-/** Ticks for which clients go on asking once all is healed. */
+/** The number of ticks for which clients send new requests after the faults are healed. */
 const ASK_TICKS = 100;
 
 export class Simulator {
@@ -166,7 +167,10 @@ export class Simulator {
     }
   }
 
-  /** Wall-clock times, which are no part of the result: that is the same for every run of a seed. */
+  /**
+   * The wall-clock time spent in each part of a tick. It is kept out of the result, which must be identical for every
+   * run of a seed.
+   */
   get times(): PartTimes {
     return this.#stopwatch.times;
   }
@@ -184,7 +188,7 @@ export class Simulator {
       this.#acknowledgedLeast = Math.min(...this.#clients.map(({ acknowledgedEver }) => acknowledgedEver));
       this.#heal();
       this.#settle();
-      // Whoever was healed is asked again: what hangs then hangs for ever.
+      // Send new requests to the healed cluster. With no faults left, a request that hangs now would hang forever.
       for (let end = this.#tick + ASK_TICKS; this.#tick < end && this.#violation === ''; ) this.#step(false, true);
       this.#settle();
       if (this.#violation === '') this.#judge();
@@ -194,7 +198,7 @@ export class Simulator {
     return this.#result();
   }
 
-  /** Goes on until everything is answered, or for as long as that may take. */
+  /** Runs until all requests are answered and all members have caught up, or until the liveness deadline. */
   #settle(): void {
     const end = this.#tick + this.#healTicks;
     while (this.#tick < end && this.#violation === '' && !this.#settling.isSettled) this.#step(false);
@@ -204,7 +208,7 @@ export class Simulator {
     return HEAL_TICKS + HEAL_WAYS * this.#network.ways.ticksMax;
   }
 
-  /** For a while nobody asks for anything: groups may rest. */
+  /** True during the random periods in which clients send nothing, so that groups can quiesce. */
   #isLull(): boolean {
     if (this.#lullPrng.chance(LULL)) this.#lullUntil = this.#tick + this.#lullPrng.range(1, LULL_TICKS_MAX);
     return this.#tick < this.#lullUntil;
@@ -241,7 +245,7 @@ export class Simulator {
     watch.lap('checks');
   }
 
-  /** Every running member and every client takes one turn, in drawn order. */
+  /** Runs one event loop iteration of every running member, starting with a random one, and then of every client. */
   #turn(isAsking: boolean): number {
     let work = 0;
     const first = this.#prng.range(0, this.#members.length);
@@ -267,7 +271,7 @@ export class Simulator {
     for (const client of this.#clients) if (client.home === index) this.#restart(client);
   }
 
-  /** The client died, alone or with its node; it begins anew, as a client of nodes at a drawn one. */
+  /** Restarts a client that died alone or with its node. If clients run in nodes, it restarts at a random node. */
   #restart(client: SimClient): void {
     const hosts = this.#members.flatMap(({ index, life }) => {
       const host = life?.groups[client.group]?.host;
@@ -276,11 +280,13 @@ export class Simulator {
     for (const { host } of hosts) removeLanes(host, client);
     const isOfNode = client.home >= 0;
     client.restart(isOfNode ? this.#prng.pick(this.#members.filter(({ isOut }) => !isOut)).index : client.home);
-    // Who is down finds the lanes when it starts.
+    // A member that is down connects to the client's new lanes when it starts.
     for (const { index, host } of hosts) addLanes(host, index, client);
   }
 
-  /** Clients follow their group's leader of the highest ballot that is up, or stay with their node. */
+  /**
+   * Routes each client to its own node or, without nodes, to the running leader of its group with the highest ballot.
+   */
   #route(): void {
     if (this.#options.nodes === true) {
       for (const client of this.#clients) {
@@ -298,7 +304,10 @@ export class Simulator {
     }
   }
 
-  /** From here on nothing fails: everybody must catch up and every command must be answered, also of groups that stood still. */
+  /**
+   * Ends all faults. Every member must now catch up and every command must be answered, even in groups that a poison
+   * command had stopped.
+   */
   #heal(): void {
     this.#current = NO_FAULTS;
     this.#network.faults = NO_FAULTS;
@@ -318,13 +327,16 @@ export class Simulator {
     this.#say('healed');
   }
 
-  /** Progress must not need everybody: sometimes a minority stays down for ever. Who forgot needs all others, so then nobody does. */
+  /**
+   * Sometimes keeps a minority down permanently, to check that progress does not need every member. All members stay up
+   * if one has lost state, because it needs all others to rejoin.
+   */
   #drawCore(): void {
     const prng = this.#prng.fork('left out');
     const isSound = ({ isOut, isForgetful, snapshots, life }: SimMember): boolean =>
       !isOut && !isForgetful && !snapshots.isDoubtful(life?.groups);
     const most = this.#changes?.spared ?? (this.#members.length - 1) >> 1;
-    // Who has left, or never came, is no member.
+    // Exclude the nodes that were removed or never added.
     const members = this.#members.filter(
       ({ isOut, isForgetful }) => this.#changes === undefined || !isOut || isForgetful,
     );

@@ -1,4 +1,7 @@
-/** A few seeds in every test run; the swarm does the bulk. A run that chose nothing proves nothing. */
+/**
+ * Runs a few simulator seeds in every test run; `npm run verify -- swarm` runs many more. A run fails if it chooses no
+ * value, because it would then test nothing.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { effort } from '../support/effort.ts';

@@ -1,8 +1,8 @@
 /**
- * How fast a simulation is, and what bounds it. Processor time is measured beside the clock: other work on the machine disturbs the one
- * and not the other.
+ * Measures the speed of a simulation, and where its time goes. CPU time is measured as well as wall-clock time, because
+ * other load on the machine distorts only the latter.
  *
- *   Stopwatch: one tick in SAMPLE is timed part by part       CpuMeter: user and system time of this process
+ *   Stopwatch: times the parts of one tick in every SAMPLE       CpuMeter: user and system time of this process
  */
 import { PerformanceObserver, performance } from 'node:perf_hooks';
 
@@ -23,13 +23,13 @@ export class Stopwatch {
   #isOn = false;
   #last = 0;
 
-  /** A tick begins. */
+  /** Called at the start of a tick. Starts timing if the tick is sampled. */
   begin(tick: number): void {
     this.#isOn = tick % SAMPLE === 0;
     if (this.#isOn) this.#last = performance.now();
   }
 
-  /** A part of the tick is over. */
+  /** Adds the time since the previous call to `part`. */
   lap(part: Part): void {
     if (!this.#isOn) return;
     const now = performance.now();
@@ -38,7 +38,7 @@ export class Stopwatch {
   }
 }
 
-/** Processor seconds of this process, and its time spent on garbage. */
+/** Measures the CPU time of this process, and the time spent in garbage collection. */
 export class CpuMeter {
   readonly #started = performance.now();
   readonly #cpu = process.cpuUsage();
@@ -61,7 +61,10 @@ export class CpuMeter {
     return (user + system) / 1e6;
   }
 
-  /** Part of the time that went into garbage collection, 0 to 1; the observer is told between turns of the event loop. */
+  /**
+   * Returns the fraction of the time spent in garbage collection. It yields to the event loop first, so that the
+   * observer receives its entries.
+   */
   async garbageShare(): Promise<number> {
     await new Promise(setImmediate);
     for (const { duration } of this.#observer.takeRecords()) this.#garbageMs += duration;
@@ -73,7 +76,7 @@ export class CpuMeter {
   }
 }
 
-/** What the report says of a simulation's speed. */
+/** Computes the speed figures for a simulation's report. */
 export function speedOf(ticks: number, events: number, seconds: number, cpuSeconds: number): Record<string, number> {
   return {
     ticksPerSecond: Math.round(ticks / seconds),
@@ -85,7 +88,7 @@ export function speedOf(ticks: number, events: number, seconds: number, cpuSecon
   };
 }
 
-/** In percent, largest first: `turns 46 %, recoveries 33 %, …; garbage 15 % of all`. */
+/** Describes the share of time of each part, largest first: `turns 46 %, recoveries 33 %, …; garbage 15 % of all`. */
 export function describeBound(times: PartTimes, garbageShare: number): string {
   const sum = Math.max(
     Object.values(times).reduce((all, ms) => all + ms, 0),

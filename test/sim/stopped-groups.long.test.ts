@@ -1,4 +1,7 @@
-/** One group stops at a command that no machine can apply, members crash at every step of what follows, and then the machine is mended. */
+/**
+ * Stops one group with a command that no machine can apply, crashes members while the other groups continue, and then
+ * repairs the machine.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { StoppedGroups } from '../../src/replica/worker/stopped-groups.ts';

@@ -1,4 +1,7 @@
-/** One process of a swarm: runs its share of the seeds and reports each. */
+/**
+ * One child process of a swarm, a parallel run of many simulator seeds. It runs its share of the seeds and reports each
+ * result.
+ */
 import { CoverageMeter, type FileCoverage } from './coverage.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import { Simulator } from './simulator.ts';
@@ -11,7 +14,7 @@ export interface JobTask extends FixedShape {
   count: number;
   milliseconds: number;
   ticks: number;
-  /** 1: measure which lines of the core run. */
+  /** 1 to measure which lines of the core are executed, and 0 otherwise. */
   coverage: number;
 }
 
@@ -24,15 +27,15 @@ export interface JobReport {
   acknowledged: number;
   elections: number;
   counts: FaultCounts;
-  /** Histories of keys judged without the witness. */
+  /** The number of keys whose history was checked for linearizability by values and times alone. */
   judgements: number;
-  /** What the run cost, and which part of it went where. */
+  /** The CPU time of the run, and its breakdown by part of a tick and garbage collection. */
   cpuSeconds: number;
   times: PartTimes;
   garbageShare: number;
 }
 
-/** Sent once, at the end of a job that measured. */
+/** Sent once, at the end of a job that measured coverage. */
 export interface CoverageReport {
   coverage: FileCoverage[];
 }
@@ -54,7 +57,7 @@ const task: JobTask = {
 const meter = new CoverageMeter();
 if (task.coverage === 1) meter.start();
 
-// Whoever asked for it is gone: nobody reads what comes of it.
+// Exit if the parent process is gone, because nothing would read the results.
 process.on('disconnect', () => process.exit());
 
 const end = performance.now() + task.milliseconds;

@@ -1,8 +1,9 @@
 /**
- * `npm run verify -- swarm`: runs seeds in parallel processes and adds up what they did; `--help` names the flags. The first few seeds run once more to see
- * which lines of the core they execute. `--from commit` draws the seeds from the commit, so that a red run can be repeated.
+ * `npm run verify -- swarm` runs simulator seeds in parallel processes and sums up the results. `--help` lists the
+ * flags. The first few seeds run again to measure line coverage of the core. `--from commit` derives the seeds from the
+ * commit, so that a failed run can be repeated.
  *
- * Exits 1 on a violation, on a run that chose nothing, or when a fault class that exists never struck.
+ * It exits with 1 on a violation, if a run chose no value, or if some fault class never occurred.
  */
 import { fork, spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
@@ -21,7 +22,7 @@ const TICKS_MAX = 1_000_000_000;
 const JOBS_MAX = 256;
 const MINUTES_MAX = 1_000_000;
 const EXPLAIN_MS = 120_000;
-/** A job is one core's: a collector with threads of its own would take another. */
+/** Each job should use one core, so its garbage collector is limited to a single thread. */
 const JOB_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=32', '--initial-old-space-size=1024'];
 
 interface Arguments extends FixedShape {
@@ -138,7 +139,7 @@ function report(given: Arguments, sum: SwarmSum, seconds: number, failed: readon
   console.log(`${sum.passed} passed, ${failures.length} failed`);
 }
 
-/** A failing run once more, with its last trace lines, made as small as it gets. */
+/** Repeats a failed seed in a child process, which prints the end of its trace and shrinks it. */
 function explain(seed: number, given: Arguments): void {
   const entry = fileURLToPath(new URL('./main.js', import.meta.url));
   spawnSync(process.execPath, [entry, ...argumentsOf(seed, given)], {

@@ -1,17 +1,20 @@
-/** The size and kind of the run that a seed of a swarm stands for: one place, so that a seed is the same run everywhere. */
+/**
+ * Derives the size and kind of a simulated cluster from a seed. All tools use this, so that a seed means the same run
+ * everywhere.
+ */
 import type { SimOptions } from './simulator.ts';
 
-/** Groups of a run at most. */
+/** The maximum number of groups in a run. */
 export const GROUPS_MAX = 16;
 
 export type SwarmShape = Pick<SimOptions, 'replicas' | 'clients' | 'groups' | 'nodes' | 'changes'>;
 
-/** What every run is to have; 0: what its seed draws. */
+/** Settings that are fixed for all runs. A value of 0 lets the seed decide. */
 export interface FixedShape {
   replicas: number;
   clients: number;
   groups: number;
-  /** 1: members come and go in every run. */
+  /** 1 to add and remove members in every run. */
   changes: number;
 }
 

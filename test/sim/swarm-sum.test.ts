@@ -1,4 +1,7 @@
-/** A swarm passes only where every run chose something, nothing was violated and every fault class struck. */
+/**
+ * Tests that a swarm of simulator runs passes only if there is no violation, every run chose a value, and every fault
+ * class occurred.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { FaultCounts } from './fault-counts.ts';

@@ -1,4 +1,7 @@
-/** What the runs of a swarm did, added up, and whether it passes: a violation, a run that chose nothing, a fault class that never struck do not. */
+/**
+ * Sums up the results of many simulator runs. They fail on a violation, if a run chose no value, or if some fault class
+ * never occurred.
+ */
 import { type FileCoverage, mergeCoverage, percentOf } from './coverage.ts';
 import { FaultCounts } from './fault-counts.ts';
 import { describeBound, NO_TIMES, type Part, speedOf, TICKS_PER_SECOND } from './speed.ts';
@@ -37,14 +40,14 @@ export class SwarmSum {
     for (const part of Object.keys(NO_TIMES) as Part[]) this.#times[part] += run.times[part];
   }
 
-  /** Fault classes that exist and never struck. */
+  /** The names of the fault classes that never occurred. */
   get missedFaults(): string[] {
     return Object.entries(this.#faults)
       .filter(([name, count]) => count === 0 && !this.#faults.isReport(name))
       .map(([name]) => name);
   }
 
-  /** Why it does not pass, one line each. */
+  /** The reasons why the swarm fails, one per line. It is empty if the swarm passes. */
   get failures(): string[] {
     const failures = [...this.violations];
     if (this.#sum.runs === 0) failures.push('no seed ran');
@@ -57,7 +60,7 @@ export class SwarmSum {
     return this.#sum.runs - this.violations.length;
   }
 
-  /** The report's fields. */
+  /** Returns the statistics for the swarm's report. */
   figures(seconds: number): Record<string, unknown> {
     const { ticks, events, acknowledged } = this.#sum;
     const files = mergeCoverage(this.coverage);

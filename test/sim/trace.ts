@@ -1,6 +1,6 @@
 /**
- * What happened, one line per state change: the last lines always, all of them and every frame where asked for. Nothing in it but what the
- * seed decides, so the same seed gives the same bytes on any machine.
+ * The trace of a simulator run, with one line per state change. It keeps the last lines, and can also print every line
+ * and frame. Its contents depend only on the seed, so they are identical on every machine.
  */
 import type { MemberIndex, Tick } from '../../src/base/types.ts';
 import { MESSAGE_FIELDS } from '../../src/paxos/message.ts';
@@ -14,12 +14,12 @@ export class Trace {
   readonly #print: ((line: string) => void) | undefined;
   #lines: string[] = [];
 
-  /** With `print`, which gets every line, frames are lines too. */
+  /** If `print` is given, it receives every line, and frames are traced too. */
   constructor(print?: (line: string) => void) {
     this.#print = print;
   }
 
-  /** True where frames are wanted. */
+  /** True if frames should be traced. */
   get isFull(): boolean {
     return this.#print !== undefined;
   }
@@ -31,7 +31,7 @@ export class Trace {
     if (this.#lines.length > 4 * LINES) this.#lines = this.#lines.slice(-LINES);
   }
 
-  /** A frame that leaves; its header stands at word `start`. */
+  /** Traces an outgoing frame whose header begins at `words[start]`. */
   addFrame(tick: Tick, to: MemberIndex, words: Int32Array, start: number): void {
     decodeFrame(words, start, to, message);
     this.add(tick, describeMessage(message));

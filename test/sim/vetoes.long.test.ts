@@ -1,4 +1,7 @@
-/** What an application adds to elections and votes: a veto (`canLead`) that goes from member to member, and payloads. */
+/**
+ * Tests the application's hooks into elections and votes: a veto on leadership (`canLead`) that moves from member to
+ * member, and vote payloads.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { FOLLOWER, type ReplicaState } from '../../src/paxos/replica-state.ts';
@@ -6,24 +9,33 @@ import { type FaultMix, MODERATE_FAULTS, NO_FAULTS } from './faults.ts';
 import type { SimMember } from './sim-member.ts';
 import { Simulator } from './simulator.ts';
 
-/** Ticks for which a veto and the payloads stay as they are. */
+/** The length in ticks of one "term" of this test, during which the veto and the payloads do not change. */
 const TERM_TICKS = 300;
 const TERMS = 6;
 const TICKS = TERMS * TERM_TICKS;
-/** A payload names its term and its member. */
+/** A payload is `term * PER_TERM + member`, so that it identifies both. */
 const PER_TERM = 16;
 
 const replicasOf = (members: readonly SimMember[]) =>
   members.flatMap(({ index, life }) => (life?.groups ?? []).map(({ driver }) => ({ index, replica: driver.replica })));
 
-/** Each term forbids who leads at its beginning. The last veto stays while all is healed. */
+/**
+ * At the start of each term, forbids the current leader to lead. The last veto stays in force while the faults are
+ * healed.
+ */
 class Application {
-  /** Terms that ended under another leader, and those of them in which it had heard the newest payload of all. */
+  /**
+   * `moved` counts the terms that ended with a leader other than the vetoed member, and `heard` those in which that
+   * leader had every peer's newest payload.
+   */
   moved = 0;
   heard = 0;
   #term = 0;
   #vetoed = -1;
-  /** Who was seen to follow under the present veto: a candidacy from before it may still be won. */
+  /**
+   * The vetoed replicas that have been seen as followers, and so must stay followers. Until then, a campaign from
+   * before the veto may still succeed.
+   */
   readonly #barred = new Set<ReplicaState>();
 
   onTick(tick: number, members: readonly SimMember[]): void {

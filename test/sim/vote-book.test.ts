@@ -1,4 +1,7 @@
-/** What the media say is chosen, and what members must not say before. */
+/**
+ * Tests the checker that derives chosen values from durable records, and that reports messages sent before their
+ * records are durable.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ACCEPTED, PREPARE, PROMISE } from '../../src/paxos/message.ts';

@@ -1,12 +1,14 @@
 /**
- * What stands durable on which medium, and so what is chosen: known from the media alone, never from what members believe.
+ * Tracks the durable promises and votes on each disk, and derives the chosen values from them rather than from what
+ * members report.
  *
- *   medium ─ record durable ─▶ promise of a member, votes by slot and ballot ─ an accept quorum ─▶ chosen value of the slot
+ *   durable records ─▶ each member's promise, votes by slot and ballot ─ accept quorum ─▶ chosen value of the slot
  *
- *   persist before send   nothing is answered, and no PREPARE leaves, before its record is durable (S1, S2)
- *   one value             two votes of one ballot and slot are for one value (S3); one value is chosen per slot, for ever
+ *   persist before send   no response or PREPARE is sent before its record is durable (S1, S2)
+ *   one value             all votes in one ballot and slot have the same value (S3); a slot has one chosen value
  *   chosen                no commit watermark passes a slot that no accept quorum voted for (I10)
- *   epochs                each has one configuration (I25), whose voters alone count (M6); what an epoch chose above its stop-sign is void (M1)
+ *   epochs                each has one configuration (I25), and only its voters count (M6);
+ *                         values that an epoch chose after its stop-sign are void (M1)
  */
 import { popcount } from '../../src/base/bits.ts';
 import { MEMBERS_MAX } from '../../src/base/limits.ts';

@@ -24,7 +24,7 @@ export class KvShard {
     for (const [key, value] of Object.entries(keys)) this.put(key, value);
   }
 
-  /** Returns the revision. */
+  /** Stores a value, and returns the revision of the write. */
   put(key: string, value: string): number {
     return kv.decodeReply(this.#calls.apply(kv.put(key, value))).revision;
   }

@@ -9,7 +9,7 @@ import { type BuiltWorker, buildWorker } from '../../src/replica/worker/build.ts
 import type { WorkerData, WorkerMessage } from '../../src/replica/worker/protocol.ts';
 import { makeHostedLog, makeWorkerData } from './worker-data.ts';
 
-/** The group that it hosts. */
+/** The id of the group that the worker hosts. */
 export const GROUP = 3;
 
 /** Returns the startup data of a single-replica worker with one group, one lane and an in-memory log. */

@@ -59,7 +59,7 @@ export class DeviceBench implements DeviceMedium {
     this.device = make(this);
   }
 
-  /** Another device over the same directory, after the first was closed. */
+  /** Opens a new device on the same directory. The previous device must be closed. */
   reopen(): void {
     this.device = this.#make(this);
   }
@@ -103,7 +103,7 @@ export class DeviceBench implements DeviceMedium {
     return readFileSync(this.pathOf(segment));
   }
 
-  /** Asserts that reading the block through the device returns its byte. */
+  /** Asserts that reading block `n` of a segment through the device returns the byte that the block was filled with. */
   reads(segment: number, n: number): void {
     const target = new Uint8Array(LOG_BLOCK_BYTES);
     this.device.read(segment * LOG_SEGMENT_BYTES + n * LOG_BLOCK_BYTES, target, 0, LOG_BLOCK_BYTES);
@@ -123,7 +123,7 @@ export class DeviceBench implements DeviceMedium {
   }
 }
 
-/** '' for a descriptor that was closed since it was listed. */
+/** Returns the path that a file descriptor's link points to, or '' if the descriptor has been closed meanwhile. */
 function targetOf(link: string): string {
   try {
     return readlinkSync(link);
@@ -143,7 +143,7 @@ export interface DeviceUnderTest {
   name: string;
   /** Distinguishes devices that have the same name. */
   variant?: string;
-  /** Where its directories are made. */
+  /** The folder in which the device's test directories are created. */
   parent?: string;
   make: MakeDevice;
 }
@@ -327,7 +327,7 @@ function testEnd(test: DeviceTest): void {
     bench.open(0);
     bench.submit(0, 1);
     bench.waitDurable(1);
-    bench.submit(5, 1); // its file was never made
+    bench.submit(5, 1); // segment 5 was never opened, so this write fails
     bench.waitUntil(() => bench.device.error() !== 0);
     assert.ok(bench.device.error() > 0, 'an errno, positive');
     assert.not(bench.submit(0, 2));

@@ -14,7 +14,7 @@ interface Epoch {
 }
 
 export class EpochOracle {
-  /** From epoch 1 on. */
+  /** Index 0 holds epoch 1. */
   readonly epochs: Epoch[];
   readonly #votes = new Map<string, { members: number; value: number; length: number }>();
 

@@ -13,7 +13,7 @@ export interface Faults {
   delayMs: number;
   /** The maximum extra delay per chunk. Chunks stay in order. */
   jitterMs: number;
-  /** 0 = no limit. */
+  /** The bandwidth limit, or 0 for none. */
   bytesPerSecond: number;
   /** The probability that a chunk is delayed by a retransmission. */
   loss: number;
@@ -65,7 +65,7 @@ class Way {
     this.pump();
   }
 
-  /** Forwards what is due. */
+  /** Forwards the queued chunks whose delay has passed. */
   pump(): void {
     clearTimeout(this.#timer);
     const now = performance.now();
@@ -217,7 +217,7 @@ export class FaultMesh {
     proxy.changed();
   }
 
-  /** Only nodes of one part reach each other. */
+  /** Partitions the network, so that two nodes reach each other only if they are in the same part. */
   partition(parts: readonly (readonly number[])[]): void {
     for (const [pair, proxy] of this.#proxies) {
       const [one, other] = pair.split(' ').map(Number) as [number, number];

@@ -4,7 +4,7 @@ import { FaultMesh } from './fault-proxy.ts';
 import { Clients, NodeCluster } from './node-cluster.ts';
 import { until } from './until.ts';
 
-/** Shared memory would bypass the proxies. */
+/** The nodes must use TCP, because the shared-memory transport would bypass the proxies. */
 const OPTIONS = { shards: 1, workers: 1, machine: 'kv', transport: 'tcp' as const };
 
 export class FaultStage {

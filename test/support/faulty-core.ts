@@ -1,10 +1,11 @@
 /**
- * Pure replicas with a network and disks that do what they like, and an oracle that knows from the disks alone what is chosen.
- * A value is its checksum. Nothing happens by itself: the test delivers, loses, repeats, persists, ticks, crashes.
+ * Runs Paxos cores over an unreliable network and disks, with an oracle that computes the chosen values from the disks
+ * alone. A value is represented by its checksum. The test triggers every event: deliveries, losses, duplicates, disk
+ * writes, ticks and crashes.
  *
  *   replica ─▶ outbox ─┬─ PERSIST ─▶ records ─▶ durable prefix ─▶ oracle: an accept quorum of durable votes = chosen
  *      ▲               ├─ SEND ────▶ held until its sequence is durable ─▶ network: any order, any number of times
- *      │               └─ COMMIT ──▶ must be what the oracle says
+ *      │               └─ COMMIT ──▶ must agree with the oracle
  *      └──── step ◀──────────────────────────────────────────────────────────┘
  */
 import * as assert from 'uvu/assert';
@@ -51,11 +52,11 @@ interface ReadRound {
 
 interface Member {
   replica: Replica;
-  /** Actions of PERSIST_*, in log order. */
+  /** The replica's PERSIST_* actions, in log order. */
   records: Float64Array[];
   durable: number;
   held: Float64Array[];
-  /** Value last recorded per slot; 0 = no-op. */
+  /** The value last recorded for each slot. 0 is a no-op. */
   values: Map<number, number>;
   round: ReadRound | undefined;
   lives: number;
@@ -65,7 +66,7 @@ export class FaultyCore {
   readonly members: Member[];
   readonly network: Float64Array[] = [];
   readonly oracle: EpochOracle;
-  /** Voters that a stop-sign names, by its value. */
+  /** Maps the value of each stop-sign to the bit mask of the voters that it names. */
   readonly #voters = new Map<number, number>();
   readonly quorums: Quorums;
   proposed = 0;
@@ -174,7 +175,7 @@ export class FaultyCore {
     this.#act(index, (replica) => replica.tick());
   }
 
-  /** Delivers any message in flight; `keep` leaves a copy behind. */
+  /** Delivers the message in flight that `choice` selects. With `keep`, a duplicate stays in the network. */
   deliver(choice: number, keep = false): void {
     if (this.network.length === 0) return;
     const at = choice % this.network.length;
@@ -266,7 +267,10 @@ export class FaultyCore {
     this.#restart(self, member);
   }
 
-  /** Makes the member lose durable records, knowingly. Only one member does so at a time, and only if it has peers. */
+  /**
+   * Makes the member lose durable records and detect the loss. This does nothing if there are fewer than three members,
+   * or if a member is still recovering from a loss.
+   */
   forget(index: number, kept: number): void {
     const member = this.#member(index);
     const isAnybodyAway = this.members.some((other) => hasForgotten(other.records.slice(0, other.durable)));
@@ -341,7 +345,7 @@ function hasForgotten(durable: readonly Float64Array[]): boolean {
   return last?.[O.A_OP] === FORGOTTEN;
 }
 
-/** I20: nothing durable is forgotten. */
+/** Checks that a restarted replica has recovered the effect of a durable record (rule I20). */
 function checkRemembered({ state }: Replica, record: Float64Array): void {
   const ballot = record[M.M_BALLOT];
   const slot = record[M.M_SLOT];

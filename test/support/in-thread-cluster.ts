@@ -1,6 +1,6 @@
 /**
- * A whole group of replicas in one thread: the production host, driver, log writer and rings; only threads and devices are
- * left out. `turn()` gives every replica one turn of its duty cycle.
+ * Runs all replicas of a group in one thread, with the production scheduler, driver, log writer and rings, but without
+ * worker threads or disks. `turn()` runs one event loop iteration of every replica.
  */
 
 import type { StateMachine } from '../../src/api/state-machine.ts';
@@ -24,7 +24,7 @@ import type { Wal, WalDevice } from '../../src/storage/wal/wal.ts';
 import { RingTransport } from '../../src/transport/ring-transport.ts';
 import { groupData, ReplicaAssembly } from './replica-assembly.ts';
 
-/** Routes of lanes name a node's worker by this. */
+/** The serial that a client puts in the route of its lane (its request queue) to address the worker of its own node. */
 export const NODE_SERIAL = 1;
 
 export const TIMING = {
@@ -83,7 +83,10 @@ export class InThreadCluster {
   readonly #makeLog: (member: number) => Wal;
   readonly #founders: number;
 
-  /** `asNodes`: every member is a node of its own, whose clients' lanes stay with it (Forwarding). The first `founders` are members at the start. */
+  /**
+   * With `asNodes`, each member is a separate node that forwards the requests of its own clients to the leader. The
+   * first `founders` replicas are the initial members.
+   */
   constructor(
     count: number,
     makeMachine: () => StateMachine,
@@ -158,7 +161,7 @@ export class InThreadCluster {
     return member;
   }
 
-  /** A lane of a client at node `m`, routed there. */
+  /** Creates the write lane (request queue) of a client at node `m`, and routes it to that node. */
   laneAt(m: number, nonce = 7): TestLane {
     const lane = createLane(1 << 16, LANE_WRITES, nonce);
     const ring = createRing(1 << 16);
@@ -168,14 +171,14 @@ export class InThreadCluster {
     return { writer, rings: [new RingConsumer(ring)] };
   }
 
-  /** One turn for every member not in `down`; returns the work done. */
+  /** Runs one event loop iteration of every member that is not in `down`. Returns the amount of work done. */
   turn(down: ReadonlySet<number> = new Set()): number {
     let work = 0;
     for (let m = 0; m < this.#count; m++) if (!down.has(m)) work += (this.members[m] as Member).host.doWork();
     return work;
   }
 
-  /** Lets time pass: `ticks` ticks, with turns until nothing moves after each. */
+  /** Advances time by `ticks` ticks. After each tick, the members run until they are idle. */
   ticks(ticks: number, down: ReadonlySet<number> = new Set()): void {
     for (let t = 0; t < ticks; t++) {
       this.clockMs[0] = this.clockMs[0] + 10;
@@ -196,7 +199,7 @@ export class InThreadCluster {
     return leaders.length === 1 ? leaders[0] : -1;
   }
 
-  /** A lane that every member sees, with a completion ring per member. */
+  /** Creates a lane (a client's request queue) that every member can read, with one completion ring per member. */
   lane(kind: 'writes' | 'reads', nonce = 7): TestLane {
     const lane = createLane(1 << 16, kind === 'writes' ? LANE_WRITES : LANE_READS, nonce);
     const rings = this.members.map((member) => {

@@ -35,7 +35,7 @@ import { A_OP, COMMIT, SEND } from '../../src/paxos/outbox.ts';
 import { FOLLOWER, LEADER, type ReplicaState } from '../../src/paxos/replica-state.ts';
 import { PROPOSAL_AWAITED, PROPOSAL_CHOSEN, PROPOSAL_NONE, PROPOSAL_OPEN } from '../../src/paxos/slot-window.ts';
 
-/** What one open slot holds. */
+/** The vote and value in one slot that is not committed yet. */
 export interface SlotSnapshot {
   voteBallot: Ballot;
   isLearned: boolean;
@@ -43,7 +43,7 @@ export interface SlotSnapshot {
   crc: number;
 }
 
-/** What `checkDelta` compares. */
+/** A copy of a replica's state, which `checkDelta` compares before and after a call. */
 export interface Snapshot {
   epoch: number;
   tick: number;

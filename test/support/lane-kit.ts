@@ -1,4 +1,7 @@
-/** Both ends of a lane in one thread: commands as words, completions as readable records. */
+/**
+ * Test helpers for both ends of a lane, the shared-memory queue from a client to a worker. They write one-word commands
+ * and decode completions.
+ */
 
 import type { Command, Reply, StateMachine } from '../../src/api/state-machine.ts';
 import { fromWords } from '../../src/base/bits.ts';
@@ -35,7 +38,7 @@ export interface Completion {
 }
 
 export interface Completions {
-  /** ROUTE_CHANGE of every route mark met. */
+  /** The route change counter of each route marker that was found in the ring. */
   marks: number[];
   replies: Completion[];
   runs: number;

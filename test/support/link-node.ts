@@ -10,7 +10,10 @@ export type LinkNodeCommand =
   | { kind: 'open'; memberIndex: number; memberCount: number; overrides: Partial<TransportData> }
   | { kind: 'address'; host: string; ports: number[] }
   | { kind: 'start' }
-  /** Sends frames of mixed sizes with marks from `first`. A `count` of -1 sends until the process ends. */
+  /**
+   * Sends frames of mixed sizes, numbered ("marked") consecutively from `first`. A `count` of -1 sends until the
+   * process ends.
+   */
   | { kind: 'send'; to: number; first: number; count: number }
   | { kind: 'status' }
   /** Overwrites the mailboxes of all peers with garbage, bypassing the link's protocol. */
@@ -20,7 +23,7 @@ export type LinkNodeCommand =
 export interface Received {
   count: number;
   last: number;
-  /** True if each mark is one more than the previous one. */
+  /** True if the frames of each stream arrived in the order in which they were sent. */
   isInOrder: boolean;
 }
 
@@ -34,7 +37,7 @@ export interface LinkNodeStatus {
 }
 
 const POLL_MS = 1;
-/** A process has few links, and their handles count from 1. */
+/** An upper bound for native link handles, which count from 1 in each process. */
 const HANDLES_MAX = 200;
 const SIZES = [64, 128, 1024, 64 + 4096, 64 + 16_384, 64 + 65_536];
 

@@ -142,7 +142,7 @@ class Cluster {
     return received[from] as Received;
   }
 
-  /** Sends frames whose marks keep increasing across calls, and resolves with the first unused mark. */
+  /** Sends frames whose sequence numbers keep increasing across calls, and resolves with the first unused number. */
   async send(from: number, to: number, count: number): Promise<number> {
     const pair = from * NODES + to;
     const first = this.#marks[pair] ?? 0;
@@ -205,7 +205,8 @@ function testExchange(test: LinksTest, kind: LinksKind): void {
       assert.is(isInOrder, true);
       if (kind.isLossy !== true) assert.is(last, frames - 1);
     }
-    // The streams can overtake each other, so wait for the count and not for the last mark.
+    // The bulk and control streams can overtake each other, so wait until all frames have arrived, not only the last
+    // one sent.
     for (const [from, to] of kind.isLossy === true ? [] : pairs) {
       await cluster.until(to, (status) => status.received[from]?.count === frames);
     }
@@ -218,7 +219,7 @@ function testExchange(test: LinksTest, kind: LinksKind): void {
     assert.ok(writes > 0);
     await cluster.send(2, 1, 10);
     await cluster.agreed();
-    // What was in flight on the damaged link is lost, visibly to the core; the rest arrives in order.
+    // Frames in flight on the damaged link are lost, and later frames must arrive in order.
     const received = await cluster.deliver(2, 1, 10);
     assert.ok(received.count > before);
     assert.is(received.isInOrder, true);

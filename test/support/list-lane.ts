@@ -36,7 +36,7 @@ export interface Completion {
   word: number;
 }
 
-/** Everything the ring of `member` holds, without the route marks. */
+/** Takes all completions from the ring of `member`, skipping the records that mark a route change. */
 export function completions(lane: TestLane, member: number): Completion[] {
   const ring = lane.rings[member];
   const found: Completion[] = [];

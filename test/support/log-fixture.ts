@@ -112,7 +112,7 @@ function fill(kind: number, slot: number): void {
   header[M_COMMIT] = slot;
 }
 
-/** One submission with one vote, durable when it returns. */
+/** Appends one vote, makes it durable, and returns its position. */
 export function appendDurably({ log, device }: Fixture, slot: number, value: string | Uint8Array): number {
   const position = appendVote(log, slot, value);
   log.submit(true);

@@ -1,4 +1,7 @@
-/** Calls a state machine as the applier does: payload in place, a reused reply. */
+/**
+ * Calls a state machine as the applier does, with the payload at an offset in a larger buffer and a reused reply
+ * buffer.
+ */
 import type { StateMachine } from '../../src/api/state-machine.ts';
 
 const REPLY_BYTES = 1 << 20;

@@ -120,7 +120,7 @@ interface RecordedOperation extends RegisterOperation {
 export class Clients {
   static #made = 0;
   readonly operations: RecordedOperation[] = [];
-  /** Writes acknowledged. */
+  /** The number of acknowledged writes. */
   acknowledged = 0;
   readonly #cluster: NodeCluster;
   readonly #keys: readonly string[];

@@ -19,10 +19,10 @@ export interface MediumEvent {
   kind: 'write' | 'written' | 'sync' | 'synced' | 'store' | 'fence' | 'rename' | 'unlink' | 'mark';
   id: number;
   file: string;
-  /** The new name. */
+  /** For a rename, the new name of the file. */
   other: string;
   offset: number;
-  /** The write is durable once it is written. */
+  /** True if the write is durable as soon as it completes, as with O_DSYNC. */
   isSync: boolean;
   bytes: Uint8Array;
 }
@@ -148,7 +148,7 @@ export class DiskImage implements SegmentReader {
 
 /** Replays a trace event by event. The power can be cut after each one. */
 export class PowerCut {
-  /** The most recent mark. */
+  /** The id of the most recent 'mark' event, which the test inserts into the trace. */
   mark = 0;
   readonly #directory: string;
   readonly #live = new Map<string, DiskFile>();

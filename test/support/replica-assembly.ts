@@ -42,9 +42,9 @@ export function groupData(groupId: GroupId, preferredMember: number): GroupData 
 }
 
 export class ReplicaAssembly {
-  /** One per group. Recovery feeds them before `start`. */
+  /** One driver per group. Pass the recovered records to a driver before calling `start` for its group. */
   readonly drivers: readonly GroupDriver[];
-  /** The forwarding of each started group of a node. */
+  /** For each started group of a node, the component that forwards client requests to the leader. */
   readonly forwardings = new Map<GroupId, Forwarding>();
   readonly #builder: GroupBuilder;
   readonly #groups: readonly GroupData[];

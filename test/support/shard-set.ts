@@ -19,7 +19,7 @@ export function finish<Result>(steps: Generator<unknown, Result>): Result {
 
 export const copyChunks = (chunks: Iterable<Uint8Array>): Uint8Array[] => Array.from(chunks, (chunk) => chunk.slice());
 
-/** The image of a shard without sessions. `identity` is the end of its head. */
+/** Returns the snapshot chunks of a shard without sessions. `identity` is appended to the header chunk. */
 export function imageOf(logTimeMs: number, machineChunks: Iterable<Uint8Array>, identity = ''): Uint8Array[] {
   const head = Uint8Array.of(...new Uint8Array(Float64Array.of(logTimeMs, 0, 1).buffer), ...Buffer.from(identity));
   return [head, ...copyChunks({ [Symbol.iterator]: () => new SessionTable().image() }), ...copyChunks(machineChunks)];

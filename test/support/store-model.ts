@@ -34,7 +34,10 @@ export const storeSteps = fc.array(step, { minLength: 20, maxLength: 40 });
 
 export interface ModelCluster {
   host: Host;
-  /** False for shards at kv version 2, which have no calendar and do not compare the requests of an id. */
+  /**
+   * False for shards at kv version 2, which do not support expiry dates and do not detect an idempotency key that is
+   * reused for a different request.
+   */
   isCurrent: boolean;
   advance(ms: number): unknown;
   failOver?(): Promise<void>;
@@ -157,7 +160,8 @@ export class StoreModel {
 
   async #write(step: Step): Promise<void> {
     const [key] = step.keys;
-    // At version 2 the holder renews a key until its revision changes, and a touch does not change it.
+    // Skip this case: at kv version 2, a lease holder renews a key until its revision changes, and a touch does not
+    // change the revision.
     if (step.call === 'touch' && !this.#cluster.isCurrent && this.#entries.get(key)?.expiry === 'lease') return;
     const takesId = step.id !== 'none' && !['update', 'transaction', 'clear'].includes(step.call);
     const named = takesId ? { id: crypto.randomUUID() } : {};

@@ -37,7 +37,7 @@ export interface NodeOptions {
   native?: 'auto' | 'off';
 }
 
-/** What arrived at one group worker. */
+/** A frame that arrived at a group worker. */
 export interface Arrival {
   from: number;
   group: number;
@@ -49,7 +49,7 @@ export interface Arrival {
 export class TestNode {
   readonly data: TransportData;
   readonly messages: TransportMessage[] = [];
-  /** Per group worker. */
+  /** The transport endpoint of each group worker. */
   readonly ends: RingTransport[];
   readonly arrivals: Arrival[] = [];
   port = 0;
@@ -148,7 +148,10 @@ export class TestNode {
 
 const STOP_WORD = 32;
 
-/** Writes a valid frame: a HEARTBEAT without a value, or an ACCEPT with one. The mark replaces the value's checksum. */
+/**
+ * Writes a valid frame: a HEARTBEAT without a value, or an ACCEPT with one. `mark` identifies the frame to the test,
+ * and is stored in place of the value's checksum.
+ */
 export function writeFrame(
   words: Int32Array,
   word: number,

@@ -7,7 +7,7 @@ import { createStatusBlock } from '../../src/platform/memory/status-block.ts';
 import type { GroupData, HostedLog, WorkerData } from '../../src/replica/worker/protocol.ts';
 import { TIMING } from './core.ts';
 
-/** A volatile log and its groups. */
+/** Describes an in-memory log and the groups that share it. */
 export function makeHostedLog(logNumber: number, groups: GroupData[]): HostedLog {
   const log: HostedLog['log'] = {
     logNumber,

@@ -160,7 +160,7 @@ export class FrameMutator {
     words[at] = prng.chance(0.5) ? words[at] ^ (1 << prng.range(0, 32)) : prng.pick(values);
   }
 
-  /** Changes bits or bytes of a finished burst, or truncates it. */
+  /** Flips a few random bits of a finished burst. */
   #spoilBytes(stream: Uint8Array): void {
     for (let flips = this.#prng.range(1, 4); flips > 0; flips--) {
       stream[this.#prng.range(0, stream.length)] ^= 1 << this.#prng.range(0, 8);

@@ -43,7 +43,7 @@ export class RuleCounts {
   S12 = 0;
   /** Directories that were rejected because they were empty, an old copy, foreign, or already open. */
   S13 = 0;
-  /** Segments that were truncated after their markers, and whose files were reused. */
+  /** Truncations that removed segments, for reuse, after the groups had rewritten their hard state. */
   S14 = 0;
   /** Starts with a different number of workers that recovered every log. */
   S15 = 0;
@@ -149,7 +149,10 @@ export class DirectoryRig {
     for (const group of groups) group.onDurable(writer.durablePosition);
   }
 
-  /** Writes the markers, makes them durable, and then removes segments. A power cut may follow any of these steps. */
+  /**
+   * Rewrites each group's hard state in a marker record, makes it durable, and then removes old segments. A power cut
+   * may follow any of these steps.
+   */
   #truncate(log: RigLog): void {
     const { writer, groups } = log;
     if (groups.some(({ isForgetful }) => isForgetful)) return;
@@ -163,8 +166,8 @@ export class DirectoryRig {
   }
 
   /**
-   * Corrupts a durable write of this run. A later floor record distinguishes that from a torn write. Returns false if
-   * there is no such write yet.
+   * Corrupts a durable write of this run. A later record states that the write was durable, so recovery can tell the
+   * corruption from a torn write. Returns false if there is no such write yet.
    */
   #rot(log: RigLog): boolean {
     const { writer, medium, groups } = log;
@@ -264,7 +267,8 @@ export class DirectoryRig {
       for (let log = 0; log < this.#logCount; log++)
         writeFileSync(join(opened.logDirectory(replica, log), 'made.seg'), '');
     opened.settle();
-    // The logs have recorded the loss by now, and the model treats a copy just as strictly.
+    // Mark the directory as verified. Any loss is recorded in the logs by now, and the model treats an old copy like a
+    // loss.
     opened.trust(REPLICA);
     if (this.#prng.chance(0.1)) this.#mustRefuse('ERR_SYNOD_DIRECTORY_LOCKED');
     if (!this.#prng.chance(0.05) || this.#groups.flat().some(({ isForgetful }) => isForgetful)) return;

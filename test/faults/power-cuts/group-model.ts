@@ -91,7 +91,10 @@ export class GroupModel {
     this.#append(log, KIND_PROMISE, 0, '', isOwn);
   }
 
-  /** Rewrites the hard state. A snapshot covers the slots before it (S14). */
+  /**
+   * Appends a marker record that repeats the hard state, and assumes that a snapshot covers all earlier slots (rule
+   * S14).
+   */
   mark(log: Wal): void {
     this.#truncation = this.#nextSlot;
     this.#append(log, KIND_MARK, this.#truncation, '', false);

@@ -45,7 +45,7 @@ test.before(async () => {
 });
 test.after(() => rmSync(root, { recursive: true, force: true }));
 
-/** Goes from two logs to one, so that a log directory is removed. */
+/** Reshards the directory. By default it goes from two logs to one, so that a log directory is removed. */
 async function reshard(disk: ModelDisk, logs = 1): Promise<void> {
   using _mounted = disk.mount();
   await changeGeneration({
@@ -55,13 +55,16 @@ async function reshard(disk: ModelDisk, logs = 1): Promise<void> {
   });
 }
 
-/** Does what a start does first, and returns the shard count. */
+/** Completes or rolls back an interrupted resharding, as a start does, and returns the shard count. */
 function recover(disk: ModelDisk): number {
   using _mounted = disk.mount();
   return readStoredCluster(ROOT)?.shards as number;
 }
 
-/** One line per path. The start overwrites a `.json.tmp` file, and an incarnation is random. */
+/**
+ * Describes the disk with one line per path, for comparison. It omits `.json.tmp` files, which a start overwrites, and
+ * incarnation numbers, which are random.
+ */
 function describe(disk: ModelDisk): string[] {
   return disk.list().flatMap(([path, bytes]) => {
     if (path.endsWith('.json.tmp')) return [];
@@ -70,7 +73,10 @@ function describe(disk: ModelDisk): string[] {
   });
 }
 
-/** No pending change, all of them, each one alone, each one missing, and random subsets. */
+/**
+ * Yields the disks that a power cut may leave: with none of the unsynced changes, with all, with each one alone, with
+ * each one missing, and with random subsets.
+ */
 function* powerCuts(disk: ModelDisk, random: Prng): Generator<ModelDisk> {
   yield disk.afterPowerCut(() => false, 0);
   yield disk.afterPowerCut(() => true, 0);

@@ -35,7 +35,7 @@ export class ModelDisk {
   hasLinks = true;
   freeBytes = 2 ** 40;
 
-  /** Copies a real directory, as durable. */
+  /** Creates a model disk from a real directory, with all of its contents durable. */
   static load(directory: string): ModelDisk {
     const disk = new ModelDisk();
     for (const name of (fs.readdirSync(directory, { recursive: true }) as string[]).sort()) {

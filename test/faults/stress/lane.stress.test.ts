@@ -28,7 +28,10 @@ const CAPACITY = 4096;
 const FIRST_NUMBER = 2 ** 32 - 30_000;
 const STOP_WORD = 0;
 
-/** The cache line of replica `index`: its leadership serial, then the serial and the first number not yet completed. */
+/**
+ * Returns the index of the shared word that holds the leadership serial of replica `index`. Each replica has its own
+ * cache line.
+ */
 function lineOf(index: number): number {
   return (1 + index) * LINE_WORDS;
 }

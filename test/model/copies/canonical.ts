@@ -1,4 +1,7 @@
-/** Of states that differ in nothing that matters one is kept: members are alike, and ballots without a leader or votes are all the same. */
+/**
+ * Reduces equivalent model states to one representative, by ignoring the names of members and the ballots that have
+ * neither a leader nor votes.
+ */
 import { endLeadership } from './steps.ts';
 import {
   ASKED,
@@ -26,7 +29,10 @@ import {
   WORDS,
 } from './world.ts';
 
-/** What cannot matter any more is the same in all states: ballots whose leader is gone and whose votes nobody has. */
+/**
+ * Clears the data that can no longer affect any step: ballots whose leader is gone, and their proposals for which no
+ * disk holds a vote.
+ */
 export function canonical(s: State) {
   for (let ballot = 1; ballot <= scene.ballots; ballot++) {
     if (isAlive(s, ballot) && promiseOf(s, leaderOf(s, ballot)) > ballot) endLeadership(s, ballot);
@@ -52,7 +58,10 @@ export const ORDERS = [
 export const renamed = new Int32Array(WORDS);
 export const least = new Int32Array(WORDS);
 
-/** Members are alike, watched ones and others: of all states that differ only in their names one is kept. */
+/**
+ * Returns the smallest of all states that differ from `s` only in the names of members. Members whose disks may be
+ * rolled back ("watched") are swapped only with each other.
+ */
 export function smallest(s: State) {
   let isFound = false;
   for (const order of ORDERS) {
@@ -70,7 +79,7 @@ export const OWN_DISK = ~(63 << KNOWN);
 export const OWN_LIFE = ~((7 << ASKED) | (7 << WITNESSES) | (63 << COUNTED));
 export const keys = new Float64Array(3);
 
-/** Does this order of names put members in the order of what is theirs alone? */
+/** True if renaming the members by `order` sorts them by the fields that do not refer to other members. */
 export function isSorted(s: State, order: readonly number[]) {
   for (const n of members)
     keys[order[n]] = (isWatched(n) ? 0 : 2 ** 48) + (s[DISK + n] & OWN_DISK) * 2 ** 25 + (s[LIFE + n] & OWN_LIFE);

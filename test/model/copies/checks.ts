@@ -1,4 +1,7 @@
-/** What must hold in every state: nothing acknowledged is lost, nobody who only crashed has forgotten, and who is up can elect. */
+/**
+ * The invariants of the model: no acknowledged value is lost, a member that only crashed never counts as having lost
+ * its state, and a leader can be elected if all members are up.
+ */
 import { electorate, reported } from './paxos.ts';
 import {
   ALL,
@@ -20,16 +23,19 @@ import {
   wentBack,
 } from './world.ts';
 
-/** Does a sound member, up and done with asking, know that a disk went back? */
+/**
+ * Returns a member that can tell that the disk of `n` was rolled back, or -1. That member must be up, have queried its
+ * peers, and not be rolled back itself.
+ */
 export function whoKnows(s: State, n: number) {
   const witnesses = get(s, LIFE + n, WITNESSES, 3);
   return members.findIndex((m) => (witnesses >> m) & 1 && isReady(s, m) && !wentBack(s, m));
 }
 
-/** Nothing on any disk that can be reached shows that a volume went back: ways into such situations are not followed. */
+/** Marks a volume rollback of which no reachable disk has evidence. The search does not continue from such states. */
 export const UNNOTICED = 'unnoticed';
 
-/** A violation, unless the situation is on the list of those that nobody can notice. */
+/** Returns the violation `text`, or `UNNOTICED` if it follows from a volume rollback that no member can detect. */
 export function excused(s: State, text: string) {
   const rolled = members.filter((n) => wentBack(s, n));
   const known = rolled.find((n) => whoKnows(s, n) >= 0);
@@ -38,7 +44,10 @@ export function excused(s: State, text: string) {
   return rolled.length > 0 && scene.how === 'volume' ? UNNOTICED : text;
 }
 
-/** What a new leader does not find is lost. Where all were put back, that is what was asked for; it must stay lost. */
+/**
+ * Returns a violation if the quorum of a new leader lacks an acknowledged value, or ''. If the whole cluster was
+ * restored from copies, the loss is intended, and the value that the leader found becomes the expected one.
+ */
 export function lost(s: State, next: State, quorum: number, kind: string) {
   for (let slot = 0; slot < scene.slots; slot++) {
     const value = ackedOf(s, slot);

@@ -1,6 +1,7 @@
 /**
- * The rules for directories that were copied, put back or lost, in small worlds: with all of them nothing acknowledged is lost, and without any one something
- * is. Bounded to what a test run can afford; `npm run verify -- copies` searches every world to its end.
+ * Model-checks the rules for data directories that were copied, rolled back or lost. With all rules no acknowledged
+ * value is lost, and omitting any one rule causes a violation. The number of states is limited; `npm run verify --
+ * copies` searches every scenario completely.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

@@ -1,6 +1,7 @@
 /**
- * `node dist/test/model/copies/main.js [--without=RULE] [--scene=NAME]`: searches every world to its end with all rules, then shows for each rule the violation
- * that its lack allows; or, with `--without`, the shortest way to one.
+ * `node dist/test/model/copies/main.js [--without=RULE] [--scene=NAME]` searches every scenario completely with all
+ * rules, and then prints for each rule the violation that omitting it causes. With `--without`, it prints the shortest
+ * path to a violation without that rule.
  */
 import { parseArgs } from 'node:util';
 import { HOMES, RULES, SCENES } from './rules.ts';

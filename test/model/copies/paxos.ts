@@ -1,4 +1,7 @@
-/** Elections, votes and the way back of who is in doubt. */
+/**
+ * The Paxos steps of the model: elections, votes, learning, and the rejoin of a member whose directory may be a stale
+ * copy.
+ */
 import { excused, lost } from './checks.ts';
 import {
   ALL,
@@ -59,12 +62,18 @@ export function elect(s: State, n: number, emit: Emit) {
   }
 }
 
-/** All others told their promises in this life, and the ballot lies above them: nothing that this member forgot was said in it. */
+/**
+ * True if all peers have reported their promises to member `n` since it started, and `ballot` is above them. The member
+ * then cannot have forgotten a promise or vote in that ballot.
+ */
 export function isFree(s: State, n: number, ballot: number) {
   return (ballot > get(s, LIFE + n, FLOOR, 2) || !has('T12')) && get(s, LIFE + n, ASKED, 3) === (ALL & ~(1 << n));
 }
 
-/** May these members elect a leader? */
+/**
+ * Returns how `quorum` may elect a leader: 'sound' if all its members are verified, 'all' if it is valid only because
+ * it includes every member, or '' if it may not.
+ */
 export function electorate(s: State, quorum: number) {
   let isSound = true;
   for (const n of members) {
@@ -95,7 +104,10 @@ export function lead(s: State, n: number, ballot: number, quorum: number, kind: 
   emit(next, () => `${nodeName(n)} is elected in ballot ${ballot} by ${name(quorum)} and ${what}`, broken);
 }
 
-/** Chosen value, or the vote of the highest ballot, 0 = none. */
+/**
+ * Returns the value that `quorum` reports for a slot: the chosen value, or else the vote with the highest ballot, or 0
+ * if there is neither.
+ */
 export function reported(s: State, quorum: number, slot: number) {
   let highest = 0;
   let value = 0;
@@ -146,7 +158,7 @@ export function vote(s: State, ballot: number, n: number, emit: Emit) {
   }
 }
 
-/** A value that a leader counted as chosen, or that somebody learned, is learned by others. */
+/** Lets member `n` learn a value that a leader counted as chosen, or that another running member has learned. */
 export function learn(s: State, n: number, emit: Emit) {
   for (let slot = 0; slot < scene.slots; slot++) {
     const held = slotOf(s, n, slot);
@@ -169,7 +181,7 @@ export function isKnownChosen(s: State, slot: number, value: number) {
   return false;
 }
 
-/** The way back to a vote. */
+/** Lets a member that is unverified or has lost its state become a full voter again under a live leader. */
 export function recover(s: State, n: number, emit: Emit) {
   if (stateOf(s, n) === SOUND || !isReady(s, n)) return;
   for (let ballot = 1; ballot <= scene.ballots; ballot++) {

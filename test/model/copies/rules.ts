@@ -5,18 +5,18 @@
 
 /** The rules that a search can omit, with their descriptions. */
 export const RULES: Readonly<Record<string, string>> = {
-  T1: 'a directory that was copied by files knows it, by the identity of its stamp file',
-  T2: 'a stamp is durable at its owner before anybody else sees it',
-  T3: 'a member keeps the newest stamp of each other one durably, before it counts an answer',
-  T4: 'who starts asks every member that it can reach before it promises or votes',
-  T5: 'a stamp is renewed while the member works, not only when it starts',
-  T6: 'an empty directory is in doubt, bootstrap or not',
-  T7: 'doubt is durable before the directory gets a stamp of its own again',
-  T8: 'a promise of who is in doubt counts only where all members promise',
-  T9: 'doubt ends when the member holds everything that the election found',
-  T10: 'whom a sound member knows better is no part of an election by all',
-  T11: 'the word of a member in doubt refutes nobody for good: all may have been put back',
-  T12: 'who is in doubt votes only above every promise of the others',
+  T1: 'a directory copied file by file detects that from the identity of its stamp file',
+  T2: 'a member makes its generation stamp durable before it shows the stamp to a peer',
+  T3: 'a member durably stores the newest stamp of a peer before it counts a response of that peer',
+  T4: 'a starting member queries every reachable member before it promises or votes',
+  T5: 'a member renews its stamp while it runs, not only when it starts',
+  T6: 'an empty directory is unverified, with or without bootstrap',
+  T7: 'the unverified state is durable before the directory gets a new stamp',
+  T8: 'the promise of an unverified member counts only if all members promise',
+  T9: 'a member stays unverified until it holds every value that the election found',
+  T10: 'a member that a verified peer knows to be rolled back takes no part in an election by all members',
+  T11: 'an unverified member cannot prove that a peer was rolled back, because all may have been restored',
+  T12: 'an unverified member votes only in ballots above every promise of the other members',
 };
 
 export interface Scene {

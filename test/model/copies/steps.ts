@@ -1,4 +1,7 @@
-/** What happens to processes and disks: crashes, starts, questions to the others, copies that are put back. */
+/**
+ * The steps of the model that concern processes and disks: crashes, starts, queries to peers, and disk copies and
+ * rollbacks.
+ */
 import { elect, learn, propose, recover, vote } from './paxos.ts';
 import {
   ALL,
@@ -79,7 +82,7 @@ export function crash(s: State, n: number, emit: Emit) {
   emit(next, () => `${nodeName(n)} crashes`);
 }
 
-/** What only the process knew is gone. */
+/** Stops member `n`, which loses its volatile state. */
 export function stop(s: State, n: number) {
   if (!has('T2') && s[LIFE + n] & UNWRITTEN) s[DISK + n] &= ~(1 << (STAMPS + ageOf(s, n)));
   if (!has('T3')) put(s, DISK + n, KNOWN, 6, 0);
@@ -117,7 +120,10 @@ export function start(s: State, n: number, emit: Emit) {
   emit(next, () => `${nodeName(n)} starts${why === '' ? '' : `, ${why} and is in doubt`}`);
 }
 
-/** Compares notes with every member that is up. Both sides keep the other's stamp. From then on the member may speak. */
+/**
+ * Member `n` exchanges generation stamps with every running member, and both sides store the stamp that they receive.
+ * Afterwards `n` may take part in elections and votes.
+ */
 export function ask(s: State, n: number, emit: Emit) {
   if (isReady(s, n)) return;
   const next = fresh(s);
@@ -140,14 +146,17 @@ export function ask(s: State, n: number, emit: Emit) {
   );
 }
 
-/** Who is on its way back collects the promises of all others. */
+/** If member `n` is rejoining, records that it has queried `other`, and the highest promise that it has been told. */
 export function hear(s: State, next: State, n: number, other: number) {
   if (stateOf(next, n) === SOUND) return;
   next[LIFE + n] |= 1 << (ASKED + other);
   put(next, LIFE + n, FLOOR, 2, Math.max(get(next, LIFE + n, FLOOR, 2), promiseOf(s, other)));
 }
 
-/** Does `witness` know a stamp of `n` that `n` does not? */
+/**
+ * Marks member `n` as rolled back if `witness` knows a generation stamp of `n` that `n` itself lacks. Returns a line
+ * for the trace, or ''.
+ */
 export function judge(s: State, next: State, n: number, witness: number) {
   const known = knownOf(s, witness, n);
   if (remembers(s, n, known)) return '';
@@ -159,12 +168,12 @@ export function judge(s: State, next: State, n: number, witness: number) {
   return `${nodeName(witness)} knows a later stamp of ${nodeName(n)}, which ${isFinal ? 'has forgotten' : 'is in doubt'}`;
 }
 
-/** Time passes, and a working member has a new stamp, which those who talk with it note. */
+/** Lets time pass: a running member renews its generation stamp, and its running peers store the new stamp. */
 export function renew(s: State, n: number, emit: Emit) {
   if (!isWatched(n) || !isReady(s, n) || get(s, LIFE + n, LAST, 2) >= scene.stamps) return;
   const next = fresh(s);
   if (scene.together) {
-    // One copy is older than the others by a stamp or two.
+    // Renewing here makes one disk copy a stamp or two older than the others.
     if (get(s, BOOK, BACKS, 2) === 0 || get(s, BOOK, CRASHES, 3) < 2) return;
     put(next, BOOK, CRASHES, 3, get(s, BOOK, CRASHES, 3) - 1);
   }
@@ -206,7 +215,7 @@ export function putBack(s: State, n: number, emit: Emit) {
   emit(next, () => `${nodeName(n)} stops, and ${what}`);
 }
 
-/** For the checker: the disk went back, and these members had counted later answers. */
+/** Records for the checks that the disk of `n` was rolled back, and which peers had counted later responses of `n`. */
 export function goBack(s: State, n: number) {
   let witnesses = 0;
   for (const m of members) if (m !== n && get(s, LIFE + m, COUNTED + n * 2, 2) > ageOf(s, n)) witnesses |= 1 << m;

@@ -17,7 +17,9 @@ export type Emit = (next: State, tell: () => string, loss?: string) => void;
 export const [DISK, COPY, LIFE, PROPOSED, HEARD, LEADERS, BOOK] = [0, 3, 6, 9, 10, 11, 12];
 export const WORDS = 13;
 
-// Disk: 3 bits per slot (0 nothing, 1-3 vote in that ballot, 5-7 chosen value), then promise, stamps, known stamps of others, state, age.
+// The DISK word has 3 bits per slot (0 = empty, 1-3 = a vote in that ballot, 5-7 = a chosen value). Then follow the
+// promise, the member's own generation stamps, the stamps that it knows of its peers, its verification state, and the
+// number of its current stamp.
 export const [PROMISE, STAMPS, KNOWN, STATE, AGE] = [6, 8, 12, 18, 20];
 export const [SOUND, UNVERIFIED_FLAG, FORGOT] = [0, 1, 2];
 export const HAS_COPY = 1 << 30;

@@ -1,21 +1,30 @@
-/** What a replica's actions become: messages in the network, values in the log. */
+/**
+ * Helpers that turn a replica's actions into network messages and log values, and drop the parts that cannot affect the
+ * search.
+ */
 import * as assert from 'uvu/assert';
 import * as M from '../../../src/paxos/message.ts';
 import * as O from '../../../src/paxos/outbox.ts';
 import { FOLLOWER } from '../../../src/paxos/replica-state.ts';
 
-/** Of every value that is no no-op. */
+/** The length in bytes of every value except a no-op. */
 export const VALUE_LENGTH = 8;
-/** A value from here on is a stop-sign: the one of member (value - STOP_VALUES). */
+/** Values from this number up are stop-signs. Member `value - STOP_VALUES` is the one that proposed the stop-sign. */
 export const STOP_VALUES = 100;
 
-/** What is held back leaves together and into a network without order: neither order nor repetition matters. */
+/**
+ * Sorts held-back messages and removes duplicates. The network may reorder and repeat messages, so neither their order
+ * nor their count matters.
+ */
 export function asSet(actions: readonly Float64Array[]): Float64Array[] {
   const byText = new Map(actions.map((action) => [action.join(), action]));
   return [...byText.keys()].sort().map((text) => byText.get(text) as Float64Array);
 }
 
-/** Without time only these kinds tell a watermark to somebody who heeds it, and rounds are nobody's concern. */
+/**
+ * Zeroes the message fields that no receiver reads in a search without time: the commit watermark of some kinds, and
+ * the round number of a heartbeat.
+ */
 export function forgetUnread(words: Float64Array): void {
   const kind = words[M.M_KIND];
   if (kind === M.PREPARE || kind === M.ACCEPTED || kind === M.REJECT || kind === M.VOTE_VALUE) words[M.M_COMMIT] = 0;
@@ -23,7 +32,7 @@ export function forgetUnread(words: Float64Array): void {
   if (kind === M.HEARTBEAT) words[M.M_AUX] = 0;
 }
 
-/** Value of the last record of a slot: what the log would give to the state machine. */
+/** Returns the value in the last record of a slot, which is the value that the state machine would apply. */
 export function lastValue(records: readonly Float64Array[], slot: number): number {
   const isOfSlot = (record: Float64Array): boolean =>
     (record[O.A_OP] === O.PERSIST_VOTE || record[O.A_OP] === O.PERSIST_LEARNED) && record[M.M_SLOT] === slot;
@@ -38,7 +47,7 @@ export function fillFromLog(words: Float64Array, records: readonly Float64Array[
   words[M.M_VALUE_CRC] = value;
 }
 
-/** What decides whether a message from or to a member can still matter. */
+/** The part of a member's state that decides whether a message from or to that member can still have an effect. */
 export interface Profile {
   role: number;
   promised: number;
@@ -46,8 +55,9 @@ export interface Profile {
 }
 
 /**
- * Answers to a member that will follow for ever; requests of such a member to one that promised more and would only refuse them.
- * That a lower ballot is refused (A5, A9) is taken for granted here, as far as its leader is gone.
+ * True if a message can no longer have an effect. That applies to a response for a member that will stay a follower,
+ * and to a request from such a member to one that has promised a higher ballot. For those requests the search assumes,
+ * without checking, that a lower ballot is rejected (rules A5 and A9).
  */
 export function isDead(words: Float64Array, sender: Profile, receiver: Profile): boolean {
   switch (words[M.M_KIND]) {

@@ -1,4 +1,4 @@
-/** The same as exhaustive.test for scopes that take a minute: `npm run ci` runs them. */
+/** The exhaustive search over the scenarios that take about a minute. `npm run ci` runs them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { explore, holds } from './explore-scope.ts';
@@ -14,7 +14,7 @@ test('two proposers in one slot, and any member crashes at any point: every stat
 
 test.run();
 
-// The runner takes a suite that is silent for minutes for hung, so each search is a suite of its own.
+// The test runner treats a suite that prints nothing for minutes as hung, so each search is a separate suite.
 for (const name of ['two-slots', 'two-slots-crash', 'again-after-crash', 'retry']) {
   const search = suite(`exhaustive, long: ${name}`);
   search('the first states, breadth first', () => holds(explore(scopeOf(name), 250_000)));

@@ -1,6 +1,7 @@
 /**
- * Every interleaving of small scopes over the real core, bounded to what a test run can afford: agreement, I10, I12 and all laws of
- * invariants.ts hold in each state. exhaustive.long.test and `npm run verify -- exhaustive` go further.
+ * Explores the interleavings of small scenarios on the real Paxos core, up to a limit on the number of states. In each
+ * state, only chosen values may be applied (rule I10), a slot may have only one chosen value (rule I12), and the checks
+ * of invariants.ts must hold. exhaustive.long.test and `npm run verify -- exhaustive` search further.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -13,7 +14,7 @@ import { judge } from './oracle.ts';
 import { scopeOf } from './scopes.ts';
 
 const test = suite('exhaustive');
-/** For scopes that take ten seconds. */
+/** Defines a test that takes about ten seconds, and so runs only with the long tests. */
 const more = effort(test.skip, test);
 
 test('two proposers in one slot: one value is chosen in every state', () => {
@@ -56,7 +57,7 @@ test('the oracle identifies each kind of disagreement', () => {
   const other = judge([{ votes: [[1, 0, 5]], applied: [6] }, votes([1, 0, 5]), none], quorums);
   assert.match(other.violation, 'I12: member 0');
   assert.equal(judge([votes([1, 0, 5]), votes([1, 0, 5]), none], quorums), { violation: '', chosen: 1 });
-  // A stop-sign in slot 0 hands over to member 2 alone: what the first epoch chose above it is void.
+  // A stop-sign in slot 0 makes member 2 the only voter, so values that the first epoch chose in later slots are void.
   const stop = STOP_VALUES;
   const old = { votes: [[1, 0, stop, 1] as const, [1, 1, 5, 1] as const], applied: [stop, 5] };
   assert.match(judge([old, { ...old, applied: [] }, none], quorums, [0b100]).violation, 'I10: member 0');

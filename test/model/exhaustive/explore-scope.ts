@@ -1,4 +1,7 @@
-/** Walks through the states of a scope over the real core, as the suites judge it. */
+/**
+ * Test helpers that explore the states of a scenario on the real Paxos core, and assert that the search found no
+ * violation.
+ */
 import * as assert from 'uvu/assert';
 import { Explorer, type Report } from './explorer.ts';
 import { openReplicaClass } from './open-core.ts';

@@ -1,10 +1,11 @@
 /**
- * Walks every reachable state of a group within a scope, breadth first, each state once, and judges it.
+ * Visits every reachable state of a group in a bounded scenario once, breadth first, and checks it. Visited states are
+ * stored in one array, the arena, and are found through an open-addressing hash table.
  *
- *   visited (arena)   | member states: n ids | parent | event | member |  …      found again through a table of open addresses
+ *   arena   | one state id per member | parent | event | member |  …
  *
- * States are compared exactly, not by hash. No reduction by symmetry: ballots order the proposers, so exchanging two members
- * changes what may happen. What is reduced is only work: a member's transition runs once, however often it is taken.
+ * States are compared exactly, not by hash. There is no symmetry reduction, because ballots order the proposers, so
+ * swapping two members changes what can happen. To save work, each transition of a member is computed once and cached.
  */
 
 import { kindName, M_AUX, M_BALLOT, M_FROM, M_KIND, M_SLOT } from '../../../src/paxos/message.ts';
@@ -34,15 +35,15 @@ export interface Bounds {
 export interface Report {
   scope: string;
   states: number;
-  /** Steps from the first state to the last one looked at. */
+  /** The number of steps from the initial state to the last state visited. */
   depth: number;
-  /** Every state of the scope was seen. */
+  /** True if every state of the scenario was visited. */
   isComplete: boolean;
   memberStates: number;
-  /** Calls of the real core. */
+  /** The number of calls into the real Paxos core. */
   transitions: number;
   messages: number;
-  /** States with so many slots chosen, and those where two members lead. */
+  /** `chosenStates[n]` counts the states with n chosen slots, and `twoLeaders` the states in which two members lead. */
   chosenStates: number[];
   twoLeaders: number;
   applied: number;
@@ -109,7 +110,7 @@ export class Explorer {
     return report;
   }
 
-  /** Everything that can happen next in state `at`. */
+  /** Visits every successor of state `at`. */
   #expand(at: number): void {
     const members = this.#machines.length;
     const ids = Array.from(this.#arena.subarray(at * this.#width, at * this.#width + members));
@@ -149,13 +150,13 @@ export class Explorer {
     ids[member] = before;
   }
 
-  /** The same state without messages that would change nothing, now or ever. */
+  /** Returns the members' states without the messages that can never have an effect again. */
   #withoutDead(ids: readonly number[]): number[] {
     const profiles = ids.map((id, index) => (this.#machines[index] as MemberMachine).states.get(id).profile);
     return ids.map((id, index) => (this.#machines[index] as MemberMachine).withoutDead(id, profiles));
   }
 
-  /** Records a state that is new, and judges it. */
+  /** Records and checks a state, unless it has been visited before. */
   #visit(ids: readonly number[], parent: number, event: number, member: number): void {
     if (this.#count * 2 >= this.#table.length) this.#grow();
     let place = this.#placeOf(ids);
@@ -211,7 +212,9 @@ export class Explorer {
     return true;
   }
 
-  /** The table is at most half full, so that a search is short. */
+  /**
+   * Returns the arena length for as many states as fill half of the hash table. That load limit keeps lookups short.
+   */
   #arenaLength(): number {
     return (this.#table.length / 2 + 1) * this.#width;
   }
@@ -229,7 +232,7 @@ export class Explorer {
     }
   }
 
-  /** The way to the violation, from the first state on. */
+  /** Reports a violation, with the steps that lead to it from the initial state. */
   #fail(violation: string, parent: number, event: number, member: number): void {
     const trace = [this.#describe(event, member)];
     const members = this.#machines.length;

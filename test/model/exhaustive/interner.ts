@@ -1,9 +1,9 @@
-/** Gives equal things one small number. */
+/** Assigns a small integer id to each distinct value, so that equal values share one id. */
 export class Interner<T> {
   readonly #ids = new Map<string, number>();
   readonly all: T[] = [];
 
-  /** Number of the thing that `key` names; `make` builds it when it is new. */
+  /** Returns the id for `key`. If the key is new, `make` creates its value. */
   idOf(key: string, make: () => T): number {
     const known = this.#ids.get(key);
     if (known !== undefined) return known;

@@ -1,6 +1,7 @@
 /**
- * `node dist/test/model/exhaustive/main.js [--scope=NAME …] [--states=N] [--depth=N]`: every interleaving within a scope, over the real
- * core. Prints one line per scope; a violation prints the steps that lead to it and makes the exit code 1.
+ * `node dist/test/model/exhaustive/main.js [--scope=NAME …] [--states=N] [--depth=N]` explores every interleaving of
+ * bounded scenarios on the real Paxos core, and prints one line per scenario. After a violation it prints the steps
+ * that lead to it, and exits with 1.
  */
 import { Explorer, type Report } from './explorer.ts';
 import { openReplicaClass } from './open-core.ts';

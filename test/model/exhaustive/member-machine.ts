@@ -1,10 +1,12 @@
 /**
- * One member as a machine with finitely many states. A state is all that the member remembers, its log, what it holds back
- * and all that it ever sent; a transition is run once on the real core, checked, and remembered.
+ * Models one member as a finite state machine. A state consists of the replica's fields ("cells"), its log, the
+ * messages that wait for durability, and all messages that it has sent. Each transition runs once on the real Paxos
+ * core, and is checked and cached.
  *
- *   state ── event ──▶ load the cells into the one replica ─▶ call ─▶ laws ─▶ execute the outbox ─▶ next state
+ *   state ── event ──▶ load the cells into the replica ─▶ call ─▶ check invariants ─▶ drain the outbox ─▶ next state
  *
- * The network is the union of what all members ever sent: a message may be delivered at any time, any number of times, or never.
+ * The network is the union of all messages ever sent. A message may be delivered at any time, any number of times, or
+ * never.
  */
 
 import { ACCEPTOR_WINDOW_SLOTS, MEMBERS_MAX } from '../../../src/base/limits.ts';
@@ -38,7 +40,7 @@ import { Interner } from './interner.ts';
 import { Cells, type ReplicaClass } from './open-core.ts';
 import type { Scope } from './scopes.ts';
 
-/** Events; a number from 0 on is the delivery of that message. */
+/** Local events are negative numbers. An event of 0 or more delivers the message with that id. */
 export const CAMPAIGN = -1;
 export const PROPOSE = -2;
 export const PERSIST = -3;
@@ -57,17 +59,23 @@ const TIMING: Timing = {
   quiesceTicks: 0,
 };
 const PROFILES_MAX = 2 ** 16;
-/** Longer than every wait but the election timeout. */
+/** A time jump lasts this many ticks, which exceeds every timeout except the election timeout. */
 const JUMP_TICKS = 6;
-/** Without jumps nothing asks what time it is, who is how far, who leads, or who follows. */
+/**
+ * Classes and fields that the core never reads in a scenario without time jumps. They are ignored when states are
+ * compared.
+ */
 const UNREAD_WITHOUT_TIME = ['CatchUp', 'LeaderHeartbeat', 'Election', 'Rejoin', 'leaderHint', 'sentTick'];
-/** What a follower's proposer remembers is begun anew by the next candidacy, but for the number of the last attempt. */
+/**
+ * Proposer fields that are ignored when the states of a follower are compared, because the next campaign resets them.
+ * The number of the last attempt is not reset, so it is not listed.
+ */
 const UNREAD_BY_FOLLOWER = [
   ...['ballot', 'promisedMembers', 'recoveryEnd', 'awaitedValues', '_ownVoteCursor', '_prepareTick', '_movedTick'],
   ...['PromiseTracker', 'proposal', 'acceptedMembers', 'sentTick', 'reportedBallot', 'reportedLength', 'reportedCrc'],
   ...['reportedHolders', 'reportedMembers'],
 ];
-/** Read by the next candidacy only. */
+/** Fields that only a later campaign reads. They are ignored once a member has no campaigns left. */
 const UNREAD_WITHOUT_CAMPAIGN = ['seenBallot', '_attempt'];
 const UNREAD_BY_LEADER = ['PromiseTracker', 'promisedMembers', 'reportedMembers'];
 const steady = { range: (min: number) => min, fork: () => steady } as unknown as Prng;
@@ -89,30 +97,33 @@ export interface MemberState {
   crashes: number;
   jumps: number;
   changes: number;
-  /** Value of the stop-sign behind which this member is; 0 in the first epoch. */
+  /** The value of the stop-sign that began this member's epoch, or 0 in the first epoch. */
   stop: number;
   border: number;
   isLeader: boolean;
   canPropose: boolean;
   nextSlot: number;
   commit: number;
-  /** Number of the facts that the oracle judges: durable votes and applied values. */
+  /** The id of this state's `Facts`: the durable votes and applied values that the oracle checks. */
   facts: number;
-  /** Next state by event; -1 where the event is impossible. */
+  /** Caches the id of the next state for each event, or -1 if the event is impossible. */
   next: Map<number, number>;
   profile: number;
-  /** The same state without the messages that can matter no more, by the profiles of all members. */
+  /**
+   * Caches the id of this state without the messages that can no longer have an effect. The key combines the profiles
+   * of all members.
+   */
   without: Map<number, number>;
 }
 
 export interface Facts {
   /** Durable votes: ballot, slot, value, epoch. */
   votes: readonly (readonly [ballot: number, slot: number, value: number, epoch?: number])[];
-  /** Value per slot below the commit watermark. */
+  /** The value of each slot below the commit watermark. */
   applied: readonly number[];
 }
 
-/** What all machines of a group share. */
+/** The id tables that the state machines of all members share. */
 export interface Tables {
   messages: Interner<Message>;
   facts: Interner<Facts>;
@@ -132,7 +143,10 @@ export class MemberMachine {
   readonly #replica: Replica;
   readonly #cells: Cells;
   readonly #newborn: Float64Array;
-  /** By role, and whether the member may campaign again: the cells that are read from here on. */
+  /**
+   * The indexes of the replica fields that can still be read, for each role and for whether the member may campaign
+   * again.
+   */
   readonly #readCells: Int32Array[] = [];
   transitions = 0;
 
@@ -156,21 +170,25 @@ export class MemberMachine {
     for (const role of [FOLLOWER, CANDIDATE, LEADER]) {
       const byRole = role === FOLLOWER ? UNREAD_BY_FOLLOWER : role === LEADER ? UNREAD_BY_LEADER : [];
       this.#readCells[2 * role] = this.#cells.readCells(new Set([...always, ...byRole]));
-      // A leader or candidate that steps down reads the attempt no more either.
+      // With no campaigns left, the highest ballot seen is never read again, and a follower does not read its attempt
+      // number either.
       this.#readCells[2 * role + 1] = this.#cells.readCells(
         new Set([...always, ...byRole, ...(role === FOLLOWER ? UNREAD_WITHOUT_CAMPAIGN : ['seenBallot'])]),
       );
     }
   }
 
-  /** The first state: just born, nothing logged. */
+  /** Returns the id of the initial state, in which the log is empty. */
   begin(): number {
     const used = { campaigns: 0, proposals: 0, crashes: 0, jumps: 0, changes: 0, stop: 0 };
     this.#load(this.#newborn, 0);
     return this.#intern({ cells: this.#newborn, records: [], durable: 0, held: [], sent: [], ...used });
   }
 
-  /** Voters of the epoch behind a stop-sign; all where it is 0: in the first epoch. */
+  /**
+   * Returns the configuration of the epoch that the stop-sign `stop` begins. With 0 it is that of the first epoch, in
+   * which all members vote.
+   */
   #configurationBehind(stop: number): Configuration {
     const { members, next = [], quorums } = this.#scope;
     const ids = Array.from({ length: members }, (_, i) => i + 1);
@@ -178,7 +196,10 @@ export class MemberMachine {
     return new Configuration(2, ids, this.#index, new Quorums(members, undefined, undefined, next[stop - STOP_VALUES]));
   }
 
-  /** The cells hold numbers only: configuration and epoch follow from the stop-sign. */
+  /**
+   * Loads saved fields into the replica. They are only numbers, so the configuration and epoch are derived from the
+   * stop-sign.
+   */
   #load(cells: Float64Array, stop: number): void {
     const { state, outbox } = this.#replica;
     this.#cells.load(cells);
@@ -186,7 +207,7 @@ export class MemberMachine {
     outbox.epoch = state.configuration.epoch;
   }
 
-  /** Number of the state after `event`, or -1 where it cannot happen. */
+  /** Returns the id of the state after `event`, or -1 if the event is impossible. */
   after(id: number, event: number): number {
     const state = this.states.get(id);
     const known = state.next.get(event);
@@ -237,7 +258,7 @@ export class MemberMachine {
     this.#replica.persisted(record[M.M_SEQUENCE]);
   }
 
-  /** A value is named by who proposed it, and as which of its proposals. */
+  /** Proposes a unique value, which encodes the proposer and its proposal count. */
   #propose(draft: Draft): void {
     draft.proposals += 1;
     this.#replica.propose(VALUE_LENGTH, 10 * (this.#index + 1) + draft.proposals);
@@ -253,7 +274,10 @@ export class MemberMachine {
     this.#replica.epochs.enter(this.#configurationBehind(draft.stop));
   }
 
-  /** Another member asks this one to lead, which any timeout could have done as well. */
+  /**
+   * Starts a campaign by faking a leadership transfer from another member. An election timeout could have the same
+   * effect.
+   */
   #campaign(draft: Draft): void {
     draft.campaigns += 1;
     const { configuration, promisedBallot } = this.#replica.state;
@@ -269,7 +293,10 @@ export class MemberMachine {
     this.#replica.tick();
   }
 
-  /** All but the durable records is lost. A record that became durable unannounced is one whose messages were lost. */
+  /**
+   * Crashes the member and recovers it from its durable records. A record that became durable without being reported
+   * needs no case of its own, because it is equivalent to one whose messages were lost.
+   */
   #crash(state: MemberState): number {
     const records = state.records.slice(0, state.durable);
     this.#load(this.#newborn, 0);
@@ -315,7 +342,7 @@ export class MemberMachine {
     draft.sent = [...sent].sort((a, b) => a - b);
   }
 
-  /** Without time and reads nobody heeds an answer to a heartbeat. */
+  /** False for a heartbeat reply in a scenario without time jumps, in which such a reply has no effect. */
   #isHeeded(action: Float64Array): boolean {
     return this.#scope.jumpsMax > 0 || action[M.M_KIND] !== M.HEARTBEAT_REPLY;
   }
@@ -366,7 +393,7 @@ export class MemberMachine {
     return this.#tables.profiles.idOf(key, () => ({ role, promised, mayCampaign }));
   }
 
-  /** The state without those of its messages that would change nothing, now or ever. */
+  /** Returns the id of the state without those of its sent messages that can never have an effect again. */
   withoutDead(id: number, profiles: readonly number[]): number {
     const state = this.states.get(id);
     let all = 0;

@@ -1,9 +1,9 @@
 /**
- * The compiled core with its private fields open, so that a whole replica can be copied out as numbers and back: a copy of
- * dist/src/{base,paxos} in which `#name` is written `_name`. Everything else of it is the code that ships.
+ * Loads a copy of the compiled Paxos core in which each private field `#name` is renamed to `_name`, so that a whole
+ * replica can be saved as numbers and restored. The copy of dist/src/{base,paxos} is otherwise the code that ships.
  *
- *   Replica ─ state ─ window ─ voteBallot[0..slots) …      every number, boolean and typed array that is reachable
- *           └ _proposer ─ _attempt, _ledger ─ …            becomes a cell; a snapshot is the list of all cells
+ *   Replica ─ state ─ window ─ voteBallot[0..slots) …      every reachable number, boolean and typed array element
+ *           └ _proposer ─ _attempt, _ledger ─ …            becomes a "cell"; a saved state is the list of all cells
  */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,12 +14,12 @@ import type { ReplicaOptions } from '../../../src/paxos/replica-state.ts';
 
 const COMPILED = fileURLToPath(new URL('../../../src/', import.meta.url));
 const PRIVATE_NAME = /#(?=[A-Za-z])/g;
-/** Constant after construction, or (the outbox) empty between two calls. */
+/** Fields that are not saved. They are constant after construction, except the outbox, which is empty between calls. */
 const NO_STATE = new Set(['configuration', 'timing', 'sameValue', 'outbox', '_prng', 'onUnquiesced']);
 
 export type ReplicaClass = new (options: ReplicaOptions) => Replica;
 
-/** Loads the class anew from what is compiled now. */
+/** Loads a fresh `Replica` class with accessible private fields from the current build output. */
 export async function openReplicaClass(): Promise<ReplicaClass> {
   const folder = mkdtempSync(join(tmpdir(), 'synod-open-core-'));
   try {
@@ -43,17 +43,17 @@ type Numbers = Record<string | number, number | boolean>;
 interface Cell {
   holder: Numbers;
   key: string | number;
-  /** Classes and fields on the way to it. */
+  /** The names of the classes and fields that lead from the replica to this value. */
   path: readonly string[];
 }
 
-/** Copies everything that a replica remembers out and in. */
+/** Saves and restores the whole state of a replica as an array of numbers. */
 export class Cells {
   readonly #cells: Cell[] = [];
   readonly #seen = new Set<object>();
   readonly #limits: ReadonlyMap<number, number>;
 
-  /** `limits`: of typed arrays of that length only the first so many elements are used in this scope. */
+  /** `limits` maps the length of a typed array to the number of its leading elements that the scenario uses. */
   constructor(replica: Replica, limits: ReadonlyMap<number, number>) {
     this.#limits = limits;
     this.#collect(replica, []);
@@ -92,7 +92,10 @@ export class Cells {
     }
   }
 
-  /** Indices of the cells that tell two states apart where nothing reads what is `unread`: classes and fields. */
+  /**
+   * Returns the indexes of the saved values that distinguish two states, omitting those under a class or field named in
+   * `unread`.
+   */
   readCells(unread: ReadonlySet<string>): Int32Array {
     const indices: number[] = [];
     for (const [index, { path }] of this.#cells.entries()) {

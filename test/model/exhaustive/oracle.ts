@@ -1,11 +1,14 @@
-/** Judges a state of the whole group from durable votes and applied values alone (I3, I10, I12, I25). */
+/**
+ * Checks a state of the whole group, using only durable votes and applied values. A slot has one value per ballot and
+ * one chosen value, only chosen values are applied, and an epoch has one configuration (rules I3, I10, I12 and I25).
+ */
 import { Quorums } from '../../../src/paxos/quorum.ts';
 import { STOP_VALUES } from './effects.ts';
 import type { Facts } from './member-machine.ts';
 
 export interface Verdict {
   violation: string;
-  /** Slots in which a value is chosen. */
+  /** The number of slots in which a value is chosen. */
   chosen: number;
 }
 
@@ -19,12 +22,12 @@ interface Votes {
 
 class Broken extends Error {}
 
-/** `next`: voters that each member's stop-sign names. */
+/** `next[m]` is the bit mask of the voters that the stop-sign of member m names. */
 export function judge(members: readonly Facts[], quorums: Quorums, next: readonly number[] = []): Verdict {
   try {
     const votes = tally(members);
     const chosen = chosenIn(1, votes, quorums);
-    // What stands above the first stop-sign is void, and the next epoch goes on from there (M1, M4).
+    // Values after the first chosen stop-sign are void, and the next epoch decides those slots (rules M1 and M4).
     let border = 0;
     while (chosen.has(border) && (chosen.get(border) as number) < STOP_VALUES) border += 1;
     const stop = chosen.get(border);

@@ -1,4 +1,4 @@
-/** The bounded scenarios: what may happen, and how often. */
+/** The bounded scenarios of the exhaustive search. Each limits which events may occur, and how often. */
 import type { Quorums } from '../../../src/paxos/quorum.ts';
 
 export interface Scope {
@@ -6,14 +6,17 @@ export interface Scope {
   members: number;
   quorums?: Quorums;
   slots: number;
-  /** How often each member may campaign, propose, crash, and feel a jump in time that makes it send again. */
+  /** How often each member may campaign, propose, crash, and see a time jump that triggers its retransmissions. */
   campaigns: readonly number[];
   proposals: readonly number[];
   crashes: readonly number[];
   jumps: readonly number[];
-  /** Voters that a member's stop-sign names, a bit each; 0 or nothing where it proposes none. */
+  /**
+   * For each member, the bit mask of the voters that its stop-sign names. It is 0 or absent if the member proposes no
+   * stop-sign.
+   */
   next?: readonly number[];
-  /** How often the whole group may crash and jump. */
+  /** The limits on crashes and time jumps, summed over all members. */
   crashesMax: number;
   jumpsMax: number;
 }

@@ -1,5 +1,6 @@
 /**
- * What must hold in each state of the model: one value a slot, one configuration an epoch, no stale read, and nothing acknowledged lost.
+ * The invariants of the reconfiguration model: each slot has one value, each epoch has one configuration, no read is
+ * stale, and no acknowledged value is lost.
  */
 import { popcount } from '../../../src/base/bits.ts';
 import {
@@ -31,7 +32,7 @@ import {
   scene,
 } from './world.ts';
 
-/** Notes what is applied now; returns a violation or ''. */
+/** Records the values that are applied in this state, and checks all invariants. Returns a violation, or ''. */
 export function checked(s: State): string {
   for (let epoch = 0; epoch < scene.ballots.length; epoch++) {
     if (!hasBegun(s, epoch)) break;
@@ -53,7 +54,8 @@ function noteApplied(s: State, epoch: number): string {
   };
   const broken = eachApplied(s, epoch, note) ?? '';
   if (broken !== '' || has('M13') || epoch > 0 || !hasBegun(s, 1)) return broken;
-  // A node that stands behind the snapshot in the old epoch applies what is chosen there.
+  // Without rule M13, a node that installed a snapshot stays in the old epoch, and applies the later slots that the old
+  // epoch chose.
   for (let slot = firstSlot(s, 1); slot < scene.slots && chosenAt(s, 0, slot) !== 0; slot++) {
     const wrong = note(slot, chosenAt(s, 0, slot));
     if (wrong) return wrong;
@@ -74,7 +76,7 @@ function checkOneConfiguration(s: State, epoch: number): string {
   return broken;
 }
 
-/** No read of the old epoch may be answered once something was acknowledged in the new one. */
+/** Checks that no leader of the old epoch can answer a read once a value has been acknowledged in the new epoch. */
 function checkReads(s: State): string {
   if (!hasBegun(s, 1) || chosenAt(s, 1, firstSlot(s, 1)) === 0) return '';
   const missed = `without slot ${firstSlot(s, 1)}, which is acknowledged`;
@@ -90,7 +92,10 @@ function checkReads(s: State): string {
   return '';
 }
 
-/** Any quorum of the members, with any quorum of the old ones that has not been released, still has everything that was applied. */
+/**
+ * Checks that any quorum of the new members, helped by any quorum of the old members, can still obtain every value that
+ * was applied before the new epoch.
+ */
 function checkGoesOn(s: State): string {
   if (!hasBegun(s, 1)) return '';
   const [old, now] = [membersOf(s, 0), membersOf(s, 1)];

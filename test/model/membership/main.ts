@@ -1,6 +1,7 @@
 /**
- * `node dist/test/model/membership/main.js [--without=RULE] [--scene=NAME]`: searches every world to its end with all rules, then shows for
- * each rule the violation that its lack allows; or, with `--without`, the shortest way to one.
+ * `node dist/test/model/membership/main.js [--without=RULE] [--scene=NAME]` searches every scenario completely with all
+ * rules, and then prints for each rule the violation that omitting it causes. With `--without`, it prints the shortest
+ * path to a violation without that rule.
  */
 import { parseArgs } from 'node:util';
 import { HOMES, RULES, SCENES } from './rules.ts';
@@ -22,7 +23,7 @@ function searchWhole(title: string): void {
   if (violation !== '' || !isWhole || arrived === 0) process.exitCode = 1;
 }
 
-/** M2 only saves work: its lack breaks nothing. */
+/** Prints the violation that omitting `rule` causes. None is expected for rule M2, which only saves work. */
 function tell(rule: string, isLong: boolean): void {
   const found = search(values.scene ?? HOMES[rule] ?? 'rivals', rule);
   console.log(`without ${rule} (${RULES[rule] ?? 'S10 in the place of M11 and M12'}):`);

@@ -1,6 +1,7 @@
 /**
- * The rules for changing members, in small worlds: with all of them nothing goes wrong, and without any one something does. The largest
- * worlds are bounded; `npm run verify -- membership` searches them to their end too.
+ * Model-checks the reconfiguration rules in small scenarios. With all rules there is no violation, and omitting a
+ * safety rule causes one. The largest scenarios are searched only in part; `npm run verify -- membership` searches them
+ * completely.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -9,7 +10,7 @@ import { search } from './search.ts';
 
 const test = suite('membership, long');
 const STATES = 50_000;
-/** Half a million to seven million states each: minutes together. */
+/** These scenarios have half a million to seven million states each, and would take minutes to search completely. */
 const LARGE = ['rivals', 'replace', 'pipeline', 'wiped'];
 
 for (const title of LARGE) {
@@ -19,7 +20,7 @@ for (const title of LARGE) {
   });
 }
 
-// M2 saves work only; the lack of M5 shows after three million states.
+// Two rules are skipped: M2 only saves work, and omitting M5 causes a violation only after three million states.
 for (const rule of Object.keys(RULES).filter((each) => each !== 'M2' && each !== 'M5')) {
   test(`removing ${rule} causes a violation`, () => {
     const found = search(HOMES[rule] ?? 'rivals', rule);
@@ -34,7 +35,7 @@ test('this rule alone is not enough: a member that voted for a stop-sign grants 
 
 test.run();
 
-// The runner takes a suite that is silent for minutes for hung, so each search is a suite of its own.
+// The test runner treats a suite that prints nothing for minutes as hung, so each search is a separate suite.
 for (const title of Object.keys(SCENES).filter((each) => !LARGE.includes(each))) {
   const whole = suite(`membership, whole: ${title}`);
   whole('no violation in any state', () => {

@@ -1,4 +1,7 @@
-/** The rules for changing members, as far as two seconds go. membership.long.test and `npm run verify -- membership` go further. */
+/**
+ * Model-checks the reconfiguration rules for about two seconds. membership.long.test and `npm run verify -- membership`
+ * search further.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HOMES, SCENES } from './rules.ts';

@@ -24,7 +24,10 @@ export function search(title: string, without = '', limit = STATES_MAX): Found {
   );
 }
 
-/** Nodes that are members of the same sets may change places: their words are sorted. */
+/**
+ * Sorts the state words of interchangeable nodes, which belong to the same member sets, so that symmetric states become
+ * equal.
+ */
 function canonical(s: State): State {
   for (const places of classes) {
     for (let i = 1; i < places.length; i++) {

@@ -1,12 +1,12 @@
 /**
- * What may happen next in a state of the model. `eachStep` gives each state that can follow, and how to tell the step.
+ * The steps of the reconfiguration model. `eachStep` yields each successor of a state, with a description of the step.
  *
- * - A message that was sent stays a fact for ever. Whoever it is for may act on it at any time, in any order, or never: that is
- *   loss, delay, reordering and repetition in one.
- * - Votes and promises are durable before they are shown (S1, S2), so a crash loses only a leadership. A leader that crashed takes
- *   no more steps; nobody continues its ballot.
- * - Phase 1 is one step: what a member voted below a ballot that it promised cannot change any more.
- * - Any node may learn a chosen slot as soon as it is chosen: that covers watermarks, LEARNED frames and snapshots.
+ * - A sent message stays available forever. Its receiver may act on it at any time, in any order, or never, which
+ * models loss, delay, reordering and duplication.
+ * - Votes and promises are durable before they are sent (rules S1 and S2), so a crash loses only a leadership. A
+ * crashed leader takes no more steps, and no other node continues its ballot.
+ * - Phase 1 is one step, because a member's votes below a ballot cannot change once it has promised that ballot.
+ * - Any node may learn a slot as soon as it is chosen, which models watermarks, LEARNED frames and snapshots.
  */
 import { popcount } from '../../../src/base/bits.ts';
 import {
@@ -49,7 +49,7 @@ import {
   words,
 } from './world.ts';
 
-/** Takes a state, which is good until the next one, and a text for it. */
+/** Receives a successor state, which is valid only until the next call, and a function that describes the step. */
 export type Emit = (next: State, text: () => string) => void;
 
 const copy = new Int32Array(16);
@@ -69,7 +69,7 @@ export const valueName = (value: number): string => {
 };
 export const leaderName = (leader: Leader): string => `leader ${leader.ballot} of epoch ${leader.epoch + 1}`;
 
-/** Members that a leader asks for, and their place among the choices. */
+/** Returns the index of the member set that a leader proposes, among the scenario's choices for the next epoch. */
 const choiceIndex = (leader: Leader): number => (leader.ballot - 1) % scene.members[leader.epoch + 1].length;
 export const choiceOf = (leader: Leader): number => scene.members[leader.epoch + 1][choiceIndex(leader)];
 
@@ -92,7 +92,7 @@ export function eachStep(s: State, emit: Emit): void {
   if (!has('M14')) forgetEpoch(s, emit);
 }
 
-/** Phase 1 by each prepare quorum, then phase 2 for what it demands. */
+/** Runs phase 1 with each possible prepare quorum. The new leader then proposes the values that its quorum reported. */
 function elect(s: State, leader: Leader, emit: Emit): void {
   const { epoch } = leader;
   const voters = votersOf(s, epoch);
@@ -101,7 +101,8 @@ function elect(s: State, leader: Leader, emit: Emit): void {
     if (popcount(quorum) >= size && mayPromise(s, leader, quorum)) lead(s, leader, quorum, firstSlot(s, epoch), emit);
   }
   if (!has('M7') && epoch > 0) lead(s, leader, 0, firstSlot(s, epoch), emit);
-  // Who got a snapshot that does not name the epoch goes on in the old one, behind everything that the snapshot covers.
+  // Without rule M13 a snapshot does not name its epoch, so a node that installs one can lead in the old epoch, from
+  // the slot after the snapshot.
   if (!has('M13') && epoch === 0 && hasBegun(s, 1) && firstSlot(s, 1) < scene.slots) {
     for (let quorum = voters; quorum > 0; quorum = (quorum - 1) & voters)
       if (popcount(quorum) >= size) lead(s, leader, quorum, firstSlot(s, 1), emit);
@@ -141,7 +142,7 @@ function lead(s: State, leader: Leader, quorum: number, base: number, emit: Emit
   emit(next, () => `${leaderName(leader)} is elected by ${name(quorum)}${where}${what}`);
 }
 
-/** Reported vote of the highest ballot below the leader's, 0 = none. */
+/** Returns the value of the quorum's vote with the highest ballot below the leader's, or 0 if there is none. */
 function reported(s: State, leader: Leader, quorum: number, slot: number): number {
   let value = 0;
   let highest = 0;
@@ -160,7 +161,7 @@ function reported(s: State, leader: Leader, quorum: number, slot: number): numbe
   return value;
 }
 
-/** The next free slot gets a command or a stop-sign; nothing waits for the slots before it. */
+/** Proposes a command or a stop-sign in the next free slot, without waiting for earlier slots to be chosen. */
 function propose(s: State, leader: Leader, emit: Emit): void {
   const { epoch, cellOf, id } = leader;
   let slot = scene.slots;
@@ -202,7 +203,7 @@ function votes(s: State, leader: Leader, emit: Emit): void {
   }
 }
 
-/** Somebody learns a stop-sign and enters the next epoch. */
+/** Begins `epoch` once some node has learned the stop-sign of the previous epoch. */
 function begin(s: State, epoch: number, emit: Emit): void {
   if (hasBegun(s, epoch)) return;
   eachBeginning(s, epoch, (slot, stop) => {
@@ -212,7 +213,7 @@ function begin(s: State, epoch: number, emit: Emit): void {
   });
 }
 
-/** Calls visit(slot, stop-sign) for each stop-sign that somebody may take for the end of the epoch before. */
+/** Calls `visit` for each stop-sign that some node may regard as the end of the epoch before `epoch`. */
 export function eachBeginning(s: State, epoch: number, visit: (slot: number, stop: number) => void): void {
   if (!hasBegun(s, epoch - 1)) return;
   if (!has('M3')) {
@@ -234,7 +235,10 @@ export function eachBeginning(s: State, epoch: number, visit: (slot: number, sto
   }
 }
 
-/** Who grants a lease answers no later candidate until it is over; time is left out, so it may end at any step or never. */
+/**
+ * Grants a lease to a leader. The granting nodes ignore higher ballots until the lease ends. Time is not modeled, so it
+ * may end at any step or never.
+ */
 function takeLease(s: State, leader: Leader, emit: Emit): void {
   if (leaseOf(s) !== 0 || (has('M11') && hasProposedStop(s, leader))) return;
   const members = membersOf(s, 0);
@@ -270,7 +274,7 @@ function giveUpLease(s: State, leader: Leader): void {
   if (has('M11') && leader.epoch === 0 && leaseOf(s) === leader.ballot) dropLease(s);
 }
 
-/** True where what was applied before the second epoch can still be had from these nodes. */
+/** True if the values that were applied before the second epoch can still be obtained from `nodes`. */
 export function canServe(s: State, nodes: number, old: number): boolean {
   let isOldWhole = popcount(nodes & old) >= prepareQuorum(s, 0);
   for (let node = 0; node < scene.nodes; node++) {
@@ -281,7 +285,7 @@ export function canServe(s: State, nodes: number, old: number): boolean {
   return isOldWhole;
 }
 
-/** Who has learned everything through the stop-sign enters the second epoch, with an empty window: its old votes go. */
+/** Lets a node learn every slot up to the stop-sign and enter the second epoch, which discards its old votes. */
 function learn(s: State, emit: Emit): void {
   if (!hasBegun(s, 1) || !canServe(s, everybody(), membersOf(s, 0))) return;
   for (let node = 0; node < scene.nodes; node++) {
@@ -308,7 +312,10 @@ function forget(s: State, emit: Emit): void {
   }
 }
 
-/** One disk is lost. With M15 and M16 its id is gone for good; else an empty node goes on under it, at once or from the next epoch on. */
+/**
+ * Destroys the disk of one node. With rules M15 and M16 its id never votes again. Without them, an empty node continues
+ * under that id, either at once or from the next epoch.
+ */
 function wipe(s: State, emit: Emit): void {
   if ((s[LEADERS] & WIPED) !== 0) return;
   for (let node = 0; node < scene.nodes; node++) {
@@ -324,7 +331,10 @@ function wipe(s: State, emit: Emit): void {
   }
 }
 
-/** Without M14: a restart finds records of an epoch that no record names, and drops them. */
+/**
+ * Models the omission of rule M14: a restarted node finds records of an epoch whose marker was not durable, and drops
+ * them.
+ */
 function forgetEpoch(s: State, emit: Emit): void {
   const later = cells.reduce(
     (mask, { epoch }, cell) => (epoch > 0 ? mask | (1 << cell) : mask),
@@ -338,7 +348,10 @@ function forgetEpoch(s: State, emit: Emit): void {
   }
 }
 
-/** With S10 in the place of M11 and M12: who voted for a stop-sign confirms nothing. */
+/**
+ * True if the node may grant a lease or confirm a read. If rule S10 replaces M11 and M12, a node that voted for a
+ * stop-sign may not.
+ */
 export function mayConfirm(s: State, node: number): boolean {
   if (without !== 'S10') return true;
   return !cells.some(({ epoch }, cell) => epoch === 0 && isStop(proposalOf(s, cell)) && (s[NODES + node] >> cell) & 1);

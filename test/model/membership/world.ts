@@ -1,5 +1,6 @@
 /**
- * A state of the model: who voted for what, who leads, which epochs began. Numbers in a few words, so that millions fit in memory.
+ * The state of the reconfiguration model: the votes, the leaders, and the epochs that have begun. It is packed into a
+ * few 32-bit words, so that millions of states fit in memory.
  */
 import { popcount } from '../../../src/base/bits.ts';
 import { majority } from '../../../src/paxos/quorum.ts';
@@ -8,13 +9,13 @@ import type { Scene } from './rules.ts';
 export type State = Int32Array;
 
 export const [PROPOSED, PROPOSED_HIGH, LEADERS, APPLIED, NODES] = [0, 1, 2, 3, 4];
-export const BEGUN_SHIFT = 8; // 4 bits per later epoch: slot of its stop-sign + 1, choice of members
+export const BEGUN_SHIFT = 8; // Each epoch after the first has 4 bits: its first slot, and the index of its member set.
 export const LEASE_SHIFT = 16;
 export const WIPED = 1 << 20;
-export const BEHIND_SHIFT = 24; // leaders that know a snapshot and not its epoch
+export const BEHIND_SHIFT = 24; // One bit per leader that has installed a snapshot without learning its epoch.
 export const PROMISE_SHIFT = 16;
 export const [HOLDS, FORGOT, GRANTS, DEAD] = [1 << 22, 1 << 23, 1 << 24, 1 << 25];
-export const STOP = 8; // a value is its first proposer, + STOP where it is a stop-sign
+export const STOP = 8; // A value is the id of its first proposer, plus STOP if it is a stop-sign.
 
 /** Identifies one proposal, and the votes for it, by epoch, ballot and slot. */
 export interface Cell {
@@ -97,7 +98,8 @@ export const baseOf = (s: State, { epoch, id }: Leader): number =>
 export const beginning = (s: State, epoch: number): number =>
   epoch === 0 ? 0 : (s[LEADERS] >>> (BEGUN_SHIFT + (epoch - 1) * 4)) & 15;
 export const hasBegun = (s: State, epoch: number): boolean => epoch === 0 || beginning(s, epoch) !== 0;
-export const firstSlot = (s: State, epoch: number): number => beginning(s, epoch) & 3; // the slot behind the stop-sign
+// The slot after the previous stop-sign.
+export const firstSlot = (s: State, epoch: number): number => beginning(s, epoch) & 3;
 export const membersOf = (s: State, epoch: number): number => scene.members[epoch][beginning(s, epoch) >> 2];
 export const appliedAt = (s: State, slot: number): number => (s[APPLIED] >>> (slot * 4)) & 15;
 export const promiseOf = (s: State, node: number, epoch: number): number =>
@@ -119,7 +121,7 @@ export const acceptQuorum = (s: State, epoch: number): number =>
 export const prepareQuorum = (s: State, epoch: number): number =>
   scene.prepare?.[epoch] ?? majorityOf(membersOf(s, epoch));
 
-/** Value chosen in a slot of an epoch, 0 = none, -1 = two different ones. */
+/** Returns the value chosen in a slot of an epoch, 0 if there is none, or -1 if two different values are chosen. */
 export function chosenAt(s: State, epoch: number, slot: number): number {
   if (!hasBegun(s, epoch) || slot < firstSlot(s, epoch)) return 0;
   const voters = votersOf(s, epoch);

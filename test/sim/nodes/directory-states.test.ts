@@ -15,7 +15,7 @@ import { DIRECTORY, type Host, Killed } from './host.ts';
 import type { Operator } from './operator.ts';
 
 const BACKUP = `${ROOT}/backup`;
-/** The distance between the tested disk changes. */
+/** A power cut is tested at every `STRIDE`th change of the disk. */
 const STRIDE = effort(13, 3);
 /** No transition has more disk changes, apart from the writes of clients. */
 const CHANGES_MAX = 48;
@@ -52,7 +52,9 @@ function transition(
   });
 }
 
-/** Starts the host with a power cut ahead, and once more if that has happened. */
+/**
+ * Starts the host with a power cut at its `cutAt`th disk change, kills it if it is still running, and starts it again.
+ */
 async function startWithCut(operator: Operator, host: Host, cutAt: number): Promise<void> {
   host.start();
   host.cutPowerAt(cutAt);

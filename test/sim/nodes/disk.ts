@@ -75,7 +75,7 @@ export class SimFile {
 
 export type Folder = Map<string, Entry>;
 export type Entry = SimFile | Folder;
-/** A name, and the entry that it gets; undefined deletes it. */
+/** A change to one directory entry: the folder, the name, and its new target. An undefined target deletes the name. */
 type Naming = [folder: Folder, name: string, entry: Entry | undefined];
 
 export function systemError(code: string, path: string): Error {
@@ -135,7 +135,10 @@ export class Disk {
     loseUnsynced(this.root, prng);
   }
 
-  /** Copies an entry of any disk. A volume snapshot `keepsInodes`, and `cp` does not. */
+  /**
+   * Copies a file or folder of any disk. `keepsInodes` is true for a volume snapshot, and false for a copy made by
+   * `cp`.
+   */
   copy(entry: Entry, keepsInodes: boolean): Entry {
     if (entry instanceof SimFile)
       return new SimFile(keepsInodes ? entry.inode : ++this.#inodes, copyOf(entry.contents));

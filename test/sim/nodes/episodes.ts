@@ -42,7 +42,7 @@ export const EPISODES: Readonly<Record<string, Episode>> = {
   recover: { weight: 1, isPossible: ({ members }) => members.length > 1, run: recover },
 };
 
-/** Any members restart at once, perhaps all of them. */
+/** Restarts a random subset of the members at once, possibly all of them. */
 async function restart(operator: Operator): Promise<void> {
   const { prng, members } = operator;
   const hosts = operator.shuffled(members).slice(prng.range(0, members.length));
@@ -85,7 +85,7 @@ async function outage(operator: Operator): Promise<void> {
   await bringBack();
 }
 
-/** Draws a target that keeps `kept` as a member, and starts the new nodes in it. */
+/** Draws a random member set that includes `kept`, and starts its new nodes. */
 async function drawMembers(operator: Operator, kept: Host): Promise<Members> {
   const { prng } = operator;
   const voters = prng.pick([1, 1, 2, 3, 3, 3, 3, 4]);
@@ -103,7 +103,7 @@ async function retire(operator: Operator): Promise<void> {
   await operator.stop(operator.removed);
 }
 
-/** Any change of members, during which one of them may restart or a connection may be reset. */
+/** Makes a random membership change, during which a member may restart or a connection may be reset. */
 async function change(operator: Operator): Promise<void> {
   const { prng } = operator;
   const through = prng.pick(operator.members);
@@ -123,7 +123,10 @@ async function change(operator: Operator): Promise<void> {
   await retire(operator);
 }
 
-/** A voter misses a replacement. Then only it and the newest members are up, which is a majority. */
+/**
+ * A voter misses the replacement of another member. Then two other nodes stop, and the remaining majority, which
+ * includes that voter and the new member, must serve.
+ */
 async function missedChange(operator: Operator): Promise<void> {
   const [late, replaced, ...rest] = operator.shuffled(operator.voters);
   const added = await operator.offer();
@@ -136,13 +139,13 @@ async function missedChange(operator: Operator): Promise<void> {
   await operator.start([rest[0]]);
 }
 
-/** A learner dies permanently. Another request must replace the pending one. */
+/** A new member dies permanently while it catches up. A later membership request must replace the pending one. */
 async function abandonedChange(operator: Operator): Promise<void> {
   const { prng, voters, standbys } = operator;
   const through = prng.pick(voters);
   const learner = await operator.offer();
   const isListed = (): boolean => (through.node as Node).status().members.some(({ id }) => id === learner.id);
-  // The learner reaches nobody once it is listed, so it cannot catch up.
+  // The new member is killed as soon as it is listed, so that it cannot catch up.
   const watch = operator.until(`node ${learner.id} is a learner`, isListed).then(() => learner.kill());
   await operator.until('the change begins', async () => {
     await operator.request(through, { voters: [...voters, learner], standbys }, 30);
@@ -176,7 +179,10 @@ async function oldCopy(operator: Operator): Promise<void> {
   await expectVote(operator, host);
 }
 
-/** A volume goes back to before the member's last start, which the other members have seen. */
+/**
+ * Rolls a member's volume back to before its last start. The other members have seen that start, so they can detect the
+ * rollback.
+ */
 async function oldVolume(operator: Operator): Promise<void> {
   const host = operator.prng.pick(operator.voters.length > 1 ? operator.members : operator.standbys);
   const directory = host.copy();
@@ -243,15 +249,15 @@ async function runTool(operator: Operator, host: Host, tool: () => unknown, befo
     operator.count('power cut in a tool');
     beforeRetry();
     await host.tool(tool).catch((again: SynodError) => {
-      // The first run may have been complete.
+      // The retry may fail because the first run had already completed before the power cut.
       if (host.disk.find(`${DIRECTORY}/restored.json`) === undefined) throw again;
     });
   });
 }
 
 /**
- * Writes survive only at an absent voter, and an old copy is accepted. The absent one then returns while the accepted
- * node is down, and meets either a witness of the decision or a member that was added later.
+ * Runs `synod accept` on an old copy while the only voter with the latest writes is absent. That voter then returns
+ * while the accepted node is down, and meets either a member that saw the decision or one that was added later.
  */
 async function accept(operator: Operator): Promise<void> {
   const { prng, around, standbys } = operator;
@@ -283,7 +289,10 @@ async function accept(operator: Operator): Promise<void> {
   await operator.rejoin(absent);
 }
 
-/** If a member knows a later stamp of the accepted directory, the command has to be repeated twice. */
+/**
+ * Runs `synod accept` and waits until the node serves. If a peer knows a later generation stamp of the directory, the
+ * command must be run two more times.
+ */
 export async function acceptUntilItVotes(operator: Operator, accepted: Host, others: readonly Host[]): Promise<void> {
   const run = (): unknown => acceptDirectory(DIRECTORY);
   await runTool(operator, accepted, run);

@@ -11,7 +11,7 @@
  * and may take the revision of a lost one.
  */
 
-/** The place of a write in its key's order. */
+/** The position of a write in the order of its key's writes. */
 interface Position {
   era: number;
   revision: number;

@@ -40,7 +40,7 @@ export const entryOf = (id: number): string => `${id}@127.0.0.1:${7000 + id}`;
 export class Host {
   readonly id: number;
   readonly disk = new Disk();
-  /** What the service manager starts. */
+  /** The settings with which the simulated service manager starts the node. */
   commandLine: CommandLine;
   /** Undefined while the host is down. */
   process: Process | undefined;
@@ -84,7 +84,10 @@ export class Host {
     return process;
   }
 
-  /** All simulated processes have the same pid, so the lock of a dead one would look alive. */
+  /**
+   * Creates a process, after removing any lock file. All simulated processes have the same pid, so a dead one's lock
+   * would seem to be held.
+   */
   #spawn(): Process {
     if (this.disk.find(`${DIRECTORY}/lock`) !== undefined) this.disk.name([`${DIRECTORY}/lock`, undefined]);
     return new Process(this.id, this.disk);
@@ -164,7 +167,10 @@ export class Host {
     });
   }
 
-  /** Runs an offline tool. The power fails before its change of the disk with the number `cutAt`, if there is one. */
+  /**
+   * Runs an offline tool in a new process. If `cutAt` is given, the power fails before the tool's `cutAt`th change of
+   * the disk.
+   */
   tool<T>(action: () => Promise<T> | T, cutAt = Infinity): Promise<T> {
     const process = this.#spawn();
     this.process = process;

@@ -31,7 +31,9 @@ interface Run {
   waits: Waits;
 }
 
-/** The memory that the last run has borrowed, and that of earlier runs by size. */
+/**
+ * `lent` holds the shared buffers in use by the current run, and `spare` the reusable buffers of earlier runs, by size.
+ */
 const lent: SharedArrayBuffer[] = [];
 const spare = new Map<number, SharedArrayBuffer[]>();
 

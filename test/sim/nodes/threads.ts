@@ -1,4 +1,4 @@
-/** Worker threads as events of the world: thread pools, message ports, and waits on shared memory. */
+/** Simulates worker threads as events in virtual time: thread pools, message ports, and waits on shared memory. */
 import { EventEmitter } from 'node:events';
 import type { MessagePort } from 'node:worker_threads';
 import { SynodError } from '../../../src/base/errors.ts';
@@ -210,7 +210,10 @@ class SimWorker extends EventEmitter implements Resource {
   }
 }
 
-/** The same steps as workers/group-worker.ts, except that the event loop returns to the world instead of blocking. */
+/**
+ * Runs the same steps as workers/group-worker.ts, except that the event loop yields to the simulator's scheduler
+ * instead of blocking.
+ */
 async function runGroupWorker(data: WorkerData, world: World, waits: Waits): Promise<void> {
   const words = new Int32Array(data.block);
   const control = data.control as MessagePort & SimPort;

@@ -70,7 +70,7 @@ export class World {
   events = 0;
   /** The thread that is running. */
   current: Thread;
-  /** The source of all randomness below the operator: ids, latencies and torn writes. */
+  /** The source of all randomness except the operator's choices, such as ids, latencies and torn writes. */
   readonly prng: Prng;
   /** The first violation, or ''. It ends the run. */
   violation = '';
