@@ -86,7 +86,7 @@ class NativePath implements BarePath {
   window(count: number): void {
     const latencies = new Float64Array(count);
     const seconds = this.#addon.run(this.#handle, latencies);
-    if (seconds < 0) throw new Error(`the bare path ${this.name} fails with errno ${-seconds}`);
+    if (seconds < 0) throw new Error(`The bare I/O benchmark ${this.name} failed with errno ${-seconds}.`);
     this.operations += count;
     this.seconds += seconds;
     for (const latency of latencies) this.latency.record(latency);

@@ -81,7 +81,7 @@ export class CoreCluster {
       this.settle();
       if (this.replicas[0].canPropose) return;
     }
-    assert(false, 'the preferred member leads a healthy group');
+    assert(false, 'the preferred member must become the leader of a healthy group');
   }
 
   tick(): void {
@@ -160,7 +160,7 @@ export class CoreCluster {
 
   #hold(member: number, outbox: Outbox, at: number): void {
     const held = this.#held[member];
-    assert(((held.tail - held.head) | 0) <= QUEUE_MASK, 'the held sends fit');
+    assert(((held.tail - held.head) | 0) <= QUEUE_MASK, 'the held sends must fit in their queue');
     const to = (held.tail & QUEUE_MASK) * ACTION_FIELDS;
     for (let field = 0; field < ACTION_FIELDS; field++) held.words[to + field] = outbox.words[at + field];
     held.tail = (held.tail + 1) | 0;
@@ -178,11 +178,14 @@ export class CoreCluster {
   }
 
   #send(from: number, words: Float64Array, at: number): void {
-    assert(words[at + M_SEQUENCE] <= this.replicas[from].state.persistedSequence, 'a send waits for its sequence');
+    assert(
+      words[at + M_SEQUENCE] <= this.replicas[from].state.persistedSequence,
+      'a message must not be sent before its persist sequence is durable',
+    );
     for (let to = 0; to < this.#members; to++) {
       if ((words[at + M_TO] & (1 << to)) === 0) continue;
       const queue = this.#queues[to];
-      assert(((queue.tail - queue.head) | 0) <= QUEUE_MASK, 'the messages in flight fit their queue');
+      assert(((queue.tail - queue.head) | 0) <= QUEUE_MASK, 'the messages in flight must fit in their queue');
       const base = (queue.tail & QUEUE_MASK) * MESSAGE_FIELDS;
       const message = queue.words;
       for (let field = 0; field < MESSAGE_FIELDS; field++) message[base + field] = words[at + field];

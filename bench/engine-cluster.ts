@@ -107,14 +107,14 @@ export class EngineCluster {
   async awaitLeaders(): Promise<void> {
     const end = performance.now() + START_MS_MAX;
     while (this.status().shards.some(({ leader }) => leader < 0)) {
-      if (performance.now() > end) throw new Error('a shard got no leader in time');
+      if (performance.now() > end) throw new Error(`A shard elected no leader within ${START_MS_MAX} ms.`);
       await yieldLoop();
     }
   }
 
   /** Returns the cluster, which must be open. */
   opened(): Cluster {
-    assert(this.cluster !== undefined, 'the cluster is open');
+    assert(this.cluster !== undefined, 'the cluster must be open');
     return this.cluster;
   }
 

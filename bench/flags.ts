@@ -98,38 +98,48 @@ const NO_VALUE: Body = { allowed: 'no value' };
 
 export const FLAGS: readonly Flag[] = [
   flag('seconds', 3, 'measured time per case', numberIn(0.01, 3600)),
-  flag('json', false, 'one JSON line per case, nothing else', NO_VALUE),
-  flag('smoke', false, 'every case for a moment, with result hashes: does it still run?', NO_VALUE),
-  flag('stages', false, 'engine cases: median time of a command in each stage', NO_VALUE),
-  flag('only', '', 'only cases whose name contains the text', { allowed: 'text', parse: (text) => text }),
+  flag('json', false, 'print one line of JSON per case and nothing else', NO_VALUE),
+  flag('smoke', false, 'run every case briefly to check that it works, and report result hashes', NO_VALUE),
+  flag('stages', false, 'engine cases: report the median time that a command spends in each stage', NO_VALUE),
+  flag('only', '', 'run only the cases whose name contains this text', { allowed: 'text', parse: (text) => text }),
   flag('shards', 4, 'shards', integerIn(1, SHARDS_MAX)),
   flag('replicas', 3, 'replicas', oddIn(1, 15)),
   flag('workers', 1, 'workers per replica', orWord('per-group', integerIn(1, 64))),
   flag('payload', 64, 'bytes per command', multipleOf(8, integerIn(PAYLOAD_MIN, 64 * KIB))),
   flag('keys', 100_000, 'keys', integerIn(16, KEYS_MAX)),
-  flag('inFlight', 16_384, 'commands in flight over all lanes; promise cases 10000', integerIn(1, IN_FLIGHT_MAX)),
+  flag(
+    'inFlight',
+    16_384,
+    'commands in flight over all lanes; the promise cases use 10000',
+    integerIn(1, IN_FLIGHT_MAX),
+  ),
   flag('durability', 'auto', 'log device of the durable cases', oneOf(DURABILITIES)),
   flag(
     'flushBytes',
     32 * KIB,
-    'write size of rawLogBytesPerSecond',
+    'bytes per write in the disk baseline (rawLogBytesPerSecond)',
     multipleOf(4 * KIB, integerIn(4 * KIB, FLUSH_BYTES_MAX)),
   ),
-  flag('stateMb', KIB, 'MiB of state of the snapshots suite', integerIn(1, 4 * KIB)),
-  flag('logMb', 100, 'MiB of log behind the snapshot that a start goes on from', integerIn(1, 4 * KIB)),
-  flag('streamMb', 4 * KIB, 'MiB of the snapshot that is streamed', integerIn(1, 64 * KIB)),
+  flag('stateMb', KIB, "snapshots suite: size of the machine's state in MiB", integerIn(1, 4 * KIB)),
+  flag(
+    'logMb',
+    100,
+    'snapshots suite: MiB of log written after the snapshot, which a restart must replay',
+    integerIn(1, 4 * KIB),
+  ),
+  flag('streamMb', 4 * KIB, 'size in MiB of the snapshot that is streamed to another replica', integerIn(1, 64 * KIB)),
   flag('sweep', '1,2,4,8', 'shard counts of the shards suite', {
-    allowed: `numbers 1 to ${SHARDS_MAX}, as 1,2,4,8`,
+    allowed: `comma-separated numbers from 1 to ${SHARDS_MAX}, such as 1,2,4,8`,
     parse: (text) => (countsOf(text).includes(undefined) ? undefined : text),
   }),
-  flag('directory', '.synod-bench', 'where logs are written', anyText('a path')),
+  flag('directory', '.synod-bench', 'directory for the logs', anyText('a path')),
   flag('base', '', 'a built checkout that the calls and machines suites compare with', {
     allowed: 'a path',
     parse: (text) => text,
   }),
   flag('svg', undefined, 'calls suite: the file for the latency curves', anyText('a path')),
   flag('seed', 1, 'seed of keys and commands', integerIn(0, Number.MAX_SAFE_INTEGER)),
-  flag('repeat', 1, 'runs, each in a process of its own; medians', integerIn(1, 99)),
+  flag('repeat', 1, 'number of runs, each in its own process; the medians are reported', integerIn(1, 99)),
   flag('help', false, 'show this help', NO_VALUE),
 ];
 
@@ -150,7 +160,7 @@ export function parseFlags(args: readonly string[]): Settings {
     SUITES.map(() => 'suite?'),
   );
   const unknown = words.find((word) => !SUITES.includes(word));
-  if (unknown !== undefined) throw new FlagError(unknown, `no such suite; allowed are ${SUITES.join(', ')}`);
+  if (unknown !== undefined) throw new FlagError(unknown, `unknown suite; the suites are ${SUITES.join(', ')}`);
   const settings = { ...values, suites: words.length > 0 ? words : SUITES, sweep: countsOf(String(values['sweep'])) };
   return settings as unknown as Settings;
 }

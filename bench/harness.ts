@@ -178,7 +178,7 @@ async function runWindows(subject: Subject, timeMs: number): Promise<Timed> {
   });
   const [finished] = await bench.run();
   const { result } = finished;
-  if (result.state !== 'completed') throw new Error(`the case ended as ${result.state}`);
+  if (result.state !== 'completed') throw new Error(`The case did not complete: its state is ${result.state}.`);
   const { samplesCount, rme } = result.latency;
   return { operations, seconds: elapsedMs / 1e3, windows: samplesCount, spreadPercent: rme };
 }

@@ -47,7 +47,7 @@ export class LogLoad {
   #tail = 0;
 
   constructor(value: Uint8Array, depth: number, latency: Histogram) {
-    assert(depth >= 1 && depth < PENDING, 'the depth is bounded');
+    assert(depth >= 1 && depth < PENDING, 'the depth must be at least 1 and below PENDING');
     this.#value = value;
     this.#depth = depth;
     this.#latency = latency;
@@ -99,7 +99,7 @@ export class LogLoad {
   }
 
   #sleep(log: Wal, sleeper: Sleeper): void {
-    assert(log.device.error() === 0, 'the device works');
+    assert(log.device.error() === 0, 'the log device must not report an error');
     sleeper.prepare();
     if (this.#reap(log)) sleeper.cancel();
     else sleeper.park(PARK_US_MAX);

@@ -84,7 +84,7 @@ function directoryFor(durability: string, context: Context): string | undefined 
 
 function logged(context: Context, durability: string, size: number, depth: number): Subject | string {
   const found = directoryFor(durability, context);
-  if (found === undefined) return `${durability} is not to be had here`;
+  if (found === undefined) return `durability ${durability} is not available on this machine or file system`;
   const directory = join(found, 'log');
   const latency = new Histogram();
   const load = new LogLoad(new Uint8Array(size).fill(0x5a), depth, latency);

@@ -154,7 +154,8 @@ class Load {
   async #progress(count: number, sinceMs = 0): Promise<void> {
     const deadline = performance.now() + SILENCE_MS_MAX;
     const isOver = (): boolean => {
-      if (performance.now() > deadline) throw new Error(`nobody was answered within ${SILENCE_MS_MAX / 1e3} s`);
+      if (performance.now() > deadline)
+        throw new Error(`The expected writes were not acknowledged within ${SILENCE_MS_MAX / 1e3} s.`);
       return false;
     };
     while (this.#lastAckMs < sinceMs && !isOver()) await turn();

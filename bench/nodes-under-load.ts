@@ -91,7 +91,8 @@ export class NodesUnderLoad {
     const end = performance.now() + START_MS_MAX;
     while (wanted === 'shm' || wanted === 'rdma') {
       if (this.node.status().links.every(({ transport }) => transport === wanted)) return;
-      if (performance.now() > end) throw new Error(`the links are not carried by ${wanted}`);
+      if (performance.now() > end)
+        throw new Error(`The links did not switch to the ${wanted} transport within ${START_MS_MAX} ms.`);
       await this.node.nextWake();
     }
   }
@@ -112,7 +113,7 @@ export class NodesUnderLoad {
         await this.node.nextWake();
       }
     }
-    throw new Error('the shards did not find the leader that the case asks for');
+    throw new Error(`The shard leaders did not move to the nodes that this case needs within ${START_MS_MAX} ms.`);
   }
 
   async close(): Promise<void> {

@@ -91,6 +91,6 @@ async function inChild({ settings }: Context, flags: string[], change: Record<st
   const env = { ...process.env, ...change };
   const text = execFileSync(process.execPath, [...flags, main, ...args], { encoding: 'utf8', env });
   const { name, ok, suite, case: _case, ...figures } = JSON.parse(text) as Row;
-  if (!ok || name !== 'bench' || suite !== 'paxos') throw new Error(`the run in a child failed: ${text}`);
+  if (!ok || name !== 'bench' || suite !== 'paxos') throw new Error(`The run in a child process failed: ${text}`);
   return { ...figures, asserts: change[NO_ASSERTS] !== '1' };
 }

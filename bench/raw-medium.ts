@@ -77,7 +77,7 @@ export class RawDisk {
 
   /** Lets each thread write once, and returns the microseconds until `quorum` writes are durable. */
   append(quorum: number): number {
-    assert(quorum >= 1 && quorum <= this.#count, 'a quorum is some of the threads');
+    assert(quorum >= 1 && quorum <= this.#count, 'the quorum must be between 1 and the number of threads');
     const start = performance.now();
     this.#release(MODE_ONCE);
     this.#awaitDone(quorum);

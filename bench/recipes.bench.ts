@@ -127,7 +127,7 @@ async function idleWatch({ settleMs, idleMs }: Scale, shards: number): Promise<F
   const waiting = lock(cluster, 'line');
   const withWaiterPercent = await idlePercent();
   await Promise.all([kv(cluster).put('flag', 'on'), jobs.add('job'), held.release(), working]);
-  assert((await first).value.key === 'flag', 'the watch was live');
+  assert((await first).value.key === 'flag', 'the idle watch must still report a change');
   await (await waiting).release();
   return { shards, watchAndWorkerPercent, heldLockPercent, withWaiterPercent };
 }
@@ -196,7 +196,10 @@ async function leaseRenewal({ leaseKeys, leaseMs, idleMs }: Scale): Promise<Figu
   const since = performance.now();
   await lease.release();
   const releaseMs = round(performance.now() - since);
-  assert(keysKept === leaseKeys && (await store.count('service/')) === 0, 'the keys live as long as the lease');
+  assert(
+    keysKept === leaseKeys && (await store.count('service/')) === 0,
+    'the keys must exist exactly as long as their lease',
+  );
   return { shards: 4, keysKept, heldPercent, commandsPerSecond, releaseMs };
 }
 

@@ -50,7 +50,7 @@ export function medianLines(rows: readonly Row[]): string[] {
     const counted = undisturbed.length > 0 ? undisturbed : all;
     const rates = counted.map((row) => row.opsPerSecond as number).sort((a, b) => a - b);
     const range = `${grouped(rates[0])} to ${grouped(rates[rates.length - 1])}`;
-    const note = counted.length < all.length ? `, ${all.length - counted.length} disturbed left out` : '';
+    const note = counted.length < all.length ? `, ${all.length - counted.length} excluded as disturbed` : '';
     return `median ${key.padEnd(34)} ${grouped(median(rates)).padStart(13)}/s  (${range}, ${counted.length} runs${note})`;
   });
 }

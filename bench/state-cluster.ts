@@ -35,7 +35,7 @@ export class StateCluster {
   }
 
   get cluster(): Cluster {
-    assert(this.#cluster !== undefined, 'the cluster is open');
+    assert(this.#cluster !== undefined, 'the cluster must be open');
     return this.#cluster;
   }
 
@@ -116,8 +116,8 @@ export class StateCluster {
     const end = performance.now() + WAIT_MS_MAX;
     while (this.snapshots.some(({ taken }, i) => taken === before[i])) {
       const failed = this.snapshots.find(({ error }) => error !== undefined);
-      if (failed !== undefined) throw new Error(`a snapshot failed: ${failed.error}`);
-      if (performance.now() > end) throw new Error('a snapshot was not published in time');
+      if (failed !== undefined) throw new Error(`A snapshot failed: ${failed.error}`);
+      if (performance.now() > end) throw new Error('Timed out waiting for a snapshot to be published.');
       await nap();
     }
     return this.snapshots;

@@ -147,7 +147,7 @@ async function ranges(settings: Settings): Promise<Subject> {
       const start = performance.now();
       const entries = await store.list('', { limit: RANGE_KEYS }).toArray();
       latency.record((performance.now() - start) * 1e3);
-      assert(entries.length === RANGE_KEYS, 'all keys are there');
+      assert(entries.length === RANGE_KEYS, 'the range read must return every key');
       return 1;
     },
     close: () => cluster.close(),

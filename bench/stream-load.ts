@@ -40,7 +40,7 @@ export async function streamFigures(directory: string, bytes: number): Promise<F
   };
   let cluster = await openCluster(options);
   try {
-    await until(() => (cluster.status().shards[0]?.leader ?? -1) >= 0, 'a replica leads');
+    await until(() => (cluster.status().shards[0]?.leader ?? -1) >= 0, 'a leader to be elected');
     await fill(cluster);
     const written = await writeFigures(cluster, 1);
     await fill(cluster);
@@ -65,7 +65,7 @@ export async function streamFigures(directory: string, bytes: number): Promise<F
 async function until(isTrue: () => boolean, what: string, meanwhile: () => void = () => {}): Promise<void> {
   const end = performance.now() + WAIT_MS_MAX;
   while (!isTrue()) {
-    if (performance.now() > end) throw new Error(`${what}: not in time`);
+    if (performance.now() > end) throw new Error(`Timed out after ${WAIT_MS_MAX} ms waiting for ${what}.`);
     meanwhile();
     await nap();
   }
@@ -90,7 +90,7 @@ async function writeFigures(cluster: Cluster, count: number): Promise<Figures> {
   cluster.snapshot(0);
   await until(
     () => cluster.status().shards[0]?.replicas.every(({ snapshot }) => snapshot.taken >= count) === true,
-    'a snapshot is written',
+    'a snapshot to be written',
     () => meter.sample(),
   );
   return { snapshotBytes: figure()?.bytes, writtenMs: figure()?.durationMs, writtenExtraBytes: meter.extra };
@@ -103,9 +103,10 @@ const lostFigure = (cluster: Cluster) => cluster.status().shards[0]?.replicas[LO
  * since `start`.
  */
 async function untilInstalled(cluster: Cluster, bytes: number, start: number, meanwhile?: () => void): Promise<number> {
-  await until(() => (lostFigure(cluster)?.installed ?? 0) > 0, 'the snapshot is installed', meanwhile);
+  await until(() => (lostFigure(cluster)?.installed ?? 0) > 0, 'the snapshot to be installed', meanwhile);
   const got = lostFigure(cluster)?.bytes ?? 0;
-  if (got < bytes) throw new Error(`the replica got a snapshot of ${got} bytes only`);
+  if (got < bytes)
+    throw new Error(`The replica received a snapshot of ${got} bytes, but at least ${bytes} were expected.`);
   return (performance.now() - start) / MS_PER_S;
 }
 

@@ -46,7 +46,11 @@ class StreamMachine implements StateMachine {
     for (const chunk of chunks) {
       const words = new Int32Array(chunk.buffer, chunk.byteOffset, chunk.length >> 2);
       if (index === 0) this.#count = words[0];
-      else assert(words[0] === index && words[CHUNK_WORDS - 1] === index, 'chunks come whole and in order');
+      else
+        assert(
+          words[0] === index && words[CHUNK_WORDS - 1] === index,
+          'snapshot chunks must arrive complete and in order',
+        );
       index += 1;
       yield;
     }

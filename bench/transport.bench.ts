@@ -99,7 +99,7 @@ function rawRing(binding: NativeBinding | undefined, size: number): BenchCase {
     suite: 'transport',
     name: `ring-${name(size)}`,
     async run({ settings }): Promise<Figures> {
-      if (binding === undefined) return { skipped: 'no addon is loaded' };
+      if (binding === undefined) return { skipped: 'the native addon is not loaded' };
       const rounds = settings.seconds < 1 ? 200 : RAW_ROUNDS;
       // Take the best of three measurements, because a pinned thread may share its core with other programs.
       const best = (measure: () => number): number => Math.min(measure(), measure(), measure());
@@ -127,7 +127,7 @@ interface World {
 }
 
 async function open([own, peers]: readonly [Carrier, Carrier]): Promise<World | string> {
-  if (own.transport !== 'tcp' && loadNative('auto').binding === undefined) return 'no addon is loaded';
+  if (own.transport !== 'tcp' && loadNative('auto').binding === undefined) return 'the native addon is not loaded';
   if (own.transport === 'rdma' && !(await hasFabric(own.provider))) return 'libfabric is not installed';
   const node = new BenchNode(0, own);
   const [peer, port] = await launch({ kind: 'node', carrier: peers, port: await node.listen() });

@@ -52,7 +52,8 @@ function serve(data: WriteThreadData): void {
   let offset = 0;
   const write = (): void => {
     if (fd < 0) return;
-    if (writeSync(fd, block, 0, writeBytes, firstByte + offset) !== writeBytes) throw new Error('a short write');
+    if (writeSync(fd, block, 0, writeBytes, firstByte + offset) !== writeBytes)
+      throw new Error('The disk accepted only part of a write.');
     offset = offset + 2 * writeBytes > regionBytes ? 0 : offset + writeBytes;
   };
   let round = Atomics.load(control, GO_WORD);

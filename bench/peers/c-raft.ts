@@ -44,7 +44,7 @@ const SOURCE = [new URL('./libraft.c', import.meta.url), new URL('../../../bench
  * built.
  */
 export function buildRaft(directory: string): { program: string } | { missing: string } {
-  if (SOURCE === undefined) return { missing: 'libraft.c is not there' };
+  if (SOURCE === undefined) return { missing: 'libraft.c was not found' };
   const program = join(directory, 'libraft');
   const build = spawnSync('cc', ['-O2', '-pthread', SOURCE, '-o', program, '-lraft', '-luv'], { encoding: 'utf8' });
   if (build.error !== undefined) return { missing: 'there is no C compiler (cc)' };

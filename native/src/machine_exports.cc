@@ -181,7 +181,7 @@ Napi::Value MachineOpen(const Napi::CallbackInfo& info) {
   const synod_machine* calls = callsOf(name, &reason);
   if (calls == nullptr) return Napi::String::New(info.Env(), reason);
   void* state = calls->open(intAt(info, 1), intAt(info, 2));
-  if (state == nullptr) return Napi::String::New(info.Env(), "there is no memory for it");
+  if (state == nullptr) return Napi::String::New(info.Env(), "its state could not be allocated");
   auto* opened = new Machine(calls, state);
   opened->identity = identityOf(name);
   return Napi::External<Machine>::New(info.Env(), opened, [](Napi::Env, Machine* machine) { delete machine; });

@@ -56,5 +56,8 @@ export function machineConflict(one: AnnouncedMachine, other: AnnouncedMachine):
   const active = Math.max(one.activeVersion, other.activeVersion);
   if (Math.min(one.version, other.version) < active) return `the cluster has switched to version ${active}`;
   if ((one.beganAsKv === true) === (other.beganAsKv === true)) return undefined;
-  return 'only one of them added the machine to kv data; a node without data adopts that and reconnects';
+  return (
+    'only one of them added the machine to existing kv data; a node that has no data yet switches to match its ' +
+    'peer and reconnects'
+  );
 }

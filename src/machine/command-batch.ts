@@ -120,7 +120,7 @@ export class ReplyRun implements Replies {
   }
 
   end(length: number): void {
-    assert(this.count < BATCH_COMMANDS_MAX, 'a batch is answered once');
+    assert(this.count < BATCH_COMMANDS_MAX, 'a batch must not have more than BATCH_COMMANDS_MAX replies');
     const fits = isLength(length, REPLY_BYTES_MAX);
     const bytes = fits ? length : 0;
     const header = (this.offset - REPLY_HEADER_BYTES) >> 2;

@@ -146,7 +146,7 @@ type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown> & { s
  * The reply to a command that cannot be decoded. The codec's own message is not used, because it differs between
  * Node.js versions. Replicas compare digests of their replies, so this text must never change.
  */
-const UNREADABLE = encodeUtf8('The codec of the machine cannot read this command: write it with the same one.');
+const UNREADABLE = encodeUtf8("The machine's codec cannot decode this command. Encode it with the same codec.");
 const NOTHING = new Uint8Array(0);
 const OPTIONS =
   'name version codec command requiredVersion state init apply query migrate exportByKey importByKey'.split(' ');

@@ -145,7 +145,7 @@ export class NativeMachine implements StateMachine {
 
   #bind(batch: CommandBatch, replies: Replies): void {
     const { offsets, lengths, sessions, numbers } = batch;
-    assert(offsets.length >= BATCH_COMMANDS_MAX, 'a batch has places for all its commands');
+    assert(offsets.length >= BATCH_COMMANDS_MAX, 'a batch must have an offset entry for each of its commands');
     this.#addon.machineBind(this.#state, offsets, lengths, sessions, numbers, replies.bytes, this.#numbers);
     this.#batch = batch;
     this.#replies = replies;
@@ -193,9 +193,9 @@ export class NativeMachine implements StateMachine {
   ): number {
     assert(
       places[QUERY_END] <= queries.length && places[QUERY_REPLY_END] <= replies.length,
-      'a run lies inside its memory',
+      'a run of queries and its replies must lie inside their buffers',
     );
-    assert(places[QUERY_ANSWER_MAX] <= answer.length, 'the longest answer has room');
+    assert(places[QUERY_ANSWER_MAX] <= answer.length, 'the answer buffer must hold the longest answer');
     return this.#addon.machineQueryRun(this.#state, queries, replies, answer, places, logTimeMs);
   }
 
@@ -211,7 +211,7 @@ export class NativeMachine implements StateMachine {
     const chunk = idleChunks.pop() ?? new Uint8Array(CHUNK_BYTES);
     try {
       for (;;) {
-        assert(image === this.#image, 'an image is read before the next one begins');
+        assert(image === this.#image, 'a snapshot image must be read completely before the next one begins');
         const length = this.#addon.machineRead(this.#state, chunk);
         if (length < 0) throw failure('read', length);
         if (length === 0) return;

@@ -54,8 +54,8 @@ export class Acceptor {
    */
   promise(ballot: Ballot): Sequence {
     const state = this.#state;
-    if (CONTRACTS) requires(ballot >= state.promisedBallot, 'A1: a promise never decreases');
-    assert(ballot > 0 && ballot < BALLOT_CHOSEN, 'not a ballot');
+    if (CONTRACTS) requires(ballot >= state.promisedBallot, 'A1: a promise must never decrease');
+    assert(ballot > 0 && ballot < BALLOT_CHOSEN, 'the ballot must be in the valid range');
     if (ballot > state.promisedBallot) {
       const before = state.promiseSequence;
       state.promisedBallot = ballot;
@@ -68,7 +68,7 @@ export class Acceptor {
       words[at + M_COMMIT] = state.commitWatermark;
       if (CONTRACTS) ensures(state.promiseSequence > before, 'A3: a new promise must be persisted');
     }
-    if (CONTRACTS) ensures(state.promisedBallot === ballot, 'A2: the ballot is promised');
+    if (CONTRACTS) ensures(state.promisedBallot === ballot, 'A2: the promise must equal the ballot');
     return state.promiseSequence;
   }
 
@@ -83,7 +83,7 @@ export class Acceptor {
    */
   onPrepare(message: Float64Array): boolean {
     const state = this.#state;
-    if (CONTRACTS) requires(message[M_KIND] === PREPARE, 'A4: not a PREPARE');
+    if (CONTRACTS) requires(message[M_KIND] === PREPARE, 'A4: the message must be a PREPARE');
     const from = message[M_FROM] as MemberIndex;
     if ((message[M_BALLOT] as Ballot) < state.promisedBallot) {
       this.#reject(from, message[M_BALLOT] as Ballot);
@@ -101,7 +101,8 @@ export class Acceptor {
     words[at + PROMISE_TRUNCATION] = state.truncationPoint;
     words[at + PROMISE_UNVERIFIED] = state.isUnverified ? UNVERIFIED_FLAG : 0;
     words[at + PROMISE_PAYLOAD] = state.payload;
-    if (CONTRACTS) ensures(state.promisedBallot === message[M_BALLOT], 'A6: the ballot is promised');
+    if (CONTRACTS)
+      ensures(state.promisedBallot === message[M_BALLOT], 'A6: the promise must equal the ballot of the PREPARE');
     return true;
   }
 
@@ -160,7 +161,7 @@ export class Acceptor {
   onAccept(message: Float64Array): boolean {
     const state = this.#state;
     const window = state.window;
-    if (CONTRACTS) requires(message[M_KIND] === ACCEPT, 'A8: not an ACCEPT');
+    if (CONTRACTS) requires(message[M_KIND] === ACCEPT, 'A8: the message must be an ACCEPT');
     const from = message[M_FROM] as MemberIndex;
     const slot = message[M_SLOT] as Slot;
     if ((message[M_BALLOT] as Ballot) < state.promisedBallot) {
@@ -176,13 +177,13 @@ export class Acceptor {
     const same = state.holdsValueOf(slot, message);
     if (window.learned[i] === 1 && !same) return true;
     if (window.voteBallot[i] === message[M_BALLOT]) {
-      assert(same, 'A12: another value at the same ballot and slot');
+      assert(same, 'A12: a ballot and slot must have only one value');
     } else {
       this.#vote(slot, same, message);
     }
     this.#accepted(from, message[M_BALLOT] as Ballot, slot, slot + 1, window.voteSequence[i]);
     if (CONTRACTS) ensures(window.voteBallot[i] === message[M_BALLOT], 'A11: the vote must have the proposed ballot');
-    if (CONTRACTS) ensures(state.promisedBallot >= window.voteBallot[i], 'A11: a vote never exceeds the promise');
+    if (CONTRACTS) ensures(state.promisedBallot >= window.voteBallot[i], 'A11: a vote must not exceed the promise');
     return true;
   }
 
@@ -211,8 +212,9 @@ export class Acceptor {
     const state = this.#state;
     const window = state.window;
     const i = window.index(slot);
-    if (CONTRACTS) requires(window.voteBallot[i] < state.promisedBallot, 'A15: one vote per ballot and slot');
-    assert(length > 0 || source !== VALUE_STAGED, 'a no-op has no staged value');
+    if (CONTRACTS)
+      requires(window.voteBallot[i] < state.promisedBallot, 'A15: a replica must vote only once per ballot and slot');
+    assert(length > 0 || source !== VALUE_STAGED, 'a no-op must not have a staged value');
     window.voteBallot[i] = state.promisedBallot;
     window.valueLength[i] = length;
     window.valueCrc[i] = crc;
@@ -229,7 +231,8 @@ export class Acceptor {
     words[at + M_VALUE_CRC] = crc;
     words[at + M_SEQUENCE] = state.lastSequence;
     words[at + A_FLAGS] = source;
-    if (CONTRACTS) ensures(window.voteSequence[i] === state.lastSequence, 'A16: the vote has its own sequence');
+    if (CONTRACTS)
+      ensures(window.voteSequence[i] === state.lastSequence, 'A16: the vote must have a new persist sequence');
   }
 
   #accepted(to: MemberIndex, ballot: Ballot, slot: Slot, end: Slot, sequence: Sequence): void {

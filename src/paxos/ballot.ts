@@ -15,8 +15,8 @@ export const BALLOT_CHOSEN: Ballot = Number.MAX_SAFE_INTEGER;
 const ROUND_UNIT = 2 ** NODE_ID_BITS;
 
 export function makeBallot(round: number, node: NodeId): Ballot {
-  assert(round >= 0 && round <= BALLOT_ROUND_MAX, 'ballot round out of range');
-  assert(node >= 1 && node <= NODE_ID_MAX, 'node id out of range');
+  assert(round >= 0 && round <= BALLOT_ROUND_MAX, 'the ballot round must be in the valid range');
+  assert(node >= 1 && node <= NODE_ID_MAX, 'the node id must be in the valid range');
   return round * ROUND_UNIT + node;
 }
 
@@ -30,6 +30,6 @@ export function ballotNode(ballot: Ballot): NodeId {
 
 /** Returns a ballot for `node` whose round is one higher than the round of `ballot` (rule I6). */
 export function nextBallot(ballot: Ballot, node: NodeId): Ballot {
-  assert(ballot >= BALLOT_NULL && ballot < BALLOT_CHOSEN, 'not a ballot');
+  assert(ballot >= BALLOT_NULL && ballot < BALLOT_CHOSEN, 'the ballot must be in the valid range');
   return makeBallot(ballotRound(ballot) + 1, node);
 }

@@ -194,7 +194,7 @@ export class CatchUp {
     if (!isRetry) this.#fetchWindow.begin();
     this.#askTick = source < 0 ? -1 : state.tick;
     if (source < 0) return;
-    assert(source !== state.configuration.self, 'no replica is ahead of itself');
+    assert(source !== state.configuration.self, 'a replica must catch up from another member');
     this.#asked = source;
     if (this.#timedSlot < state.commitWatermark) this.#timedSlot = -1;
     this.#askedEnd = state.commitWatermark;
@@ -276,7 +276,7 @@ export class CatchUp {
 
   #serve(slot: Slot, to: MemberIndex): void {
     const state = this.#state;
-    if (CONTRACTS) requires(slot < state.commitWatermark, 'K1: only chosen slots are served');
+    if (CONTRACTS) requires(slot < state.commitWatermark, 'K1: only chosen slots may be served');
     const at = state.send(LEARNED, 1 << to, 0);
     const words = state.outbox.words;
     words[at + M_BALLOT] = state.promisedBallot;
@@ -325,11 +325,11 @@ export class CatchUp {
       watermark >= state.snapshotWatermark && watermark <= state.commitWatermark,
       'a new snapshot must lie between the last one and the commit watermark',
     );
-    assert(truncationPoint <= watermark, 'K4: a truncated slot is in a snapshot');
+    assert(truncationPoint <= watermark, 'K4: a truncated slot must be in a snapshot');
     state.snapshotWatermark = watermark;
     state.snapshotBytes = bytes;
     if (truncationPoint > state.truncationPoint) state.truncationPoint = truncationPoint;
-    if (CONTRACTS) ensures(state.truncationPoint <= state.commitWatermark, 'K4: only what is chosen is truncated');
+    if (CONTRACTS) ensures(state.truncationPoint <= state.commitWatermark, 'K4: only chosen slots may be truncated');
   }
 
   /**

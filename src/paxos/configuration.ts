@@ -30,12 +30,12 @@ export class Configuration {
     nodeId = nodeIds[self] as NodeId,
   ) {
     const known = nodeIds.filter((id) => id !== 0);
-    assert(epoch >= 1, 'epochs start at 1');
-    assert(nodeIds.length >= 1 && nodeIds.length <= MEMBERS_MAX, 'member count out of range');
+    assert(epoch >= 1, 'an epoch must be at least 1');
+    assert(nodeIds.length >= 1 && nodeIds.length <= MEMBERS_MAX, 'the member count must be in the valid range');
     assert(new Set(known).size === known.length, 'member ids must be distinct');
     assert(
       known.every((id) => id >= 1 && id <= NODE_ID_MAX),
-      'node id out of range',
+      'every node id must be in the valid range',
     );
     assert(self >= 0 && self < nodeIds.length && nodeId >= 1, 'this node must have a member index and an id');
     assert(quorums.memberCount === nodeIds.length, 'the quorums must match the member count');

@@ -200,7 +200,7 @@ export class Election {
   }
 
   heartbeat(): number {
-    assert(this.#state.role === LEADER, 'only a leader sends heartbeats');
+    assert(this.#state.role === LEADER, 'only a leader may send heartbeats');
     this.#heartbeatTick = this.#state.tick;
     return this.#heartbeats.beginRound(this.#proposer.ballot);
   }
@@ -275,7 +275,7 @@ export class Election {
 
   /** Makes the leader repeat phase 1 with a new ballot. */
   #campaignAgain(): void {
-    assert(this.#state.role === LEADER, 'only a leader is asked for another ballot');
+    assert(this.#state.role === LEADER, 'only a leader may campaign again with a new ballot');
     this.#proposer.stepDown();
     this.#campaign(false);
   }
@@ -349,7 +349,7 @@ export class Election {
    */
   #campaign(isAppointed: boolean): void {
     const state = this.#state;
-    assert(state.role !== LEADER, 'a leader does not campaign');
+    assert(state.role !== LEADER, 'a leader must not start a campaign');
     this.campaignAt = 0;
     this.#isDue = state.mayLead && !this.#lease.allowsCampaign(state.releasedBallot);
     if (this.#isDue || !state.mayLead) return;
@@ -368,7 +368,7 @@ export class Election {
    * replica's watermark has reached `commit`.
    */
   postpone(commit: Slot): void {
-    assert(this.#state.role === CANDIDATE, 'only a candidate postpones');
+    assert(this.#state.role === CANDIDATE, 'only a candidate may postpone its campaign');
     this.#proposer.stepDown();
     this.campaignAt = commit;
     this.#deadline = this.#state.tick + this.#timeout();

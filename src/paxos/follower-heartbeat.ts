@@ -65,7 +65,7 @@ export class FollowerHeartbeat {
     const state = this.#state;
     const ballot = message[M_BALLOT] as Ballot;
     const from = message[M_FROM] as MemberIndex;
-    if (CONTRACTS) requires(message[M_KIND] === HEARTBEAT, 'H1: not a HEARTBEAT');
+    if (CONTRACTS) requires(message[M_KIND] === HEARTBEAT, 'H1: the message must be a HEARTBEAT');
     const sequence = this.#acceptor.promise(ballot);
     const stamp = state.hasVotedForStop ? 0 : this.#lease.grant(from, ballot, message[HEARTBEAT_LEASE_MS]);
     this.#learner.recordLeaderCommit(ballot, message[M_COMMIT] as Slot);
@@ -82,7 +82,7 @@ export class FollowerHeartbeat {
     if (CONTRACTS)
       ensures(stamp === 0 || !state.hasVotedForStop, 'H3: no lease may be granted after a vote for a stop-sign');
     if (CONTRACTS)
-      ensures(state.promisedBallot === ballot, 'H2: a heartbeat is answered only if the promise equals its ballot');
+      ensures(state.promisedBallot === ballot, 'H2: a heartbeat may be answered only if the promise equals its ballot');
   }
 
   /**

@@ -144,7 +144,7 @@ export class LeaderHeartbeat {
    * ensures  Q3: the member counts toward the leader's quorum for one election timeout (I18)
    */
   onReply(from: MemberIndex, round: number, isBurdened: boolean, stamp = 0): void {
-    assert(round <= this.roundSerial, 'Q1: a round is answered after it began');
+    assert(round <= this.roundSerial, 'Q1: a response must belong to a round that has begun');
     this.onContact(from);
     this.lease.onGrant(from, round, stamp);
     this.#burdened = isBurdened ? this.#burdened | (1 << from) : this.#burdened & ~(1 << from);
@@ -165,7 +165,7 @@ export class LeaderHeartbeat {
       if (candidate > round || candidate <= this.confirmedRound) continue;
       if (quorums.isAcceptQuorum(this.#answeredBy(candidate))) this.confirmedRound = candidate;
     }
-    assert(this.confirmedRound <= this.roundSerial, 'only rounds that began are confirmed');
+    assert(this.confirmedRound <= this.roundSerial, 'a confirmed round must have begun');
     if (CONTRACTS)
       ensures(this.confirmedRound >= this.#firstRound, 'Q2: a confirmed round must belong to this leadership');
   }

@@ -31,7 +31,7 @@ export class Learner {
     } else if (ballot === state.heardBallot && commit > state.heardCommit) {
       state.heardCommit = commit;
     }
-    if (CONTRACTS) ensures(state.heardBallot >= ballot, 'L1: the heard ballot never decreases');
+    if (CONTRACTS) ensures(state.heardBallot >= ballot, 'L1: the highest ballot heard must never decrease');
     this.maybeAdvance();
   }
 
@@ -64,9 +64,12 @@ export class Learner {
     state.window.advance(slot);
     const at = state.outbox.begin(COMMIT, 0, 0);
     state.outbox.words[at + M_COMMIT] = slot;
-    if (CONTRACTS) ensures(state.commitWatermark > before, 'L2: the watermark moved up');
+    if (CONTRACTS) ensures(state.commitWatermark > before, 'L2: the commit watermark must have advanced');
     if (CONTRACTS)
-      ensures(state.nextEpochSlot === 0 || slot === state.nextEpochSlot, 'L7: an epoch ends right after its stop-sign');
+      ensures(
+        state.nextEpochSlot === 0 || slot === state.nextEpochSlot,
+        'L7: an epoch must end right after its stop-sign',
+      );
   }
 
   /**
@@ -77,7 +80,7 @@ export class Learner {
   choose(slot: Slot): void {
     const window = this.#state.window;
     const i = window.index(slot);
-    if (CONTRACTS) requires(window.recorded[i] === 1, 'L3: the leader holds what it chose');
+    if (CONTRACTS) requires(window.recorded[i] === 1, 'L3: the leader must have recorded the value that it chooses');
     window.learned[i] = 1;
   }
 
@@ -91,13 +94,13 @@ export class Learner {
   onLearned(message: Float64Array): void {
     const state = this.#state;
     const window = state.window;
-    if (CONTRACTS) requires(message[M_KIND] === LEARNED, 'L4: not a LEARNED');
+    if (CONTRACTS) requires(message[M_KIND] === LEARNED, 'L4: the message must be a LEARNED');
     const slot = message[M_SLOT] as Slot;
     if (!window.contains(slot)) return;
     const i = window.index(slot);
     const same = state.holdsValueOf(slot, message);
     if (window.learned[i] === 1) {
-      assert(same, 'L6: a chosen slot was served with another value');
+      assert(same, 'L6: a chosen slot must always have the same value');
       return;
     }
     if (!same) this.#record(slot, i, message);

@@ -43,7 +43,7 @@ export class LeaseGrant {
     this.#state = state;
     this.#terms = terms;
     this.#stretch = (MILLION + terms.driftPpm) / (MILLION - terms.driftPpm);
-    assert(this.#stretch >= 1, 'a promise lasts at least as long as its lease');
+    assert(this.#stretch >= 1, 'a promise must last at least as long as its lease');
   }
 
   /**
@@ -81,7 +81,7 @@ export class LeaseGrant {
    */
   grant(from: MemberIndex, ballot: Ballot, askedMs: number): number {
     const state = this.#state;
-    if (CONTRACTS) requires(state.promisedBallot === ballot, 'G1: a lease is granted at the promised ballot only');
+    if (CONTRACTS) requires(state.promisedBallot === ballot, 'G1: a lease may be granted only at the promised ballot');
     if (askedMs <= 0 || askedMs > this.#terms.leaseMs) return 0;
     const now = state.clock[0];
     const until = now + this.#lengthOf(askedMs);
@@ -89,8 +89,8 @@ export class LeaseGrant {
     if (!isSame || until > this.#untilMs[0]) this.#untilMs[0] = until;
     this.#holder = from;
     this.#ballot = ballot;
-    if (CONTRACTS) ensures(this.#untilMs[0] > now + askedMs, 'G2: a promise outlasts its lease');
-    if (CONTRACTS) ensures(askedMs <= this.#terms.leaseMs, 'G3: no lease is longer than agreed');
+    if (CONTRACTS) ensures(this.#untilMs[0] > now + askedMs, 'G2: a promise must outlast its lease');
+    if (CONTRACTS) ensures(askedMs <= this.#terms.leaseMs, 'G3: a lease must not exceed the configured duration');
     return Math.floor(now) + 1;
   }
 

@@ -50,7 +50,7 @@ export class Lease {
   #isRevoked = false;
 
   constructor(state: ReplicaState, terms: LeaseTerms) {
-    assert(terms.leaseMs >= 0, 'a lease has no negative length');
+    assert(terms.leaseMs >= 0, 'the lease duration must not be negative');
     assert(terms.driftPpm >= 0 && terms.driftPpm < MILLION, 'the clock drift must be less than 100 %');
     this.#state = state;
     this.#terms = terms;
@@ -89,13 +89,14 @@ export class Lease {
    * ensures  B2: the grant counts from the time at which its round was sent
    */
   onGrant(from: MemberIndex, round: number, stamp: number): void {
-    if (CONTRACTS) requires(this.#state.role === LEADER, 'B1: a lease is the leader’s');
+    if (CONTRACTS) requires(this.#state.role === LEADER, 'B1: only a leader may receive a lease grant');
     const i = round & (ROUNDS_KEPT - 1);
     if (stamp === 0 || this.#sentRound[i] !== round) return;
     const sentMs = this.#sentMs[i];
     this.#compareClock(from, sentMs, stamp - 1);
     if (sentMs > this.#grantedMs[from]) this.#grantedMs[from] = sentMs;
-    if (CONTRACTS) ensures(this.#grantedMs[from] >= sentMs, 'B2: a grant counts from its sending');
+    if (CONTRACTS)
+      ensures(this.#grantedMs[from] >= sentMs, 'B2: a grant must count from the time its heartbeat was sent');
   }
 
   /**
@@ -136,7 +137,8 @@ export class Lease {
     for (let m = 0; m < state.configuration.nodeIds.length; m++) if (this.#grantedMs[m] > oldest) members |= 1 << m;
     members &= ~(this.doubtedMembers & ~state.selfBit);
     const holds = state.configuration.quorums.meetsEveryPrepareQuorum(members);
-    if (CONTRACTS) ensures(!holds || (members & state.selfBit) !== 0, 'B3: a leader grants its own lease');
+    if (CONTRACTS)
+      ensures(!holds || (members & state.selfBit) !== 0, "B3: a lease must include the leader's own grant");
     return holds;
   }
 
@@ -168,6 +170,6 @@ export class Lease {
    */
   revoke(): void {
     this.#isRevoked = true;
-    assert(!this.holds(), 'a revoked lease is over');
+    assert(!this.holds(), 'a revoked lease must no longer be valid');
   }
 }

@@ -82,7 +82,10 @@ export class Outbox {
    * filled.
    */
   constructor(words: Float64Array = new Float64Array(OUTBOX_ACTIONS_MAX * ACTION_FIELDS)) {
-    assert(words.length === OUTBOX_ACTIONS_MAX * ACTION_FIELDS, 'an outbox holds what one step may emit');
+    assert(
+      words.length === OUTBOX_ACTIONS_MAX * ACTION_FIELDS,
+      'the outbox must hold all actions that one step can emit',
+    );
     this.words = words;
   }
 
@@ -93,7 +96,7 @@ export class Outbox {
 
   /** Returns the offset of an action in `words`. */
   at(index: number): number {
-    assert(index >= 0 && index < this.#count, 'no such action');
+    assert(index >= 0 && index < this.#count, 'the action index must be inside the outbox');
     return index * ACTION_FIELDS;
   }
 
@@ -104,7 +107,7 @@ export class Outbox {
 
   /** Appends an action and returns its offset in `words`. All fields except OP, KIND, TO, FROM and EPOCH are 0. */
   begin(op: number, kind: number, to: number): number {
-    assert(this.#count < OUTBOX_ACTIONS_MAX, 'outbox overflow: one step emitted too many actions');
+    assert(this.#count < OUTBOX_ACTIONS_MAX, 'the actions of one step must not overflow the outbox');
     const base = this.#count * ACTION_FIELDS;
     this.#count += 1;
     const words = this.words;

@@ -64,7 +64,7 @@ export class PromiseTracker {
   report(slot: Slot, bit: number, ballot: Ballot, length: number, crc: number): void {
     const window = this.#state.window;
     const i = window.index(slot);
-    assert(ballot > 0, 'a reported vote has a ballot');
+    assert(ballot > 0, 'a reported vote must have a ballot');
     if (slot >= this.end) this.end = slot + 1;
     const best = window.reportedBallot[i] as Ballot;
     if (ballot < best) return;
@@ -75,8 +75,8 @@ export class PromiseTracker {
       window.reportedHolders[i] = bit;
       return;
     }
-    assert(window.reportedLength[i] === length, 'P3: two values at one ballot and slot');
-    assert(window.reportedCrc[i] === crc, 'P3: two values at one ballot and slot');
+    assert(window.reportedLength[i] === length, 'P3: a ballot and slot must have only one value');
+    assert(window.reportedCrc[i] === crc, 'P3: a ballot and slot must have only one value');
     window.reportedHolders[i] = window.reportedHolders[i] | bit;
   }
 

@@ -170,7 +170,7 @@ export class Proposer {
     if (this.#ledger.reportsOf(from) !== message[PROMISE_VOTES]) return -1;
     assert(
       (message[PROMISE_TRUNCATION] as Slot) <= state.commitWatermark,
-      'a truncation point lies at or below the commit watermark',
+      'a reported truncation point must not exceed the commit watermark',
     );
     this.promisedMembers |= 1 << from;
     state.payloads[from] = message[PROMISE_PAYLOAD];
@@ -212,7 +212,7 @@ export class Proposer {
     this.readFloor = slot;
     if (CONTRACTS)
       ensures(this.hasProposedStop || slot >= state.window.nextSlot, 'P6: phase 1 must cover every open slot');
-    if (CONTRACTS) ensures(!this.hasProposedStop || !this.canPropose, 'P19: nothing follows a stop-sign');
+    if (CONTRACTS) ensures(!this.hasProposedStop || !this.canPropose, 'P19: nothing may be proposed after a stop-sign');
   }
 
   #isElected(): boolean {
@@ -285,7 +285,7 @@ export class Proposer {
     if (proposal !== PROPOSAL_AWAITED) return;
     window.proposal[i] = PROPOSAL_CHOSEN;
     this.awaitedValues -= 1;
-    assert(this.awaitedValues >= 0, 'awaited values are counted once');
+    assert(this.awaitedValues >= 0, 'the count of awaited values must not be negative');
   }
 
   /** True if this replica leads, accepts new values, and has fewer than `windowSlotsMax` undecided slots. */
@@ -301,8 +301,8 @@ export class Proposer {
    * ensures  P9: the slot is above all slots recovered in phase 1, and within the limit on undecided slots (I8, I16)
    */
   propose(length: number, crc: number): Slot {
-    if (CONTRACTS) requires(this.canPropose, 'P8: nothing may be proposed now');
-    assert(length > 0, 'an empty value would read as a no-op');
+    if (CONTRACTS) requires(this.canPropose, 'P8: the proposer must be ready to propose');
+    assert(length > 0, 'a value must not be empty, because it would be read as a no-op');
     const slot = this.#state.window.nextSlot;
     this.#proposeAt(slot, length, crc, VALUE_STAGED);
     if (CONTRACTS) ensures(slot >= this.recoveryEnd, 'P9: a new proposal must follow the slots of phase 1');
@@ -317,8 +317,8 @@ export class Proposer {
    * requires P20: canPropose, so the stop-sign is above all recovered slots (M2)
    */
   proposeStop(bytes: number, crc: number): Slot {
-    if (CONTRACTS) requires(this.canPropose, 'P20: no stop-sign may be proposed now');
-    assert(bytes > 0 && bytes < STOP_SIGN, 'a stop-sign names a configuration');
+    if (CONTRACTS) requires(this.canPropose, 'P20: the proposer must be ready to propose a stop-sign');
+    assert(bytes > 0 && bytes < STOP_SIGN, 'a stop-sign must contain a configuration of a valid size');
     this.hasProposedStop = true;
     this.#proposeAt(this.#state.window.nextSlot, STOP_SIGN + bytes, crc, VALUE_STAGED);
     return this.#state.window.nextSlot - 1;
@@ -330,10 +330,10 @@ export class Proposer {
   #proposeAt(slot: Slot, length: number, crc: number, source: number): void {
     const state = this.#state;
     const window = state.window;
-    assert(state.promisedBallot === this.ballot, 'a leader proposes in the ballot that it promised');
+    assert(state.promisedBallot === this.ballot, 'a leader must propose at the ballot that it promised');
     this.#acceptor.recordVote(slot, length, crc, source);
     const i = window.index(slot);
-    assert(window.proposal[i] !== PROPOSAL_OPEN, 'a slot is proposed once in a ballot');
+    assert(window.proposal[i] !== PROPOSAL_OPEN, 'a slot must be proposed only once per ballot');
     window.proposal[i] = PROPOSAL_OPEN;
     window.acceptedMembers[i] = 0;
     sendAccept(state, this.ballot, slot, state.configuration.peers);
@@ -349,7 +349,7 @@ export class Proposer {
     if (state.role !== LEADER || message[M_BALLOT] !== this.ballot) return;
     const window = state.window;
     const bit = 1 << (message[M_FROM] as MemberIndex);
-    assert(bit !== state.selfBit, 'own votes count when they are durable, not when they are sent');
+    assert(bit !== state.selfBit, "a leader's own vote must be counted when it is durable, not from a message");
     let slot = message[M_SLOT] as Slot;
     if (slot < window.base) slot = window.base;
     const end = (message[ACCEPTED_END] as Slot) < window.nextSlot ? (message[ACCEPTED_END] as Slot) : window.nextSlot;
@@ -428,7 +428,7 @@ export class Proposer {
     this.awaitedValues = 0;
     this.promisedMembers = 0;
     this.#setRole(FOLLOWER);
-    if (CONTRACTS) ensures(!this.canPropose, 'P15: a follower proposes nothing');
+    if (CONTRACTS) ensures(!this.canPropose, 'P15: a follower must not be able to propose');
   }
 
   /**
@@ -447,7 +447,7 @@ export class Proposer {
 
   #setRole(role: number): void {
     const state = this.#state;
-    assert(role !== state.role || role === CANDIDATE, 'a role is entered once');
+    assert(role !== state.role || role === CANDIDATE, 'only a candidate may re-enter its current role');
     state.role = role;
     const at = state.outbox.begin(ROLE, 0, 0);
     state.outbox.words[at + ROLE_NOW] = role;
@@ -475,7 +475,7 @@ export function sendPrepare(state: ReplicaState, ballot: Ballot, attempt: number
 export function sendFetchVote(state: ReplicaState, ballot: Ballot, slot: Slot): void {
   const window = state.window;
   const i = window.index(slot);
-  assert(window.reportedBallot[i] !== 0, 'only a reported value is asked for');
+  assert(window.reportedBallot[i] !== 0, 'only a value that was reported in phase 1 may be fetched');
   window.sentTick[i] = state.tick;
   const at = state.send(FETCH_VOTE, window.reportedHolders[i] & ~state.selfBit, 0);
   const words = state.outbox.words;

@@ -155,7 +155,7 @@ export class Quiescence {
    */
   onReply(message: Float64Array): void {
     const state = this.#state;
-    if (CONTRACTS) requires(state.role === LEADER, 'Z3: only a leader asks others to quiesce');
+    if (CONTRACTS) requires(state.role === LEADER, 'Z3: only a leader may ask others to quiesce');
     const from = message[M_FROM] as MemberIndex;
     const isMeant = state.quiesceRound > 0 && message[HEARTBEAT_ROUND] >= state.quiesceRound;
     const rests = isMeant && (message[HEARTBEAT_REPLY_FLAGS] & REPLY_QUIESCED) !== 0;

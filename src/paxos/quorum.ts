@@ -18,13 +18,19 @@ export class Quorums {
 
   /** By default all members vote, and both quorums are a majority of the voters. */
   constructor(memberCount: number, prepare?: number, accept?: number, voters = 2 ** memberCount - 1) {
-    assert(memberCount >= 1 && memberCount <= MEMBERS_MAX, 'member count out of range');
-    assert(voters > 0 && voters < 2 ** memberCount, 'voters are members');
+    assert(memberCount >= 1 && memberCount <= MEMBERS_MAX, 'the member count must be in the valid range');
+    assert(voters > 0 && voters < 2 ** memberCount, 'the voters must be a non-empty subset of the members');
     const voterCount = popcount(voters);
     const prepareQuorum = prepare ?? majority(voterCount);
     const acceptQuorum = accept ?? majority(voterCount);
-    assert(prepareQuorum >= 1 && prepareQuorum <= voterCount, 'prepare quorum out of range');
-    assert(acceptQuorum >= 1 && acceptQuorum <= voterCount, 'accept quorum out of range');
+    assert(
+      prepareQuorum >= 1 && prepareQuorum <= voterCount,
+      'the prepare quorum must be between 1 and the number of voters',
+    );
+    assert(
+      acceptQuorum >= 1 && acceptQuorum <= voterCount,
+      'the accept quorum must be between 1 and the number of voters',
+    );
     assert(prepareQuorum + acceptQuorum > voterCount, 'prepare and accept quorums must intersect');
     this.memberCount = memberCount;
     this.voters = voters;

@@ -205,8 +205,8 @@ export class ReadIndex {
    */
   onRequest(message: Float64Array, index: Slot, round: number): void {
     const state = this.#state;
-    if (CONTRACTS) requires(state.role === LEADER, 'R3: only a leader knows the read index');
-    if (CONTRACTS) ensures(index >= state.commitWatermark, 'R4: the index covers everything chosen so far');
+    if (CONTRACTS) requires(state.role === LEADER, 'R3: only a leader may compute the read index');
+    if (CONTRACTS) ensures(index >= state.commitWatermark, 'R4: the read index must cover every slot chosen so far');
     const from = message[M_FROM] as MemberIndex;
     const mode = message[READ_INDEX_MODE] === READ_BY_LEASE ? READ_BY_LEASE : READ_BY_ROUND;
     if (round === 0) {
@@ -285,7 +285,7 @@ export class ReadIndex {
    * ensures R6: the index is taken after the request arrived (S20)
    */
   passOn(message: Float64Array): void {
-    assert(this.#state.role !== LEADER, 'a leader answers itself');
+    assert(this.#state.role !== LEADER, 'a leader must not forward a read index request');
     const mode = message[READ_INDEX_MODE] === READ_BY_LEASE ? READ_BY_LEASE : READ_BY_ROUND;
     this.#keep(message, mode, this.request(mode), 0);
   }

@@ -75,11 +75,11 @@ export class Reconfiguration {
    */
   proposeStop(bytes: number, crc: number): Slot {
     const { contact, proposer, replica } = this.#roles;
-    assert(this.#state.outbox.count === 0, 'the outbox was drained');
+    assert(this.#state.outbox.count === 0, 'the outbox must have been drained');
     replica.quiescence.recordActivity();
     contact.endReads();
     const slot = proposer.proposeStop(bytes, crc);
-    if (CONTRACTS) ensures(!contact.lease.holds(), 'M11: no read is answered by a lease any more');
+    if (CONTRACTS) ensures(!contact.lease.holds(), 'M11: the lease must end when a stop-sign is proposed');
     return slot;
   }
 
@@ -122,8 +122,12 @@ export class Reconfiguration {
    */
   enter(next: Configuration): Sequence {
     const { nextEpochSlot, commitWatermark, configuration, outbox } = this.#state;
-    assert(outbox.count === 0, 'the outbox was drained');
-    if (CONTRACTS) requires(nextEpochSlot !== 0 && nextEpochSlot === commitWatermark, 'M4: the epoch is not over here');
+    assert(outbox.count === 0, 'the outbox must have been drained');
+    if (CONTRACTS)
+      requires(
+        nextEpochSlot !== 0 && nextEpochSlot === commitWatermark,
+        'M4: the commit watermark must be at the end of the epoch',
+      );
     if (CONTRACTS) requires(next.epoch === configuration.epoch + 1, 'M4: epochs follow one another');
     return this.#begin(next);
   }
@@ -135,7 +139,8 @@ export class Reconfiguration {
    * requires M13: the epoch is a later one
    */
   skipTo(next: Configuration): Sequence {
-    if (CONTRACTS) requires(next.epoch > this.#state.configuration.epoch, 'M13: a snapshot leads into a later epoch');
+    if (CONTRACTS)
+      requires(next.epoch > this.#state.configuration.epoch, 'M13: the snapshot must belong to a later epoch');
     return this.#begin(next);
   }
 
@@ -161,8 +166,9 @@ export class Reconfiguration {
     words[at + M_COMMIT] = nextEpochSlot;
     words[at + M_SEQUENCE] = state.nextSequence();
     state.promiseSequence = state.lastSequence;
-    if (CONTRACTS) ensures(state.window.nextSlot === nextEpochSlot, 'M5: the window is empty');
-    if (CONTRACTS) ensures(state.role !== LEADER, 'M7: no leadership continues across an epoch boundary');
+    if (CONTRACTS)
+      ensures(state.window.nextSlot === nextEpochSlot, 'M5: the slot window must be empty when an epoch begins');
+    if (CONTRACTS) ensures(state.role !== LEADER, 'M7: leadership must not continue across an epoch boundary');
     if (CONTRACTS)
       ensures(state.promiseSequence === state.lastSequence, "M14: every response must wait for the epoch's record");
     if (CONTRACTS) ensures(state.promisedBallot === promisedBallot, 'M17: ballots must keep increasing');

@@ -28,7 +28,10 @@ export function recoverCommit(state: ReplicaState, commit: Slot, truncationPoint
   window.advance(commit);
   if (isOver) state.nextEpochSlot = commit;
   if (CONTRACTS)
-    ensures(state.nextEpochSlot === 0 || state.nextEpochSlot === commit, 'W4: nothing is learned after a stop-sign');
+    ensures(
+      state.nextEpochSlot === 0 || state.nextEpochSlot === commit,
+      'W4: no slot of an epoch may be learned after its stop-sign',
+    );
 }
 
 /**
@@ -49,7 +52,11 @@ export function recoverEpoch(
   recoverMark(state, ballot, 0, sequence);
   state.beginEpoch(configuration);
   if (sequence > state.promiseSequence) state.promiseSequence = sequence;
-  if (CONTRACTS) ensures(state.window.base === first && state.window.nextSlot === first, 'W5: an epoch begins empty');
+  if (CONTRACTS)
+    ensures(
+      state.window.base === first && state.window.nextSlot === first,
+      'W5: an epoch must begin with an empty slot window',
+    );
 }
 
 /**
@@ -59,7 +66,7 @@ export function recoverEpoch(
  *         PREPARE for the promised ballot is answered again (I1, I9)
  */
 export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Sequence): void {
-  assert(ballot > 0 && ballot < BALLOT_CHOSEN, 'a promise names a ballot');
+  assert(ballot > 0 && ballot < BALLOT_CHOSEN, 'a recovered promise must have a valid ballot');
   if (ballot > state.promisedBallot) {
     state.promisedBallot = ballot;
     state.promiseSequence = sequence;
@@ -71,7 +78,10 @@ export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Se
   recoverSequence(state, sequence);
   if (CONTRACTS) {
     const isClosed = state.answeredBallot === state.promisedBallot && state.answeredAttempt > 0;
-    ensures(state.promisedBallot >= ballot && isClosed, 'W1: a recovered promise is the highest, and answered');
+    ensures(
+      state.promisedBallot >= ballot && isClosed,
+      'W1: the highest recovered promise must be kept and marked as answered',
+    );
   }
 }
 
@@ -101,7 +111,7 @@ export function recoverLostState(state: ReplicaState): void {
     const i = window.index(slot);
     window.voteBallot[i] = 0;
     window.recorded[i] = window.learned[i];
-    if (CONTRACTS) ensures(window.voteBallot[i] === 0, 'W2: a member that lost its state has no votes');
+    if (CONTRACTS) ensures(window.voteBallot[i] === 0, 'W2: a member that lost its state must have no votes');
   }
   state.isRejoining = true;
   state.hasLostState = true;
@@ -155,7 +165,10 @@ export function recoverValue(
   }
   if (CONTRACTS) {
     const isHeld = window.recorded[i] === 1 && window.nextSlot > slot;
-    ensures(isHeld && (window.voteBallot[i] as Ballot) <= state.promisedBallot, 'W3: a vote implies its promise');
+    ensures(
+      isHeld && (window.voteBallot[i] as Ballot) <= state.promisedBallot,
+      'W3: a recovered vote must be stored and must not exceed the promise',
+    );
   }
 }
 

@@ -175,7 +175,7 @@ export class Rejoin {
    */
   onStatusReply(message: Float64Array): void {
     const state = this.#state;
-    if (CONTRACTS) requires(state.isRejoining || state.isUnverified, 'J1: only a member that lost its state rejoins');
+    if (CONTRACTS) requires(state.isRejoining || state.isUnverified, 'J1: the member must be rejoining or unverified');
     if (message[STATUS_REPLY_NONCE] !== this.#nonce) return;
     const from = message[M_FROM] as MemberIndex;
     const ballot = message[M_BALLOT] as Ballot;
@@ -223,7 +223,7 @@ export class Rejoin {
     if (CONTRACTS)
       ensures(
         !state.isUnverified || this.#floor === 0 || state.promisedBallot > this.#floor,
-        'J4: an unverified member votes only above the promises of the others',
+        'J4: an unverified member may vote only above the promises of the others',
       );
   }
 }

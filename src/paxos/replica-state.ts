@@ -310,8 +310,8 @@ export class ReplicaState {
    * Returns the action's offset in the outbox.
    */
   send(kind: number, to: number, sequence: Sequence): number {
-    assert((to & this.selfBit) === 0, 'a replica sends nothing to itself');
-    assert(sequence <= this.lastSequence, 'a send cannot depend on what was never persisted');
+    assert((to & this.selfBit) === 0, 'a replica must not send to itself');
+    assert(sequence <= this.lastSequence, 'a send must not wait for a persist sequence that was never issued');
     const at = this.outbox.begin(SEND, kind, to);
     this.outbox.words[at + M_SEQUENCE] = sequence;
     return at;
@@ -324,7 +324,7 @@ export class ReplicaState {
   holdsValueOf(slot: Slot, message: Float64Array): boolean {
     const window = this.window;
     const i = window.index(slot);
-    assert(message[M_SLOT] === slot, 'the value is compared with its own slot');
+    assert(message[M_SLOT] === slot, 'the message must be for the slot that it is compared with');
     if (window.recorded[i] === 0) return false;
     if (window.valueLength[i] !== message[M_VALUE_LENGTH] || window.valueCrc[i] !== message[M_VALUE_CRC]) return false;
     return message[M_VALUE_LENGTH] === 0 || this.sameValue(slot);

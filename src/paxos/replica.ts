@@ -122,7 +122,7 @@ export class Replica {
    */
   step(message: Float64Array): void {
     const state = this.state;
-    assert(this.outbox.count === 0, 'the outbox was drained');
+    assert(this.outbox.count === 0, 'the outbox must have been drained');
     this.quiescence.recordMessage(message[M_KIND]);
     const from = message[M_FROM] as MemberIndex;
     if (from < 0 || from >= MEMBERS_MAX || from === state.configuration.self) return;
@@ -242,7 +242,7 @@ export class Replica {
   /** Follows a live leader whose ballot is at or above this replica's promise, stepping down if necessary. */
   #follow(leader: MemberIndex, ballot: Ballot): void {
     if (this.state.role !== FOLLOWER) {
-      assert(ballot > this.#proposer.ballot, 'two members never lead in one ballot');
+      assert(ballot > this.#proposer.ballot, 'two members must never lead at the same ballot');
       this.#proposer.stepDown();
     }
     this.#election.onLeaderMessage(leader);
@@ -309,7 +309,7 @@ export class Replica {
 
   /** Advances logical time by one tick. */
   tick(): void {
-    assert(this.outbox.count === 0, 'the outbox was drained');
+    assert(this.outbox.count === 0, 'the outbox must have been drained');
     this.state.tick += 1;
     this.quiescence.onTick(this.#leaderHeartbeat.roundSerial + 1);
     this.#proposer.onTick();
@@ -337,7 +337,7 @@ export class Replica {
    * must be true.
    */
   propose(length: number, crc: number): Slot {
-    assert(this.outbox.count === 0, 'the outbox was drained');
+    assert(this.outbox.count === 0, 'the outbox must have been drained');
     this.quiescence.recordActivity();
     return this.#proposer.propose(length, crc);
   }
@@ -345,9 +345,9 @@ export class Replica {
   /** Tells the replica that all of its WAL records with serial numbers up to `sequence` are durable. */
   persisted(sequence: Sequence): void {
     const state = this.state;
-    assert(this.outbox.count === 0, 'the outbox was drained');
-    assert(sequence <= state.lastSequence, 'only what was emitted can be durable');
-    if (CONTRACTS) requires(sequence >= state.persistedSequence, 'durability never goes back');
+    assert(this.outbox.count === 0, 'the outbox must have been drained');
+    assert(sequence <= state.lastSequence, 'a durable persist sequence must have been issued');
+    if (CONTRACTS) requires(sequence >= state.persistedSequence, 'the durable persist sequence must never decrease');
     state.persistedSequence = sequence;
     this.#proposer.onPersisted();
     this.#afterStep();
@@ -367,7 +367,7 @@ export class Replica {
    * M13).
    */
   install(watermark: Slot, bytes: number, next?: Configuration): void {
-    assert(this.outbox.count === 0, 'the outbox was drained');
+    assert(this.outbox.count === 0, 'the outbox must have been drained');
     this.#proposer.stepDown();
     this.catchUp.install(watermark, bytes);
     if (next === undefined) this.#learner.maybeAdvance();
@@ -392,7 +392,7 @@ export class Replica {
    * before this call may be served (rule S20). Only the leader may call this method.
    */
   beginReadRound(): number {
-    assert(this.isLeader, 'only a leader confirms reads');
+    assert(this.isLeader, 'only a leader may confirm reads');
     this.quiescence.recordActivity();
     return this.#election.heartbeat();
   }
@@ -434,7 +434,7 @@ export class Replica {
 
   /** Gives up the lease (S21) and asks `member`, which should be caught up, to campaign at once. */
   transfer(member: MemberIndex, isAppointed = false): void {
-    assert(this.outbox.count === 0, 'the outbox was drained');
+    assert(this.outbox.count === 0, 'the outbox must have been drained');
     this.quiescence.recordActivity();
     if (this.isLeader) this.#leaderHeartbeat.transfer(this.#proposer.ballot, member, isAppointed);
     if (this.state.isLeaving) this.#election.promised();

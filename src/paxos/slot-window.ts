@@ -75,8 +75,8 @@ export class SlotWindow {
 
   /** Returns the slot's index in the arrays. */
   index(slot: Slot): number {
-    assert(slot >= this.#base, 'slot lies below the window');
-    assert(slot < this.#base + SLOTS, 'slot lies above the window');
+    assert(slot >= this.#base, 'the slot must not be below the window');
+    assert(slot < this.#base + SLOTS, 'the slot must not be above the window');
     return slot & MASK;
   }
 
@@ -88,7 +88,7 @@ export class SlotWindow {
 
   /** Makes `base` the lowest slot that is tracked, and clears the state of all slots below it. */
   advance(base: Slot): void {
-    assert(base >= this.#base, 'the window never moves back');
+    assert(base >= this.#base, 'the slot window must never move back');
     const stop = base - this.#base > SLOTS ? this.#base + SLOTS : base;
     for (let slot = this.#base; slot < stop; slot++) this.#clear(slot & MASK);
     this.#base = base;

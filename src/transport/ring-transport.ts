@@ -107,15 +107,15 @@ export class RingTransport implements Transport {
 
   /** Adds the link to a new member. There must be no link for that member index yet. */
   add(link: MemoryLink): void {
-    assert(link.memberIndex >= 0 && link.memberIndex < MEMBERS_MAX, 'no such member');
-    assert(this.linkOfMember[link.memberIndex] === undefined, 'one link per member');
+    assert(link.memberIndex >= 0 && link.memberIndex < MEMBERS_MAX, 'the member index must be valid');
+    assert(this.linkOfMember[link.memberIndex] === undefined, 'a member must have only one link');
     const ends = new LinkEnds(link, this.wakerOf(link.peerBlock, link.wakeKind ?? 'thread'));
     this.links.push(ends);
     this.linkOfMember[link.memberIndex] = ends;
   }
 
   claim(member: MemberIndex, size: number, bulk: boolean): number {
-    assert(member >= 0 && member < MEMBERS_MAX, 'no such member');
+    assert(member >= 0 && member < MEMBERS_MAX, 'the member index must be valid');
     const link = this.linkOfMember[member];
     if (link === undefined || !link.isUp()) {
       this.dropped[member] = this.dropped[member] + 1;
@@ -139,7 +139,10 @@ export class RingTransport implements Transport {
   }
 
   publish(mayWait = false): void {
-    assert(this.claimedRing !== undefined && this.claimedLink !== undefined, 'nothing was claimed');
+    assert(
+      this.claimedRing !== undefined && this.claimedLink !== undefined,
+      'a frame must be claimed before it is published',
+    );
     this.claimedRing.publish();
     if (!mayWait || !this.claimedLink.isLocal) this.claimedLink.isRingDue = true;
     this.claimedRing = undefined;
@@ -152,7 +155,7 @@ export class RingTransport implements Transport {
   }
 
   hasRoom(member: MemberIndex, size: number): boolean {
-    assert(member >= 0 && member < MEMBERS_MAX, 'no such member');
+    assert(member >= 0 && member < MEMBERS_MAX, 'the member index must be valid');
     const link = this.linkOfMember[member];
     return link?.isUp() === true && link.outBulk.hasRoom(size);
   }
@@ -191,7 +194,7 @@ export class RingTransport implements Transport {
 
   /** Returns how many frames for `member` were dropped because its link was missing, down or full. */
   droppedFrames(member: MemberIndex): number {
-    assert(member >= 0 && member < MEMBERS_MAX, 'no such member');
+    assert(member >= 0 && member < MEMBERS_MAX, 'the member index must be valid');
     return this.dropped[member];
   }
 }

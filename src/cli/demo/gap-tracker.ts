@@ -28,7 +28,7 @@ export class GapTracker {
   #armed = false;
 
   constructor(shards: number, now: Float64Array) {
-    assert(shards > 0, 'a tracker has a shard');
+    assert(shards > 0, 'a gap tracker must have at least one shard');
     this.shards = shards;
     this.#now = now;
     this.#lastMs = new Float64Array(shards).fill(now[0]);
@@ -49,7 +49,7 @@ export class GapTracker {
    * shard that it led therefore comes from a new leader.
    */
   arm(): void {
-    assert(this.#times[0] !== NEVER, 'a fail-over begins with a kill');
+    assert(this.#times[0] !== NEVER, 'a kill must be recorded before a failover is measured');
     this.#armed = true;
   }
 

@@ -95,7 +95,7 @@ export class DemoLoad {
     events: LoadEvents,
     clock: LoadClock = performance,
   ) {
-    assert(clients.length > 0, 'a load has a client');
+    assert(clients.length > 0, 'a load must have at least one client');
     this.#clients = clients;
     this.#plan = plan;
     this.#events = events;

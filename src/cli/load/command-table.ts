@@ -103,7 +103,7 @@ export class EncodedCommands implements LoadMix {
     this.#keys = keys;
     this.#client = auditedClient;
     this.#commandWords = (payloadBytes - (auditedClient === undefined ? 0 : AUDIT_HEADER_BYTES) + 3) >> 2;
-    assert(this.#commandWords > TEMPLATE_WORDS, 'a command has space for its template and a value');
+    assert(this.#commandWords > TEMPLATE_WORDS, 'a command must have space for its template and a value');
     this.#templates = new Int32Array((count + 1) * TEMPLATE_WORDS);
     const swapOf = new Int32Array(keys.count).fill(count);
     const order = shuffled(count, new Prng(seed).fork(`shard-${keys.shard}`));

@@ -18,7 +18,7 @@ export class IssuedLedger {
 
   /** Keeps the digests of up to `inFlightMax` unacknowledged commands and of the last acknowledged one. */
   constructor(inFlightMax: number) {
-    assert(inFlightMax > 0, 'a ledger has room for a command');
+    assert(inFlightMax > 0, 'the ledger must allow at least one command in flight');
     const capacity = 2 ** Math.ceil(Math.log2(inFlightMax + 1));
     this.#digests = new Int32Array(capacity);
     this.#mask = capacity - 1;
@@ -47,7 +47,7 @@ export class IssuedLedger {
    */
   issue(digest: number): void {
     const issued = this.#counts[0] + 1;
-    assert(issued - this.#counts[1] <= this.#mask, 'the ledger has room for what is in flight');
+    assert(issued - this.#counts[1] <= this.#mask, 'the commands in flight must fit in the ledger');
     this.#counts[0] = issued;
     this.#digests[issued & this.#mask] = digest;
   }
@@ -55,13 +55,16 @@ export class IssuedLedger {
   /** Records the acknowledgement of the oldest unacknowledged command. */
   acknowledge(): void {
     const acknowledged = this.#counts[1] + 1;
-    assert(acknowledged <= this.#counts[0], 'a command is issued before it is acknowledged');
+    assert(acknowledged <= this.#counts[0], 'a command must be issued before it is acknowledged');
     this.#counts[1] = acknowledged;
   }
 
   /** Returns the digest of the first `count` commands, for `acknowledged <= count <= issued`. */
   digestAt(count: number): number {
-    assert(count >= this.acknowledged && count <= this.issued, 'digests are kept from the last acknowledged on');
+    assert(
+      count >= this.acknowledged && count <= this.issued,
+      'a digest must be for a count between the acknowledged and the issued commands',
+    );
     return this.#digests[count & this.#mask];
   }
 }

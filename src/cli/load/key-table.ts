@@ -27,7 +27,7 @@ export function keyName(number: number): string {
  * shard that `shardOf` returns unless that shard already has its share.
  */
 export function makeKeyTables(keys: number, shards: number, shardOf: (key: string) => number): KeyTable[] {
-  assert(keys >= shards, 'every shard has a key');
+  assert(keys >= shards, 'there must be at least one key per shard');
   const encoder = new TextEncoder();
   const tables: KeyTable[] = [];
   for (let shard = 0; shard < shards; shard++) {

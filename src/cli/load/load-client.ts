@@ -141,7 +141,7 @@ export class LoadClient {
 
   #complete(number: number, status: number, bytes: Uint8Array, offset: number, length: number): void {
     const ledger = this.ledger;
-    assert(ledger.unknown > 0, 'a completion belongs to a command in flight');
+    assert(ledger.unknown > 0, 'a completion must belong to a command in flight');
     if (number !== ledger.acknowledged + 1) this.outOfOrder += 1;
     if (status !== STATUS_OK) {
       this.refused += 1;

@@ -409,7 +409,9 @@ export class Client implements ByteHost, AsyncDisposable {
 }
 
 function copyInTransit(cause: unknown): SynodError {
-  const message = 'A copy of the command is still at another node. It may be applied once the shard is upgraded.';
+  const message =
+    'The command was sent more than once, and an earlier attempt may still be pending at another node. It may be ' +
+    'applied once the shard is upgraded.';
   return new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', message, { cause });
 }
 

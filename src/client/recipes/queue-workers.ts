@@ -39,7 +39,7 @@ const BACKOFF_MS_MAX = 600_000;
  * limit.
  */
 const ERROR_CHARACTERS_MAX = 1000;
-const VANISHED = 'its workers vanished';
+const VANISHED = 'no attempts are left, and the last worker stopped without reporting a result';
 
 function messageOf(error: unknown): string {
   try {

@@ -164,11 +164,13 @@ function withoutOutcome(error: SynodError): never {
 const replyEvicted = (): SynodError =>
   new SynodError(
     'ERR_SYNOD_REPLY_EVICTED',
-    'The command was applied, but its reply was too long to keep. Read the state.',
+    'The command was applied, but its reply was too long to keep. Do not repeat it; read the keys to see its ' +
+      'effect.',
   );
 
 const repeatExpired = (): SynodError =>
   new SynodError(
     'ERR_SYNOD_OUTCOME_UNKNOWN',
-    'The command expired while it was being repeated. It may have been applied.',
+    'The shard rejected a retry of the command, and may no longer have a record of the earlier attempts. The ' +
+      'command may have been applied.',
   );

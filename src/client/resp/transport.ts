@@ -155,7 +155,11 @@ export class Transport {
     signal: Cancellation,
     remainingMs: number,
   ): Promise<Result[]> {
-    if (signal.aborted) throw new SynodError('ERR_SYNOD_ABORTED', 'The call ended before this attempt was sent.');
+    if (signal.aborted)
+      throw new SynodError(
+        'ERR_SYNOD_ABORTED',
+        'The request was not sent, because the call had already been aborted or had timed out.',
+      );
     if (route.routing.shards !== target.routing.shards) throw reshardedError(route.routing);
     if (mode === 'write' && payloads[0].length > route.payloadBytesMax) {
       const message = `${payloads[0].length} bytes exceed payloadBytesMax (${route.payloadBytesMax}). Send less or raise it.`;
@@ -274,7 +278,10 @@ export class Transport {
         ({ routing, payloadBytesMax } = await link.hello(controller.signal));
       }
       if (routing === null || this.#http.pool.isClosed)
-        throw new SynodError('ERR_SYNOD_NO_LEADER', `${node.url.origin} has not met its peers yet. Try again.`);
+        throw new SynodError(
+          'ERR_SYNOD_NO_LEADER',
+          `${node.url.origin} is a new node that has not connected to its peers yet. Try again.`,
+        );
       if (JSON.stringify(routing) !== JSON.stringify(this.routing)) this.routing = routing;
       const route = { node, link, routing, payloadBytesMax, openedAt: performance.now() };
       this.#routes.set(node, route);

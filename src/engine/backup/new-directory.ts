@@ -183,6 +183,6 @@ export function* rewriteImageForRestore(
 
 function nextOf(chunks: Iterator<Uint8Array>): Uint8Array {
   const { value, done } = chunks.next();
-  assert(done !== true, 'an image has all its chunks');
+  assert(done !== true, 'a snapshot image must have all its chunks');
   return value as Uint8Array;
 }

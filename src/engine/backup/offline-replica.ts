@@ -146,7 +146,7 @@ export class OfflineReplica {
 
   #of(group: GroupId): ShardRecords {
     const shard = this.#shards[group];
-    assert(shard !== undefined, 'a log holds the shards of its node');
+    assert(shard !== undefined, 'a log must contain only shards of its node');
     return shard as ShardRecords;
   }
 

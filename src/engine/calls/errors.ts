@@ -75,7 +75,8 @@ export function replyError(
     case REPLY_EVICTED:
       return new SynodError(
         'ERR_SYNOD_REPLY_EVICTED',
-        'The command was applied once, but its reply is no longer stored. Read the state instead.',
+        'The command was applied once, but its reply is no longer stored. Do not repeat it; query the state to ' +
+          'see its effect.',
       );
     case REPLY_TOO_LARGE:
       return isRead
@@ -85,7 +86,8 @@ export function replyError(
           )
         : new SynodError(
             'ERR_SYNOD_REPLY_EVICTED',
-            'The command was applied once, but its reply exceeds the maximum reply size. Read the state ' + 'instead.',
+            'The command was applied once, but its reply exceeds the maximum reply size. Do not repeat it; ' +
+              'query the state to see its effect.',
           );
     case REPLY_NO_SPACE:
       return new SynodError(

@@ -132,7 +132,7 @@ export class LaneClient {
 
   #open(): void {
     const at = this.writer.claimOpen();
-    assert(at > 0, 'a new lane has space for the record that opens its session');
+    assert(at > 0, 'a new lane must have space for the record that opens its session');
     this.writer.publish();
   }
 
@@ -293,7 +293,7 @@ export class LaneClient {
       return false;
     }
     const skip = numbers[EXPECTED] - numbers[FIRST];
-    assert(skip >= 0, 'replies of one route leave no gap');
+    assert(skip >= 0, 'the replies on one route must have consecutive numbers');
     if (skip >= count) return false;
     for (let i = 0; i < skip; i++) this.#replyAt += this.#replySize(consumer);
     this.#repliesLeft = count - skip;

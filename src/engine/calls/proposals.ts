@@ -224,7 +224,7 @@ export class Proposals {
    * set the deadlines of all these calls.
    */
   #publish(): void {
-    assert(this.#claimed > 0, 'there are claims to publish');
+    assert(this.#claimed > 0, 'there must be a claimed record to publish');
     this.#pending.published(this.lane.lastNumber + 1, this.#claimed, this.#deadlineIn(this.#timeoutMs));
     this.#claimed = 0;
     this.#claimedBytes = 0;

@@ -79,7 +79,8 @@ export class FeatureNegotiation {
     if (!this.#isOpen || !isTagged(key)) return shardOf(key, this.#routing);
     throw new SynodError(
       'ERR_SYNOD_NO_LEADER',
-      `The shard of ${JSON.stringify(key)} is not known until this new node has met its peers. Await node.ready() first.`,
+      `The shard of ${JSON.stringify(key)} is not known until this new node has connected to its peers. Await ` +
+        'node.ready() first.',
     );
   }
 
@@ -126,7 +127,7 @@ export class FeatureNegotiation {
       end.removeEventListener('abort', leave);
     }
     if (signal?.aborted === true) throw new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted. Nothing was done.');
-    throw new SynodError('ERR_SYNOD_TIMEOUT', 'This new node has not met its peers yet. Nothing was done.');
+    throw new SynodError('ERR_SYNOD_TIMEOUT', 'This new node has not connected to its peers yet. Nothing was done.');
   }
 }
 

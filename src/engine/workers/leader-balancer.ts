@@ -251,7 +251,7 @@ export function planTransfer(
   leaders: readonly MemberIndex[],
   rates: readonly number[],
 ): PlannedTransfer | undefined {
-  assert(leaders.length === rates.length, 'each shard has a rate');
+  assert(leaders.length === rates.length, 'there must be one rate per shard');
   const loads = new Map(voters.map((member) => [member, 0]));
   for (const [shard, member] of leaders.entries()) loads.set(member, (loads.get(member) ?? 0) + rates[shard]);
   const own = loads.get(self) ?? 0;

@@ -62,7 +62,7 @@ export class KvArena implements ExtentMemory {
    */
   allocate(sizeClass: number, mayMerge = false): number {
     const size = classWords(sizeClass);
-    assert(size >= FIRST_BLOCK && size <= ARENA_PAGE_WORDS, 'a block has a size class');
+    assert(size >= FIRST_BLOCK && size <= ARENA_PAGE_WORDS, "a block's size must belong to a size class");
     const released = this.#free[sizeClass];
     if (released !== 0) {
       this.keep(released, size);
@@ -141,12 +141,12 @@ export class KvArena implements ExtentMemory {
       this.pages[0] = grown;
       if (end <= length) return;
     }
-    assert(this.pages.length < PAGES_MAX, 'the kv machine holds 8 GiB');
+    assert(this.pages.length < PAGES_MAX, 'the kv machine must not exceed its memory limit of 8 GiB');
     this.pages.push(new Int32Array(ARENA_PAGE_WORDS)); // reason: one page holds thousands of blocks
   }
 
   release(block: number, sizeClass: number): void {
-    assert(sizeClass >= CLASS_MIN && sizeClass < FINE_CLASSES, 'a block has a size class');
+    assert(sizeClass >= CLASS_MIN && sizeClass < FINE_CLASSES, "a block's size must belong to a size class");
     this.keep(block, FIRST_BLOCK);
     (this.pages[block >>> ARENA_PAGE_BITS] as Int32Array)[(block & ARENA_PAGE_MASK) + 1] = this.#free[sizeClass];
     this.#free[sizeClass] = block;
@@ -204,7 +204,7 @@ export class KvArena implements ExtentMemory {
    * because allocating hundreds of pages up front would block the thread for 100 ms.
    */
   fill(at: number, words: Int32Array): void {
-    assert(at === this.end, 'an image fills an arena in order');
+    assert(at === this.end, 'a snapshot image must fill the arena in order');
     this.end = at + words.length;
     this.#reach(this.end);
     (this.pages[at >>> ARENA_PAGE_BITS] as Int32Array).set(words, at & ARENA_PAGE_MASK);

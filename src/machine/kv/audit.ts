@@ -78,7 +78,7 @@ export class AuditMachine implements StateMachine {
   #report(reply: Reply): void {
     const first = reply.offset >> 2;
     reply.length = 4 * (REPORT_HEADER_WORDS + this.#clients * REPORT_CLIENT_WORDS);
-    if (reply.length > reply.capacity) throw new RangeError('the report does not fit the reply');
+    if (reply.length > reply.capacity) throw new RangeError('The audit report does not fit in the reply buffer.');
     reply.words[first] = this.#clients;
     reply.words[first + 1] = this.#outOfOrder;
     for (let i = 0; i < this.#clients; i++) {
@@ -137,7 +137,7 @@ export function createMachine(_options: MachineOptions): StateMachine {
 
 function takeBuffer(image: Iterator<Uint8Array>): ArrayBuffer {
   const { value, done } = image.next();
-  assert(done !== true, 'an image has all its chunks');
+  assert(done !== true, 'a snapshot image must have all its chunks');
   return (value as Uint8Array).slice().buffer as ArrayBuffer;
 }
 

@@ -58,7 +58,10 @@ export class CopyOnWriteView {
    * buffer that `read` fills.
    */
   constructor(pages: readonly Int32Array[], pageBits: number, end: number, unit: Int32Array) {
-    assert(unit.length === UNIT_WORDS && end % LINE_WORDS === 0, 'a view has whole lines and room for a unit');
+    assert(
+      unit.length === UNIT_WORDS && end % LINE_WORDS === 0,
+      'a view must cover whole lines, and its buffer must hold exactly one unit',
+    );
     this.#pages = pages;
     this.#pageBits = pageBits;
     this.#end = end;
@@ -125,7 +128,7 @@ export class CopyOnWriteView {
    */
   read(): number {
     const from = this.#cursor;
-    assert(from < this.#end, 'there is a unit to read');
+    assert(from < this.#end, 'a read must start before the end of the view');
     const count = this.#end - from < UNIT_WORDS ? this.#end - from : UNIT_WORDS;
     const page = this.#pages[from >>> this.#pageBits] as Int32Array;
     const start = this.#pageBits < 31 ? from & ((1 << this.#pageBits) - 1) : from;

@@ -261,7 +261,7 @@ export class KvHashTable {
   #dropExpiry(block: number, expiry: number): void {
     const index = expiry > 0 ? this.expiries : this.bound;
     const isFound = index.seek(this.#sought.expiring(block, expiry));
-    assert(isFound, 'a block with an expiry is in the expiry index');
+    assert(isFound, 'a block with an expiry must be in the expiry index');
     index.drop();
   }
 
@@ -316,7 +316,7 @@ export class KvHashTable {
     for (let i = REVISION_WORD; i < kept; i++) to[target + i] = from[start + i];
     this.#setSlot(this.#slotOf(hash, block), hash, moved);
     const isFound = this.keys.seek(this.#sought.block(moved));
-    assert(isFound, 'a block stands in the order of keys');
+    assert(isFound, 'a block must be in the ordered index');
     this.keys.replace(moved);
     this.#arena.release(block, sizes & CLASS_MASK);
     return expiry === 0 ? moved : this.setExpiry(moved, hash, expiry);
@@ -327,7 +327,7 @@ export class KvHashTable {
     const expiry = this.expiry(block);
     if (expiry !== 0) this.#dropExpiry(block, expiry);
     const isFound = this.keys.seek(this.#sought.block(block));
-    assert(isFound, 'a block stands in the order of keys');
+    assert(isFound, 'a block must be in the ordered index');
     this.keys.drop();
     this.#setSlot(this.#slotOf(hash, block), hash, REMOVED);
     this.#arena.release(block, this.#word(block, SIZES_WORD) & CLASS_MASK);
@@ -409,7 +409,10 @@ export class KvHashTable {
    */
   clear(header: Int32Array, free: Int32Array): { tableWords: number; arenaWords: number } {
     const [mask, used, end, count] = header as unknown as [number, number, number, number];
-    assert(mask >= TABLE_MIN - 1 && (mask & (mask + 1)) === 0 && end >= 0, 'the image has a header');
+    assert(
+      mask >= TABLE_MIN - 1 && (mask & (mask + 1)) === 0 && end >= 0,
+      'the snapshot image must have a valid table header',
+    );
     this.#mask = mask;
     this.#used = used;
     this.count = count;

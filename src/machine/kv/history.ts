@@ -103,7 +103,7 @@ export class KvHistory {
 
   /** Makes space for `count` words by growing the ring or dropping the oldest changes. */
   #reserve(count: number): void {
-    assert(count <= WORDS_MAX, 'a change fits the history');
+    assert(count <= WORDS_MAX, 'a change must fit in the history');
     while (this.#tail - this.#head + count > WORDS_MAX) this.#forget();
     while (this.#tail - this.#head + count > this.#mask + 1) {
       // reason: the buffer doubles at most twelve times in a machine's lifetime

@@ -14,7 +14,7 @@ import { IMAGE_RECORD_BYTES } from './protocol/layout.ts';
 export function* kvImageChunks(chunks: Iterator<Uint8Array>): Generator<Uint8Array> {
   const next = (): Uint8Array => {
     const { value, done } = chunks.next();
-    assert(done !== true, 'an image has all its chunks');
+    assert(done !== true, 'a snapshot image must have all its chunks');
     return value as Uint8Array;
   };
   const first = next();

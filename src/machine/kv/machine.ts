@@ -217,7 +217,7 @@ export class KvMachine implements StateMachine {
    * its payload.
    */
   prefetchBehind(header: number, words: Int32Array, payloads: Int32Array, count: number): void {
-    assert(count <= PREFETCH_COMMANDS_MAX, 'so many commands are announced at most');
+    assert(count <= PREFETCH_COMMANDS_MAX, 'at most PREFETCH_COMMANDS_MAX commands may be prefetched');
     const hashes = this.#hashes;
     for (let i = 0; i < count; i++) {
       const word = payloads[i] + (header >> 2);
@@ -417,7 +417,7 @@ export class KvMachine implements StateMachine {
       yield* loadImage(this.#records, head.slice(), () => takeWords(image));
       return;
     }
-    assert(head.length === HEAD_WORDS && head[0] === DUMP_VERSION, 'an image of the kv machine begins with its head');
+    assert(head.length === HEAD_WORDS && head[0] === DUMP_VERSION, 'a kv image must begin with a valid header');
     this.#records.revision[0] = fromWords(head[1], head[2]);
     const header = head.subarray(HEADER_AT, FREE_AT); // reason: snapshots are not on the hot path
     const { tableWords, arenaWords } = this.#store.clear(header, head.subarray(FREE_AT)); // reason: snapshots are not on the hot path
@@ -473,7 +473,7 @@ function* readView(store: KvHashTable, view: KvView, head: Int32Array): Generato
 
 function takeWords(image: Iterator<Uint8Array>): Int32Array {
   const { value, done } = image.next();
-  assert(done !== true, 'an image has all its chunks');
+  assert(done !== true, 'a snapshot image must have all its chunks');
   const chunk = value as Uint8Array;
   const isAligned = (chunk.byteOffset & 3) === 0;
   return isAligned

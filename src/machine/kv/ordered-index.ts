@@ -143,7 +143,7 @@ export class OrderedIndex {
   /** Removes the entry that `seek` found, and leaves the cursor on the following entry. */
   drop(): void {
     const size = this.#sizes[this.#leaf];
-    assert(this.#index < size, 'a block that is taken away was found');
+    assert(this.#index < size, 'a block must be found before it is removed');
     this.count -= 1;
     if (size === 1 && this.#leaves.length > 1) {
       this.#leaves.splice(this.#leaf, 1);
@@ -183,7 +183,7 @@ export class OrderedIndex {
 
   /** Replaces the address of the entry that `seek` found, after that entry has moved in memory. */
   replace(block: number): void {
-    assert(this.#index < this.#sizes[this.#leaf], 'a block that has moved was found');
+    assert(this.#index < this.#sizes[this.#leaf], 'a block must be found before it is replaced');
     (this.#leaves[this.#leaf] as Int32Array)[this.#index] = block;
   }
 

@@ -48,7 +48,7 @@ export class Spinner {
   #displacedSkips = 0;
 
   constructor(binding: NativeBinding, id: number, spinUs: number) {
-    assert(spinUs > 0, 'the spin time is positive');
+    assert(spinUs > 0, 'the spin time must be positive');
     this.#binding = binding;
     this.#id = id;
     this.spinUs = spinUs;

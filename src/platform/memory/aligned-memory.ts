@@ -13,10 +13,10 @@ interface WebAssemblyApi {
 
 /** Returns zeroed memory, rounded up to whole WebAssembly pages. Pages use no RAM until they are touched. */
 export function alignedMemory(bytes: number): SharedArrayBuffer {
-  assert(bytes > 0, 'memory has a size');
+  assert(bytes > 0, 'the memory size must be positive');
   const pages = Math.ceil(bytes / WASM_PAGE_BYTES);
   const { Memory } = (globalThis as unknown as { WebAssembly: WebAssemblyApi }).WebAssembly;
   const buffer = new Memory({ initial: pages, maximum: pages, shared: true }).buffer;
-  assert(buffer.byteLength >= bytes, 'the memory holds what was asked for');
+  assert(buffer.byteLength >= bytes, 'the buffer must have at least the requested size');
   return buffer;
 }

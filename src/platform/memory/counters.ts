@@ -13,7 +13,7 @@ import { fromWords, highWord, lowWord, TWO_POW_32 } from '../../base/bits.ts';
 
 /** Stores a counter in `word` and `word + 1`. The value must not decrease, and only one thread may write it. */
 export function storeNumber(words: Int32Array, word: number, value: number): void {
-  assert(value >= 0 && value <= Number.MAX_SAFE_INTEGER, 'a shared number has at most 53 bits');
+  assert(value >= 0 && value <= Number.MAX_SAFE_INTEGER, 'a shared number must be from 0 to 2^53 - 1');
   const high = highWord(value);
   if (words[word + 1] === high) {
     Atomics.store(words, word, lowWord(value));

@@ -64,7 +64,7 @@ export class Doorbell {
 
   constructor(block: SharedArrayBuffer, word: number, waker: Waker) {
     this.words = new Int32Array(block);
-    assert(word >= 0 && word < this.words.length, 'the doorbell lies in its block');
+    assert(word >= 0 && word < this.words.length, 'the doorbell must be inside its block');
     this.word = word;
     this.waker = waker;
   }
@@ -94,7 +94,7 @@ export class Sleeper {
 
   constructor(block: SharedArrayBuffer, word: number, waker: Waker) {
     this.words = new Int32Array(block);
-    assert(word >= 0 && word < this.words.length, 'the doorbell lies in its block');
+    assert(word >= 0 && word < this.words.length, 'the doorbell must be inside its block');
     this.word = word;
     this.waker = waker;
   }
@@ -111,8 +111,11 @@ export class Sleeper {
 
   /** Sleeps until the doorbell rings or `timeoutUs` passes, and returns true if it rang. Call `prepare` first. */
   park(timeoutUs: number): boolean {
-    assert(timeoutUs > 0, 'a park has a time limit');
-    assert(timeoutUs <= IDLE_MS * 1000, 'a thread shows in time that it lives');
+    assert(timeoutUs > 0, 'the park timeout must be positive');
+    assert(
+      timeoutUs <= IDLE_MS * 1000,
+      'a thread must not park for longer than IDLE_MS, so that it is seen to be alive',
+    );
     // Sleep in short steps, because Node.js cannot terminate a thread while it is blocked inside the addon.
     let leftUs = timeoutUs;
     do {
@@ -135,7 +138,7 @@ export class Sleeper {
    * already rung. Call `prepare` before and `cancel` after. A pending wait does not keep the event loop alive.
    */
   asyncWait(timeoutMs: number): Promise<string> | undefined {
-    assert(timeoutMs > 0, 'a wait has a time limit');
+    assert(timeoutMs > 0, 'the wait timeout must be positive');
     const wait = Atomics.waitAsync(this.words, this.word, DOORBELL_ASLEEP, timeoutMs);
     return wait.async ? wait.value : undefined;
   }

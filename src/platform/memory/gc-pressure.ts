@@ -24,8 +24,8 @@ let collect: (() => void) | undefined;
  * when a thread drops a SharedArrayBuffer, or allocates one that it will drop soon.
  */
 export function countShared(bytes: number): void {
-  assert(bytes > 0, 'memory has a size');
-  assert(counted < COLLECT_BYTES, 'what is counted is looked for in time');
+  assert(bytes > 0, 'the memory size must be positive');
+  assert(counted < COLLECT_BYTES, 'the counted bytes must stay below the collection threshold');
   new ArrayBuffer(bytes);
   counted += bytes;
   if (counted < COLLECT_BYTES) return;

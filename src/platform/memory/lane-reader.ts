@@ -91,7 +91,7 @@ export class LaneReader {
     this.bytes = new Uint8Array(lane);
     this.mask = this.capacity - 1;
     this.kind = this.words[LANE_KIND_WORD];
-    assert(this.kind >= LANE_WRITES && this.kind <= LANE_READS_STALE, 'a lane carries writes or reads');
+    assert(this.kind >= LANE_WRITES && this.kind <= LANE_READS_STALE, 'the lane kind must be valid');
   }
 
   /**
@@ -165,7 +165,7 @@ export class LaneReader {
   }
 
   private find(maxBytes: number): boolean {
-    assert(maxBytes > 0, 'a run has room for something');
+    assert(maxBytes > 0, 'the size limit of a run must be positive');
     this.runSize = 0;
     const distance = this.available();
     if (distance === 0) return false;
@@ -265,7 +265,7 @@ export class LaneReader {
   settleBelow(number: number): void {
     while (this.settled !== this.cursor) {
       const padding = this.paddingAt(this.settled, this.outstanding);
-      assert(padding >= 0, 'what was taken on a standing route stays whole until it is settled');
+      assert(padding >= 0, 'a record that was taken must stay intact until it is settled, unless the route changes');
       const start = (this.settled + padding) | 0;
       if (start === this.cursor) break;
       const word = (LANE_DATA_BYTES + (start & this.mask)) >> 2;
@@ -334,7 +334,7 @@ export class LaneReader {
    */
   private rejectInvalid(): boolean {
     if (this.isWithdrawn()) return false;
-    assert(!this.isRouteUnchanged(), 'a routed lane holds a record that cannot be');
+    assert(!this.isRouteUnchanged(), 'a lane whose route is unchanged must hold only valid records');
     this.active = false;
     return false;
   }

@@ -78,8 +78,8 @@ const OLDEST = 1;
  */
 export function createLane(capacity: number, kind: number, nonce: number, attempt = nonce): SharedArrayBuffer {
   assertPowerOfTwo(capacity);
-  assert(kind >= LANE_WRITES && kind <= LANE_READS_STALE, 'a lane carries writes or reads');
-  assert(Number.isSafeInteger(nonce) && nonce >= 0, 'a nonce has at most 53 bits');
+  assert(kind >= LANE_WRITES && kind <= LANE_READS_STALE, 'the lane kind must be valid');
+  assert(Number.isSafeInteger(nonce) && nonce >= 0, 'a nonce must be an integer from 0 to 2^53 - 1');
   const lane = new SharedArrayBuffer(LANE_DATA_BYTES + capacity);
   const words = new Int32Array(lane);
   words[LANE_KIND_WORD] = kind;
@@ -131,7 +131,7 @@ export class LaneWriter {
     this.numbers[NEXT] = firstNumber;
     this.numbers[OLDEST] = firstNumber;
     storeNumber(this.words, LANE_OLDEST_WORD, firstNumber);
-    assert(firstNumber >= 1, 'request numbers begin at 1');
+    assert(firstNumber >= 1, 'the first request number must be at least 1');
   }
 
   /** The request number that the next published command will get. */
@@ -154,7 +154,7 @@ export class LaneWriter {
    * or SESSION_INFLIGHT_MAX requests are unanswered. Request numbers are assigned in the order of these calls.
    */
   claim(payloadBytes: number, type: number): number {
-    assert(type > TYPE_PADDING && !isUnnumbered(type), 'sessions are opened and closed by claims of their own');
+    assert(type > TYPE_PADDING && !isUnnumbered(type), 'claim must not be used for padding or session records');
     if (this.inFlight + this.claimed >= SESSION_INFLIGHT_MAX) return -1;
     const number = this.numbers[NEXT] + this.claimed;
     const offset = this.reserve(COMMAND_HEADER_BYTES + payloadBytes);
@@ -189,7 +189,7 @@ export class LaneWriter {
    * one.
    */
   claimClose(): number {
-    assert(this.session !== 0, 'only an open session is closed');
+    assert(this.session !== 0, 'only an open session may be closed');
     const offset = this.reserve(COMMAND_HEADER_BYTES);
     if (offset < 0) return -1;
     this.writeHeader(offset >> 2, COMMAND_HEADER_BYTES, TYPE_CLOSE_SESSION, 0, 0);
@@ -206,7 +206,10 @@ export class LaneWriter {
 
   /** Sets the request number of the next command. Call it before the first call of `claim`. */
   beginAt(number: number): void {
-    assert(number >= 1 && this.inFlight === 0 && this.claimed === 0, 'numbering begins before the first command');
+    assert(
+      number >= 1 && this.inFlight === 0 && this.claimed === 0,
+      'the first number must be positive and set before any command is claimed',
+    );
     this.numbers[NEXT] = number;
     this.numbers[OLDEST] = number;
     storeNumber(this.words, LANE_OLDEST_WORD, number);
@@ -222,7 +225,11 @@ export class LaneWriter {
     this.claimed = 0;
     this.tail = this.cursor;
     Atomics.store(this.words, LANE_TAIL_WORD, this.tail);
-    if (CONTRACTS) ensures(this.inFlight <= SESSION_INFLIGHT_MAX, 'S18: claim bounds the numbers in flight');
+    if (CONTRACTS)
+      ensures(
+        this.inFlight <= SESSION_INFLIGHT_MAX,
+        'S18: the requests in flight must not exceed SESSION_INFLIGHT_MAX',
+      );
   }
 
   /**
@@ -230,7 +237,7 @@ export class LaneWriter {
    * in the ring.
    */
   stamp(ms: number): void {
-    assert(ms >= 0, 'a clock goes on from zero');
+    assert(ms >= 0, 'a timestamp must not be negative');
     new Float64Array(this.words.buffer, LANE_STAMP_MS_WORD * 4, 1)[0] = ms;
     this.words[LANE_STAMP_TAIL_WORD] = this.tail;
     Atomics.store(this.words, LANE_STAMP_WORD, STAMP_GIVEN);
@@ -266,7 +273,7 @@ export class LaneWriter {
    */
   withdraw(onRecord: (offset: number, length: number) => void): void {
     const { words } = this;
-    assert(this.cursor === this.tail, 'claims are published or given up before anything is taken back');
+    assert(this.cursor === this.tail, 'claims must be published or abandoned before requests are withdrawn');
     Atomics.add(words, LANE_WITHDRAWN_WORD, 1);
     const taken = Atomics.add(words, LANE_TAKEN_WORD, 0);
     const end = this.tail;
@@ -279,7 +286,7 @@ export class LaneWriter {
     Atomics.store(words, LANE_TAIL_WORD, first);
     for (let position = first; position !== end; position = this.behind(position)) {
       const word = this.wordOf(this.pastPadding(position));
-      assert(!isUnnumbered(words[word + 1] >>> RECORD_TYPE_SHIFT), 'only commands are taken back');
+      assert(!isUnnumbered(words[word + 1] >>> RECORD_TYPE_SHIFT), 'a session record must not be withdrawn');
       onRecord(4 * word + COMMAND_HEADER_BYTES, words[word] - COMMAND_HEADER_BYTES);
       this.numbers[NEXT] = this.numbers[NEXT] - 1;
     }
@@ -305,17 +312,17 @@ export class LaneWriter {
    * them.
    */
   free(count: number): void {
-    assert(count >= 0, 'records freed are counted');
+    assert(count >= 0, 'the number of records to free must not be negative');
     let left = count;
     for (; left > 0 && this.unnumbered > 0; left -= 1) this.freeOldest();
-    assert(left <= this.inFlight, 'a record was freed that was never published');
+    assert(left <= this.inFlight, 'only published records may be freed');
     this.numbers[OLDEST] = this.numbers[OLDEST] + left;
     if (left > 0) this.oldest = this.ends[(this.numbers[OLDEST] - 1) & (SESSION_INFLIGHT_MAX - 1)];
     storeNumber(this.words, LANE_OLDEST_WORD, this.numbers[OLDEST]);
   }
 
   private freeOldest(): void {
-    assert(this.oldest !== this.tail, 'a record was freed that was never published');
+    assert(this.oldest !== this.tail, 'only published records may be freed');
     const word = this.wordOf(this.pastPadding(this.oldest));
     if (isUnnumbered(this.words[word + 1] >>> RECORD_TYPE_SHIFT)) this.unnumbered -= 1;
     else this.numbers[OLDEST] = this.numbers[OLDEST] + 1;
@@ -338,7 +345,7 @@ export class LaneWriter {
     while (position !== this.cursor) {
       const word = this.wordOf(position);
       const size = this.words[word];
-      assert(size >= RECORD_HEADER_BYTES && size <= this.capacity, 'a record of the lane lost its size');
+      assert(size >= RECORD_HEADER_BYTES && size <= this.capacity, 'a record in the lane must have a valid size');
       if (this.words[word + 1] >>> RECORD_TYPE_SHIFT !== TYPE_PADDING) {
         Atomics.store(this.words, word + COMMAND_SESSION_WORD, session);
       }
@@ -354,7 +361,7 @@ export class LaneWriter {
   route(replica: number, serial: number): void {
     const words = this.words;
     const before = Atomics.add(words, LANE_ROUTE_CHANGE_WORD, 1);
-    assert((before & 1) === 0, 'a route is written by one thread at a time');
+    assert((before & 1) === 0, 'only one thread at a time may write the route');
     Atomics.store(words, LANE_ROUTE_SERIAL_WORD, serial);
     Atomics.store(words, LANE_ROUTE_REPLICA_WORD, replica);
     Atomics.store(words, LANE_ROUTE_START_WORD, this.oldest);
@@ -369,8 +376,8 @@ export class LaneWriter {
   }
 
   private reserve(size: number): number {
-    assert(size >= COMMAND_HEADER_BYTES, 'a payload has no negative size');
-    assert(size <= this.capacity >>> 1, 'a record is at most half its lane');
+    assert(size >= COMMAND_HEADER_BYTES, 'the payload size must not be negative');
+    assert(size <= this.capacity >>> 1, 'a record must not exceed half of its lane');
     const length = align(size, RECORD_ALIGNMENT);
     const toEnd = this.capacity - (this.cursor & this.mask);
     const padding = toEnd < length ? toEnd : 0;
@@ -387,7 +394,7 @@ export class LaneWriter {
   }
 
   private writeHeader(word: number, size: number, type: number, numberLow: number, numberHigh: number): void {
-    assert(numberHigh <= COMMAND_NUMBER_HIGH_MASK, 'request numbers have at most 53 bits');
+    assert(numberHigh <= COMMAND_NUMBER_HIGH_MASK, 'a request number must fit in 53 bits');
     this.words[word] = size;
     this.words[word + 1] = (type << RECORD_TYPE_SHIFT) | numberHigh;
     this.words[word + COMMAND_NUMBER_LOW_WORD] = numberLow;

@@ -47,7 +47,7 @@ export class RangeConsumer {
     this.alignment = alignment;
     this.head = Atomics.load(this.words, RING_HEAD_WORD);
     this.cursor = this.head;
-    assert((this.head & (alignment - 1)) === 0, 'the ring was used with another alignment');
+    assert((this.head & (alignment - 1)) === 0, 'the ring position must match the alignment');
   }
 
   /**
@@ -55,7 +55,7 @@ export class RangeConsumer {
    * `records`, and returns the range's size in bytes, or 0 if the ring is empty.
    */
   next(target: number): number {
-    assert(target > 0, 'a range has a size');
+    assert(target > 0, 'the target size of a range must be positive');
     const tail = Atomics.load(this.words, RING_TAIL_WORD);
     if (this.cursor === tail) return 0;
     this.stepOverPadding(tail);
@@ -70,16 +70,16 @@ export class RangeConsumer {
       size += length;
       this.records += 1;
     }
-    assert(size > 0, 'a published record waits');
+    assert(size > 0, 'a range must contain at least one published record');
     this.cursor = (this.cursor + size) | 0;
     return size;
   }
 
   /** Lets the producer overwrite the oldest `size` bytes that `next` has returned and that are not yet released. */
   release(size: number): void {
-    assert(size > 0, 'something is released');
+    assert(size > 0, 'the size to release must be positive');
     this.head = this.overPadding(this.head, this.cursor);
-    assert(size <= ((this.cursor - this.head) | 0), 'only what was read is released');
+    assert(size <= ((this.cursor - this.head) | 0), 'only bytes that were read may be released');
     this.head = this.overPadding((this.head + size) | 0, this.cursor);
     Atomics.store(this.words, RING_HEAD_WORD, this.head);
   }
@@ -109,14 +109,14 @@ export class RangeConsumer {
 
   private stepOverPadding(tail: number): void {
     this.cursor = this.overPadding(this.cursor, tail);
-    assert(this.cursor !== tail, 'padding is published with the record behind it');
+    assert(this.cursor !== tail, 'padding must be published together with the record after it');
   }
 
   /** Skips the padding record at `position`, if there is one. */
   private overPadding(position: number, end: number): number {
     if (position === end || this.typeAt(position) !== TYPE_PADDING) return position;
     const length = this.lengthAt(position, end);
-    assert((position & this.mask) + length === this.capacity, 'padding stands at the end of the ring only');
+    assert((position & this.mask) + length === this.capacity, 'padding must end at the end of the ring');
     return (position + length) | 0;
   }
 
@@ -128,11 +128,14 @@ export class RangeConsumer {
   private lengthAt(position: number, end: number): number {
     const available = (end - position) | 0;
     const size = this.words[(RING_DATA_BYTES + (position & this.mask)) >> 2];
-    assert(available > 0 && available <= this.capacity, 'the tail of the ring left its range');
-    assert(size >= RECORD_HEADER_BYTES, 'a record is smaller than its header');
-    assert(size <= available, 'a record reaches beyond the published tail');
+    assert(
+      available > 0 && available <= this.capacity,
+      "the tail must be ahead of the reader by at most the ring's capacity",
+    );
+    assert(size >= RECORD_HEADER_BYTES, 'a record must be at least as long as its header');
+    assert(size <= available, 'a record must not extend beyond the published tail');
     const length = align(size, this.alignment);
-    assert(length <= available, 'a record reaches beyond the published tail');
+    assert(length <= available, 'a record must not extend beyond the published tail');
     return length;
   }
 }

@@ -52,8 +52,8 @@ export function createRing(capacity: number): SharedArrayBuffer {
 export function dataCapacity(memory: SharedArrayBuffer, controlBytes: number): number {
   const capacity = memory.byteLength - controlBytes;
   assertPowerOfTwo(capacity);
-  assert(capacity >= CAPACITY_MIN, 'the ring is too small');
-  assert(capacity <= CAPACITY_MAX, 'the ring is too large for wrapping positions');
+  assert(capacity >= CAPACITY_MIN, 'the ring must have at least the minimum capacity');
+  assert(capacity <= CAPACITY_MAX, 'the ring must be small enough for its positions to wrap');
   return capacity;
 }
 
@@ -80,8 +80,11 @@ export class RingProducer {
     this.tail = Atomics.load(this.words, RING_TAIL_WORD);
     this.cursor = this.tail;
     this.headSeen = Atomics.load(this.words, RING_HEAD_WORD);
-    assert((this.tail - this.headSeen) >>> 0 <= this.capacity, 'tail and head of the ring disagree');
-    assert((this.tail & (alignment - 1)) === 0, 'the ring was used with another alignment');
+    assert(
+      (this.tail - this.headSeen) >>> 0 <= this.capacity,
+      "the tail must be ahead of the head by at most the ring's capacity",
+    );
+    assert((this.tail & (alignment - 1)) === 0, 'the ring position must match the alignment');
   }
 
   /**
@@ -89,9 +92,9 @@ export class RingProducer {
    * in `bytes`, or -1 if the ring is full. The consumer sees it only after `publish`.
    */
   claim(size: number, type: number): number {
-    assert(size >= RECORD_HEADER_BYTES, 'a record holds at least its header');
-    assert(size <= this.capacity >>> 1, 'a record is at most half its ring');
-    assert(type > TYPE_PADDING, 'padding is written by the ring alone');
+    assert(size >= RECORD_HEADER_BYTES, 'a record must be at least as long as its header');
+    assert(size <= this.capacity >>> 1, 'a record must not exceed half of its ring');
+    assert(type > TYPE_PADDING, 'only the ring itself may write padding');
     const length = align(size, this.alignment);
     const gap = this.capacity - (this.cursor & this.mask);
     const padding = gap < length ? gap : 0;
@@ -109,10 +112,10 @@ export class RingProducer {
   trim(offset: number, size: number): void {
     const word = offset >> 2;
     const claimed = this.words[word];
-    assert(size >= RECORD_HEADER_BYTES && size <= claimed, 'a claim only gets smaller');
+    assert(size >= RECORD_HEADER_BYTES && size <= claimed, 'a trimmed claim must hold its header and must not grow');
     assert(
       ((offset - RING_DATA_BYTES + align(claimed, this.alignment) - this.cursor) & this.mask) === 0,
-      'only the last claim can be trimmed',
+      'only the last claim may be trimmed',
     );
     this.words[word] = size;
     this.cursor = (this.cursor - align(claimed, this.alignment) + align(size, this.alignment)) | 0;
@@ -120,8 +123,8 @@ export class RingProducer {
 
   /** Returns true if `claim(size)` would succeed now. */
   hasRoom(size: number): boolean {
-    assert(size >= RECORD_HEADER_BYTES, 'a record holds at least its header');
-    assert(size <= this.capacity >>> 1, 'a record is at most half its ring');
+    assert(size >= RECORD_HEADER_BYTES, 'a record must be at least as long as its header');
+    assert(size <= this.capacity >>> 1, 'a record must not exceed half of its ring');
     const length = align(size, this.alignment);
     const gap = this.capacity - (this.cursor & this.mask);
     return this.fits(gap < length ? gap + length : length);
@@ -147,7 +150,7 @@ export class RingProducer {
   private fits(needed: number): boolean {
     if (this.capacity - ((this.cursor - this.headSeen) | 0) >= needed) return true;
     this.headSeen = Atomics.load(this.words, RING_HEAD_WORD);
-    assert((this.tail - this.headSeen) >>> 0 <= this.capacity, 'the ring was released beyond its tail');
+    assert((this.tail - this.headSeen) >>> 0 <= this.capacity, 'the ring must not be released beyond its tail');
     return this.capacity - ((this.cursor - this.headSeen) | 0) >= needed;
   }
 
@@ -183,7 +186,7 @@ export class RingConsumer {
     this.head = Atomics.load(this.words, RING_HEAD_WORD);
     this.cursor = this.head;
     this.tailSeen = this.head;
-    assert((this.head & (alignment - 1)) === 0, 'the ring was used with another alignment');
+    assert((this.head & (alignment - 1)) === 0, 'the ring position must match the alignment');
   }
 
   /**
@@ -210,7 +213,7 @@ export class RingConsumer {
     // follow.
     if (record === PADDING_PASSED) {
       record = this.step();
-      assert(record !== PADDING_PASSED, 'two padding records in a row');
+      assert(record !== PADDING_PASSED, 'a padding record must not follow another');
     }
     return record;
   }
@@ -234,19 +237,22 @@ export class RingConsumer {
       if (this.cursor === this.tailSeen) return -1;
     }
     const available = (this.tailSeen - this.cursor) | 0;
-    assert(available > 0 && available <= this.capacity, 'the tail of the ring left its range');
+    assert(
+      available > 0 && available <= this.capacity,
+      "the tail must be ahead of the reader by at most the ring's capacity",
+    );
     const place = this.cursor & this.mask;
     const offset = RING_DATA_BYTES + place;
     const size = this.words[offset >> 2];
-    assert(size >= RECORD_HEADER_BYTES, 'a record is smaller than its header');
+    assert(size >= RECORD_HEADER_BYTES, 'a record must be at least as long as its header');
     // Check the record's size before rounding it up to the alignment, because a corrupt size near 2^31 would overflow.
-    assert(size <= available, 'a record reaches beyond the published tail');
+    assert(size <= available, 'a record must not extend beyond the published tail');
     const length = align(size, this.alignment);
-    assert(length <= available, 'a record reaches beyond the published tail');
-    assert(place + length <= this.capacity, 'a record reaches beyond the end of the ring');
+    assert(length <= available, 'a record must not extend beyond the published tail');
+    assert(place + length <= this.capacity, 'a record must not extend beyond the end of the ring');
     this.cursor = (this.cursor + length) | 0;
     if (this.words[(offset >> 2) + 1] >>> RECORD_TYPE_SHIFT !== TYPE_PADDING) return offset;
-    assert(place + length === this.capacity, 'padding stands at the end of the ring only');
+    assert(place + length === this.capacity, 'padding must end at the end of the ring');
     return PADDING_PASSED;
   }
 }

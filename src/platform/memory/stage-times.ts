@@ -29,7 +29,10 @@ export class StageTimes {
 
   /** `block` is the worker thread's shared control block (WORKER_* in platform/memory/layout). */
   constructor(block: SharedArrayBuffer) {
-    assert(WORKER_STAGES_WORD + 2 * FIGURES <= WORKER_STIRS_WORD, 'the figures fit their part of the block');
+    assert(
+      WORKER_STAGES_WORD + 2 * FIGURES <= WORKER_STIRS_WORD,
+      'the stage times must fit in their part of the block',
+    );
     this.#figures = new Float64Array(block, WORKER_STAGES_WORD * 4, FIGURES);
   }
 
@@ -40,11 +43,11 @@ export class StageTimes {
 
   /** Records one command, whose stage times are in `ms` starting at index `from`. */
   add(ms: Float64Array, from: number): void {
-    assert(ms.length >= from + STAGES, 'a row has a figure for each stage');
+    assert(ms.length >= from + STAGES, 'a row must have a time for each stage');
     const figures = this.#figures;
     const row = 1 + (figures[0] % STAGE_ROWS) * STAGES;
     for (let stage = 0; stage < STAGES; stage++) {
-      assert(ms[from + stage] >= 0 || ms[from + stage] === UNKNOWN_MS, 'no stage ends before it began');
+      assert(ms[from + stage] >= 0 || ms[from + stage] === UNKNOWN_MS, "a stage's duration must not be negative");
       figures[row + stage] = ms[from + stage];
       if (ms[from + stage] !== UNKNOWN_MS) this.#tally(stage, row + stage);
     }
@@ -61,7 +64,7 @@ export class StageTimes {
   }
 
   histogram(stage: number): StageHistogram {
-    assert(stage >= 0 && stage < STAGES, 'there is no such stage');
+    assert(stage >= 0 && stage < STAGES, 'the stage index must be valid');
     const own = this.#figures.subarray(HISTOGRAMS + stage * (SUM + 1));
     const within: number[] = [];
     for (let bucket = 0; bucket < SUM; bucket++) within.push((within.at(-1) ?? 0) + own[bucket]);
@@ -73,7 +76,7 @@ export class StageTimes {
    * Commands for which that stage was not timed are left out.
    */
   sorted(stage: number): Float64Array {
-    assert(stage >= 0 && stage < STAGES, 'there is no such stage');
+    assert(stage >= 0 && stage < STAGES, 'the stage index must be valid');
     const rows = Math.min(this.count, STAGE_ROWS);
     const all = Float64Array.from({ length: rows }, (_, row) => this.#figures[1 + row * STAGES + stage]);
     return all.filter((ms) => ms !== UNKNOWN_MS).sort();

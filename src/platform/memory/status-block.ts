@@ -52,7 +52,7 @@ export class StatusWriter {
   private readonly words: Int32Array;
 
   constructor(block: SharedArrayBuffer) {
-    assert(block.byteLength === STATUS_WORDS * 4, 'a status block has one size');
+    assert(block.byteLength === STATUS_WORDS * 4, 'a status block must have the expected size');
     this.words = new Int32Array(block);
     // If the previous worker died inside `setApplied`, the seqlock counter is still odd. Make it even, or readers would
     // think that a write is still in progress.
@@ -60,7 +60,7 @@ export class StatusWriter {
   }
 
   setRole(role: number): void {
-    assert(role >= ROLE_STARTING && role <= ROLE_REMOVED, 'no such role');
+    assert(role >= ROLE_STARTING && role <= ROLE_REMOVED, 'the role must be valid');
     Atomics.store(this.words, STATUS_ROLE_WORD, role);
   }
 
@@ -73,7 +73,7 @@ export class StatusWriter {
    * worker restarts, because clients use it to address requests to one particular leadership.
    */
   setLeadership(serial: number): void {
-    assert(serial > Atomics.load(this.words, STATUS_LEADERSHIP_WORD), 'leadership serials grow');
+    assert(serial > Atomics.load(this.words, STATUS_LEADERSHIP_WORD), 'the leadership serial must increase');
     Atomics.store(this.words, STATUS_LEADERSHIP_WORD, serial);
   }
 
@@ -83,7 +83,7 @@ export class StatusWriter {
 
   /** Sets the member index of the presumed leader, or -1 if it is unknown. */
   setLeaderHint(memberIndex: number): void {
-    assert(memberIndex >= -1, 'a hint names a member or nobody');
+    assert(memberIndex >= -1, 'a leader hint must be a member index or -1');
     Atomics.store(this.words, STATUS_LEADER_HINT_WORD, memberIndex + 1);
   }
 
@@ -98,7 +98,7 @@ export class StatusWriter {
   setApplied(watermark: number, digest: number): void {
     const words = this.words;
     const change = words[STATUS_CHANGE_WORD];
-    assert((change & 1) === 0, 'one thread writes the status');
+    assert((change & 1) === 0, 'only one thread may write the status');
     Atomics.store(words, STATUS_CHANGE_WORD, (change + 1) | 0);
     storeNumber(words, STATUS_APPLIED_WORD, watermark);
     Atomics.store(words, STATUS_DIGEST_WORD, digest);
@@ -127,7 +127,7 @@ export class StatusWriter {
 
   /** Sets the health of the group's WAL, as one of the LOG_* constants. */
   setLogState(state: number): void {
-    assert(state >= LOG_HEALTHY && state <= LOG_FAILED, 'no such state of a log');
+    assert(state >= LOG_HEALTHY && state <= LOG_FAILED, 'the log state must be valid');
     Atomics.store(this.words, STATUS_LOG_STATE_WORD, state);
   }
 
@@ -179,7 +179,7 @@ export class StatusWriter {
    * diverged, or -1. The error code is written last, so a reader that sees it also sees the other fields.
    */
   setError(error: number, slot: number, errorMember: number): void {
-    assert(error > 0, 'an error has a code');
+    assert(error > 0, 'an error code must be positive');
     storeNumber(this.words, STATUS_ERROR_SLOT_WORD, slot);
     Atomics.store(this.words, STATUS_ERROR_MEMBER_WORD, errorMember);
     Atomics.store(this.words, STATUS_ROLE_WORD, ROLE_STOPPED);
@@ -205,7 +205,7 @@ export class StatusReader {
   private readonly words: Int32Array;
 
   constructor(block: SharedArrayBuffer) {
-    assert(block.byteLength === STATUS_WORDS * 4, 'a status block has one size');
+    assert(block.byteLength === STATUS_WORDS * 4, 'a status block must have the expected size');
     this.words = new Int32Array(block);
   }
 
@@ -281,7 +281,7 @@ export class StatusReader {
 
   /** Returns one of the group's snapshot statistics. `figure` is its SNAPSHOT_* index. */
   snapshot(figure: number): number {
-    assert(figure >= 0 && figure < SNAPSHOT_FIGURES, 'there is no such figure');
+    assert(figure >= 0 && figure < SNAPSHOT_FIGURES, 'the index of a snapshot statistic must be valid');
     return loadNumber(this.words, STATUS_SNAPSHOT_WORD + 2 * figure);
   }
 

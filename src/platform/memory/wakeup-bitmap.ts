@@ -25,7 +25,7 @@ export class GroupDoorbell {
   readonly #doorbell: Pick<Doorbell, 'ring'>;
 
   constructor(words: Int32Array, group: GroupId, doorbell: Pick<Doorbell, 'ring'>) {
-    assert(group >= 0 && group < GROUPS_MAX, 'the group has a bit');
+    assert(group >= 0 && group < GROUPS_MAX, 'the group must be inside the wake-up bitmap');
     this.#words = words;
     this.#word = WORKER_QUIET_WORD + (group >> 5);
     this.#bit = 1 << (group & 31);
@@ -62,14 +62,14 @@ export class WakeupBitmap {
    * published just before the bit was set.
    */
   add(group: GroupId): void {
-    assert(group >= 0 && group < GROUPS_MAX, 'the group has a bit');
+    assert(group >= 0 && group < GROUPS_MAX, 'the group must be inside the wake-up bitmap');
     const bit = 1 << (group & 31);
     this.#own[group >> 5] = this.#own[group >> 5] | bit;
     Atomics.or(this.#words, WORKER_QUIET_WORD + (group >> 5), bit);
   }
 
   delete(group: GroupId): void {
-    assert(group >= 0 && group < GROUPS_MAX, 'the group has a bit');
+    assert(group >= 0 && group < GROUPS_MAX, 'the group must be inside the wake-up bitmap');
     const bit = 1 << (group & 31);
     this.#own[group >> 5] = this.#own[group >> 5] & ~bit;
     Atomics.and(this.#words, WORKER_QUIET_WORD + (group >> 5), ~bit);

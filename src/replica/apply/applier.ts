@@ -182,11 +182,14 @@ export class Applier {
    * requires V6: no restore is in progress
    */
   applyValue(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot): void {
-    assert(!this.isRestoring, 'V6: values are applied to a whole state');
+    assert(!this.isRestoring, 'V6: a value must not be applied during a restore');
     this.scanner?.finish();
     this.#logTime[1] = this.#logTime[0];
     if (length > 0) {
-      assert(length >= BATCH_HEADER_BYTES && words[offset >> 2] === BATCH_MAGIC, 'a value is a batch');
+      assert(
+        length >= BATCH_HEADER_BYTES && words[offset >> 2] === BATCH_MAGIC,
+        'a value must begin with a batch header',
+      );
       const time = (offset >> 2) + BATCH_LOG_TIME_WORD;
       const logTime = fromWords(words[time], words[time + 1]);
       if (logTime > this.#logTime[0]) this.#logTime[0] = logTime;
@@ -241,10 +244,10 @@ export class Applier {
     while (at < end) {
       const word = at >> 2;
       const size = words[word];
-      assert(size >= RECORD_HEADER_BYTES && size <= end - at, 'a record lies inside its batch');
+      assert(size >= RECORD_HEADER_BYTES && size <= end - at, 'a record must lie inside its batch');
       const type = words[word + RECORD_TYPE_WORD] >>> RECORD_TYPE_SHIFT;
       if (type === TYPE_COMMAND) {
-        assert(size >= COMMAND_HEADER_BYTES, 'a command has a whole header');
+        assert(size >= COMMAND_HEADER_BYTES, 'a command must have a complete header');
         const next = this.#gather(words, at, end);
         at = next === at ? at + align(size, RECORD_ALIGNMENT) : next;
         if (batch.isFull || this.#runs !== undefined) this.#applyGathered();
@@ -396,14 +399,17 @@ export class Applier {
 
   #applyControl(words: Int32Array, word: number, type: number, size: number): void {
     this.#applyGathered();
-    assert(size >= COMMAND_HEADER_BYTES, 'a session record has a whole header');
+    assert(size >= COMMAND_HEADER_BYTES, 'a session record must have a complete header');
     if (type === TYPE_OPEN_SESSION) {
-      assert(size >= COMMAND_HEADER_BYTES + NONCE_BYTES, 'a session is opened by its nonce');
+      assert(size >= COMMAND_HEADER_BYTES + NONCE_BYTES, 'a record that opens a session must contain a nonce');
       const nonce = word + COMMAND_HEADER_BYTES / 4;
       const id = this.#sessions.open(words[nonce], words[nonce + 1], this.#logTime[0]);
       this.digest = Math.imul(this.digest ^ id, 0x9e3779b1);
     } else if (type === TYPE_RESUME_SESSION) {
-      assert(size >= COMMAND_HEADER_BYTES + 2 * NONCE_BYTES, 'a session is resumed by its nonce and an attempt');
+      assert(
+        size >= COMMAND_HEADER_BYTES + 2 * NONCE_BYTES,
+        'a record that resumes a session must contain a nonce and an attempt id',
+      );
       const at = word + COMMAND_HEADER_BYTES / 4;
       const id = this.#sessions.resume(words[at], words[at + 1], words[at + 2], words[at + 3], this.#logTime[0]);
       this.digest = Math.imul(this.digest ^ id, 0x9e3779b1);
@@ -412,7 +418,7 @@ export class Applier {
     } else if (type === TYPE_CLOSE_SESSION) {
       this.#sessions.close(words[word + COMMAND_SESSION_WORD]);
     } else {
-      throw new SynodError('ERR_SYNOD_INVARIANT', 'a batch holds commands and session records only');
+      throw new SynodError('ERR_SYNOD_INVARIANT', 'a batch must hold only commands and session records');
     }
   }
 
@@ -424,7 +430,7 @@ export class Applier {
    * requires V6: no restore is in progress
    */
   image(): Iterator<Uint8Array> {
-    assert(!this.isRestoring, 'V6: an image is taken of a whole state');
+    assert(!this.isRestoring, 'V6: a snapshot must not be taken during a restore');
     const scanner = this.version.isInstalled ? this.scanner : undefined;
     return scanner === undefined ? this.#freeze() : scanner.image(() => this.#freeze());
   }
@@ -457,7 +463,7 @@ export class Applier {
     this.scanner?.cancel();
     this.#digests.clear();
     const { value, done } = image.next();
-    assert(done !== true, 'an image has a head');
+    assert(done !== true, 'a snapshot image must have a header');
     const head = new Float64Array((value as Uint8Array).slice(0, IMAGE_HEAD_BYTES).buffer);
     this.version.restore(value as Uint8Array);
     yield* this.#sessions.restore(image);
@@ -496,7 +502,7 @@ export class Applier {
    * requires V6: no restore is in progress
    */
   query(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): void {
-    assert(!this.isRestoring, 'V6: queries are asked of a whole state');
+    assert(!this.isRestoring, 'V6: a query must not run during a restore');
     const query = this.#query;
     query.bytes = bytes;
     query.words = words;

@@ -18,6 +18,6 @@ export function messageOf(error: unknown): string {
   try {
     return error instanceof Error ? String(error.message) : String(error);
   } catch {
-    return 'the query threw something that has no message';
+    return 'the query threw a value that has no message';
   }
 }

@@ -96,7 +96,7 @@ export class ReplyStore {
    */
   append(source: Int32Array, length: number, status: number, from = 0): void {
     const size = align(REPLY_HEADER_BYTES + length, RECORD_ALIGNMENT);
-    assert(size <= SESSION_REPLY_BYTES_MAX, 'a reply fits its session');
+    assert(size <= SESSION_REPLY_BYTES_MAX, "a reply must fit in its session's reply store");
     if (this.#numbers[NEXT] - this.#numbers[OLDEST] >= SESSION_INFLIGHT_MAX) this.#evict();
     if (!this.#fits(size)) this.#makeRoom(size);
     if (this.bytes.length - this.#tail < size) this.#skipToStart();
@@ -200,7 +200,7 @@ export class ReplyStore {
   }
 
   #evict(): void {
-    assert(this.#numbers[OLDEST] < this.#numbers[NEXT], 'there is a reply to evict');
+    assert(this.#numbers[OLDEST] < this.#numbers[NEXT], 'there must be a reply to evict');
     const oldest = this.#numbers[OLDEST];
     if (this.#isWanted(oldest + 1)) this.owner?.keep(this);
     const size = this.#sizeAt(this.#head);
@@ -224,7 +224,7 @@ export class ReplyStore {
       for (let i = 0; i < count; i++) this.#evict();
       return;
     }
-    assert(oldest <= numbers[NEXT], 'there are replies to evict');
+    assert(oldest <= numbers[NEXT], 'only stored replies may be evicted');
     const words = this.words;
     const tail = this.#tail;
     const end = this.bytes.length;
@@ -247,7 +247,7 @@ export class ReplyStore {
   #skipToStart(): void {
     const gap = this.bytes.length - this.#tail;
     if (gap > 0) this.words[this.#tail >> 2] = 0;
-    assert(this.#head !== this.#tail, 'an empty ring begins at its start');
+    assert(this.#head !== this.#tail, 'the reply ring must not be empty when it wraps');
     if (this.#cursor === this.#tail) this.#cursor = 0;
     this.#tail = 0;
   }
@@ -307,7 +307,7 @@ export class ReplyStore {
     const words = this.words;
     copyWords(words, from, targetWords, to, bytes >> 2);
     const count = start + bytes === this.#tail ? this.#numbers[NEXT] - first : this.#countIn(start, bytes);
-    assert(target.length >= offset + bytes, 'the run fits its target');
+    assert(target.length >= offset + bytes, 'the run of replies must fit in the target buffer');
     this.#numbers[CURSOR_NUMBER] = first + count;
     // If the copied replies end at the unused gap at the end of the ring, wrap the read cursor to offset 0. A cursor
     // left in the gap would be mistaken for the write position once writing reaches the same offset.
@@ -348,7 +348,10 @@ export class ReplyStore {
   /** Restores the store from its serialized form in a snapshot, as `image()` produced it. */
   restore(image: Int32Array): void {
     const [capacity, head, tail, used] = image as unknown as [number, number, number, number];
-    assert(capacity <= SESSION_REPLY_BYTES_MAX && head <= capacity && tail <= capacity, 'a reply store has bounds');
+    assert(
+      capacity <= SESSION_REPLY_BYTES_MAX && head <= capacity && tail <= capacity,
+      'a restored reply store must have a valid capacity, head and tail',
+    );
     this.bytes = new Uint8Array(capacity);
     this.words = new Int32Array(this.bytes.buffer);
     const numbers = new Float64Array(image.slice(4, IMAGE_HEADER_WORDS).buffer);
@@ -371,7 +374,7 @@ export class ReplyStore {
 
   /** Moves the read cursor to the reply to request `number`. That reply must still be in the store. */
   #seek(number: number): void {
-    assert(number < this.#numbers[NEXT], 'only what was applied has a reply');
+    assert(number < this.#numbers[NEXT], 'a reply may be looked up only for an applied command');
     if (number < this.#numbers[CURSOR_NUMBER]) {
       this.#numbers[CURSOR_NUMBER] = this.#numbers[OLDEST];
       this.#cursor = this.#head;

@@ -107,7 +107,7 @@ export class SessionTable {
    * ensures  E2: the same nonce gives the same id as long as the session lives
    */
   open(nonceLow: number, nonceHigh: number, logTimeMs: number): number {
-    if (CONTRACTS) requires(nonceLow !== 0 || nonceHigh !== 0, 'E1: a nonce names its session');
+    if (CONTRACTS) requires(nonceLow !== 0 || nonceHigh !== 0, "E1: a session's nonce must not be zero");
     const known = this.#findNonceEntry(nonceLow, nonceHigh);
     if (known >= 0) return this.ids[known];
     const index = this.#freeIndex(logTimeMs);
@@ -129,7 +129,10 @@ export class SessionTable {
     (this.#replies[index] as ReplyStore).reset();
     this.count += 1;
     if (CONTRACTS)
-      ensures(this.findByNonce(nonceLow, nonceHigh) === this.ids[index], 'E2: the nonce finds its session');
+      ensures(
+        this.findByNonce(nonceLow, nonceHigh) === this.ids[index],
+        'E2: the new session must be found by its nonce',
+      );
     return this.ids[index];
   }
 
@@ -172,7 +175,7 @@ export class SessionTable {
    * ensures  E4: request numbers continue after the last one applied, and the previous id is unknown (S17)
    */
   resume(nonceLow: number, nonceHigh: number, attemptLow: number, attemptHigh: number, logTimeMs: number): number {
-    if (CONTRACTS) requires(attemptLow !== 0 || attemptHigh !== 0, 'E3: an attempt has a name');
+    if (CONTRACTS) requires(attemptLow !== 0 || attemptHigh !== 0, 'E3: an attempt id must not be zero');
     const index = this.#indexOfNonce(nonceLow, nonceHigh);
     if (index < 0) {
       this.#failedResumes.add(attemptLow, attemptHigh);
@@ -188,7 +191,7 @@ export class SessionTable {
     this.replies(index).owner = undefined;
     this.#setAttempt(index, attemptLow, attemptHigh);
     this.#usedMs[index] = logTimeMs;
-    if (CONTRACTS) ensures(this.lookup(before) < 0, 'E4: the id of before is unknown');
+    if (CONTRACTS) ensures(this.lookup(before) < 0, 'E4: the previous session id must no longer be known');
     return this.ids[index];
   }
 
@@ -229,7 +232,7 @@ export class SessionTable {
 
   /** Extends the range of session indices in use to [0, end), and grows the per-session arrays to fit. */
   #extend(end: number): void {
-    assert(end <= SESSIONS_MAX, 'a table has SESSIONS_MAX places at most');
+    assert(end <= SESSIONS_MAX, 'the session table must not exceed SESSIONS_MAX entries');
     this.#end = end;
     while (this.ids.length < end) {
       this.ids = doubled(this.ids);
@@ -339,7 +342,7 @@ export class SessionTable {
     try {
       yield table;
       for (let i = 0; i < frozen.isLive.length; i++) {
-        assert(this.#frozen === frozen, 'an image is read before the next one begins');
+        assert(this.#frozen === frozen, 'a snapshot image must be read completely before the next one begins');
         this.#keep(i);
         const chunk = frozen.kept.get(i);
         frozen.kept.delete(i);
@@ -404,7 +407,7 @@ export class SessionTable {
 
   replies(index: number): ReplyStore {
     const store = this.#replies[index];
-    assert(store !== undefined, 'an open session remembers replies');
+    assert(store !== undefined, 'an open session must have a reply store');
     return store;
   }
 
@@ -453,6 +456,6 @@ export class SessionTable {
 
 function nextChunk(chunks: Iterator<Uint8Array>): Uint8Array {
   const { value, done } = chunks.next();
-  assert(done !== true, 'an image has all its chunks');
+  assert(done !== true, 'a snapshot image must have all its chunks');
   return value as Uint8Array;
 }

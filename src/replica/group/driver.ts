@@ -290,7 +290,7 @@ export class GroupDriver {
   #applySlot(slot: Slot): void {
     const log = this.#log;
     const position = this.index.get(slot);
-    assert(position > 0, 'a chosen slot has a value record here');
+    assert(position > 0, 'a chosen slot must have a value record in the local log');
     log.locate(position);
     const length = log.readWords[(log.readOffset >> 2) + ENTRY_VALUE_LENGTH_WORD];
     const from = log.readOffset + ENTRY_HEADER_BYTES;
@@ -439,7 +439,7 @@ export class GroupDriver {
         this.#observer.onRole(words[at + ROLE_NOW], words[at + ROLE_SERIAL], this.replica.state.leaderHint);
         break;
       default:
-        assert(false, 'the driver knows every action');
+        assert(false, 'the action kind must be known');
     }
   }
 
@@ -451,7 +451,7 @@ export class GroupDriver {
     const header = this.#header;
     const length = bytesOfValue(words[at + M_VALUE_LENGTH]);
     const isStaged = words[at + A_FLAGS] === VALUE_STAGED || (kind === KIND_LEARNED && length > 0);
-    if (isStaged) assert(this.#staged.has(length), 'the value of the record is staged');
+    if (isStaged) assert(this.#staged.has(length), "the record's value must be staged");
     for (let field = 0; field < HEADER_FIELDS; field++) header[field] = words[at + field];
     header[M_KIND] = kind;
     header[HEADER_GROUP] = this.groupId;

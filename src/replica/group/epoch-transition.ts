@@ -74,7 +74,7 @@ export class EpochTransition {
     const { replica, index } = this.#driver;
     const { nextEpochSlot } = replica.state;
     const set = this.#read(nextEpochSlot - 1);
-    assert(set !== undefined, 'an epoch ends with a stop-sign');
+    assert(set !== undefined, 'an epoch must end with a stop-sign');
     replica.epochs.enter(this.#configurationOf(set));
     index.cut(nextEpochSlot);
     this.#adopt(set);

@@ -83,7 +83,7 @@ export class FrameSender {
   transmit(words: Float64Array, at: number, durable: Sequence): void {
     const message = this.#outbound;
     const kind = words[at + M_KIND];
-    assert(words[at + M_SEQUENCE] <= durable, 'D1: nothing is answered before it is durable');
+    assert(words[at + M_SEQUENCE] <= durable, 'D1: a response must not be sent before its record is durable');
     for (let field = 0; field < MESSAGE_FIELDS; field++) message[field] = words[at + field];
     if (kind === HEARTBEAT || kind === HEARTBEAT_REPLY) this.#addDigest(message);
     if (hasValue(kind) && !this.#locateValue(message)) return;
@@ -99,7 +99,7 @@ export class FrameSender {
   #locateValue(message: Float64Array): boolean {
     const position = this.#index.get(message[M_SLOT] as Slot);
     if (position === 0 && message[M_VALUE_LENGTH] === 0) return true;
-    assert(position > 0, 'a value that is sent is recorded');
+    assert(position > 0, 'a value must be in the log before it is sent');
     this.#log.locate(position);
     const word = this.#log.readOffset >> 2;
     const length = this.#log.readWords[word + ENTRY_VALUE_LENGTH_WORD];

@@ -75,7 +75,7 @@ export class PendingSends {
 
   /** Removes the oldest message. */
   pop(): void {
-    assert(this.#count > 0, 'nothing is held');
+    assert(this.#count > 0, 'there must be a pending send to remove');
     this.#head = (this.#head + 1) % this.#capacity;
     this.#count -= 1;
   }

@@ -46,8 +46,8 @@ export class PersistTracker {
    * Notes that the WAL record with number `sequence` ends at WAL position `end`. Sequence numbers must be consecutive.
    */
   record(sequence: Sequence, end: LogPosition): void {
-    assert(sequence === this.#last + 1, 'persist sequences are recorded in order');
-    assert(this.hasRoom(1), 'too many sequences are not durable yet');
+    assert(sequence === this.#last + 1, 'persist sequences must be recorded in order');
+    assert(this.hasRoom(1), 'the persist tracker must have space for another sequence');
     if (this.#last - this.#durable === this.#ends.length) this.#grow();
     this.#ends[sequence & this.#mask] = end;
     this.#last = sequence;

@@ -117,8 +117,8 @@ export class RecordRewriter {
     const word = log.readOffset >> 2;
     const length = log.readWords[word + ENTRY_VALUE_LENGTH_WORD];
     const crc = log.readWords[word + ENTRY_VALUE_CRC_WORD];
-    assert(log.readWords[word + ENTRY_GROUP_WORD] === groupId, 'the record is of the group');
-    assert(readPair(log.readWords, word + ENTRY_SLOT_WORD) === slot, 'the record is of the slot');
+    assert(log.readWords[word + ENTRY_GROUP_WORD] === groupId, 'the record must belong to this group');
+    assert(readPair(log.readWords, word + ENTRY_SLOT_WORD) === slot, 'the record must belong to this slot');
     const size = bytesOfValue(length);
     const at = log.stage(size);
     if (at === NO_ROOM) return false;
@@ -136,9 +136,9 @@ export class RecordRewriter {
     const { window } = this.#driver.replica.state;
     if (slot < window.base) return 0;
     const i = window.index(slot);
-    assert(window.valueLength[i] === length && window.valueCrc[i] === crc, 'the record holds the value of the slot');
+    assert(window.valueLength[i] === length && window.valueCrc[i] === crc, "the record must hold the slot's value");
     if (window.learned[i] === 1) return 0;
-    assert(window.voteBallot[i] > 0, 'a value that is not chosen was voted for');
+    assert(window.voteBallot[i] > 0, 'a value that is not chosen must have a vote');
     return window.voteBallot[i];
   }
 

@@ -54,7 +54,7 @@ export interface Recovering {
 
 export function recoverRecord(driver: Recovering, record: RecoveredRecord): void {
   const state = driver.replica.state;
-  assert(record.group === driver.groupId, 'a record is given to its own group');
+  assert(record.group === driver.groupId, 'a recovered record must belong to this group');
   if (record.kind === KIND_FLOOR && record.slot > 0) {
     // This record is a checkpoint of the reply digest. When it was written, the replica had applied all slots below the
     // record's watermark, so those slots are known to be chosen.
@@ -83,7 +83,7 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
     case KIND_FLOOR:
       break;
     default:
-      assert(false, 'recovery knows every kind of record');
+      assert(false, 'the kind of a recovered record must be known');
   }
   recoverSequence(state, record.sequence);
 }

@@ -52,7 +52,7 @@ export class StagedValue {
    */
   copyIn(bytes: Uint8Array, offset: number, message: Float64Array): boolean {
     const length = bytesOfValue(message[M_VALUE_LENGTH]);
-    assert(this.#offset < 0, 'one value is staged at a time');
+    assert(this.#offset < 0, 'only one value may be staged at a time');
     if (length === 0) return true;
     const at = this.#log.stage(length);
     if (at < 0) return false;

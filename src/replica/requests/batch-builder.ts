@@ -169,10 +169,10 @@ export class BatchBuilder {
 
   #stage(firstRun: number): boolean {
     const capacity = this.#capacityFor(firstRun);
-    assert(capacity <= VALUE_BYTES_MAX, 'the largest command fits one value');
+    assert(capacity <= VALUE_BYTES_MAX, 'the largest command must fit in one value');
     const at = this.#log.stage(capacity);
     if (at < 0) return false;
-    assert(at % COPY_CONGRUENCE === 0, 'staged values are aligned');
+    assert(at % COPY_CONGRUENCE === 0, 'a staged value must be aligned');
     this.offset = at;
     this.#capacity = capacity;
     this.#length = BATCH_HEADER_BYTES;

@@ -96,7 +96,7 @@ export class ForwardQueue implements RunSource {
    * for the next batch.
    */
   take(maxBytes: number): boolean {
-    assert(maxBytes > 0, 'a run has room for something');
+    assert(maxBytes > 0, 'the size limit of a run must be positive');
     if (this.runSize > 0) return true;
     if (this.#head === this.#tail) return false;
     this.runOffset = this.#head + SIZE_BYTES;
@@ -105,10 +105,10 @@ export class ForwardQueue implements RunSource {
   }
 
   confirm(): boolean {
-    assert(this.runSize > 0, 'a run was taken');
+    assert(this.runSize > 0, 'a run must be taken before it is confirmed');
     this.#head += SIZE_BYTES + align(this.runSize, RECORD_ALIGNMENT);
     this.runSize = 0;
-    assert(this.#head <= this.#tail, 'a run ends before the tail');
+    assert(this.#head <= this.#tail, 'a run must not extend beyond the tail');
     if (this.#head === this.#tail) this.clear();
     return true;
   }

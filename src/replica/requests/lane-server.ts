@@ -166,7 +166,7 @@ export class LaneServer implements ReplyOwner {
     const at = ring.claim(RUN_HEADER_BYTES + bytes, TYPE_REPLIES);
     if (at < 0) return 0;
     const count = sessions.copyRun(index, this.#next[0], ring.bytes, ring.words, at + RUN_HEADER_BYTES, bytes);
-    assert(count > 0, 'an applied command has a reply, if only one that says it is evicted');
+    assert(count > 0, 'an applied command must have a reply or an eviction marker');
     this.#publishRun(at, count);
     return count;
   }
@@ -304,6 +304,9 @@ export class LaneServer implements ReplyOwner {
     words[word + RUN_COUNT_WORD] = count;
     words[word + RUN_WATERMARK_WORD] = this.#applied[0];
     words[word + RUN_WATERMARK_WORD + 1] = highWord(this.#applied[0]);
-    assert(fromWords(words[word + RUN_FIRST_LOW_WORD], highWord(first)) === first, 'request numbers have 53 bits');
+    assert(
+      fromWords(words[word + RUN_FIRST_LOW_WORD], highWord(first)) === first,
+      'a request number must fit in 53 bits',
+    );
   }
 }

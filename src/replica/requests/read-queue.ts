@@ -126,7 +126,7 @@ export class ReadQueue {
   leasesLost = 0;
 
   constructor(tap: LaneServer, driver: GroupDriver, bulk: BulkCopy, queryBytesMax: number, log: Pick<Wal, 'isFull'>) {
-    assert(tap.isReads, 'a read queue serves a lane of reads');
+    assert(tap.isReads, 'a read queue must serve a read lane');
     const capacity = align(queryBytesMax + COMMAND_HEADER_BYTES, RECORD_ALIGNMENT) + BATCH_BYTES;
     this.tap = tap;
     this.#driver = driver;
@@ -186,7 +186,7 @@ export class ReadQueue {
   #takeBatch(): boolean {
     const reader = this.tap.reader;
     if (!reader.take(BATCH_BYTES)) return false;
-    assert(reader.runSize <= this.#capacity, 'a query is no longer than the configured limit');
+    assert(reader.runSize <= this.#capacity, 'a query must not exceed the configured size limit');
     if (reader.runSize > this.#bytes.length) this.#allocate(reader.runSize);
     const size = reader.runSize;
     this.#bulk.copy(reader.bytes, reader.runOffset, this.#bytes, 0, size);
@@ -285,7 +285,7 @@ export class ReadQueue {
     const ring = this.tap.completions;
     const largest = ring.capacity >>> 2 < REPLY_BYTES_MAX ? ring.capacity >>> 2 : REPLY_BYTES_MAX;
     const most = REPLY_HEADER_BYTES + largest;
-    assert(!ring.hasClaims(), 'runs are published one by one');
+    assert(!ring.hasClaims(), 'the previous run must be published before the next is claimed');
     const run = ring.claim(RUN_HEADER_BYTES + most, TYPE_REPLIES);
     if (run < 0) return 0;
     const from = this.#at;
@@ -345,7 +345,7 @@ export class ReadQueue {
       this.#at = places[QUERY_AT];
       at = places[QUERY_REPLY_AT];
     }
-    assert(this.#at <= this.#size, 'a batch holds whole queries');
+    assert(this.#at <= this.#size, 'a batch must hold only complete queries');
     if (count === 0) return 0;
     ring.words[(run >> 2) + RUN_COUNT_WORD] = count;
     ring.trim(run, (at > end ? end : at) - run);

@@ -24,7 +24,7 @@ export interface HeldRun {
 
 /** Returns the part of `run`, a sequence of consecutive replies, that starts with the reply to request `number`. */
 function rest(run: HeldRun, number: number): HeldRun {
-  assert(number >= run.first && number < run.first + run.count, 'a run is read from a number that it holds');
+  assert(number >= run.first && number < run.first + run.count, 'the request number must be inside the run');
   let word = 0;
   for (let n = run.first; n < number; n++) word += align(run.words[word + REPLY_SIZE_WORD], RECORD_ALIGNMENT) >> 2;
   return { first: number, count: run.first + run.count - number, words: run.words.subarray(word) };
@@ -61,7 +61,7 @@ export class ReplyOverflow {
     const bytes = new Uint8Array(store.measure(number, bytesMax));
     const words = new Int32Array(bytes.buffer);
     const count = store.copy(number, bytes, words, 0, bytes.length);
-    assert(count > 0, 'the oldest reply is remembered until it is held');
+    assert(count > 0, 'the oldest reply must still be stored when it is copied to the overflow');
     this.#runs.push({ first: number, count, words });
     this.#bytes += bytes.length;
   }

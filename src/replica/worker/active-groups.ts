@@ -195,7 +195,7 @@ export class ActiveGroups {
       // wake-up bitmap did not wake the group.
       if (group.isRunning && !group.isQuiet(true)) this.activate(group);
     }
-    assert(this.attended.length <= this.#groups.length, 'a group is attended once');
+    assert(this.attended.length <= this.#groups.length, 'a group must be in the active list at most once');
   }
 }
 

@@ -356,7 +356,7 @@ export class GroupRunner {
       if (length === 0) return 0;
       driver.propose(this.#batch.offset, this.#stamp(length));
       state.lastLeadership = serial;
-      if (CONTRACTS) ensures(!driver.replica.canPropose, 'P21: the last value is the last one');
+      if (CONTRACTS) ensures(!driver.replica.canPropose, "P21: nothing may be proposed after the leader's final value");
     } else return 0;
     return 1;
   }
@@ -470,7 +470,7 @@ export class GroupRunner {
       time[2] = this.#clockMs[0];
     }
     time[0] = Math.floor(time[1] + (this.#clockMs[0] - time[2]));
-    assert(time[0] >= 0, 'log time is never negative');
+    assert(time[0] >= 0, 'the log time must not be negative');
   }
 
   /**

@@ -22,7 +22,7 @@ export class MultiWalScheduler implements Scheduler {
   refused = 0;
 
   constructor(transport: Transport, hosts: readonly GroupScheduler[]) {
-    assert(hosts.length > 0, 'a worker hosts a log at least');
+    assert(hosts.length > 0, 'a worker must host at least one log');
     this.#transport = transport;
     this.#hosts = hosts;
     this.groups = hosts.flatMap((host) => host.groups);
@@ -70,7 +70,7 @@ export class MultiWalScheduler implements Scheduler {
 
   stop(group: GroupRunner, error: unknown): void {
     const host = this.#hostOf[group.groupId];
-    assert(host !== undefined, 'the group is one of this worker');
+    assert(host !== undefined, 'the group must be hosted by this worker');
     host.stop(group, error);
   }
 

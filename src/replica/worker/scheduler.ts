@@ -330,7 +330,7 @@ export class GroupScheduler implements Scheduler {
    */
   #failLog(): void {
     const errno = this.log.device.error();
-    assert(errno !== 0, 'the log failed');
+    assert(errno !== 0, 'a failed log must have an errno');
     this.#logFailed = true;
     this.#watch.fail();
     this.#transport.flush();

@@ -83,7 +83,7 @@ export class StageTimer {
     this.#asked = undefined;
     ms[TOOK + RING] = published === UNKNOWN_MS ? UNKNOWN_MS : processMs() - published;
     const { window, lastSequence } = driver.replica.state;
-    assert(window.nextSlot > 0, 'what was proposed has a slot');
+    assert(window.nextSlot > 0, 'a proposed value must have a slot');
     this.#followed = driver;
     this.#slot = (window.nextSlot - 1) as Slot;
     this.#sequence = lastSequence;

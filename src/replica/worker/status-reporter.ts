@@ -207,7 +207,7 @@ export class StartProgress {
 
   /** Reports that recovery has read `bytes` of the WAL or snapshot, out of at most `total`. */
   report(what: Progress['what'], bytes: number, total: number): void {
-    assert(bytes >= 0 && bytes <= total, 'nothing is read twice');
+    assert(bytes >= 0 && bytes <= total, 'the bytes read must be between 0 and the total');
     const now = this.#now();
     if (now - this.#reportedAtMs < PROGRESS_INTERVAL_MS) return;
     this.#reportedAtMs = now;

@@ -123,5 +123,5 @@ const preconditionFailed = (): SynodError =>
 
 export function knownRouting({ routing }: ClientTarget): Routing {
   if (!(routing instanceof Promise)) return routing;
-  throw new SynodError('ERR_SYNOD_NO_LEADER', 'This new node has not met its peers yet. Try again.');
+  throw new SynodError('ERR_SYNOD_NO_LEADER', 'This new node has not connected to its peers yet. Try again.');
 }

@@ -18,7 +18,7 @@ const KEY = { name: 'key', in: 'path', required: true, description: 'Percent-enc
 const ROUTED = text('key', 'Selects the shard.', true);
 const TIMEOUT = number('timeout', 'Milliseconds that the caller waits.');
 const CONSISTENCY = {
-  ...text('consistency', 'What the answer must reflect.'),
+  ...text('consistency', 'The consistency level of the read.'),
   schema: { type: 'string', enum: ['linearizable', 'lease', 'session', 'stale'], default: 'linearizable' },
 };
 const REPEATED = header('Idempotency-Key', 'A unique name. For a day, a repeated request gets the first response.');
@@ -147,11 +147,11 @@ export const OPENAPI = {
     ),
     '/session/propose': post(
       'proposeInSession',
-      'Apply a command once, at whichever nodes it is repeated',
+      'Apply a command once, even if it is retried at other nodes',
       [
         TOKEN,
         {
-          ...text('number', 'Counts without gaps. A repeat uses the same number.', true),
+          ...text('number', 'The sequence number of the command, without gaps. A retry uses the same number.', true),
           schema: { ...INTEGER, minimum: 1 },
         },
         TIMEOUT,

@@ -96,11 +96,17 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'node.diskFreeBytes': { type: 'gauge', help: 'free bytes on the disk of the data directory' },
   'node.certificateEndSeconds': { type: 'gauge', help: 'expiry of the node certificate, in seconds since 1970' },
   'resp.connections': { type: 'gauge', help: 'open connections of synod/client and of Redis clients' },
-  'resp.requests': { type: 'counter', help: 'requests on these connections; a run counts once' },
+  'resp.requests': {
+    type: 'counter',
+    help: 'requests on these connections; a batch of commands from synod/client counts as one request',
+  },
   'resp.heldBytes': { type: 'gauge', help: 'memory held for requests and replies of these connections' },
   'resp.disconnects': { type: 'counter', help: 'connections that the node closed or refused, by reason' },
   'endpoint.requests': { type: 'counter', help: 'requests by path and status' },
-  'endpoint.refusedConnections': { type: 'counter', help: 'connections rejected because of the connection limit' },
+  'endpoint.refusedConnections': {
+    type: 'counter',
+    help: 'idle connections that were closed because too many connections were idle',
+  },
   'endpoint.refusals': {
     type: 'counter',
     help: 'requests rejected because of missing or unknown credentials or an insufficient role, by reason',

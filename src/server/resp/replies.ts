@@ -6,7 +6,7 @@ import { AccessDenied } from '../http/rejections.ts';
 import { ProtocolError } from './parser.ts';
 
 export const OK = '+OK\r\n';
-export const LOADING = 'LOADING this new node has not met its peers yet';
+export const LOADING = 'LOADING this new node has not connected to its peers yet';
 export const SYNTAX = 'ERR syntax error';
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range';
 

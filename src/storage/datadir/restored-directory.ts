@@ -171,6 +171,7 @@ export function checkArrived(directory: string): void {
     ? 'start this node with only itself in --members, and it uses its own restored state'
     : 'restore the backup into new directories, and start them without it in --members';
   throw mismatch(
-    `${directory} has not got the restored state yet, which node ${Math.min(...memberIds)} brings: let both run together first. If that node is gone, ${remedy}. Nothing was changed.`,
+    `${directory} has not received the restored state from node ${Math.min(...memberIds)} yet: run both nodes ` +
+      `together first. If that node is gone, ${remedy}. Nothing was changed.`,
   );
 }

@@ -161,7 +161,7 @@ export class FileSnapshotStore implements SnapshotStore {
 
   #request(part: Part, settled: (failure: string) => void): void {
     const id = this.#nextId();
-    assert(!this.#asked.has(id), 'a question has a number of its own');
+    assert(!this.#asked.has(id), 'each request must have a unique id');
     this.#asked.set(id, settled);
     const final = this.#path(part.watermark);
     const { group, clusterId } = { group: this.#group, clusterId: this.#clusterId };
@@ -238,7 +238,7 @@ class FileTarget implements SnapshotTarget {
   }
 
   append(bytes: Uint8Array): void {
-    assert(this.#file >= 0, 'a snapshot that is not published yet grows');
+    assert(this.#file >= 0, 'a snapshot file must be open to be appended to');
     for (let done = 0; done < bytes.length; ) done += writeSync(this.#file, bytes, done, bytes.length - done);
     this.size += bytes.length;
     if (this.size - this.#asked >= FLUSH_BYTES && this.#flushes < FLUSHES_MAX) this.#flush();

@@ -111,8 +111,8 @@ export class SnapshotEncoder {
    * at which the next call must continue.
    */
   put(chunk: Uint8Array, from: number): number {
-    assert(!this.#isClosed, 'nothing follows the end of a snapshot');
-    assert(from >= 0 && from <= chunk.length, 'a block begins inside its chunk');
+    assert(!this.#isClosed, 'nothing may be written after the end of a snapshot');
+    assert(from >= 0 && from <= chunk.length, 'a block must begin inside its chunk');
     const length = Math.min(PAYLOAD_MAX, chunk.length - from);
     this.#bytes.set(chunk.subarray(from, from + length), SNAPSHOT_BLOCK_HEADER_BYTES);
     const end = from + length;
@@ -358,7 +358,10 @@ class BlockReader {
     this.#held -= this.#at;
     this.#at = 0;
     const offset = this.#base + this.#held;
-    assert(this.#held >= 0 && this.#held < SNAPSHOT_BLOCK_BYTES, 'only a part of a block is left');
+    assert(
+      this.#held >= 0 && this.#held < SNAPSHOT_BLOCK_BYTES,
+      'the buffer must hold less than one block before it is refilled',
+    );
     const more = Math.min(READ_BYTES - this.#held, this.#source.size - offset);
     if (more <= 0) return;
     this.#source.read(offset, this.#bytes.subarray(this.#held), more);

@@ -126,7 +126,7 @@ export class MemorySnapshotStore implements SnapshotStore {
 
   #find(watermark: Slot): number {
     const place = this.#places.findIndex((_, at) => this.#number(at, WATERMARK) === watermark + 1);
-    assert(place >= 0, 'only a published image is asked for');
+    assert(place >= 0, 'the requested snapshot must be published');
     return place;
   }
 
@@ -171,13 +171,14 @@ class SharedTarget implements SnapshotTarget {
   }
 
   append(bytes: Uint8Array): void {
-    assert(this.#state === SNAPSHOT_WRITING, 'an image that is not published yet grows');
+    assert(this.#state === SNAPSHOT_WRITING, 'only a snapshot that is being written may be appended to');
     const { memory } = this.#place;
     const size = this.size + bytes.length;
     if (size > memory.maxByteLength)
       throw new SynodError(
         'ERR_SYNOD_FULL',
-        `the image is larger than ${memory.maxByteLength} bytes, which memory has room for: use more shards, or a directory`,
+        `the snapshot is larger than the in-memory limit of ${memory.maxByteLength} bytes: use more shards, or ` +
+          'a data directory',
       );
     if (size > memory.byteLength) memory.grow(Math.min(memory.maxByteLength, size + GROW_BYTES));
     this.#place.bytes.set(bytes, this.size);

@@ -98,7 +98,7 @@ export class MemoryChunks {
   }
 
   #take(base: LogPosition): number {
-    assert(this.#freeCount > 0, 'a segment needs a chunk');
+    assert(this.#freeCount > 0, 'a new segment must have a free chunk');
     this.#freeCount -= 1;
     const chunk = this.#free[this.#freeCount];
     this.#control[VOLATILE_TABLE + ((base / LOG_SEGMENT_BYTES) % this.bytes.length)] = chunk;

@@ -27,8 +27,8 @@ const BULK_BYTES = 1 << 20;
 const BULK_IN_FLIGHT_MAX = 2;
 
 assert(SUBMISSIONS_IN_FLIGHT_MAX < ENTRIES / 2, 'the queue must hold all in-flight and waiting submissions');
-assert(LOG_SEGMENT_BYTES >= 4 * SUBMISSION_BYTES_MAX, 'too many closed submissions are waiting');
-assert(SUBMISSION_BYTES_MAX >= 2 * VALUE_BYTES_MAX, 'too many closed submissions are waiting');
+assert(LOG_SEGMENT_BYTES >= 4 * SUBMISSION_BYTES_MAX, 'a segment must hold four submissions of the maximum size');
+assert(SUBMISSION_BYTES_MAX >= 2 * VALUE_BYTES_MAX, 'a submission must hold two values of the maximum size');
 
 export class SubmissionQueue {
   /**

@@ -153,7 +153,7 @@ export class MailboxChannel implements Channel {
 
   send(bytes: Uint8Array, offset: number, size: number): void {
     assert(size > 0 && size <= this.#burstMax, 'a burst must be within its size limits');
-    assert(!this.#isClosed, 'nothing is sent on a closed channel');
+    assert(!this.#isClosed, 'a closed channel must not be used to send');
     assert(this.#waitingSize === 0, 'a waiting burst must be sent first');
     if (this.#sent === this.#released) this.#movedMs = this.#now();
     this.#sizes[this.#sent % MAILBOX_BURSTS_MAX] = size;

@@ -124,7 +124,7 @@ export class SocketChannel implements Channel {
 
   send(bytes: Uint8Array, offset: number, size: number): void {
     assert(size > 0 && size <= burstBytesMax(this.#lane), 'a burst must be within its size limits');
-    assert(!this.#isClosed, 'nothing is sent on a closed channel');
+    assert(!this.#isClosed, 'a closed channel must not be used to send');
     this.#bytesInFlight += size;
     this.#writeHeader(BURST_DATA, size, this.#bulk.crc32c(bytes, offset, size), 0);
     this.#written.push(size);

@@ -220,7 +220,7 @@ export class Handshake {
    */
   #finishAccepting(hello: Hello): void {
     const peer = this.#peer as Hello;
-    assert(peer !== undefined, 'the first hello came before the third');
+    assert(peer !== undefined, 'the first hello must arrive before the third');
     const isSame = hello.nodeId === peer.nodeId && hello.lane === peer.lane && hello.linkNumber === peer.linkNumber;
     const { self, expect } = this.#ports;
     const violation = isSame ? helloViolation(self, hello, expect(hello.nodeId)) : 'malformed';
@@ -315,7 +315,10 @@ function describeHello(hello: Hello, self: Self, reason: Reason): string {
   const own = { ...self };
   switch (reason) {
     case 'wrongCluster':
-      return `nodes ${hello.nodeId} and ${own.nodeId} have other names in the setting cluster, other ids in members, or were restored from different backups or with different --shards`;
+      return (
+        `nodes ${hello.nodeId} and ${own.nodeId} differ in the cluster setting or in the ids in members, or were ` +
+        'restored from different backups or with different --shards'
+      );
     case 'shards':
       return `node ${hello.nodeId} has ${hello.shards} shards, node ${own.nodeId} has ${own.shards}`;
     case 'oldBoot':

@@ -159,7 +159,7 @@ export interface Hello extends Identity {
 
 export function encodeHello(hello: Omit<Hello, 'wireVersion' | 'level'>): Uint8Array {
   assert(hello.lane >= 0 && hello.lane < STREAMS, 'a stream number must be valid');
-  assert(hello.step >= 1 && hello.step <= 3, 'a handshake has only three steps');
+  assert(hello.step >= 1 && hello.step <= 3, 'the handshake step must be 1, 2 or 3');
   const words = new Int32Array(HELLO_BYTES / 4);
   const bytes = new Uint8Array(words.buffer);
   words[0] = HELLO_MAGIC;

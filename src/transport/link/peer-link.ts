@@ -392,7 +392,7 @@ export class PeerLink {
     const fast = this.#fast;
     this.#fast = undefined;
     for (const [lane, channel] of (fast ?? []).entries()) {
-      channel.close('closed', 'the sockets carry the frames again');
+      channel.close('closed', 'the link fell back to sockets');
       this.#stalled.delete(channel);
       this.#sender(lane).lose(channel);
     }

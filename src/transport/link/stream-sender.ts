@@ -105,7 +105,7 @@ export class StreamSender {
    * that stale frames are not sent when it reconnects (rule S24).
    */
   discard(): number {
-    assert(this.#flights.length === 0, 'nothing is in flight on a link that is down');
+    assert(this.#flights.length === 0, 'a link that is down must have nothing in flight');
     let frames = 0;
     for (const ring of this.#rings) frames += ring.discard();
     return frames;

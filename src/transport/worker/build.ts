@@ -192,7 +192,7 @@ function peersOf(data: TransportData, binding: NativeBinding | undefined): PeerM
   return peers.map((member) => {
     const links = data.workers.map((worker) => {
       const link = worker.links.find(({ memberIndex }) => memberIndex === member.memberIndex);
-      assert(link !== undefined, 'every worker has rings for every peer');
+      assert(link !== undefined, 'every worker must have rings for every peer');
       return link;
     });
     return peerOf(member, data.workers, links, binding);

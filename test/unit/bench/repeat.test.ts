@@ -31,7 +31,7 @@ test('each case gets one line with median and range', () => {
 });
 
 test('disturbed runs are left out while others exist', () => {
-  assert.match(medianLines([row('a', 100), row('a', 1, true)])[0], /100\/s.*1 runs, 1 disturbed left out/);
+  assert.match(medianLines([row('a', 100), row('a', 1, true)])[0], /100\/s.*1 runs, 1 excluded as disturbed/);
   assert.match(medianLines([row('a', 5, true)])[0], /5\/s.*1 runs\)/);
 });
 

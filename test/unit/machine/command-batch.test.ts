@@ -59,7 +59,7 @@ test('every reply in a batch can have the maximum size', () => {
   const run = new ReplyRun();
   for (let i = 0; i < BATCH_COMMANDS_MAX; i++) run.end(REPLY_BYTES_MAX);
   assert.ok(run.offset - REPLY_HEADER_BYTES <= run.bytes.length);
-  assert.throws(() => run.end(0), /answered once/);
+  assert.throws(() => run.end(0), /more than BATCH_COMMANDS_MAX replies/);
 });
 
 test('a digest depends on every byte, the length and the seed', () => {

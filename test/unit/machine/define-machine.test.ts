@@ -36,7 +36,7 @@ test('a command that the codec cannot decode is refused without changing the sta
   const calls = new MachineCalls(machine);
   const reply = calls.apply(text.encode('{'));
   assert.is(reply[0], TYPED_REFUSED);
-  assert.match(text.decode(reply.slice(1)), /cannot read this command/);
+  assert.match(text.decode(reply.slice(1)), /cannot decode this command/);
   assert.is(json.decode(calls.query(json.encode('')).slice(1)), 0);
   assert.throws(() => calls.query(text.encode('{')), /is not JSON/);
 });

@@ -199,13 +199,13 @@ test('a repeated vote for the same value records only a header', () => {
   );
 });
 
-test('a no-op has no staged value', () => {
+test('a no-op must not have a staged value', () => {
   const { state, acceptor } = make();
   acceptor.onAccept(accept(LOW, 0, 0, 0));
   assert.is(drain(state.outbox)[0]?.flags, VALUE_NOOP);
 });
 
-test('A15: one vote per ballot and slot', () => {
+test('A15: a replica must vote only once per ballot and slot', () => {
   const { acceptor } = make();
   acceptor.promise(LOW);
   acceptor.recordVote(0, 10, 5, VALUE_STAGED);

@@ -147,7 +147,7 @@ test('a member is active if it has recently replied to this leadership', () => {
 
 test('Q1: a round cannot be answered before it began', () => {
   const { contact } = make();
-  assert.throws(() => contact.onReply(1, 99, false), /after it began/);
+  assert.throws(() => contact.onReply(1, 99, false), /a round that has begun/);
 });
 
 test('Q4, M11, M12: after a stop-sign there is no lease, and no round begun from then on confirms a read', () => {

@@ -41,7 +41,7 @@ test('a second grant prolongs the first and never shortens it', () => {
   assert.not(promise.allows(2, 0));
 });
 
-test('G1: a lease is granted at the promised ballot only', () => {
+test('G1: a lease may be granted only at the promised ballot', () => {
   const { promise } = make();
   assert.throws(() => promise.grant(1, 6, 100), /G1/);
 });

@@ -26,6 +26,7 @@ test('exceeding the capacity throws', () => {
   assert.throws(() => outbox.begin(SEND, 1, 1), /overflow/);
 });
 
-test('an action that is not there cannot be read', () => assert.throws(() => new Outbox().at(0), /no such action/));
+test('an action that is not there cannot be read', () =>
+  assert.throws(() => new Outbox().at(0), /action index must be inside/));
 
 test.run();

@@ -26,7 +26,7 @@ test('the value of a vote is requested from the other members that hold it', () 
   const state = makeState();
   const { window } = state;
   state.tick = 12;
-  assert.throws(() => sendFetchVote(state, BALLOT, 4), /only a reported value/);
+  assert.throws(() => sendFetchVote(state, BALLOT, 4), /only a value that was reported/);
   window.reportedBallot[window.index(4)] = 6;
   window.reportedHolders[window.index(4)] = 0b101;
   sendFetchVote(state, BALLOT, 4);

@@ -34,7 +34,7 @@ test('M6: responses of non-voting members do not count', () => {
   assert.ok(quorums.isAcceptQuorum(0b10010) && quorums.isPrepareQuorum(0b00011));
   assert.ok(quorums.meetsEveryPrepareQuorum(0b00011));
   assert.not(quorums.meetsEveryPrepareQuorum(0b01101));
-  assert.throws(() => new Quorums(3, undefined, undefined, 0b1000), /voters are members/);
+  assert.throws(() => new Quorums(3, undefined, undefined, 0b1000), /subset of the members/);
 });
 
 test.run();

@@ -200,7 +200,7 @@ test('R6: a relaying member requests an index for both, and passes on the respon
   reads.passOn(message(READ_INDEX, { from: 2, slot: READ_BY_LEASE, aux: 6, aux2: 6 }));
   assert.equal(questions(), [['READ_INDEX', 0b010, 1, 0]]);
   state.role = LEADER;
-  assert.throws(() => reads.passOn(message(READ_INDEX, { from: 2 })), /answers itself/);
+  assert.throws(() => reads.passOn(message(READ_INDEX, { from: 2 })), /must not forward/);
 });
 
 test('a new leadership does not answer requests made to an earlier one', () => {

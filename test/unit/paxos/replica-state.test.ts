@@ -13,7 +13,7 @@ test('persist sequences count up', () => {
 
 test('I4: a send cannot depend on an unissued persist sequence, or be addressed to its sender', () => {
   const state = makeState();
-  assert.throws(() => state.send(HEARTBEAT, 0b010, 1), /never persisted/);
+  assert.throws(() => state.send(HEARTBEAT, 0b010, 1), /never issued/);
   assert.throws(() => state.send(HEARTBEAT, 0b001, 0), /itself/);
 });
 

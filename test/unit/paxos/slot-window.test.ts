@@ -46,7 +46,7 @@ test('the next slot follows the highest occupied one, and the base', () => {
 test('the window never moves back', () => {
   const window = new SlotWindow();
   window.advance(5);
-  assert.throws(() => window.advance(4), /never moves back/);
+  assert.throws(() => window.advance(4), /must never move back/);
 });
 
 test('a cleared window is empty, and continues from its base', () => {

@@ -131,7 +131,7 @@ test('a member without a link is treated as down', () => {
   assert.is(a.transport.claim(5, 64, false), -1);
   assert.not.ok(a.transport.hasRoom(5, 64));
   assert.is(a.transport.droppedFrames(5), 1);
-  assert.throws(() => a.transport.claim(15, 64, true), /no such member/);
+  assert.throws(() => a.transport.claim(15, 64, true), /member index must be valid/);
 });
 
 test('flush wakes each sleeping peer once, and only if it has new frames', () => {
@@ -174,7 +174,7 @@ test('frames can be published together only within one stream', () => {
   assert.not.ok(b.transport.hasInbound());
   a.transport.publish();
   assert.equal(receive(b.transport), [1, 2]);
-  assert.throws(() => a.transport.publish(), /nothing was claimed/);
+  assert.throws(() => a.transport.publish(), /must be claimed before/);
 });
 
 test('a replacement worker continues with the undelivered frames', () => {
@@ -216,7 +216,7 @@ test('the kind of waker depends on the receiving thread', () => {
 
 test('two links to one member are refused', () => {
   const [a] = makeNodes(2) as [Node];
-  assert.throws(() => new RingTransport([...a.links, ...a.links], () => a.waker), /one link per member/);
+  assert.throws(() => new RingTransport([...a.links, ...a.links], () => a.waker), /only one link/);
 });
 
 test('a non-urgent frame is visible at once, and wakes the transport worker but no replica', () => {

@@ -162,7 +162,7 @@ function write(target: Uint8Array, at: number, part: Bytes): void {
 }
 
 function decodeReply(reply: Uint8Array): KvReply {
-  if (reply.length < KV_REPLY_BYTES) throw new RangeError('These bytes are too few for a reply of the kv machine.');
+  if (reply.length < KV_REPLY_BYTES) throw new RangeError('The reply is too short for a kv machine.');
   const status = STATUSES[wordAt(reply, 0)] ?? 'malformed';
   const revision = fromWords(wordAt(reply, 8), wordAt(reply, 12));
   const rest = reply.length - KV_REPLY_BYTES;

@@ -13,8 +13,8 @@ test('digests are known from the last acknowledged command to the last issued on
     [1, 2, 3].map((count) => ledger.digestAt(count)),
     [11, 22, 33],
   );
-  assert.throws(() => ledger.digestAt(0), /kept from the last acknowledged/);
-  assert.throws(() => ledger.digestAt(4), /kept from the last acknowledged/);
+  assert.throws(() => ledger.digestAt(0), /between the acknowledged and the issued/);
+  assert.throws(() => ledger.digestAt(4), /between the acknowledged and the issued/);
 });
 
 test('the digest of no commands is 0', () => {
@@ -38,7 +38,7 @@ test('issuing beyond the capacity, or acknowledging more than was issued, throws
   const ledger = new IssuedLedger(1);
   assert.throws(() => ledger.acknowledge(), /issued before/);
   ledger.issue(1);
-  assert.throws(() => ledger.issue(2), /has room/);
+  assert.throws(() => ledger.issue(2), /must fit in the ledger/);
 });
 
 test.run();

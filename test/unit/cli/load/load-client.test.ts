@@ -123,7 +123,7 @@ test('a completion without a command in flight throws', ({ client, lane }) => {
     [1, 0],
     [1, 0],
   ];
-  assert.throws(() => client.poll(10), /belongs to a command in flight/);
+  assert.throws(() => client.poll(10), /must belong to a command in flight/);
 });
 
 test.run();

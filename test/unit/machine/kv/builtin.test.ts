@@ -15,7 +15,7 @@ const { binding } = loadNative('auto');
 
 test('the portable machine is used if the addon is missing or cannot allocate memory', () => {
   assert.instance(createMachine(OPTIONS), KvMachine);
-  assert.instance(createMachine({ ...OPTIONS, openNative: () => 'there is no memory for it' }), KvMachine);
+  assert.instance(createMachine({ ...OPTIONS, openNative: () => 'its state could not be allocated' }), KvMachine);
 });
 
 test('with the addon, the native machine is used, and it accepts single commands and queries', () => {

@@ -63,7 +63,7 @@ test('a view copies each line once, and skips lines that were read and pages tha
   assert.is(view.keptMost, 2);
   assert.is(view.read(), UNIT_WORDS);
   assert.ok(view.isRead);
-  assert.throws(() => view.read(), /there is a unit to read/);
+  assert.throws(() => view.read(), /before the end of the view/);
 });
 
 test('a view reuses the space of copies that it has released', () => {

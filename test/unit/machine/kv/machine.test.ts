@@ -138,7 +138,7 @@ test('prefetching changes nothing, whatever the commands contain', () => {
   assert.equal(image(), before);
   assert.throws(
     () => machine.prefetch(new Int32Array(8), new Int32Array(8), PREFETCH_COMMANDS_MAX + 1),
-    /so many commands are announced at most/,
+    /commands may be prefetched/,
   );
 });
 

@@ -61,7 +61,7 @@ test('a moved block keeps its position, and a block that was not found cannot be
   order.replace(21);
   assert.equal(all(order), [10, 21, 30]);
   order.last();
-  assert.throws(() => order.drop(), /was found/);
+  assert.throws(() => order.drop(), /must be found/);
   order.clear();
   assert.equal(all(order), []);
 });

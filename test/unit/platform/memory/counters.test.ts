@@ -65,7 +65,7 @@ test('a reader that is overtaken by a whole carry looks again', () => {
 
 test('rejects values that decrease or are not 53-bit numbers', () => {
   const words = new Int32Array(new SharedArrayBuffer(8));
-  for (const value of [-1, 2 ** 53]) assert.throws(() => storeNumber(words, 0, value), /53 bits/);
+  for (const value of [-1, 2 ** 53]) assert.throws(() => storeNumber(words, 0, value), /from 0 to 2\^53 - 1/);
 });
 
 test.run();

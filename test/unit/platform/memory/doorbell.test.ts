@@ -74,16 +74,16 @@ test('cancel leaves nothing to wake', () => {
 test('a park without a limit, or longer than a thread may be silent, is refused', () => {
   const { sleeper } = make();
   sleeper.prepare();
-  assert.throws(() => sleeper.park(0), /time limit/);
-  assert.throws(() => sleeper.park(IDLE_MS * 1000 + 1), /lives/);
-  assert.throws(() => sleeper.asyncWait(0), /time limit/);
+  assert.throws(() => sleeper.park(0), /timeout must be positive/);
+  assert.throws(() => sleeper.park(IDLE_MS * 1000 + 1), /longer than IDLE_MS/);
+  assert.throws(() => sleeper.asyncWait(0), /timeout must be positive/);
 });
 
 test('a word outside its block is refused', () => {
   const block = new SharedArrayBuffer(8);
   const waker = new AtomicsWaker(block);
-  assert.throws(() => new Doorbell(block, 2, waker), /lies in its block/);
-  assert.throws(() => new Sleeper(block, -1, waker), /lies in its block/);
+  assert.throws(() => new Doorbell(block, 2, waker), /inside its block/);
+  assert.throws(() => new Sleeper(block, -1, waker), /inside its block/);
 });
 
 test('the Atomics waker returns at once from a word that already left its value', () => {

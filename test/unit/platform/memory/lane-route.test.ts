@@ -100,8 +100,8 @@ test('a tail out of range on a standing route is damage', () => {
     const { words, writer, reader } = make(128);
     send(writer, 16, 16, 16, 16);
     words[LANE_TAIL_WORD] = tail;
-    assert.throws(() => reader.take(ALL), /cannot be/);
-    assert.throws(() => reader.skipBelow(5), /cannot be/);
+    assert.throws(() => reader.take(ALL), /only valid records/);
+    assert.throws(() => reader.skipBelow(5), /only valid records/);
   }
 });
 
@@ -144,7 +144,7 @@ test('nonsense on a standing route is damage, on a changed one only stale', () =
       if (!isRouted) writer.unroute();
       // 41 is a size that ends between two records: the second "record" is nonsense then.
       if (size === 41) words[(LANE_DATA_BYTES + 48) >> 2] = -1;
-      if (isRouted) assert.throws(() => reader.take(60), /cannot be/);
+      if (isRouted) assert.throws(() => reader.take(60), /only valid records/);
       else assert.not.ok(reader.take(60));
     }
   }
@@ -154,7 +154,7 @@ test('a size smaller than a command header is invalid, even if the next words lo
   const { words, writer, reader } = make(128, 0, 8);
   send(writer, 0, 0);
   words[LANE_DATA_BYTES >> 2] = 8;
-  assert.throws(() => reader.take(16), /cannot be/);
+  assert.throws(() => reader.take(16), /only valid records/);
 });
 
 test('padding that does not end the ring is nonsense', () => {
@@ -162,7 +162,7 @@ test('padding that does not end the ring is nonsense', () => {
   send(writer, 24, 0);
   words[(LANE_DATA_BYTES + 96) >> 2] = 24;
   assert.is(words[(LANE_DATA_BYTES + 96 + 4) >> 2] >>> 24, TYPE_PADDING);
-  assert.throws(() => reader.take(ALL), /cannot be/);
+  assert.throws(() => reader.take(ALL), /only valid records/);
 });
 
 test('skipBelow skips the records that an earlier leader took, including padding and open records', () => {

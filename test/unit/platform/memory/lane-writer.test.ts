@@ -193,17 +193,17 @@ test('numbers cross 2^32 in records, in the route and in the counts', () => {
 
 test('rejects misuse by the client', () => {
   const { writer } = make(128);
-  assert.throws(() => writer.claim(49, TYPE_COMMAND), /half its lane/);
-  assert.throws(() => writer.claim(-1, TYPE_COMMAND), /negative size/);
-  assert.throws(() => writer.claim(1, TYPE_OPEN_SESSION), /claims of their own/);
-  assert.throws(() => writer.claim(1, TYPE_PADDING), /claims of their own/);
+  assert.throws(() => writer.claim(49, TYPE_COMMAND), /half of its lane/);
+  assert.throws(() => writer.claim(-1, TYPE_COMMAND), /size must not be negative/);
+  assert.throws(() => writer.claim(1, TYPE_OPEN_SESSION), /padding or session records/);
+  assert.throws(() => writer.claim(1, TYPE_PADDING), /padding or session records/);
   send(writer, 8);
   writer.claim(8, TYPE_COMMAND);
-  assert.throws(() => writer.free(2), /never published/);
-  assert.throws(() => createLane(256, LANE_READS_STALE + 1, 1), /writes or reads/);
-  assert.throws(() => createLane(256, LANE_READS, -1), /53 bits/);
+  assert.throws(() => writer.free(2), /only published records/);
+  assert.throws(() => createLane(256, LANE_READS_STALE + 1, 1), /lane kind must be valid/);
+  assert.throws(() => createLane(256, LANE_READS, -1), /nonce must be an integer/);
   assert.throws(() => createLane(100, LANE_READS, 1), /power of two/);
-  assert.throws(() => new LaneWriter(createLane(256, LANE_READS, 1), 0), /begin at 1/);
+  assert.throws(() => new LaneWriter(createLane(256, LANE_READS, 1), 0), /must be at least 1/);
 });
 
 test.run();

@@ -89,7 +89,7 @@ test('more than was read cannot be released', () => {
   const { put, range } = make();
   put(64);
   range.next(64);
-  assert.throws(() => range.release(128), /only what was read/);
+  assert.throws(() => range.release(128), /only bytes that were read/);
 });
 
 test.run();

@@ -199,10 +199,10 @@ test('a throwing handler loses nothing that was not handed over', () => {
 
 test('refuses records larger than half the ring or smaller than a header, and padding from outside', () => {
   const { producer } = ends(128);
-  assert.throws(() => producer.claim(65, TYPE_COMMAND), /half its ring/);
-  assert.throws(() => producer.hasRoom(65), /half its ring/);
-  assert.throws(() => producer.claim(7, TYPE_COMMAND), /at least its header/);
-  assert.throws(() => producer.claim(-1, TYPE_COMMAND), /at least its header/);
+  assert.throws(() => producer.claim(65, TYPE_COMMAND), /half of its ring/);
+  assert.throws(() => producer.hasRoom(65), /half of its ring/);
+  assert.throws(() => producer.claim(7, TYPE_COMMAND), /at least as long as its header/);
+  assert.throws(() => producer.claim(-1, TYPE_COMMAND), /at least as long as its header/);
   assert.throws(() => producer.claim(8, TYPE_PADDING), /padding/);
 });
 
@@ -211,8 +211,8 @@ test('a corrupt size is an error, never a loop and never a read outside the ring
     const { producer, consumer } = ends(128, 64);
     send(producer, 24, 1);
     producer.words[(RING_DATA_BYTES + 64) >> 2] = size;
-    assert.throws(() => consumer.next(), /a record (is smaller|reaches beyond)/);
-    assert.throws(() => consumer.poll(() => 0, 5), /a record (is smaller|reaches beyond)/);
+    assert.throws(() => consumer.next(), /a record must (be at least as long|not extend beyond)/);
+    assert.throws(() => consumer.poll(() => 0, 5), /a record must (be at least as long|not extend beyond)/);
     assert.is(consumer.words[RING_HEAD_WORD], 64);
   }
 });
@@ -228,14 +228,14 @@ test('padding anywhere but at the end is an error', () => {
   const { producer, consumer } = ends(128);
   send(producer, 16, 1);
   producer.words[(RING_DATA_BYTES >> 2) + 1] = TYPE_PADDING << 24;
-  assert.throws(() => consumer.next(), /padding stands at the end/);
+  assert.throws(() => consumer.next(), /padding must end at the end/);
 });
 
 test('a tail or head out of range is an error', () => {
   for (const tail of [-8, 136, -(2 ** 31)]) {
     const { consumer, producer } = ends(128);
     producer.words[RING_TAIL_WORD] = tail;
-    assert.throws(() => consumer.next(), /tail of the ring left its range/);
+    assert.throws(() => consumer.next(), /tail must be ahead of the reader/);
   }
   const { producer } = ends(128);
   producer.words[RING_HEAD_WORD] = 8;
@@ -247,10 +247,10 @@ test('a tail or head out of range is an error', () => {
 test('refuses memory that is no ring', () => {
   assert.throws(() => createRing(100), /power of two/);
   assert.throws(() => new RingProducer(new SharedArrayBuffer(RING_DATA_BYTES + 96)), /power of two/);
-  assert.throws(() => new RingConsumer(createRing(64)), /too small/);
+  assert.throws(() => new RingConsumer(createRing(64)), /minimum capacity/);
   const { ring } = ends(128, 8);
-  assert.throws(() => new RingProducer(ring, 64), /another alignment/);
-  assert.throws(() => new RingConsumer(ring, 64), /another alignment/);
+  assert.throws(() => new RingProducer(ring, 64), /must match the alignment/);
+  assert.throws(() => new RingConsumer(ring, 64), /must match the alignment/);
 });
 
 test('the last claim can shrink to release unused space', () => {
@@ -269,8 +269,8 @@ test('the last claim can shrink to release unused space', () => {
 test('and only the last one, and only to get smaller', () => {
   const producer = new RingProducer(createRing(1024));
   const first = producer.claim(64, TYPE_FRAME);
-  assert.throws(() => producer.trim(first, 72), /smaller/);
-  assert.throws(() => producer.trim(first, 4), /smaller/);
+  assert.throws(() => producer.trim(first, 72), /must not grow/);
+  assert.throws(() => producer.trim(first, 4), /must not grow/);
   producer.claim(64, TYPE_FRAME);
   assert.throws(() => producer.trim(first, 16), /last claim/);
 });

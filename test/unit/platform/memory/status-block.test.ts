@@ -117,14 +117,14 @@ test('a writer that died halfway through the pair does not blind readers for eve
 
 test('refuses unknown roles, errors without code, serials that do not grow and foreign memory', () => {
   const { writer } = make();
-  assert.throws(() => writer.setRole(8), /no such role/);
-  assert.throws(() => writer.setLogState(4), /no such state/);
-  assert.throws(() => writer.setError(0, 1, -1), /has a code/);
-  assert.throws(() => writer.setLeaderHint(-2), /names a member/);
+  assert.throws(() => writer.setRole(8), /role must be valid/);
+  assert.throws(() => writer.setLogState(4), /log state must be valid/);
+  assert.throws(() => writer.setError(0, 1, -1), /code must be positive/);
+  assert.throws(() => writer.setLeaderHint(-2), /must be a member index/);
   writer.setLeadership(2);
-  assert.throws(() => writer.setLeadership(2), /serials grow/);
-  assert.throws(() => new StatusReader(new SharedArrayBuffer(STATUS_WORDS)), /one size/);
-  assert.throws(() => new StatusWriter(new SharedArrayBuffer(STATUS_WORDS)), /one size/);
+  assert.throws(() => writer.setLeadership(2), /serial must increase/);
+  assert.throws(() => new StatusReader(new SharedArrayBuffer(STATUS_WORDS)), /expected size/);
+  assert.throws(() => new StatusWriter(new SharedArrayBuffer(STATUS_WORDS)), /expected size/);
 });
 
 test.run();

@@ -244,13 +244,13 @@ test('digests are available for the last 4096 watermarks only', () => {
 test('a malformed value violates an invariant, and the records after the fault are not applied', () => {
   const word = (at: number) => (24 + 16 + at) >> 2;
   const spoil: [RegExp, (value: BatchWriter) => void][] = [
-    [/a value is a batch/, (value) => (value.words[24 >> 2] = 1)],
-    [/a value is a batch/, (value) => (value.length = 8)],
-    [/lies inside its batch/, (value) => (value.words[word(0)] = 0)],
-    [/lies inside its batch/, (value) => (value.words[word(0)] = -8)],
-    [/lies inside its batch/, (value) => (value.words[word(0)] = 1 << 30)],
-    [/command has a whole header/, (value) => (value.words[word(0)] = 8)],
-    [/session records only/, (value) => (value.words[word(4)] = TYPE_FRAME << 24)],
+    [/must begin with a batch header/, (value) => (value.words[24 >> 2] = 1)],
+    [/must begin with a batch header/, (value) => (value.length = 8)],
+    [/must lie inside its batch/, (value) => (value.words[word(0)] = 0)],
+    [/must lie inside its batch/, (value) => (value.words[word(0)] = -8)],
+    [/must lie inside its batch/, (value) => (value.words[word(0)] = 1 << 30)],
+    [/command must have a complete header/, (value) => (value.words[word(0)] = 8)],
+    [/only commands and session records/, (value) => (value.words[word(4)] = TYPE_FRAME << 24)],
   ];
   for (const [message, change] of spoil) {
     const rig = new Rig();
@@ -271,10 +271,10 @@ test('truncated session records are rejected as malformed', () => {
   const short = batch().openSession(1, 0);
   short.words[(24 + 16) >> 2] = 16;
   short.length -= 8;
-  assert.throws(() => new Rig().apply(short), /opened by its nonce/);
+  assert.throws(() => new Rig().apply(short), /must contain a nonce/);
   const close = batch().closeSession(1);
   close.words[(24 + 16) >> 2] = 8;
-  assert.throws(() => new Rig().apply(close), /session record has a whole header/);
+  assert.throws(() => new Rig().apply(close), /session record must have a complete header/);
 });
 
 test('a throw in apply becomes a MachineFailure with its cause, and the slot gets no digest', () => {

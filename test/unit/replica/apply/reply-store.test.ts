@@ -168,20 +168,20 @@ test('two stores that saw the same replies evict the same ones', () => {
 
 test('a number that was not applied has no reply', () => {
   const store = make();
-  assert.throws(() => store.measure(1, 1024), /only what was applied has a reply/);
+  assert.throws(() => store.measure(1, 1024), /only for an applied command/);
   append(store, 1, 8);
-  assert.throws(() => store.copy(2, new Uint8Array(8), new Int32Array(2), 0, 8), /only what was applied has a reply/);
+  assert.throws(() => store.copy(2, new Uint8Array(8), new Int32Array(2), 0, 8), /only for an applied command/);
 });
 
 test("a reply larger than a session's store is refused", () => {
-  assert.throws(() => make().append(source, SESSION_REPLY_BYTES_MAX, REPLY_OK), /a reply fits its session/);
+  assert.throws(() => make().append(source, SESSION_REPLY_BYTES_MAX, REPLY_OK), /a reply must fit in its session/);
 });
 
 test('after a reset, numbers start at 1 and no reply is stored', () => {
   const store = make();
   for (let n = 1; n <= 10; n++) append(store, n, 8);
   store.reset();
-  assert.throws(() => store.measure(1, 1024), /only what was applied has a reply/);
+  assert.throws(() => store.measure(1, 1024), /only for an applied command/);
   append(store, 1, 8);
   assert.is(read(store, 1, 1)[0]?.first, 1);
 });

@@ -155,7 +155,7 @@ test('closing a session frees its replies, but an image in progress still contai
   const chunks = table.image();
   chunks.next();
   table.close(id);
-  assert.throws(() => table.replies(0), /remembers replies/);
+  assert.throws(() => table.replies(0), /must have a reply store/);
   assert.equal(chunks.next().value, new Uint8Array(replies.image().buffer));
   assert.is(table.open(7, 0, 1), 0, 'an opening that comes late opens nothing');
   assert.ok(table.open(8, 0, 2) > 0);
@@ -194,7 +194,7 @@ test("a session that reuses a table index starts at number 1, without its predec
   const id = table.open(9, 9, SESSION_EXPIRY_MS);
   assert.is(table.lookup(id), 0);
   assert.is(table.lastApplied(0), 0);
-  assert.throws(() => table.measureRun(0, 1, 1024), /only what was applied has a reply/);
+  assert.throws(() => table.measureRun(0, 1, 1024), /only for an applied command/);
 });
 
 test('runs of replies are read from the session to which they were appended', () => {
@@ -215,7 +215,7 @@ test('runs of replies are read from the session to which they were appended', ()
 
 test('E1: an unopened session has no replies, and nonce 0 has no session', () => {
   const table = new SessionTable();
-  assert.throws(() => table.replies(0), /remembers replies/);
+  assert.throws(() => table.replies(0), /must have a reply store/);
   assert.is(table.findByNonce(7, 0), 0);
   assert.throws(() => table.open(0, 0, 1), /E1/);
 });

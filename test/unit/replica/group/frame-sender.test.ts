@@ -101,7 +101,7 @@ test('a no-op has no record and no bytes; a value without record is an error', (
       [5, ''],
     ],
   );
-  assert.throws(() => send(ACCEPT, { [M_SLOT]: 5, [M_VALUE_LENGTH]: 8 }), /recorded/);
+  assert.throws(() => send(ACCEPT, { [M_SLOT]: 5, [M_VALUE_LENGTH]: 8 }), /must be in the log/);
 });
 
 test('heartbeats carry the applied watermark of this replica', () => {

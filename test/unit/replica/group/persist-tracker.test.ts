@@ -23,7 +23,7 @@ test('sequences must be consecutive and within the capacity', () => {
   ledger.record(1, 64);
   ledger.record(2, 128);
   assert.not(ledger.hasRoom(1));
-  assert.throws(() => ledger.record(3, 192), /too many/);
+  assert.throws(() => ledger.record(3, 192), /must have space/);
   ledger.advance(64);
   ledger.record(3, 192);
 });

@@ -133,7 +133,7 @@ test('rewriting waits for space, and then resumes', () => {
 test('a record that does not match the state of the group is rejected', () => {
   const kit = make();
   kit.driver.index.set(9, kit.driver.index.get(8));
-  assert.throws(() => moveAll(kit), /the record is of the slot/);
+  assert.throws(() => moveAll(kit), /must belong to this slot/);
 });
 
 test('a group that is mid-step, rejoining or without its state is not rewritten', () => {

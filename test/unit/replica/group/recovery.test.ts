@@ -95,8 +95,8 @@ test('a record that does not affect a group is only counted', () => {
 
 test('unknown kinds, and the records of other groups, stop the recovery', () => {
   const { recover } = make();
-  assert.throws(() => recover(record(99)), /every kind/);
-  assert.throws(() => recover(record(KIND_VOTE, { group: 5 })), /its own group/);
+  assert.throws(() => recover(record(99)), /must be known/);
+  assert.throws(() => recover(record(KIND_VOTE, { group: 5 })), /must belong to this group/);
 });
 
 test('S12: the marker of a group that lost its state repeats the loss until a promise follows', () => {

@@ -389,7 +389,7 @@ test('a read queue serves only read lanes', () => {
   const { driver } = make();
   const writes = new LaneServer(1, createLane(1 << 12, LANE_WRITES, 1), createRing(1024));
   const open = () => new ReadQueue(writes, driver as unknown as GroupDriver, portableBulk, 1024, { isFull: false });
-  assert.throws(open, /lane of reads/);
+  assert.throws(open, /read lane/);
 });
 
 test.run();

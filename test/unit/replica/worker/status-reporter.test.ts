@@ -139,7 +139,7 @@ test('a slow start that reads nothing still reports progress', () => {
 
 test('reported progress never exceeds the total', () => {
   const progress = new StartProgress(() => {});
-  assert.throws(() => progress.report('snapshot', 2, 1), /twice/);
+  assert.throws(() => progress.report('snapshot', 2, 1), /between 0 and the total/);
 });
 
 test('the report of a failed log says who must act', () => {

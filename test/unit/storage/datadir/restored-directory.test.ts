@@ -79,7 +79,7 @@ test('accept refuses a node that does not have the restored state of every shard
   openNodeDirectory(asked(root, { id: 5 })).release();
   for (const group of [0, 1]) {
     mkdirSync(join(root, `snapshots/group-${group}`), { recursive: true });
-    assert.throws(() => acceptDirectory(root), /has not got the restored state yet, which node 4 brings/);
+    assert.throws(() => acceptDirectory(root), /has not received the restored state from node 4 yet/);
     writeFileSync(join(root, `snapshots/group-${group}/0000000000000007.snap`), 'state');
   }
   assert.ok(acceptDirectory(root)[0]?.wasInDoubt);
