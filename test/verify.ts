@@ -48,7 +48,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   },
   events: {
     summary: 'resumes an EventSource over 16,384 shards; needs nginx and 8 GiB',
-    command: ['run.js', '--suite-ms=1800000', 'integration/remote-events'],
+    command: ['integration/remote-events.test.js'],
     env: { SYNOD_TEST_SHARDS: '16384', MALLOC_MMAP_MAX_: '1000000' },
   },
   installed: { summary: 'installs the package as users do', command: ['platforms/installed/main.js'] },

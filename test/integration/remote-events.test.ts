@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { EventSource } from 'eventsource';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { kv, openNode } from '../../src/index.ts';
+import { kv } from '../../src/index.ts';
 import { effort } from '../support/effort.ts';
 import { hasNginx, startNginx } from '../support/nginx.ts';
-import { freePorts } from '../support/node-process.ts';
+import { freePorts, NodeProcess } from '../support/node-process.ts';
 import { until } from '../support/until.ts';
 
 const test = suite('integration/remote-events');
@@ -25,7 +25,7 @@ withNginx(`an EventSource gets every change of ${shards} shards once, across res
   const options = { id: 1, members: `1@127.0.0.1:${peer}`, directory, shards, workers: 1, client: { listen } };
   const location = `location / { proxy_pass http://127.0.0.1:${listen}; }`;
   await using nginx = await startNginx((port) => `server { listen 127.0.0.1:${port}; ${location} }`);
-  let node = await openNode({ ...options, bootstrap: true });
+  let node = await NodeProcess.open({ ...options, bootstrap: true });
   await node.ready(WAIT_MS);
   // An EventSource gives up on the 502 of a proxy without a node, so the reconnect is held until the node is back.
   let isBack = true;
@@ -38,7 +38,8 @@ withNginx(`an EventSource gets every change of ${shards} shards once, across res
   const write = async (): Promise<void> => {
     const keys = Array.from({ length: 150 }, (_, i) => `k${written.length + i}`);
     written.push(...keys);
-    await Promise.all(keys.map((key) => kv(node).put(key, 'v')));
+    const host = { routing: await node.routing(), propose: node.propose.bind(node), read: node.read.bind(node) };
+    await Promise.all(keys.map((key) => kv(host).put(key, 'v', { timeout: WAIT_MS })));
   };
   try {
     await until(() => ids.length > 0, WAIT_MS);
@@ -46,7 +47,7 @@ withNginx(`an EventSource gets every change of ${shards} shards once, across res
     for (let restart = 0; restart < 2; restart++) {
       isBack = false;
       await node.close();
-      node = await openNode(options);
+      node = await NodeProcess.open(options);
       await node.ready(WAIT_MS);
       await write();
       isBack = true;

@@ -46,6 +46,11 @@ const WORDS_BYTES_MAX = 128;
  * WAL misses the TLB about once per 50 commands.
  */
 const LARGE_BYTES = 1 << 22;
+/**
+ * A thread requests huge pages for at most this many buffers. Each request splits a memory mapping, and Linux allows a
+ * process only about 65,000 mappings, which the rings of thousands of shards would exceed.
+ */
+const HUGE_BUFFERS_MAX = 256;
 
 /**
  * A typed-array view in the form that the addon needs (buffer id and byte offset), plus an Int32Array over the same
@@ -76,6 +81,7 @@ class NativeBulk implements BulkCopy {
   #source: Attached | undefined;
   #targetView: Uint8Array | undefined;
   #target: Attached | undefined;
+  #hugeBuffers = 0;
 
   constructor(binding: NativeBinding) {
     this.#binding = binding;
@@ -129,7 +135,7 @@ class NativeBulk implements BulkCopy {
     assert(buffer instanceof SharedArrayBuffer, 'only shared memory can be attached, because other buffers may move');
     const id = this.#binding.attach(new Uint8Array(buffer), true);
     assert(id >= 0, 'the addon must accept shared memory');
-    if (buffer.byteLength >= LARGE_BYTES) this.#binding.adviseHuge(id);
+    if (buffer.byteLength >= LARGE_BYTES && this.#hugeBuffers++ < HUGE_BUFFERS_MAX) this.#binding.adviseHuge(id);
     this.#ids.set(buffer, id);
     return id;
   }
