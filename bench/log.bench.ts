@@ -71,7 +71,7 @@ function directoryFor(durability: string, context: Context): string | undefined 
   const directories = [context.scratch()];
   if (durability === 'dax' && existsSync(SHARED_MEMORY))
     directories.push(mkdtempSync(join(SHARED_MEMORY, 'synod-bench-')));
-  return directories.find((directory) => {
+  const found = directories.find((directory) => {
     try {
       const { log, close } = openLogTarget(durability, directory);
       close();
@@ -80,6 +80,8 @@ function directoryFor(durability: string, context: Context): string | undefined 
       return false;
     }
   });
+  for (const unused of directories.slice(1)) if (unused !== found) rmSync(unused, { recursive: true, force: true });
+  return found;
 }
 
 function logged(context: Context, durability: string, size: number, depth: number): Subject | string {

@@ -143,7 +143,7 @@ bool FabricDomain::turn(const std::vector<std::shared_ptr<FabricLink>>& links, b
   for (const auto& link : links) link->connectIfDue();
   if (eventQueue_ != nullptr) readEvents();
   for (const auto& link : links) isBusy = link->work(isArmed) || isBusy;
-  quietTurns_ = isBusy ? 0 : quietTurns_ + 1;
+  quietTurns_ = isBusy ? 0 : quietTurns_ + (quietTurns_ < kQuietTurns ? 1 : 0);
   return isBusy && *isArmed;
 }
 

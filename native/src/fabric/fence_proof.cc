@@ -62,7 +62,9 @@ int FabricDomain::proveFenceOf(FabricLink& writer, FabricLink& fenced) {
     turn(links, &isArmed);
     return writer.state() != LinkState::kConnecting && fenced.state() != LinkState::kConnecting;
   });
-  if (!isUp || writer.state() != LinkState::kUp || fenced.state() != LinkState::kUp) return isUp ? writer.reason() | fenced.reason() : -ETIMEDOUT;
+  if (!isUp) return -ETIMEDOUT;
+  if (writer.state() != LinkState::kUp) return writer.reason();
+  if (fenced.state() != LinkState::kUp) return fenced.reason();
   std::vector<uint8_t> source(4096, 0x5a);
   std::vector<uint8_t> target(kCapacity);
   const bool isSent = turnUntil(kArriveMsMax, [&] {

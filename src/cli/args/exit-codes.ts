@@ -1,5 +1,6 @@
 /** The exit codes and error output that all commands share. The manual lists the same table. */
 import { SynodError } from '../../base/errors.ts';
+import { DirectoryError } from '../load/scratch-directory.ts';
 import { FlagError } from './flags.ts';
 
 export const EXIT_OK = 0;
@@ -20,9 +21,11 @@ export const EXIT_CODES: Readonly<Record<number, string>> = {
   [EXIT_INTERRUPTED]: 'interrupted, after a clean shutdown',
 };
 
+const isUsageError = (error: unknown): boolean => error instanceof FlagError || error instanceof DirectoryError;
+
 /** Returns the exit code for an error. */
 export function exitCodeOf(error: unknown): number {
-  if (error instanceof FlagError) return EXIT_USAGE;
+  if (isUsageError(error)) return EXIT_USAGE;
   if (!(error instanceof SynodError)) return EXIT_FAILED;
   if (error.code === 'ERR_SYNOD_CONFIG') return EXIT_USAGE;
   if (error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN') return EXIT_UNKNOWN;
@@ -31,14 +34,14 @@ export function exitCodeOf(error: unknown): number {
 
 /** Formats an error as text or as one line of JSON. */
 export function describeError(error: unknown, isJson: boolean): string {
-  const code = error instanceof SynodError ? error.code : error instanceof FlagError ? 'ERR_SYNOD_CONFIG' : undefined;
+  const code = error instanceof SynodError ? error.code : isUsageError(error) ? 'ERR_SYNOD_CONFIG' : undefined;
   const message = error instanceof Error ? error.message : String(error);
   if (isJson) {
     const retryable = error instanceof SynodError && error.retryable;
     return JSON.stringify({ error: { code: code ?? 'ERR_SYNOD_INVARIANT', message, retryable } });
   }
   if (error instanceof SynodError) return `synod: ${error.code}: ${message}`;
-  if (error instanceof FlagError) return `synod: ${message}`;
+  if (isUsageError(error)) return `synod: ${message}`;
   return error instanceof Error && error.stack !== undefined ? error.stack : message;
 }
 

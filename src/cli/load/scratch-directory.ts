@@ -40,7 +40,7 @@ export class ScratchDirectory {
       await writeFile(join(own, MARK), JSON.stringify({ pid: process.pid }));
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      throw new DirectoryError(`cannot create ${own} (${code}); choose another location with --directory`);
+      throw new DirectoryError(`cannot create ${own} (${code}); run the command from another directory`);
     }
     return new ScratchDirectory(join(own, 'cluster'), own);
   }
@@ -57,13 +57,11 @@ export class ScratchDirectory {
 async function removeLeftover(own: string): Promise<void> {
   const pid = await readMark(own);
   if (pid === undefined) {
-    throw new DirectoryError(
-      `${own} was not created by the demo; move it, or choose another location with --directory`,
-    );
+    throw new DirectoryError(`${own} was not created by the demo; move it, or run the command from another directory`);
   }
   if (pid !== process.pid && isAlive(pid)) {
     throw new DirectoryError(
-      `${own} is in use by process ${pid}; wait for it to exit, or choose another location with --directory`,
+      `${own} is in use by process ${pid}; wait for it to exit, or run the command from another directory`,
     );
   }
   await rm(own, { recursive: true, force: true });

@@ -298,6 +298,8 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
    */
   #backOff(): number {
     if (performance.now() - this.#upSince > HEALTHY_MS && this.#upSince > 0) this.deaths = 0;
+    // A healthy run counts only once. Otherwise a task whose restarts keep failing would be retried without a delay.
+    this.#upSince = Number.NEGATIVE_INFINITY;
     this.deaths += 1;
     return this.deaths === 1 ? 0 : Math.min(BACKOFF_MS_MIN * 2 ** (this.deaths - 2), BACKOFF_MS_MAX);
   }

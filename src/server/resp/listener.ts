@@ -31,7 +31,9 @@ export class RedisListener {
   static async open(resp: RespServer, listen: Address, tls?: SecureContextOptions): Promise<RedisListener> {
     const listener = new RedisListener(resp, tls);
     try {
-      await once(listener.#server.listen({ host: listen.host, port: listen.port, backlog: BACKLOG }), 'listening');
+      // Without `exclusive`, the workers of node:cluster would silently share the port and answer in turn.
+      const options = { host: listen.host, port: listen.port, backlog: BACKLOG, exclusive: true };
+      await once(listener.#server.listen(options), 'listening');
     } catch (cause) {
       const problem = `cannot listen on ${formatAddress(listen)} (${(cause as NodeJS.ErrnoException).code})`;
       throw new SynodError('ERR_SYNOD_LISTEN', `resp.listen: ${problem}. Choose another address.`, { cause });

@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert';
 import { ERROR_CODES, type ErrorCode, SynodError } from '../../../../src/base/errors.ts';
 import { describeError, EXIT_CODES, exitCodeOf } from '../../../../src/cli/args/exit-codes.ts';
 import { FlagError } from '../../../../src/cli/args/flags.ts';
+import { DirectoryError } from '../../../../src/cli/load/scratch-directory.ts';
 
 const test = suite('cli/args/exit-codes');
 
@@ -33,6 +34,11 @@ test('an error is formatted as one line of text or as one JSON object', () => {
   assert.is(describeError(new FlagError('--x', 'unknown flag'), false), 'synod: --x: unknown flag');
   assert.is(JSON.parse(describeError(new FlagError('--x', 'unknown flag'), true)).error.code, 'ERR_SYNOD_CONFIG');
   assert.match(describeError(new Error('bug'), false), /bug[\s\S]*at /);
+});
+
+test('an unusable scratch directory is a usage error, and is reported without a stack trace', () => {
+  assert.is(exitCodeOf(new DirectoryError('in use')), 2);
+  assert.is(describeError(new DirectoryError('in use'), false), 'synod: in use');
 });
 
 test.run();

@@ -59,7 +59,7 @@ test('a folder that the demo did not make is left alone', async ({ parent, own }
 test('if the directory cannot be created, the error suggests --directory', async ({ parent }) => {
   assert.match(
     await refusal(join(parent, 'gone')),
-    /cannot create .* \(ENOENT\); choose another location with --directory/,
+    /cannot create .* \(ENOENT\); run the command from another directory/,
   );
 });
 

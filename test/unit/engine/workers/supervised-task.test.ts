@@ -15,7 +15,7 @@ import { lifeWord } from './fake-worker.ts';
 const START_MS = 10_000;
 const WATCH_MS = 20;
 
-function makeTask(machine: string, told: (text: string) => void, startTimeoutMs = START_MS) {
+function makeTask(machine: string | (() => string), told: (text: string) => void, startTimeoutMs = START_MS) {
   const block = new SharedArrayBuffer(WORKER_WORDS * 4);
   return new SupervisedTask<WorkerData, WorkerMessage>({
     name: 'It',
@@ -26,7 +26,7 @@ function makeTask(machine: string, told: (text: string) => void, startTimeoutMs 
     suspect: 'nothing',
     silentBeatsMax: 10,
     watchMs: WATCH_MS,
-    startupData: () => ({ block, machine }) as unknown as WorkerData,
+    startupData: () => ({ block, machine: typeof machine === 'string' ? machine : machine() }) as unknown as WorkerData,
     cleanUp: () => told('clean'),
     onMessage: () => {},
     onUp: () => told('up'),
@@ -80,6 +80,27 @@ test('a thread that is still loading at close is not terminated until it has loa
   await task.terminate();
   assert.equal([task.words[lifeWord(1)], task.isUp], [1, false]);
   await task.close();
+});
+
+test('after a long healthy run, restarts that keep failing are delayed more and more', async () => {
+  let machine = 'loop';
+  const task = makeTask(
+    () => machine,
+    () => {},
+  );
+  await task.launch();
+  task.supervise();
+  const now = performance.now.bind(performance);
+  performance.now = () => now() + 3_600_000;
+  try {
+    machine = 'throws';
+    await task.terminate();
+    await until(() => task.restarts >= 3);
+    assert.ok(task.deaths >= 3, `${task.deaths} deaths`);
+  } finally {
+    performance.now = now;
+    await task.close();
+  }
 });
 
 test.run();
