@@ -36,6 +36,13 @@ export class StampExchange {
   readonly #renewal: StampRenewal;
   readonly #endNotice: () => void;
   readonly #excludedMembers: ExcludedMembers | undefined;
+  /** The ids of the peers that have reported their view of the membership since this node started. */
+  readonly #described = new Set<number>();
+  /**
+   * After `synod accept`, the directory's own member list may be outdated, so a handshake counts only once its peer has
+   * reported the members. Until then, this map holds the peer's incarnation (the id of its data directory) by node id.
+   */
+  readonly #deferredHandshakes = new Map<number, number>();
   #isShutOut = false;
 
   /**
@@ -104,6 +111,8 @@ export class StampExchange {
     this.#keep(`the exclusions of node ${id}`, () => {
       this.#excludedMembers?.merge(reported ?? []);
       if (known !== undefined) this.#excludedMembers?.review(known);
+      this.#described.add(id);
+      if (this.#deferredHandshakes.has(id)) this.#countDeferredHandshakes();
       if (known?.voters.includes(id) !== false) this.#excludedMembers?.confirm(id, reported);
     });
     if (JSON.stringify(this.own) !== before) this.publish();
@@ -139,12 +148,23 @@ export class StampExchange {
   /** Handles a successful handshake with a member, by updating this node's records of excluded members. */
   onHello({ memberIndex, level, incarnation = 0 }: TransportMessageOf<'told'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
+    if (level > 0 && this.#excludedMembers?.isPending === true && !this.#described.has(id)) {
+      this.#deferredHandshakes.set(id, incarnation);
+      return;
+    }
     const before = this.#excludedMembers?.givenUp;
     this.#keep(`that node ${id} has connected`, () => this.#excludedMembers?.meet(id, incarnation));
     if (this.#excludedMembers?.givenUp !== before) this.publish();
     // A peer with protocol version 0 runs Synod's first release, which answers no probes and so can never confirm that
     // it has excluded a member. Record that this peer does not support exclusions.
     if (level === 0) this.onExclusions(id, undefined);
+  }
+
+  #countDeferredHandshakes(): void {
+    for (const [id, incarnation] of this.#deferredHandshakes) {
+      this.#deferredHandshakes.delete(id);
+      this.#excludedMembers?.meet(id, incarnation);
+    }
   }
 
   onGivenUp({ memberIndex }: TransportMessageOf<'givenUp'>): void {

@@ -178,7 +178,8 @@ export class ExcludedMembers {
       .map((one) => ({ ...one, isVoter: voters.includes(one.id), hasForgotten: hasLostState, decision }))
       .filter((one) => ![...awaited, ...givenUp].some((other) => isSame(toExclusion(one), toExclusion(other))));
     const majority = voters.length >> 1;
-    if (added.length === 0 && majority === (confirmations ?? 0)) return;
+    const hasSameRoles = awaited.every(({ id, isVoter }) => isVoter === voters.includes(id));
+    if (added.length === 0 && hasSameRoles && majority === (confirmations ?? 0)) return;
     this.#keep({
       ...this.#file,
       awaited: [...awaited, ...added].map((one) => ({ ...one, isVoter: voters.includes(one.id) })),

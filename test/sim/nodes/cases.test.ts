@@ -144,6 +144,10 @@ for (const age of ['three voters', 'two voters'])
     assert.ok(one.node?.status().shards.every(({ leader }) => leader === 0));
   });
 
+test('an accepted copy from before a membership change waits for a current voter, and for no other', async () => {
+  await expectToPass([913004961, 913005089]);
+});
+
 test('one of two voters votes again after it gets the same old copy twice', async () => {
   await expectToPass([771000982]);
 });
