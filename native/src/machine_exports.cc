@@ -188,8 +188,8 @@ Napi::Value MachineOpen(const Napi::CallbackInfo& info) {
 }
 
 // machineBind(machine, offsets, lengths, sessions, requestNumbers, replies, numbers) registers the typed arrays that
-// later calls use. The first four describe each command of a batch, `replies` receives the replies, and `numbers`
-// becomes Machine::numbers.
+// later calls use. The arrays from `offsets` to `requestNumbers` have one element per command of a batch. `replies`
+// receives the replies, and `numbers` carries single values in both directions, such as the batch's log time.
 void MachineBind(const Napi::CallbackInfo& info) {
   Machine& machine = machineAt(info);
   machine.commands.offsets = reinterpret_cast<const int32_t*>(viewAt(info, 1).bytes);

@@ -51,7 +51,11 @@ export function ttlOf({ ttlMs = TTL_MS_DEFAULT }: Partial<HoldOptions>): number 
 }
 
 export function aborted(signal: AbortSignal): SynodError {
-  return new SynodError('ERR_SYNOD_ABORTED', 'Aborted while waiting. Nothing is held.', { cause: signal.reason });
+  return new SynodError(
+    'ERR_SYNOD_ABORTED',
+    'The wait for the lock, election or barrier was aborted. Nothing was acquired.',
+    { cause: signal.reason },
+  );
 }
 
 /**
@@ -69,7 +73,9 @@ export async function withDeadline<Result>(
     return await wait(signal ? AbortSignal.any([signal, deadline.signal]) : deadline.signal);
   } catch (cause) {
     if (!deadline.signal.aborted || signal?.aborted) throw cause;
-    throw new SynodError('ERR_SYNOD_TIMEOUT', `Timed out after waiting ${timeout} ms. Nothing is held.`, { cause });
+    throw new SynodError('ERR_SYNOD_TIMEOUT', `Timed out after waiting ${timeout} ms. Nothing was acquired.`, {
+      cause,
+    });
   } finally {
     clearTimeout(timer);
   }

@@ -82,8 +82,8 @@ export interface UpgradeLink {
   /** Returns a link number that no connection has used. */
   nextLinkNumber(): number;
   /**
-   * Sends a note, which is a negotiation message of up to NOTE_BYTES_MAX bytes, to the peer's upgrader over the control
-   * socket. Notes arrive in order.
+   * Sends a message of up to NOTE_BYTES_MAX bytes over the control socket. Two nodes use such notes to agree on moving
+   * their link to shared memory or RDMA. Notes arrive in order.
    */
   sendNote(bytes: Uint8Array): void;
   /**

@@ -17,8 +17,8 @@ export class Admission {
   readonly #establish: Establish;
   readonly #waiting = new Map<number, Established>();
   /**
-   * The peers whose new generation stamp (data directory version) this node has not yet written to disk, as a map from
-   * member index to the stamp's nonce. The link to such a peer carries no frames until the stamp is durable.
+   * The link to a peer carries no frames until this node has written the peer's generation stamp, which reveals later
+   * rollbacks, to disk. For each such pending write, this maps the member index to the random number in the stamp.
    */
   readonly #unpersistedNonces = new Map<number, number>();
   /**
