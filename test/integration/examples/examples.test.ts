@@ -115,6 +115,8 @@ test("a machine of one's own, its test, and its clients", async () => {
   const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 60_000 });
   try {
     await manual.run('Remote callers', {}, { [NODES]: endpoint.url });
+    await manual.run('Machine sessions', {}, { [NODES]: endpoint.url });
+    assert.equal(await bank.read('bank', 'bob' as never), { ok: true, balance: 20 });
   } finally {
     await endpoint.close(10);
   }

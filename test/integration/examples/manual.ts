@@ -9,7 +9,7 @@ import { transform } from 'esbuild';
 import * as assert from 'uvu/assert';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
-const PAGES = ['store', 'recipes', 'machines', 'using'];
+const PAGES = ['store', 'recipes', 'machines', 'using', 'client'];
 /** The names that the examples expect the surrounding application to define. */
 const AROUND = `
 declare const cluster: import('synod').Cluster, signal: AbortSignal, index: Map<string, string>;

@@ -106,6 +106,11 @@ withRedis('redis-cli and redis-benchmark work', async () => {
     promisify(execFile)(program, `-h ${host} -p ${port} ${args}`.split(' '));
   await run('redis-benchmark', '-c 4 -P 10 -n 200 -t set,get,incr -q');
   assert.ok(Number((await run('redis-cli', 'get counter:__rand_int__')).stdout) >= 200);
+  const manual = readFileSync(new URL('../../../../../src/docs/redis.md', import.meta.url), 'utf8');
+  const printed: string[] = [];
+  for (const [, args] of manual.matchAll(/^redis-cli -p 6379 (.*)$/gm))
+    printed.push((await run('redis-cli', args)).stdout);
+  assert.equal(printed, ['OK\n', 'hello\n']);
   await close();
 });
 
