@@ -211,6 +211,8 @@ export interface NodeStatus {
   removed?: number[];
   /** Shards in which this node should vote but does not yet. The node is not ready until there are none. */
   withoutVote?: number[];
+  /** Present if the cluster has continued without this node's data directory, for example after `synod accept`. */
+  isExcluded?: boolean;
   calls?: CallStatus;
 }
 

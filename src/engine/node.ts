@@ -40,6 +40,8 @@ export interface NodeParts extends EngineParts {
    * members take part (rule I24).
    */
   isUnverified(): boolean;
+  /** True once this node has learned that the cluster continued without its data directory. */
+  isExcluded(): boolean;
   /**
    * Renews this node's generation stamp (by which peers detect a rolled-back disk) a last time, and sends it to the
    * peers. It is called after the workers have stopped.
@@ -57,6 +59,7 @@ export class Node extends Engine {
   readonly #linkStatus: SharedArrayBuffer;
   readonly #transport: TransportSupervisor;
   readonly #isUnverified: () => boolean;
+  readonly #isExcluded: () => boolean;
   readonly #negotiation: FeatureNegotiation;
   readonly #closeStamps: () => Promise<void>;
   readonly #members: MembershipChanges;
@@ -77,6 +80,7 @@ export class Node extends Engine {
     this.#negotiation = parts.features;
     this.#linkStatus = parts.memory.linkStatus;
     this.#transport = parts.makeTransport(this);
+    this.#isExcluded = parts.isExcluded;
     this.#isUnverified = parts.isUnverified;
     this.#closeStamps = parts.closeStamps;
     this.#members = parts.makeMembers({
@@ -204,7 +208,8 @@ export class Node extends Engine {
     const { epoch, isChanging, members, removed } = this.#members;
     const status = describeNode(parts, this.#config, this.#transport.address);
     const own = { links: this.links, withoutVote: this.#withoutVote(), calls: this.callStatus };
-    return { ...status, ...this.rollout?.status, ...own, epoch, isChanging, members, removed };
+    const excluded = this.#isExcluded() ? { isExcluded: true } : {};
+    return { ...status, ...this.rollout?.status, ...own, ...excluded, epoch, isChanging, members, removed };
   }
 
   #withoutVote(): number[] {

@@ -41,8 +41,9 @@ function describe({ home, wasInDoubt, needsAll, madeMs }: Accepted): string {
       'is permanently gone, run this command again.'
     );
   return (
-    `${home} was last active at ${timeOf({ madeMs })}. It will vote from its next start, and writes acknowledged ` +
-    'after that time may be lost. Start the remaining members first: once this node has reached a majority, ' +
+    `${home} was last written at ${timeOf({ madeMs })}. It will vote from its next start, and writes that were ` +
+    'acknowledged after this copy was made may be lost. If a member has seen a later state of it, the node says so ' +
+    'instead, and this command must be repeated. Start the remaining members first: once this node has reached a majority, ' +
     'absent members are excluded even if they have newer data.'
   );
 }

@@ -12,6 +12,7 @@ import {
   ExcludedMembers,
   type Exclusion,
   givenUpText,
+  isAbandoned,
   type KnownMembers,
 } from '../../storage/datadir/excluded-members.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
@@ -108,6 +109,7 @@ export class StampExchange {
    */
   onExclusions(id: number, reported: readonly Exclusion[] | undefined, known?: KnownMembers): void {
     const before = JSON.stringify(this.own);
+    if (reported === undefined) this.#noteEarlierRelease(id);
     this.#keep(`the exclusions of node ${id}`, () => {
       this.#excludedMembers?.merge(reported ?? []);
       if (known !== undefined) this.#excludedMembers?.review(known);
@@ -152,12 +154,41 @@ export class StampExchange {
       this.#deferredHandshakes.set(id, incarnation);
       return;
     }
+    if (level === 0) this.#noteEarlierRelease(id);
     const before = this.#excludedMembers?.givenUp;
     this.#keep(`that node ${id} has connected`, () => this.#excludedMembers?.meet(id, incarnation));
     if (this.#excludedMembers?.givenUp !== before) this.publish();
     // A peer with protocol version 0 runs Synod's first release, which answers no probes and so can never confirm that
     // it has excluded a member. Record that this peer does not support exclusions.
     if (level === 0) this.onExclusions(id, undefined);
+  }
+
+  /**
+   * Disconnects this node (`ownId`) permanently if the exclusions that node `by` reported show that the cluster has
+   * abandoned the history in which this node was added. Returns true in that case.
+   */
+  leaveIfAbandoned(ownId: number, by: number, reported: readonly Exclusion[]): boolean {
+    const own = { id: ownId, incarnation: this.#directory.incarnation };
+    if (this.#excludedMembers === undefined || !isAbandoned(own, this.exclusions, reported)) return false;
+    if (this.#isShutOut) return true;
+    this.#node.tellTransport({ kind: 'leave' });
+    this.#shutOut(by);
+    return true;
+  }
+
+  /** True if the cluster has excluded this node's data directory. */
+  get isExcluded(): boolean {
+    return this.#isShutOut;
+  }
+
+  #noteEarlierRelease(id: number): void {
+    const excluded = this.#excludedMembers;
+    if (excluded?.isPending !== true || excluded.hasEarlierRelease) return;
+    excluded.hasEarlierRelease = true;
+    this.#node.warn(
+      `Node ${id} runs an earlier release, and cannot store which members synod accept excludes. It would link with ` +
+        'an excluded member that returns, so keep the absent members stopped.',
+    );
   }
 
   #countDeferredHandshakes(): void {

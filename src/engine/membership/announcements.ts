@@ -12,7 +12,7 @@ import { isMemberSet, type MemberEntry, type MemberSet } from '../../paxos/membe
 import type { EpochStatus } from '../../replica/worker/protocol.ts';
 import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
-import type { AboutCluster } from './description.ts';
+import { type AboutCluster, hasTrustedSet, isFromAbandoned } from './description.ts';
 
 const PROBE_MS = 200;
 /**
@@ -110,12 +110,14 @@ export class Announcements {
     const known = this.#ports.set();
     if (this.#isClosed || about?.clusterId !== this.#ports.directory.clusterId || !isMemberSet(about.set))
       return undefined;
+    if (isFromAbandoned(about, this.#ports.exclusions())) return undefined;
     this.#ports.onDescription(by, about);
     this.#knownTo.set(by, Array.isArray(about.exclusions) ? fingerprint(about.exclusions) : undefined);
     const { epoch, members, removed } = about.set;
     const isKept = ({ id, place }: MemberEntry): boolean =>
       removed.includes(id) || members.some((member) => member.id === id && member.place === place);
-    return epoch > known.epoch && known.members.every(isKept) ? about : undefined;
+    const isSuccessor = epoch > known.epoch && known.members.every(isKept);
+    return isSuccessor && hasTrustedSet(about, this.#ports.exclusions()) ? about : undefined;
   }
 
   #round(): void {

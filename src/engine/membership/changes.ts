@@ -23,7 +23,7 @@ import { invalidOption, resolveTimeout } from '../calls/validate.ts';
 import type { StampExchange } from '../identity/stamp-exchange.ts';
 import type { SharedMemory } from '../workers/shared-memory.ts';
 import { ANSWER_MS, Announcements } from './announcements.ts';
-import type { AboutCluster } from './description.ts';
+import { type AboutCluster, hasTrustedSet } from './description.ts';
 import type { FeatureNegotiation } from './feature-negotiation.ts';
 import type { MemberTable } from './member-table.ts';
 import { ChangeProgress, type ReportedProgress } from './progress.ts';
@@ -76,7 +76,7 @@ export interface NodeMembersParts {
    * start later receive their startup values from this same object.
    */
   epochStatus?: EpochStatus;
-  exclusions?: Pick<StampExchange, 'exclusions' | 'onExclusions'> | undefined;
+  exclusions?: Pick<StampExchange, 'exclusions' | 'onExclusions' | 'leaveIfAbandoned' | 'isExcluded'> | undefined;
   /**
    * Called when node `by` reveals that this node's directory is outdated, after this node has already led alone from
    * that directory.
@@ -85,6 +85,7 @@ export interface NodeMembersParts {
 }
 
 export function aboutCluster(
+  nodeId: number,
   directory: OpenedNodeDirectory,
   shards: number,
   set: MemberSet,
@@ -94,6 +95,7 @@ export function aboutCluster(
   const { clusterId, memberIds, routesByTag, givenName } = directory;
   return JSON.stringify({
     exclusions,
+    ...(directory.dataDir === undefined ? {} : { sender: { id: nodeId, incarnation: directory.incarnation } }),
     seen: Object.fromEntries(set.members.map(({ id }) => [id, directory.peer(id)])),
     clusterId,
     memberIds,
@@ -170,6 +172,8 @@ export class MembershipChanges {
   /** Handles the cluster description that node `by` sent with a probe or in response to a probe. */
   onAnnouncement(by: number, text: string): void {
     const about = this.#announcements.receive(by, text);
+    // Closing the links does not stop an excluded node that is the only voter of its own member set.
+    if (this.#parts.exclusions?.isExcluded === true) this.stopLeading();
     if (about === undefined) return;
     const { id, directory, onFork } = this.#parts;
     const { incarnation = 0, boots = 0, mark = 0, beat = 0 } = about.seen?.[id] ?? {};
@@ -381,12 +385,18 @@ export class MembershipChanges {
   }
 
   get #description(): string {
-    const { directory, shards, exclusions } = this.#parts;
-    return aboutCluster(directory, shards, this.#membership.set, this.#own, exclusions?.exclusions);
+    const { id, directory, shards, exclusions } = this.#parts;
+    return aboutCluster(id, directory, shards, this.#membership.set, this.#own, exclusions?.exclusions);
   }
 
-  #onDescription(by: number, { exclusions, set, seen = {} }: AboutCluster): void {
-    const { members } = set.epoch > this.epoch ? set : this.#membership.set;
+  #onDescription(by: number, about: AboutCluster): void {
+    const { exclusions, set, seen = {} } = about;
+    const { id: ownId, exclusions: stored } = this.#parts;
+    // Later exclusions do not list a removed node either, but such a node must be told that it was removed.
+    const isRemoved = set.removed.includes(ownId);
+    if (Array.isArray(exclusions) && !isRemoved && stored?.leaveIfAbandoned(ownId, by, exclusions) === true) return;
+    const isNewer = set.epoch > this.epoch && hasTrustedSet(about, stored?.exclusions ?? []);
+    const { members } = isNewer ? set : this.#membership.set;
     const others = members.filter(({ id }) => id !== this.#parts.id);
     this.#parts.exclusions?.onExclusions(by, Array.isArray(exclusions) ? exclusions : undefined, {
       voters: members.filter(({ isVoter }) => isVoter).map(({ id }) => id),

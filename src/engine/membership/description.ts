@@ -1,6 +1,6 @@
 /** The description of its cluster that a node sends, as JSON, in a probe and in the response to a probe. */
 import type { MemberSet } from '../../paxos/member-set.ts';
-import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
+import { type Exclusion, isAbandoned, type MemberDirectory } from '../../storage/datadir/excluded-members.ts';
 import type { JoinedCluster, SeenPeer } from '../../storage/datadir/node-metadata.ts';
 import type { ReportedProgress } from './progress.ts';
 
@@ -15,4 +15,20 @@ export interface AboutCluster extends JoinedCluster {
   seen?: Readonly<Record<string, SeenPeer>>;
   /** The records of excluded members that the sender has stored durably. Earlier versions omit the field. */
   exclusions?: readonly Exclusion[];
+  /** The sender and its data directory. Earlier versions and nodes without a directory omit the field. */
+  sender?: MemberDirectory;
+}
+
+/** True if the sender was added in a history that `synod accept` has abandoned, according to this node's exclusions. */
+export function isFromAbandoned({ sender, exclusions }: AboutCluster, own: readonly Exclusion[]): boolean {
+  return sender !== undefined && Array.isArray(exclusions) && isAbandoned(sender, exclusions, own);
+}
+
+/**
+ * True if this node may adopt the sender's member set. The set of an excluded or abandoned directory may come from log
+ * slots that the remaining members have decided differently (rule T16).
+ */
+export function hasTrustedSet(about: AboutCluster, own: readonly Exclusion[]): boolean {
+  const isExcluded = own.some(({ incarnation, isLifted }) => !isLifted && incarnation === about.sender?.incarnation);
+  return !isExcluded && !isFromAbandoned(about, own);
 }

@@ -21,7 +21,7 @@ import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
 import { MEMBERS_TO_REJOIN, type NodeFile, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import { createProber, serveProbes } from '../../transport/connection/probe.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
-import type { AboutCluster } from './description.ts';
+import { type AboutCluster, hasTrustedSet } from './description.ts';
 
 const ANSWER_MS = 1000;
 const ASK_AGAIN_MS = 200;
@@ -129,7 +129,9 @@ async function findMissedChange(
   // members may be down.
   const mayHaveMissedChange = known === undefined && (unknown.length > 0 || config.members.length !== ids.length);
   const members = mayHaveMissedChange ? config.members : unknown;
-  const [about] = await probeMembers({ ...config, members }, material, { clusterId, incarnation });
+  const answers = await probeMembers({ ...config, members }, material, { clusterId, incarnation });
+  const { shared } = new ExcludedMembers(config.directory as string, incarnation);
+  const about = answers.find((answer) => hasTrustedSet(answer, shared));
   return about?.clusterId === clusterId && about.set.epoch > (known?.epoch ?? 1) ? about : undefined;
 }
 

@@ -14,6 +14,8 @@ export interface HealthInput {
   isStarting: boolean;
   /** True if the reporting node is no longer a member. */
   isRemoved?: boolean;
+  /** True if the cluster has continued without the data directory of the reporting node. */
+  isExcluded?: boolean;
   /** The current time in milliseconds since 1970. */
   at: number;
 }
@@ -25,6 +27,12 @@ export function assessHealth(cluster: HealthInput): Verdict {
   if (cluster.isRemoved === true) {
     const text = 'This node is no longer a member, so stop it. Ask a current member about the health of the cluster.';
     return { level: 'warn', title: 'Removed', text, voting, needed, problems: [] };
+  }
+  if (cluster.isExcluded === true) {
+    const text =
+      'The cluster has continued without this node, and may lack writes that only this node holds. Replace this node, ' +
+      'or let it rejoin with an empty directory.';
+    return { level: 'bad', title: 'Excluded', text, voting, needed, problems: [] };
   }
   const problems = [
     ...nodes.flatMap(problemsOf),

@@ -29,6 +29,7 @@ export interface Observation {
   durable: boolean;
   lost: number | null;
   isRemoved?: boolean;
+  isExcluded?: boolean;
 }
 
 export interface MonitorSource {
@@ -113,7 +114,8 @@ export class Monitor {
     this.#startedAt ??= at;
     const startMs = nodes.some(({ state }) => state === 'down') ? DEGRADED_START_MS_MAX : START_MS_MAX;
     const isStarting = !this.#hadLeaders && at - this.#startedAt < startMs;
-    const verdict = assessHealth({ kind, nodes, leaderless, shards: leaders.length, isStarting, isRemoved, at });
+    const own = { isStarting, isRemoved, isExcluded: observation.isExcluded === true };
+    const verdict = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, at });
     const isSame = before?.overview.title === verdict.title;
     return {
       ...verdict,

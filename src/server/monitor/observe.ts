@@ -126,7 +126,16 @@ export function observeNode(
   const stages = stagesOf(status.shards.some(({ leader }) => leader === status.id) ? status.workers : []);
   const isRemoved =
     status.removed?.includes(status.id) === true || status.shards.some(({ role }) => role === 'removed');
-  return { ...measured, ...deviceOf(status.workers), stages, nodes, commands, leaders, isRemoved };
+  return {
+    ...measured,
+    ...deviceOf(status.workers),
+    stages,
+    nodes,
+    commands,
+    leaders,
+    isRemoved,
+    ...(status.isExcluded && { isExcluded: true }),
+  };
 }
 
 /** Returns the ids of the nodes to which this node has no working connection. */

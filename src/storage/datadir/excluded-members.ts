@@ -10,6 +10,10 @@
  * learns of its exclusion, and its directory no longer opens. There is one exception: the accepted directory may be a
  * copy that was made after a clean shutdown. A member that has seen no later start of the accepted node then holds no
  * additional commands, and the accepted node lifts that member's exclusion.
+ *
+ * The absent members may have added nodes that no remaining member has heard of. An exclusion therefore also lists the
+ * members that were known. Nodes that join afterwards receive it before their first link, so a directory that is not
+ * listed and does not have the exclusion belongs to the abandoned history (see `isAbandoned`).
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,11 +24,19 @@ import { type NodeFile, voterIdsOf } from './node-metadata.ts';
 const ABSENT = 'absent.json';
 const GIVEN_UP = 'given-up.json';
 
+/** A member and the incarnation (id) of its data directory. An incarnation of 0 stands for any directory. */
+export interface MemberDirectory {
+  id: number;
+  incarnation: number;
+}
+
 interface Absentee extends ExcludedMember {
   id: number;
   isVoter: boolean;
   /** A random id of the `synod accept` invocation that created this entry. Absent in files of earlier versions. */
   decision?: number;
+  /** See `Exclusion.known`. It is set when the member is excluded. */
+  known?: readonly MemberDirectory[];
 }
 
 /**
@@ -37,6 +49,8 @@ export interface Exclusion {
   isLifted: boolean;
   /** True if the exclusion can never be lifted. */
   isFinal?: boolean;
+  /** All members that the accepted node knew of. It is omitted if one of them could not pass on exclusions. */
+  known?: readonly MemberDirectory[];
 }
 
 /**
@@ -45,7 +59,7 @@ export interface Exclusion {
  */
 export interface KnownMembers {
   voters: readonly number[];
-  others: readonly { id: number; incarnation: number }[];
+  others: readonly MemberDirectory[];
 }
 
 interface AbsentFile {
@@ -71,12 +85,14 @@ interface AbsentFile {
    * Describes the last invocation of `synod accept`: its random id, whether the accepted directory may have lost votes,
    * and the ids of the members that have connected since. Absent in files of earlier versions.
    */
-  last?: { decision: number; hasForgotten: boolean; met: number[] };
+  last?: { decision: number; hasForgotten: boolean; met: number[]; acceptedId?: number };
 }
 
 export class ExcludedMembers {
   readonly #dataDir: string;
   #file: AbsentFile;
+  /** Set if a peer runs a release that cannot store exclusions, and thus cannot hand them to nodes that join. */
+  hasEarlierRelease = false;
 
   constructor(dataDir: string, incarnation: number) {
     this.#dataDir = dataDir;
@@ -156,7 +172,7 @@ export class ExcludedMembers {
     const others = (node.members?.members ?? node.memberIds.map((id) => ({ id, incarnation: 0 })))
       .filter(({ id }) => id !== node.nodeId)
       .map(({ id, incarnation }) => ({ id, incarnation: node.peers[id]?.incarnation ?? incarnation }));
-    const last = { decision: mintId(), hasForgotten: hasLostState, met: [] };
+    const last = { decision: mintId(), hasForgotten: hasLostState, met: [], acceptedId: node.nodeId };
     this.#file = { ...this.#file, awaited: [], last };
     this.#await({ voters, others });
   }
@@ -224,14 +240,47 @@ export class ExcludedMembers {
   }
 
   #keep(file: AbsentFile): void {
-    this.#file = file.needed > 0 ? file : { ...file, awaited: [], givenUp: [...file.givenUp, ...file.awaited] };
+    const known = this.hasEarlierRelease ? undefined : knownDirectories(file);
+    const excluded = file.awaited.map((one) => ({ ...one, ...(known && { known }) }));
+    this.#file = file.needed > 0 ? file : { ...file, awaited: [], givenUp: [...file.givenUp, ...excluded] };
     this.#file.shared = merged(this.shared, this.#file.givenUp.map(toExclusion));
     writeDurably(this.#dataDir, join(this.#dataDir, ABSENT), this.#file);
   }
 }
 
-function toExclusion({ id, incarnation, decision = 0, hasForgotten: hasLostState }: Absentee): Exclusion {
-  return { id, incarnation, decision, isLifted: false, ...(hasLostState && { isFinal: true }) };
+function knownDirectories({ last, awaited }: AbsentFile): MemberDirectory[] | undefined {
+  if (last?.acceptedId === undefined) return undefined;
+  const present = [last.acceptedId, ...last.met].map((id) => ({ id, incarnation: 0 }));
+  return [...present, ...awaited.map(({ id, incarnation }) => ({ id, incarnation }))];
+}
+
+function toExclusion({ id, incarnation, decision = 0, hasForgotten: hasLostState, known }: Absentee): Exclusion {
+  return {
+    id,
+    incarnation,
+    decision,
+    isLifted: false,
+    ...(hasLostState && { isFinal: true }),
+    ...(known && { known }),
+  };
+}
+
+/**
+ * True if `directory`, which has stored the exclusions `stored`, belongs to a history that one of the exclusions in
+ * `decided` has abandoned: the accepted node did not know of the directory, and the directory did not join afterwards.
+ */
+export function isAbandoned(
+  directory: MemberDirectory,
+  stored: readonly Exclusion[],
+  decided: readonly Exclusion[],
+): boolean {
+  const isListed = ({ known }: Exclusion): boolean =>
+    known?.some(({ id, incarnation }) => id === directory.id && [0, directory.incarnation].includes(incarnation)) ??
+    true;
+  return decided.some(({ decision, isLifted }) => {
+    const isSameDecision = (one: Exclusion): boolean => one.decision === decision;
+    return !isLifted && !stored.some(isSameDecision) && !decided.filter(isSameDecision).some(isListed);
+  });
 }
 
 function isSame(one: Exclusion, other: Exclusion): boolean {

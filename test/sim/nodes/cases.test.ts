@@ -15,7 +15,7 @@ import { acceptUntilItVotes, EPISODES, expectVote } from './episodes.ts';
 import { expectToPass } from './expect.ts';
 import { trouble } from './fragile-machine.ts';
 import { History } from './history.ts';
-import { DIRECTORY, type Host } from './host.ts';
+import { DIRECTORY, type Host, KEYS } from './host.ts';
 import type { Operator } from './operator.ts';
 import { type Script, seedsFrom } from './simulate.ts';
 
@@ -143,6 +143,59 @@ for (const age of ['three voters', 'two voters'])
     await operator.around.world.sleep(6000);
     assert.ok(one.node?.status().shards.every(({ leader }) => leader === 0));
   });
+
+for (const count of [1, 2])
+  scripted(`accept also excludes members that no remaining node knew of (${count})`, async (operator) => {
+    const [one, two, three] = await operator.bootstrap([1, 2, 3]);
+    const copy = three.copy();
+    const added = [await operator.offer(4), ...(count === 2 ? [await operator.offer(5)] : [])];
+    await operator.stop([one]);
+    await operator.change(three, { voters: [one, three, added[0]], standbys: [] });
+    if (count === 2) await operator.change(three, { voters: [three, ...added], standbys: [] });
+    const members = operator.members.map(({ id }) => id);
+    await operator.ready([three, ...added]);
+    await operator.expectService(three);
+    await operator.stop([two, three, ...added]);
+    three.putBack(copy, false);
+    operator.around.history.beginEra(new Map(), true);
+    operator.found([one, two, three], false);
+    await acceptUntilItVotes(operator, three, [one]);
+    // Two of the returning nodes are a majority of the abandoned members, and may serve until they find out.
+    for (const host of added) {
+      host.hasClient = count === 1;
+      host.start({ members });
+    }
+    await operator.until('the returning nodes are excluded', () =>
+      added.every(({ node }) => node?.status().isExcluded === true),
+    );
+    await operator.around.world.sleep(2500);
+    for (const host of [one, three]) {
+      assert.equal(
+        host.node?.status().members.map(({ id }) => id),
+        [1, 2, 3],
+      );
+      await operator.expectService(host);
+    }
+  });
+
+scripted('an excluded member stops serving even if it had become the only voter', async (operator) => {
+  const [one, two, three] = await operator.bootstrap([1, 2, 3]);
+  const copy = three.copy();
+  await operator.stop([one]);
+  await operator.change(two, { voters: [two], standbys: [] });
+  await operator.expectService(two);
+  await operator.stop([two, three]);
+  three.putBack(copy, false);
+  operator.around.history.beginEra(new Map(), true);
+  operator.found([one, two, three], false);
+  await acceptUntilItVotes(operator, three, [one]);
+  two.hasClient = false;
+  two.start({ members: [2] });
+  await operator.until('node 2 is excluded', () => two.node?.status().isExcluded === true);
+  await operator.around.world.sleep(2500);
+  assert.is(await two.execute(() => two.call(KEYS[0], true)), false);
+  await operator.expectService(one);
+});
 
 test('an accepted copy from before a membership change waits for a current voter, and for no other', async () => {
   await expectToPass([913004961, 913005089]);

@@ -48,6 +48,8 @@ export class Host {
   node: Node | undefined;
   /** True if a test makes shards stop at this node. */
   isFaulty = false;
+  /** False if no client calls this node after its next start. */
+  hasClient = true;
   /** Why the last start failed, once that process has exited. */
   failure: SynodError | undefined;
   readonly #around: Surroundings;
@@ -98,7 +100,7 @@ export class Host {
     if (process !== this.process) return;
     this.node = node;
     if (node.status().id !== this.id) world.fail(`node ${this.id} runs as node ${node.status().id}`);
-    while (this.node === node) {
+    while (this.node === node && this.hasClient) {
       await this.call(world.prng.pick(KEYS), world.prng.chance(0.5));
       await world.sleep(THINK_MS * world.prng.float());
     }

@@ -79,6 +79,7 @@ export class FakeNode {
       makeWorkers: () => this.#supervisor(),
       makeTransport: () => this.#transport(),
       isUnverified: () => this.isUnverified,
+      isExcluded: () => false,
       closeStamps: async () => void this.calls.push('close stamps'),
       makeMembers: () => this.#members(),
       release: () => void this.calls.push('release'),

@@ -137,4 +137,10 @@ test('a member that is refused gets the reason instead of the advice to restart 
   assert.match(problem.why, 'the shard counts differ');
 });
 
+test('an excluded node says so, and does not claim that its writes are safe', () => {
+  const verdict = assessHealth(cluster({ isExcluded: true }, {}, { state: 'down' }, { state: 'down' }));
+  assert.equal([verdict.level, verdict.title], ['bad', 'Excluded']);
+  assert.match(verdict.text, /may lack writes that only this node holds/);
+});
+
 test.run();
