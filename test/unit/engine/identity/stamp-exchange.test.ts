@@ -1,15 +1,19 @@
-/** Stamps between a node's directory and its transport worker: durable first, then shown; kept first, then linked. */
+/** Tests that stamps and exclusions are stored in a node's directory before its transport worker acts on them. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { StampExchange } from '../../../../src/engine/identity/stamp-exchange.ts';
-import type { OpenedNodeDirectory, SeenPeer } from '../../../../src/storage/datadir/node-metadata.ts';
+import { ExcludedMembers } from '../../../../src/storage/datadir/excluded-members.ts';
+import type { NodeFile, OpenedNodeDirectory, SeenPeer } from '../../../../src/storage/datadir/node-metadata.ts';
 import type { TransportControl } from '../../../../src/transport/link/worker-protocol.ts';
 
 const test = suite('engine/identity/stamp-exchange');
 
 const SEEN = { kind: 'seen', memberIndex: 1, incarnation: 5, bootCounter: 3, mark: 9, beat: 0 } as const;
 
-function setUp(failure = '') {
+function setUp(failure = '', dataDir?: string) {
   const calls: string[] = [];
   let peer: SeenPeer = { incarnation: 0, boots: 0 };
   const note = (text: string): void => {
@@ -17,6 +21,8 @@ function setUp(failure = '') {
     if (failure !== '') throw new Error(failure);
   };
   const directory = {
+    dataDir,
+    incarnation: 11,
     starts: [{ start: 2, mark: 4, beat: 1 }],
     isUnverified: false,
     hasLostState: false,
@@ -87,5 +93,25 @@ test('an excluded node logs that, and no later transport worker connects it', ()
   assert.match(calls.join(), /is excluded from the cluster: node 2 went on without this node/);
   assert.ok(stamps.own.isShutOut);
 });
+
+for (const isEarlier of [false, true])
+  test(`after accept, a handshake counts once the peer has described the members (earlier release: ${isEarlier})`, async () => {
+    const dataDir = mkdtempSync(join(tmpdir(), 'synod-stamps-'));
+    const node = { nodeId: 1, memberIds: [1, 2, 3], peers: { 3: { incarnation: 33 } } } as unknown as NodeFile;
+    new ExcludedMembers(dataDir, 11).awaitPeers(node, true);
+    const { stamps, calls } = setUp('', dataDir);
+    try {
+      stamps.onHello({ kind: 'told', memberIndex: 1, level: 1, incarnation: 22 } as never);
+      assert.equal(stamps.exclusions, []);
+      const others = [2, 3].map((id) => ({ id, incarnation: 11 * id }));
+      stamps.onExclusions(2, isEarlier ? undefined : [], { voters: [1, 2, 3], others });
+      const excluded = stamps.exclusions.map(({ id, known }) => [id, known?.map((one) => one.id)]);
+      assert.equal(excluded, [[3, isEarlier ? undefined : [1, 2, 3]]]);
+      assert.is(/Node 2 runs an earlier release/.test(calls.join()), isEarlier);
+    } finally {
+      await stamps.close().catch(() => {});
+      rmSync(dataDir, { recursive: true });
+    }
+  });
 
 test.run();
