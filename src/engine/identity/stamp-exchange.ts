@@ -8,13 +8,8 @@
  *   'told' ─────▶ update the exclusions ─▶ 'stamps': excluded members are refused
  *   'givenUp' ──▶ the directory no longer opens
  */
-import {
-  ExcludedMembers,
-  type Exclusion,
-  givenUpText,
-  isAbandoned,
-  type KnownMembers,
-} from '../../storage/datadir/excluded-members.ts';
+import { ExcludedMembers, givenUpText, type KnownMembers } from '../../storage/datadir/excluded-members.ts';
+import { type Exclusion, isAbandoned } from '../../storage/datadir/exclusion.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { OwnStamps, TransportControl, TransportMessage } from '../../transport/link/worker-protocol.ts';
 import type { WorkerMemory } from '../workers/shared-memory.ts';

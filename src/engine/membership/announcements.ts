@@ -10,7 +10,7 @@
 import { HOUSEKEEPING_MS_MAX, SILENT_MS_MAX } from '../../base/limits.ts';
 import { isMemberSet, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
 import type { EpochStatus } from '../../replica/worker/protocol.ts';
-import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
+import type { Exclusion } from '../../storage/datadir/exclusion.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import { type AboutCluster, hasTrustedSet, isFromAbandoned } from './description.ts';
 

@@ -15,7 +15,7 @@ import type { MemberIndex } from '../../base/types.ts';
 import { checkMembers, type Member } from '../../config/index.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
 import type { ControlMessage, EpochStatus, WorkerMessage } from '../../replica/worker/protocol.ts';
-import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
+import type { Exclusion } from '../../storage/datadir/exclusion.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { createProber, NoAnswer, ProbeResult } from '../../transport/connection/probe.ts';
 import type { TransportControl } from '../../transport/link/worker-protocol.ts';

@@ -1,6 +1,6 @@
 /** The description of its cluster that a node sends, as JSON, in a probe and in the response to a probe. */
 import type { MemberSet } from '../../paxos/member-set.ts';
-import { type Exclusion, isAbandoned, type MemberDirectory } from '../../storage/datadir/excluded-members.ts';
+import { type Exclusion, isAbandoned, type MemberDirectory } from '../../storage/datadir/exclusion.ts';
 import type { JoinedCluster, SeenPeer } from '../../storage/datadir/node-metadata.ts';
 import type { ReportedProgress } from './progress.ts';
 
@@ -13,8 +13,6 @@ export interface AboutCluster extends JoinedCluster {
    * its own directory to detect that the directory is outdated.
    */
   seen?: Readonly<Record<string, SeenPeer>>;
-  /** The records of excluded members that the sender has stored durably. Earlier versions omit the field. */
-  exclusions?: readonly Exclusion[];
   /** The sender and its data directory. Earlier versions and nodes without a directory omit the field. */
   sender?: MemberDirectory;
 }

@@ -14,7 +14,8 @@ import { SynodError } from '../../base/errors.ts';
 import { checkMembers, formatMember, type NodeConfig } from '../../config/index.ts';
 import { firstMembers, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
 import { directoryState } from '../../storage/datadir/directory-state.ts';
-import { ExcludedMembers, type Exclusion } from '../../storage/datadir/excluded-members.ts';
+import { ExcludedMembers } from '../../storage/datadir/excluded-members.ts';
+import type { Exclusion } from '../../storage/datadir/exclusion.ts';
 import { readJson } from '../../storage/datadir/files.ts';
 import { clusterIdOf } from '../../storage/datadir/node-directory.ts';
 import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
@@ -57,7 +58,7 @@ export async function joinCluster(
     if (stored !== undefined && found !== undefined) directory.announcedEpoch = found.set.epoch;
     if (stored !== undefined && found !== undefined) directory.noteMembers(found.set, formerOf(stored, found.set));
     else if (found?.isBack === 'member' && directory.isJoined) directory.noteMembers(found.set);
-    if (found !== undefined) inheritExclusions(directory, [found]);
+    inheritExclusions(directory, [...(stored?.inheritedExclusions ?? []), ...(found?.exclusions ?? [])]);
     if (directory.state === 'waiting') await waitForPlace(config, material, directory);
     return directory;
   } catch (error) {
@@ -70,8 +71,8 @@ export async function joinCluster(
  * Stores the lists of excluded members that the peers reported. This must happen before the first link is opened, or
  * this node could connect to a node that the cluster has excluded.
  */
-function inheritExclusions({ dataDir, incarnation }: OpenedNodeDirectory, answers: readonly AboutCluster[]): void {
-  if (dataDir !== undefined) new ExcludedMembers(dataDir, incarnation).merge(exclusionsIn(answers));
+function inheritExclusions({ dataDir, incarnation }: OpenedNodeDirectory, exclusions: readonly Exclusion[]): void {
+  if (dataDir !== undefined) new ExcludedMembers(dataDir, incarnation).merge(exclusions);
 }
 
 function exclusionsIn(answers: readonly AboutCluster[]): Exclusion[] {
@@ -186,7 +187,7 @@ async function waitForPlace(
         // this node's connection and log a warning.
         const isHeard = others.every(({ set }) => set.epoch === newest.set.epoch);
         if (isHeard || turnsLeft === 0) {
-          inheritExclusions(directory, [newest, ...others]);
+          inheritExclusions(directory, exclusionsIn([newest, ...others]));
           directory.noteMembers(newest.set);
           return;
         }

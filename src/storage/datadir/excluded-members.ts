@@ -13,22 +13,17 @@
  *
  * The absent members may have added nodes that no remaining member has heard of. An exclusion therefore also lists the
  * members that were known. Nodes that join afterwards receive it before their first link, so a directory that is not
- * listed and does not have the exclusion belongs to the abandoned history (see `isAbandoned`).
+ * listed and does not have the exclusion belongs to the abandoned history (see exclusion.ts).
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExcludedMember } from '../../base/generation-stamp.ts';
+import type { Exclusion, MemberDirectory } from './exclusion.ts';
 import { mintId, mismatch, readJson, writeDurably } from './files.ts';
 import { type NodeFile, voterIdsOf } from './node-metadata.ts';
 
 const ABSENT = 'absent.json';
 const GIVEN_UP = 'given-up.json';
-
-/** A member and the incarnation (id) of its data directory. An incarnation of 0 stands for any directory. */
-export interface MemberDirectory {
-  id: number;
-  incarnation: number;
-}
 
 interface Absentee extends ExcludedMember {
   id: number;
@@ -36,20 +31,6 @@ interface Absentee extends ExcludedMember {
   /** A random id of the `synod accept` invocation that created this entry. Absent in files of earlier versions. */
   decision?: number;
   /** See `Exclusion.known`. It is set when the member is excluded. */
-  known?: readonly MemberDirectory[];
-}
-
-/**
- * The record that a member's data directory is excluded from the cluster, in the form that members send to each other.
- */
-export interface Exclusion {
-  id: number;
-  incarnation: number;
-  decision: number;
-  isLifted: boolean;
-  /** True if the exclusion can never be lifted. */
-  isFinal?: boolean;
-  /** All members that the accepted node knew of. It is omitted if one of them could not pass on exclusions. */
   known?: readonly MemberDirectory[];
 }
 
@@ -263,24 +244,6 @@ function toExclusion({ id, incarnation, decision = 0, hasForgotten: hasLostState
     ...(hasLostState && { isFinal: true }),
     ...(known && { known }),
   };
-}
-
-/**
- * True if `directory`, which has stored the exclusions `stored`, belongs to a history that one of the exclusions in
- * `decided` has abandoned: the accepted node did not know of the directory, and the directory did not join afterwards.
- */
-export function isAbandoned(
-  directory: MemberDirectory,
-  stored: readonly Exclusion[],
-  decided: readonly Exclusion[],
-): boolean {
-  const isListed = ({ known }: Exclusion): boolean =>
-    known?.some(({ id, incarnation }) => id === directory.id && [0, directory.incarnation].includes(incarnation)) ??
-    true;
-  return decided.some(({ decision, isLifted }) => {
-    const isSameDecision = (one: Exclusion): boolean => one.decision === decision;
-    return !isLifted && !stored.some(isSameDecision) && !decided.filter(isSameDecision).some(isListed);
-  });
 }
 
 function isSame(one: Exclusion, other: Exclusion): boolean {

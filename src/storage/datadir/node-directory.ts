@@ -246,7 +246,7 @@ function firstRouting(cluster: string): boolean | null {
 function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
   checkJoined(identity, joined);
   const { id, shards, workers } = identity;
-  const { clusterId, memberIds, routesByTag = null, givenName, isBack, set } = joined;
+  const { clusterId, memberIds, routesByTag = null, givenName, isBack, set, exclusions = [] } = joined;
   const isLost = isBack !== undefined;
   const place = isBack === 'member' ? set?.members.find((member) => member.id === id)?.place : undefined;
   return {
@@ -259,6 +259,7 @@ function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
       isForgotten: isLost,
     },
     ...{ peers: {}, isJoined: isBack !== 'founder', ...(givenName !== undefined && { cluster: givenName }) },
+    ...(exclusions.length > 0 && { inheritedExclusions: exclusions }),
     // A rejoining member stores the membership in the same write as its identity. Otherwise, after a restart, it would
     // wait to be added as a new node.
     ...(place !== undefined && { format: FORMAT_CHANGED, members: set, place }),

@@ -12,6 +12,7 @@ import type { MemberEntry, MemberSet } from '../../paxos/member-set.ts';
 import { AtomicJsonFile } from './atomic-json-file.ts';
 import { forgetReplica, movedCluster } from './convert-replica.ts';
 import { checkTransition, type DirectoryState, directoryState } from './directory-state.ts';
+import type { Exclusion } from './exclusion.ts';
 import type { HeldDirectory } from './lock.ts';
 import type { LockOwner } from './lock-heartbeat.ts';
 import { dropSpareState } from './spare-state.ts';
@@ -100,6 +101,11 @@ export interface NodeFile {
   hasLedUnconfirmed?: boolean;
   /** True if the node joined an existing cluster, and so does not know the cluster's initial configuration. */
   isJoined?: boolean;
+  /**
+   * The exclusions that the members reported when this directory was created. They are part of the first write, so that
+   * a crash cannot leave a directory that joined the cluster without them.
+   */
+  inheritedExclusions?: readonly Exclusion[];
 }
 
 export interface OpenedNodeDirectory {
@@ -545,4 +551,6 @@ export interface JoinedCluster {
    * a higher one.
    */
   lastIncarnation?: number;
+  /** The records of excluded members that the sender has stored durably. Earlier versions omit the field. */
+  exclusions?: readonly Exclusion[];
 }

@@ -197,6 +197,10 @@ scripted('an excluded member stops serving even if it had become the only voter'
   await operator.expectService(one);
 });
 
+test('a rejoining node keeps the exclusions that it was told, despite a power cut in its first start', async () => {
+  await expectToPass([915000025]);
+});
+
 test('an accepted copy from before a membership change waits for a current voter, and for no other', async () => {
   await expectToPass([913004961, 913005089]);
 });
