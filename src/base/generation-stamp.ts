@@ -19,6 +19,8 @@ export interface GenerationStamp {
  * operator has run `synod accept` to let a restored member vote without it.
  */
 export interface ExcludedMember {
+  /** The node id. Incarnations are unique only among the directories of one node. */
+  id: number;
   incarnation: number;
   /**
    * True if the restored member (on which the operator ran `synod accept`) may have forgotten votes that it had sent.

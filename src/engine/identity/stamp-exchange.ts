@@ -26,6 +26,7 @@ export interface StampedNode extends Noticed {
 }
 
 export class StampExchange {
+  readonly #id: number;
   readonly #nodeIds: readonly number[];
   readonly #directory: OpenedNodeDirectory;
   readonly #node: StampedNode;
@@ -46,11 +47,13 @@ export class StampExchange {
    * the node periodically renews its generation stamp, by which peers detect a rolled-back disk.
    */
   constructor(
+    id: number,
     nodeIds: readonly number[],
     directory: OpenedNodeDirectory,
     node: StampedNode,
     workers: readonly WorkerMemory[],
   ) {
+    this.#id = id;
     this.#nodeIds = nodeIds;
     this.#directory = directory;
     this.#node = node;
@@ -113,7 +116,7 @@ export class StampExchange {
       if (known?.voters.includes(id) !== false) this.#excludedMembers?.confirm(id, reported);
     });
     if (JSON.stringify(this.own) !== before) this.publish();
-    if (this.#excludedMembers?.isExcluded !== true || this.#isShutOut) return;
+    if (this.#excludedMembers?.excludesSelf(this.#id) !== true || this.#isShutOut) return;
     this.#node.tellTransport({ kind: 'leave' });
     this.#shutOut(id);
   }
@@ -159,11 +162,11 @@ export class StampExchange {
   }
 
   /**
-   * Disconnects this node (`ownId`) permanently if the exclusions that node `by` reported show that the cluster has
+   * Disconnects this node permanently if the exclusions that node `by` reported show that the cluster has
    * abandoned the history in which this node was added. Returns true in that case.
    */
-  leaveIfAbandoned(ownId: number, by: number, reported: readonly Exclusion[]): boolean {
-    const own = { id: ownId, incarnation: this.#directory.incarnation };
+  leaveIfAbandoned(by: number, reported: readonly Exclusion[]): boolean {
+    const own = { id: this.#id, incarnation: this.#directory.incarnation };
     if (this.#excludedMembers === undefined || !isAbandoned(own, this.exclusions, reported)) return false;
     if (this.#isShutOut) return true;
     this.#node.tellTransport({ kind: 'leave' });

@@ -394,7 +394,7 @@ export class MembershipChanges {
     const { id: ownId, exclusions: stored } = this.#parts;
     // Later exclusions do not list a removed node either, but such a node must be told that it was removed.
     const isRemoved = set.removed.includes(ownId);
-    if (Array.isArray(exclusions) && !isRemoved && stored?.leaveIfAbandoned(ownId, by, exclusions) === true) return;
+    if (Array.isArray(exclusions) && !isRemoved && stored?.leaveIfAbandoned(by, exclusions) === true) return;
     const isNewer = set.epoch > this.epoch && hasTrustedSet(about, stored?.exclusions ?? []);
     const { members } = isNewer ? set : this.#membership.set;
     const others = members.filter(({ id }) => id !== this.#parts.id);

@@ -27,6 +27,8 @@ export function isFromAbandoned({ sender, exclusions }: AboutCluster, own: reado
  * slots that the remaining members have decided differently (rule T16).
  */
 export function hasTrustedSet(about: AboutCluster, own: readonly Exclusion[]): boolean {
-  const isExcluded = own.some(({ incarnation, isLifted }) => !isLifted && incarnation === about.sender?.incarnation);
+  const isExcluded = own.some(
+    ({ id, incarnation, isLifted }) => !isLifted && id === about.sender?.id && incarnation === about.sender.incarnation,
+  );
   return !isExcluded && !isFromAbandoned(about, own);
 }

@@ -26,7 +26,6 @@ const ABSENT = 'absent.json';
 const GIVEN_UP = 'given-up.json';
 
 interface Absentee extends ExcludedMember {
-  id: number;
   isVoter: boolean;
   /** A random id of the `synod accept` invocation that created this entry. Absent in files of earlier versions. */
   decision?: number;
@@ -95,18 +94,21 @@ export class ExcludedMembers {
   }
 
   /**
-   * The incarnations (data directory ids) of excluded members, whose connections are rejected outright. A member that
+   * The data directories of excluded members, whose connections are rejected outright. A member that
    * this node excluded itself and may still readmit is not listed.
    */
-  get refused(): number[] {
+  get refused(): MemberDirectory[] {
     const mayLift = (one: Exclusion): boolean =>
       one.isFinal !== true && this.#file.givenUp.some((own) => isSame(one, toExclusion(own)));
-    return this.shared.filter((one) => !one.isLifted && !mayLift(one)).map(({ incarnation }) => incarnation);
+    return this.shared
+      .filter((one) => !one.isLifted && !mayLift(one))
+      .map(({ id, incarnation }) => ({ id, incarnation }));
   }
 
-  /** True if this directory itself has been excluded permanently. */
-  get isExcluded(): boolean {
-    return this.shared.some(({ incarnation, isFinal }) => isFinal === true && incarnation === this.#file.incarnation);
+  /** True if this directory, which belongs to node `ownId`, has been excluded permanently. */
+  excludesSelf(ownId: number): boolean {
+    const { incarnation } = this.#file;
+    return this.shared.some((one) => one.isFinal === true && one.id === ownId && one.incarnation === incarnation);
   }
 
   /**

@@ -98,10 +98,10 @@ export interface Self extends Identity {
   starts?: readonly GenerationStamp[];
   givenUp?: readonly ExcludedMember[] | undefined;
   /**
-   * The incarnations (data directory ids) that other members have excluded from the cluster. Hellos from them are
+   * The data directories that other members have excluded from the cluster. Hellos from them are
    * rejected.
    */
-  excluded?: readonly number[] | undefined;
+  excluded?: readonly Pick<ExcludedMember, 'id' | 'incarnation'>[] | undefined;
 }
 
 /**
@@ -254,7 +254,8 @@ export function helloViolation(self: Self, hello: Hello, expected: Expected | un
   if (hello.receiverId !== self.nodeId) return 'wrongReceiver';
   if (expected === undefined || expected.nodeId !== hello.nodeId || hello.nodeId === self.nodeId) return 'notMember';
   if (isGivenUp(self, hello)) return 'givenUp';
-  if (self.excluded?.includes(hello.incarnation) === true) return 'wrongIncarnation';
+  if (self.excluded?.some((one) => one.id === hello.nodeId && one.incarnation === hello.incarnation))
+    return 'wrongIncarnation';
   if (!isRemembered(self, hello.reported)) return 'wentBack';
   if (replaces(hello, expected)) return disagreement(self, hello);
   if (expected.incarnation !== 0 && expected.incarnation !== hello.incarnation) return 'wrongIncarnation';
@@ -286,9 +287,11 @@ function isRemembered({ incarnation, starts = [] }: Self, reported: ReportedStam
  * resumed from an outdated directory while the sender was absent. The sender may hold commands that were chosen with
  * votes that this node has lost (rule T16).
  */
-function isGivenUp(self: Self, { incarnation, reported }: Hello): boolean {
+function isGivenUp(self: Self, { nodeId, incarnation, reported }: Hello): boolean {
   const knowsMore = !isRemembered(self, reported);
-  return (self.givenUp ?? []).some((peer) => peer.incarnation === incarnation && (peer.hasForgotten || knowsMore));
+  return (self.givenUp ?? []).some(
+    (peer) => peer.id === nodeId && peer.incarnation === incarnation && (peer.hasForgotten || knowsMore),
+  );
 }
 
 /**

@@ -249,7 +249,8 @@ export class LinkManager {
     this.#self.givenUp = givenUp;
     this.#self.excluded = excluded;
     for (const peer of this.#peers)
-      if (excluded?.includes(peer.member.incarnation) === true) this.#end(peer, 'stopping');
+      if (excluded?.some(({ id, incarnation }) => id === peer.member.nodeId && incarnation === peer.member.incarnation))
+        this.#end(peer, 'stopping');
     this.admission.pause(isPaused);
     for (const { member, link } of this.#peers) if ((member.mark ?? 0) !== 0) link.sendStampCounter(beat);
     if (!isAfterRollback) return;

@@ -69,8 +69,8 @@ export interface OwnStamps {
    * accept`.
    */
   givenUp?: readonly ExcludedMember[];
-  /** The incarnations (data directory ids) that other members have excluded from the cluster. */
-  excluded?: readonly number[];
+  /** The data directories that other members have excluded from the cluster. */
+  excluded?: readonly Pick<ExcludedMember, 'id' | 'incarnation'>[];
   /**
    * True while links must not carry frames. After the operator has run `synod accept` on this node, it excludes the
    * absent members, and must wait until a majority has stored those exclusions.

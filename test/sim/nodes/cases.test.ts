@@ -201,6 +201,10 @@ test('a rejoining node keeps the exclusions that it was told, despite a power cu
   await expectToPass([915000025]);
 });
 
+test('an exclusion spares a node whose directory has the same incarnation', async () => {
+  await expectToPass([916003029]);
+});
+
 test('an accepted copy from before a membership change waits for a current voter, and for no other', async () => {
   await expectToPass([913004961, 913005089]);
 });

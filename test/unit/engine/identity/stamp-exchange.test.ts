@@ -44,7 +44,7 @@ function setUp(failure = '', dataDir?: string) {
       void calls.push(message.kind === 'stamps' ? `stamps${message.isAfterRollback ? ' anew' : ''}` : message.kind),
     beginAnew: async () => void calls.push('begin anew'),
   };
-  const stamps = new StampExchange([1, 2], directory, node, []);
+  const stamps = new StampExchange(1, [1, 2], directory, node, []);
   return { stamps, calls };
 }
 

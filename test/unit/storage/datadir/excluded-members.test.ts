@@ -76,7 +76,7 @@ test('the decision is pending until a majority has stored it, and only the accep
   const peer = (): ExcludedMembers => new ExcludedMembers(peerHome, 20);
   const decided = opened().shared;
   peer().merge(decided);
-  assert.equal(peer().refused, [30]);
+  assert.equal(peer().refused, [{ id: 3, incarnation: 30 }]);
   opened().confirm(2, peer().shared);
   assert.not(opened().isPending);
   opened().meet(3, 30);
@@ -88,10 +88,14 @@ test('the decision is pending until a majority has stored it, and only the accep
 test('after a loss of votes, exclusions are permanent and include the standbys that are up', () => {
   accept([1, 2, 3, 4], 4, true);
   for (const id of [4, 2, 3]) opened().meet(id, 10 * id);
-  assert.equal(opened().refused, [30, 40]);
+  assert.equal(
+    opened().refused,
+    [3, 4].map((id) => ({ id, incarnation: 10 * id })),
+  );
   const excluded = new ExcludedMembers(mkdtempSync(join(home, 'peer-')), 30);
   excluded.merge(opened().shared);
-  assert.ok(excluded.isExcluded && !opened().isExcluded);
+  assert.ok(excluded.excludesSelf(3) && !opened().excludesSelf(1));
+  assert.not(excluded.excludesSelf(2), 'another node may have drawn the same incarnation');
 });
 
 test('a member that rejoins with a new directory does not lift the exclusion of its old one', () => {

@@ -165,7 +165,11 @@ test('an older stamp than the one seen last is refused, and so is a copy beside 
 
 test('an excluded directory is rejected only if it may have newer data', () => {
   const judge = (hasForgotten: boolean, beat: number, incarnation = SHOWN.incarnation) => {
-    const self = { ...SELF, starts: [{ start: 7, mark: 70, beat: 1 }], givenUp: [{ incarnation, hasForgotten }] };
+    const self = {
+      ...SELF,
+      starts: [{ start: 7, mark: 70, beat: 1 }],
+      givenUp: [{ id: SHOWN.nodeId, incarnation, hasForgotten }],
+    };
     return helloViolation(self, decodeHello(encodeHello({ ...SHOWN, ...told(7, 70, beat) })) as Hello, EXPECTED);
   };
   assert.equal([judge(false, 1), judge(false, 2), judge(true, 1)], [undefined, 'givenUp', 'givenUp']);
