@@ -206,7 +206,7 @@ test('an exclusion spares a node whose directory has the same incarnation', asyn
 });
 
 test('an accepted copy from before a membership change waits for a current voter, and for no other', async () => {
-  await expectToPass([913004961, 913005089]);
+  await expectToPass([913004961, 913005089, 917001789]);
 });
 
 test('one of two voters votes again after it gets the same old copy twice', async () => {

@@ -299,6 +299,9 @@ export async function acceptUntilItVotes(operator: Operator, accepted: Host, oth
   await operator.start([accepted, ...others]);
   await operator.until('the accepted node has a leader', async () => {
     const shards = accepted.node?.status().shards ?? [];
+    // A copy from before a change rightly refuses to start if its settings name no member that could confirm the change.
+    const namesNoPeer = accepted.commandLine.members.every((id) => id === accepted.id);
+    if (accepted.failure !== undefined && namesNoPeer) accepted.commandLine = { members: idsOf(operator.members) };
     if (accepted.process === undefined) accepted.start();
     if (shards.some(({ role }) => role === 'rejoining')) {
       operator.count('accept repeated');
