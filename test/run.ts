@@ -15,8 +15,11 @@ import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { EVENTS_FD, type RunEvent } from './run-files.ts';
 
-/** The longest allowed silence between two events of the child. A suite is one `.run()`. */
-const SUITE_MS_MAX = 300_000;
+/**
+ * The longest allowed silence between two events of the child. A suite is one `.run()`. The slowest suites take two
+ * minutes on idle cores, and more than five on busy ones.
+ */
+const SUITE_MS_MAX = 600_000;
 /** How long a child may take to exit after its last result. It is then killed and named, but its results count. */
 const EXIT_MS_MAX = 20_000;
 /** Files with this suffix run only with `--long`, or if an argument names them. */
