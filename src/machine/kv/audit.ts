@@ -6,10 +6,12 @@
  * @hot
  */
 
-import type { Command, MachineOptions, Reply, StateMachine } from '../../api/state-machine.ts';
+import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
+import { GatheredCommands } from '../command-batch.ts';
 import { mixDigest, REPORT_CLIENT_WORDS, REPORT_HEADER_WORDS, REPORT_QUERY } from './audit-report.ts';
+import { createMachine as createKvMachine } from './builtin.ts';
 import { KvMachine } from './machine.ts';
 
 export const AUDIT_HEADER_BYTES = 16;
@@ -21,8 +23,14 @@ export const AUDIT_CHUNKS = 5;
  */
 const CLIENTS_MAX = 4096;
 
+/** The kv commands of the batch that is being applied. All audit machines of a thread share it. */
+const kvBatch = new GatheredCommands();
+
 export class AuditMachine implements StateMachine {
-  readonly #kv = new KvMachine();
+  readonly contract = 2;
+  /** Present if the kv machine takes batches, as the C++ one does. */
+  readonly applyBatch?: NonNullable<StateMachine['applyBatch']>;
+  readonly #kv: StateMachine;
   readonly #ids = new Int32Array(CLIENTS_MAX);
   readonly #counts = new Float64Array(CLIENTS_MAX);
   readonly #numbers = new Float64Array(CLIENTS_MAX);
@@ -31,16 +39,40 @@ export class AuditMachine implements StateMachine {
   #last = 0;
   #outOfOrder = 0;
 
+  constructor(kv: StateMachine = new KvMachine()) {
+    this.#kv = kv;
+    if (kv.applyBatch !== undefined) this.applyBatch = this.#applyBatch;
+  }
+
   apply(command: Command, reply: Reply): void {
-    const word = command.offset >> 2;
-    if (command.length >= AUDIT_HEADER_BYTES) this.#record(command.words, word, command.length);
-    command.offset += AUDIT_HEADER_BYTES;
-    command.length -= AUDIT_HEADER_BYTES;
+    command.length = this.#audit(command.words, command.offset, command.length);
+    if (command.length > 0) command.offset += AUDIT_HEADER_BYTES;
     this.#kv.apply(command, reply);
   }
 
+  #applyBatch(batch: CommandBatch, replies: Replies): void {
+    const { words, offsets, lengths, count } = batch;
+    for (let i = 0; i < count; i++) {
+      const length = this.#audit(words, offsets[i], lengths[i]);
+      kvBatch.offsets[i] = length > 0 ? offsets[i] + AUDIT_HEADER_BYTES : offsets[i];
+      kvBatch.lengths[i] = length;
+    }
+    kvBatch.bytes = batch.bytes;
+    kvBatch.words = words;
+    kvBatch.count = count;
+    kvBatch.logTimeMs = batch.logTimeMs;
+    this.#kv.applyBatch?.(kvBatch, replies);
+  }
+
+  /** Records the command at byte `offset`, and returns the length of its kv command. */
+  #audit(words: Int32Array, offset: number, length: number): number {
+    if (length < AUDIT_HEADER_BYTES) return 0;
+    this.#record(words, offset >> 2, length);
+    return length - AUDIT_HEADER_BYTES;
+  }
+
   prefetch(words: Int32Array, payloads: Int32Array, count: number): void {
-    this.#kv.prefetchBehind(AUDIT_HEADER_BYTES, words, payloads, count);
+    if (this.#kv instanceof KvMachine) this.#kv.prefetchBehind(AUDIT_HEADER_BYTES, words, payloads, count);
   }
 
   #record(words: Int32Array, word: number, length: number): void {
@@ -106,7 +138,7 @@ export class AuditMachine implements StateMachine {
     return join([head, ...own], this.#kv.snapshot()); // reason: snapshots are not on the hot path
   }
 
-  *restore(chunks: Iterable<Uint8Array>): Generator<void> {
+  *restore(chunks: Iterable<Uint8Array>): Generator<unknown> {
     const image = chunks[Symbol.iterator]();
     const start = new Float64Array(takeBuffer(image));
     this.#clients = start[0];
@@ -115,24 +147,25 @@ export class AuditMachine implements StateMachine {
     this.#counts.set(new Float64Array(takeBuffer(image)));
     this.#numbers.set(new Float64Array(takeBuffer(image)));
     this.#digests.set(new Int32Array(takeBuffer(image)));
-    yield* this.#kv.restore({ [Symbol.iterator]: () => image }); // reason: snapshots are not on the hot path
+    // reason: snapshots are not on the hot path
+    yield* this.#kv.restore({ [Symbol.iterator]: () => image }) ?? [];
   }
 
   snapshotBytesKept(): number {
-    return this.#kv.snapshotBytesKept();
+    return this.#kv.snapshotBytesKept?.() ?? 0;
   }
 
   dueMs(): number {
-    return this.#kv.dueMs();
+    return this.#kv.dueMs?.() ?? Number.POSITIVE_INFINITY;
   }
 
   elapse(logTimeMs: number): void {
-    this.#kv.elapse(logTimeMs);
+    this.#kv.elapse?.(logTimeMs);
   }
 }
 
-export function createMachine(_options: MachineOptions): StateMachine {
-  return new AuditMachine();
+export function createMachine(options: MachineOptions): StateMachine {
+  return new AuditMachine(createKvMachine(options));
 }
 
 function takeBuffer(image: Iterator<Uint8Array>): ArrayBuffer {

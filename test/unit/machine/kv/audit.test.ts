@@ -1,9 +1,12 @@
 /** Tests the audit machine: its counts, its digests, numbers out of order, and the kv machine that it wraps. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { GatheredCommands, ReplyRun } from '../../../../src/machine/command-batch.ts';
 import { AUDIT_HEADER_BYTES, AuditMachine, createMachine } from '../../../../src/machine/kv/audit.ts';
 import { decodeReport, mixDigest, reportQuery } from '../../../../src/machine/kv/audit-report.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { nativeOpener } from '../../../../src/machine/native-machine.ts';
+import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 
@@ -56,6 +59,48 @@ test('a restored snapshot gives the same report and replies', () => {
   const copied = new MachineCalls(copy);
   assert.equal(copied.query(reportQuery()), calls.query(reportQuery()));
   assert.equal(copied.query(kv.get('k50')), calls.query(kv.get('k50')));
+});
+
+const { binding } = loadNative('auto');
+
+(binding === undefined ? test.skip : test)('a batch on the C++ kv machine equals single commands in TypeScript', () => {
+  const commands = [
+    command(1, 1, kv.put('a', 'x')),
+    new Uint8Array(12),
+    command(2, 1, new Uint8Array()),
+    command(1, 3, kv.put('b', 'y')),
+    command(2, 2, kv.get('a')),
+  ];
+  const batch = new GatheredCommands();
+  batch.bytes = new Uint8Array(64 * commands.length);
+  batch.words = new Int32Array(batch.bytes.buffer);
+  batch.count = commands.length;
+  for (const [i, bytes] of commands.entries()) {
+    batch.bytes.set(bytes, 64 * i);
+    batch.offsets[i] = 64 * i;
+    batch.lengths[i] = bytes.length;
+  }
+  const native = createMachine({ groupId: 0, replicaIndex: 0, openNative: nativeOpener(binding, 0, 0) });
+  const replies = new ReplyRun();
+  native.applyBatch?.(batch, replies);
+
+  const expected = new ReplyRun();
+  const single = new MachineCalls(new AuditMachine());
+  for (const bytes of commands) {
+    const reply = single.apply(bytes);
+    expected.bytes.set(reply, expected.offset);
+    expected.end(reply.length);
+  }
+  assert.is(replies.count, commands.length);
+  assert.equal(replies.bytes.slice(0, replies.offset), expected.bytes.slice(0, expected.offset));
+  const report = single.query(reportQuery());
+  assert.is(decodeReport(report).outOfOrder, 1);
+  assert.equal(new MachineCalls(native).query(reportQuery()), report);
+
+  const restored = new AuditMachine();
+  runSteps(restored.restore(native.snapshot()));
+  assert.equal(new MachineCalls(restored).query(reportQuery()), report);
+  assert.equal(new MachineCalls(restored).query(kv.get('b')), single.query(kv.get('b')));
 });
 
 test.run();
