@@ -3,8 +3,8 @@
 export { bytes, type Codec, json, type Schema, text } from '../api/codecs.ts';
 export { structured } from '../api/structured-codec.ts';
 export { SynodError } from '../base/errors.ts';
-export { Client, type ClientOptions, openClient, type TypedClient } from './http/client.ts';
-export type { ClientSession } from './http/kv-session.ts';
-export type { MachineSession } from './http/machine-session.ts';
+export { Client, type ClientOptions, openClient, type TypedClient } from './remote/client.ts';
+export type { ClientSession } from './remote/kv-session.ts';
+export type { MachineSession } from './remote/machine-session.ts';
 export { kv, type StoreOptions } from './store/open.ts';
 export type * from './store/types.ts';

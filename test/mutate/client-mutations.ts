@@ -36,11 +36,11 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
   m('server/http/routes', '.catch(asTimeout)', '', 'a failed read is reported as having an unknown outcome', [
     'server/http/server',
   ]),
-  m('client/http/http-client', "kind: 'write'", "kind: 'read'", 'an unanswered command is retried at the next node', [
-    'client/http/http-client',
+  m('client/remote/http-client', "kind: 'write'", "kind: 'read'", 'an unanswered command is retried at the next node', [
+    'client/remote/http-client',
   ]),
-  m('client/http/http-client', 'isConnected = true;', '', 'a command that was sent counts as not sent', [
-    'client/http/http-client',
+  m('client/remote/http-client', 'isConnected = true;', '', 'a command that was sent counts as not sent', [
+    'client/remote/http-client',
   ]),
   m(
     'config/validate',

@@ -1,6 +1,6 @@
 /** The flags of the commands that talk to a running node, and the layout of a command's help. */
 import { readFileSync } from 'node:fs';
-import { HttpClient, type HttpClientOptions } from '../../client/http/http-client.ts';
+import { HttpClient, type HttpClientOptions } from '../../client/remote/http-client.ts';
 import { decodeText } from '../../config/decode-text.ts';
 import { withProgress } from '../output/progress.ts';
 import { EXIT_CODES, EXIT_OK } from './exit-codes.ts';

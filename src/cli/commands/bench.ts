@@ -3,7 +3,7 @@
 import { SynodError } from '../../base/errors.ts';
 import { Histogram } from '../../base/histogram.ts';
 import { Prng } from '../../base/prng.ts';
-import { type Client, openClient } from '../../client/http/client.ts';
+import { type Client, openClient } from '../../client/remote/client.ts';
 import { kv } from '../../client/store/open.ts';
 import type { Store } from '../../client/store/types.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, clientOptionsOf, commandHelp } from '../args/client-flags.ts';

@@ -4,8 +4,8 @@
  */
 import { json } from '../../api/codecs.ts';
 import { keysOfShards } from '../../api/routing.ts';
-import { type Client, openClient } from '../../client/http/client.ts';
 import type { QueueTicket } from '../../client/recipes/wait-queue.ts';
+import { type Client, openClient } from '../../client/remote/client.ts';
 import { parseRecipeKey, RECIPES } from '../../client/store/keyspace.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
 import { behindKey } from '../../client/store/listing.ts';

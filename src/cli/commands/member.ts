@@ -6,7 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MemberStatus, NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { HttpClient } from '../../client/http/http-client.ts';
+import type { HttpClient } from '../../client/remote/http-client.ts';
 import { checkMembers, formatMember, type Member } from '../../config/index.ts';
 import { evenWarning, FIRST_EPOCH } from '../../paxos/member-set.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';

@@ -2,7 +2,7 @@
 
 import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { HttpClient } from '../../client/http/http-client.ts';
+import type { HttpClient } from '../../client/remote/http-client.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
 import { type FlagSetting, numberIn, parseCall } from '../args/flags.ts';

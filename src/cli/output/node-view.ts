@@ -5,7 +5,7 @@
 
 import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { HttpClient } from '../../client/http/http-client.ts';
+import type { HttpClient } from '../../client/remote/http-client.ts';
 import { Monitor, type Observation } from '../../server/monitor/monitor.ts';
 import { observeOverview, observeStatus } from '../../server/monitor/observe.ts';
 import type { Overview } from '../../server/monitor/overview.ts';

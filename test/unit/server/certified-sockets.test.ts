@@ -6,7 +6,7 @@ import { connect } from 'node:tls';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
-import { type ClientOptions, openClient } from '../../../src/client/http/client.ts';
+import { type ClientOptions, openClient } from '../../../src/client/remote/client.ts';
 import { kv } from '../../../src/client/store/open.ts';
 import { RedisListener } from '../../../src/server/resp/listener.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';

@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeStatus } from '../../../../src/api/status.ts';
 import { monitorOf, sentenceOf, viewOf } from '../../../../src/cli/output/node-view.ts';
-import { HttpClient } from '../../../../src/client/http/http-client.ts';
+import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import type { TargetStatus } from '../../../../src/server/http/context.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';

@@ -15,7 +15,7 @@ import {
   readError,
 } from '../../api/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { Cancellation } from '../http/node-pool.ts';
+import type { Cancellation } from './node-pool.ts';
 
 /**
  * While any watch is waiting, the node is pinged at this interval. The watches fail if the node has sent nothing by the

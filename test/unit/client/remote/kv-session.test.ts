@@ -1,7 +1,7 @@
 /** A client session applies each command once and in order, across lost replies and restarts of the process. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { openClient } from '../../../../src/client/http/client.ts';
+import { openClient } from '../../../../src/client/remote/client.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
@@ -9,7 +9,7 @@ import { until } from '../../../support/until.ts';
 
 const numberIn = (reply: Uint8Array): number | undefined => kv.decodeReply(reply).number;
 
-const test = suite('client/http/kv-session');
+const test = suite('client/remote/kv-session');
 
 test('a session resumed in another process reports the last applied command', async () => {
   const { cluster, endpoint, url } = await serve();

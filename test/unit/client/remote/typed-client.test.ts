@@ -7,7 +7,7 @@ import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 
-const test = suite('client/http/typed-client');
+const test = suite('client/remote/typed-client');
 
 const machine = defineMachine({
   init: () => ({}),

@@ -8,9 +8,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type RunMode, readRunReplies, UPGRADE_PROTOCOL } from '../../api/resp-runs.ts';
 import type { Routing } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
-import { type HttpClient, NODE_SHARE } from '../http/http-client.ts';
-import type { Cancellation, PoolNode, PoolRequest } from '../http/node-pool.ts';
+import { type HttpClient, NODE_SHARE } from './http-client.ts';
 import { asNodeFailure, RespLink } from './link.ts';
+import type { Cancellation, PoolNode, PoolRequest } from './node-pool.ts';
 
 /** The deadline and signal of one call, shared by all the requests that it makes. */
 export interface Limits {

@@ -6,12 +6,12 @@ import { createServer as createTlsServer } from 'node:tls';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { HttpClient } from '../../../../src/client/http/http-client.ts';
+import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { TestCertificates } from '../../../support/certificates.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
-const test = suite('client/http/http-client');
+const test = suite('client/remote/http-client');
 
 let target: FakeTarget;
 let endpoint: HttpServer;

@@ -5,8 +5,8 @@ import type { AddressInfo } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { openClient } from '../../../../src/client/http/client.ts';
-import { HttpClient } from '../../../../src/client/http/http-client.ts';
+import { openClient } from '../../../../src/client/remote/client.ts';
+import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { KV_UPGRADE } from '../../../../src/machine/kv/protocol/layout.ts';
 import { codeOf } from '../../../support/code-of.ts';
@@ -14,7 +14,7 @@ import { serve } from '../../../support/kv-endpoint.ts';
 import { freePorts } from '../../../support/node-process.ts';
 import { until } from '../../../support/until.ts';
 
-const test = suite('client/http/failover');
+const test = suite('client/remote/failover');
 const cleanups: (() => unknown)[] = [];
 test.after.each(async () => {
   for (const cleanup of cleanups.splice(0)) await cleanup();

@@ -6,8 +6,8 @@ import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
 import type { ReadOptions } from '../../../../src/api/options.ts';
 import { type ErrorCode, SynodError } from '../../../../src/base/errors.ts';
-import { openClient } from '../../../../src/client/http/client.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
+import { openClient } from '../../../../src/client/remote/client.ts';
 import type { ByteHost } from '../../../../src/client/store/kv-calls.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { codeOf } from '../../../support/code-of.ts';
@@ -16,7 +16,7 @@ import { serve } from '../../../support/kv-endpoint.ts';
 import { freePorts } from '../../../support/node-process.ts';
 import { until } from '../../../support/until.ts';
 
-const test = suite('client/http/client');
+const test = suite('client/remote/client');
 
 test('a command whose answer was lost is sent again, and counted once', async () => {
   const { cluster, target, endpoint, url } = await serve();

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { openClient } from '../../../../src/client/http/client.ts';
+import { openClient } from '../../../../src/client/remote/client.ts';
 import { KvCalls, keysOfShards } from '../../../../src/client/store/kv-calls.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
@@ -26,7 +26,7 @@ for (const [protocol, options] of [
   ['pipelined', {}],
   ['HTTP', { upgrade: false }],
 ] as const) {
-  const test = suite(`client/resp/run-writer, ${protocol}`);
+  const test = suite(`client/remote/run-writer, ${protocol}`);
   const cleanups: (() => unknown)[] = [];
   test.after.each(async () => {
     for (const cleanup of cleanups.splice(0)) await cleanup();

@@ -1,7 +1,7 @@
 /** One long poll serves all waiting watches, and a failed poll wakes them after a pause. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { WatchPoller } from '../../../../src/client/http/watch-poller.ts';
+import { WatchPoller } from '../../../../src/client/remote/watch-poller.ts';
 import { until } from '../../../support/until.ts';
 
 interface Asked {
@@ -26,7 +26,7 @@ function listen() {
 const forever = new AbortController().signal;
 const last = (asked: Asked[]): Asked => asked.at(-1) as Asked;
 
-const test = suite('client/http/watch-poller');
+const test = suite('client/remote/watch-poller');
 
 test('one long poll covers all watched shards', async () => {
   const { asked, news } = listen();

@@ -24,13 +24,11 @@ import {
   sidecarPrefix,
 } from '../../machine/kv/protocol/layout.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
-import { type Batch, Batcher } from '../resp/batcher.ts';
-import { RunWriter, withMark } from '../resp/run-writer.ts';
-import { type Limits, type Result, remaining, type Target, Transport } from '../resp/transport.ts';
 import type { ByteHost } from '../store/kv-calls.ts';
 import { watchOf } from '../store/open.ts';
 import { canReroute } from '../store/rerouting.ts';
 import type { Store } from '../store/types.ts';
+import { type Batch, Batcher } from './batcher.ts';
 import {
   checkCallOptions,
   checkClientOptions,
@@ -43,7 +41,9 @@ import {
 import { HttpClient } from './http-client.ts';
 import { type ClientSession, openClientSession } from './kv-session.ts';
 import { type MachineSession, openMachineSession, type Post } from './machine-session.ts';
+import { RunWriter, withMark } from './run-writer.ts';
 import type { ClientTls } from './tls-options.ts';
+import { type Limits, type Result, remaining, type Target, Transport } from './transport.ts';
 import { type ClientMachine, protocolOfStatus, typedClient } from './typed-client.ts';
 import { WatchPoller } from './watch-poller.ts';
 
