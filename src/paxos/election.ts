@@ -181,8 +181,9 @@ export class Election {
    * each other and lose acknowledged writes (rule T10).
    */
   get #mayCampaign(): boolean {
-    const { configuration, isRolledBack, isRejoining, isUnverified } = this.#state;
-    return this.#mayPreVote && configuration.isVoter && !(isRolledBack && (isRejoining || isUnverified));
+    const { configuration, voting } = this.#state;
+    const isRolledBack = voting === 'rolledBack' || voting === 'pairAsking' || voting === 'pairProvisional';
+    return this.#mayPreVote && configuration.isVoter && !isRolledBack;
   }
 
   #tickLeader(): void {

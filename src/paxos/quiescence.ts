@@ -122,9 +122,9 @@ export class Quiescence {
 
   /** True if no slot is undecided, all WAL records are durable, and there has been no activity for `quiesceTicks`. */
   get #isIdle(): boolean {
-    const { tick, timing, window, commitWatermark, nextEpochSlot, isUnverified, isRejoining } = this.#state;
+    const { tick, timing, window, commitWatermark, nextEpochSlot, voting } = this.#state;
     if (timing.quiesceTicks === 0 || tick - this.#activityTick < timing.quiesceTicks) return false;
-    const isSettled = window.nextSlot === commitWatermark && nextEpochSlot === 0 && !isUnverified && !isRejoining;
+    const isSettled = window.nextSlot === commitWatermark && nextEpochSlot === 0 && voting === 'trusted';
     return isSettled && this.#state.hasState && this.#state.persistedSequence === this.#state.lastSequence;
   }
 

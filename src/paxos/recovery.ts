@@ -66,6 +66,11 @@ export function recoverEpoch(
  *         PREPARE for the promised ballot is answered again (I1, I9)
  */
 export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Sequence): void {
+  restorePromise(state, ballot, sequence);
+  state.onVotingEvent('promise');
+}
+
+function restorePromise(state: ReplicaState, ballot: Ballot, sequence: Sequence): void {
   assert(ballot > 0 && ballot < BALLOT_CHOSEN, 'a recovered promise must have a valid ballot');
   if (ballot > state.promisedBallot) {
     state.promisedBallot = ballot;
@@ -73,7 +78,6 @@ export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Se
     state.answeredBallot = ballot;
     state.answeredAttempt = ANSWERED_BEFORE_RESTART;
   }
-  state.isRejoining = false;
   state.see(ballot);
   recoverSequence(state, sequence);
   if (CONTRACTS) {
@@ -87,13 +91,10 @@ export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Se
 
 /**
  * Replays a PERSIST_MARK record, which repeats the promise and truncation point so that older WAL records can be
- * deleted. Unlike a real promise record, it does not prove that a replica that lost its state has finished rejoining,
- * so `isRejoining` is left unchanged.
+ * deleted. Unlike a real promise record, it does not prove that a replica that lost its state has finished rejoining.
  */
 export function recoverMark(state: ReplicaState, ballot: Ballot, truncationPoint: Slot, sequence: Sequence): void {
-  const wasRejoining = state.isRejoining;
-  if (ballot > 0) recoverPromise(state, ballot, sequence);
-  state.isRejoining = wasRejoining;
+  if (ballot > 0) restorePromise(state, ballot, sequence);
   if (truncationPoint > state.truncationPoint) state.truncationPoint = truncationPoint;
   recoverSequence(state, sequence);
 }
@@ -113,8 +114,7 @@ export function recoverLostState(state: ReplicaState): void {
     window.recorded[i] = window.learned[i];
     if (CONTRACTS) ensures(window.voteBallot[i] === 0, 'W2: a member that lost its state must have no votes');
   }
-  state.isRejoining = true;
-  state.hasLostState = true;
+  state.onVotingEvent('loss');
 }
 
 /**
@@ -122,16 +122,11 @@ export function recoverLostState(state: ReplicaState): void {
  * be incomplete. The recovered votes are kept. This has no effect on a replica that is already known to have lost
  * state.
  *
- * `isRolledBack` means that a peer has proven the directory to be outdated. Such a replica takes part in no election
- * until it has rejoined (rule I24). The exception is a group with two voters, which could elect no leader without it
- * (rule T10).
+ * `isRolledBack` means that a peer has proven the directory to be outdated.
  */
 export function recoverUnverified(state: ReplicaState, isRolledBack = false): void {
-  if (state.isRejoining) return;
-  state.isRejoining = true;
-  state.isRolledBack = isRolledBack;
-  state.isUnverified = !isRolledBack || state.isOneOfTwoVoters;
-  state.hasLostState = false;
+  state.onVotingEvent(isRolledBack ? 'rollback' : 'copy');
+  state.reviewVoters();
 }
 
 /**

@@ -60,15 +60,10 @@ export class Rejoin {
 
   /**
    * Restarts the rejoin procedure in a new epoch. This replica may have voted in the new epoch before it lost its
-   * state, so it must ask that epoch's voters for their promises (rule M16). A replica whose data is known to be rolled
-   * back normally stays out of elections. If it is one of only two voters in the new epoch, it takes part as an
-   * unverified member, because no leader could be elected without it (rule T10).
+   * state, so it must ask that epoch's voters for their promises (rule M16).
    */
   beginEpoch(): void {
     this.#answeredMembers = 0;
-    const state = this.#state;
-    if (state.isUnverified) state.isRejoining = true;
-    if (state.isRejoining && state.isRolledBack) state.isUnverified = state.isOneOfTwoVoters;
   }
 
   /**
@@ -123,7 +118,8 @@ export class Rejoin {
     const state = this.#state;
     if (state.isRejoining || !state.isUnverified) return state.isRejoining;
     return (
-      prepare[PREPARE_UNVERIFIED] !== UNVERIFIED_FLAG || (state.isRolledBack && prepare[PREPARE_FROM_UNVERIFIED] !== 0)
+      prepare[PREPARE_UNVERIFIED] !== UNVERIFIED_FLAG ||
+      (state.voting === 'pairProvisional' && prepare[PREPARE_FROM_UNVERIFIED] !== 0)
     );
   }
 
@@ -145,13 +141,13 @@ export class Rejoin {
    */
   onTick(recoveryEnd: Slot): void {
     const state = this.#state;
-    if ((!state.isRejoining && !state.isUnverified) || !state.configuration.isMember) return;
-    if (recoveryEnd >= 0 && state.commitWatermark >= recoveryEnd) state.isUnverified = false;
+    if (state.voting === 'trusted' || !state.configuration.isMember) return;
+    if (recoveryEnd >= 0 && state.commitWatermark >= recoveryEnd) state.onVotingEvent('verified');
     if (this.#asked === 0) {
       // There is no other voter to ask. A replica whose data merely may be stale (unverified) resumes voting at once. A
       // replica that is known to have lost state still does not vote: it is replaying a past epoch in which it was the
       // only voter, and only fetches that epoch's chosen values.
-      if (state.isUnverified) this.#resumeVoting();
+      if (state.isUnverified) this.#resumeVoting('floor');
       return;
     }
     if (recoveryEnd >= 0 || (this.#askTick >= 0 && state.tick - this.#askTick < this.#pauseTicks)) return;
@@ -175,7 +171,7 @@ export class Rejoin {
    */
   onStatusReply(message: Float64Array): void {
     const state = this.#state;
-    if (CONTRACTS) requires(state.isRejoining || state.isUnverified, 'J1: the member must be rejoining or unverified');
+    if (CONTRACTS) requires(state.voting !== 'trusted', 'J1: the member must be rejoining or unverified');
     if (message[STATUS_REPLY_NONCE] !== this.#nonce) return;
     const from = message[M_FROM] as MemberIndex;
     const ballot = message[M_BALLOT] as Ballot;
@@ -188,9 +184,11 @@ export class Rejoin {
     // Do not finish rejoining in an epoch that has already ended. This replica may also have lost votes that it cast in
     // the next epoch, so it must rejoin there (rule M16).
     if (state.nextEpochSlot !== 0) return;
-    state.isUnverified = false;
-    if (!state.isRejoining) return;
-    this.#resumeVoting();
+    if (!state.isRejoining) {
+      state.onVotingEvent('verified');
+      return;
+    }
+    this.#resumeVoting('verified');
     this.#acceptor.promise(ballot);
     if (CONTRACTS) ensures(state.promisedBallot > this.#floor, 'J3: the promise must exceed every lost promise');
   }
@@ -201,7 +199,7 @@ export class Rejoin {
     if (ballot > this.#floor) this.#floor = ballot;
     if (!this.#hasFloor) return;
     this.#askTick = -1;
-    if (state.isUnverified) this.#resumeVoting();
+    if (state.isUnverified) this.#resumeVoting('floor');
   }
 
   /**
@@ -211,11 +209,11 @@ export class Rejoin {
    *
    * ensures J4: an unverified replica has promised a ballot above all that it may have forgotten (I24)
    */
-  #resumeVoting(): void {
+  #resumeVoting(event: 'floor' | 'verified'): void {
     const state = this.#state;
     if (!state.isRejoining) return;
     assert(this.#hasFloor, 'a member must query the others before it votes again');
-    state.isRejoining = false;
+    state.onVotingEvent(event);
     state.lastAttempt = this.#nonce;
     state.outbox.words[state.outbox.begin(ROLE, 0, 0) + ROLE_NOW] = FOLLOWER;
     const isAbove = this.#floor === 0 || state.promisedBallot > this.#floor;

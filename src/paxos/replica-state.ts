@@ -12,6 +12,7 @@ import type { Configuration } from './configuration.ts';
 import { isStopSign, M_SEQUENCE, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH } from './message.ts';
 import { Outbox, SEND } from './outbox.ts';
 import { SlotWindow } from './slot-window.ts';
+import { nextVotingState, type VotingEvent, type VotingState } from './voting-state.ts';
 
 /**
  * Returns true if the value in the message being handled has the same bytes as the value that this replica stores for
@@ -106,27 +107,7 @@ export class ReplicaState {
   answeredAttempt = 0;
   /** The attempt number of the last PREPARE sent. It is not reset between campaigns (rule I9). [proposer, rejoin] */
   lastAttempt = 0;
-  /**
-   * True while this replica may have lost promises and votes. It then learns chosen values but neither votes nor
-   * campaigns (rule S12). [set by recovery, cleared by rejoin]
-   */
-  isRejoining = false;
-  /**
-   * Says why the replica must rejoin before it votes again. True if recovery found that WAL records were lost. False if
-   * the data directory merely may be an old copy. [recovery]
-   */
-  hasLostState = false;
-  /**
-   * True if the WAL is intact but may be incomplete, because it may be an old copy or an empty replacement of an
-   * earlier WAL (rule I24). This replica then votes only in ballots above the other voters' promises, and sets
-   * PROMISE_UNVERIFIED in its PROMISE. [set by recovery, cleared by rejoin]
-   */
-  isUnverified = false;
-  /**
-   * True if a peer with trusted data has proven that this replica's data directory was rolled back to an older state
-   * (rule T10).
-   */
-  isRolledBack = false;
+  #voting: VotingState = 'trusted';
   /** The newest epoch that another node has announced, or 0. The worker sets it. */
   announcedEpoch = 0;
   /** True while this replica must not lead, because its node's data may be outdated (rule T19). The worker sets it. */
@@ -218,6 +199,33 @@ export class ReplicaState {
     this.selfBit = 1 << configuration.self;
   }
 
+  /** Whether this replica may vote. [recovery, rejoin] */
+  get voting(): VotingState {
+    return this.#voting;
+  }
+
+  /** Changes `voting`. Nothing else does. */
+  onVotingEvent(event: VotingEvent): void {
+    this.#voting = nextVotingState(this.#voting, event);
+  }
+
+  /** True in the voting states in which this replica only learns: it neither votes nor campaigns (rule S12). */
+  get isRejoining(): boolean {
+    const voting = this.#voting;
+    return voting !== 'trusted' && voting !== 'provisional' && voting !== 'pairProvisional';
+  }
+
+  /** True in the voting states in which this replica's promise counts only if all voters promise (rule I24). */
+  get isUnverified(): boolean {
+    const voting = this.#voting;
+    return voting !== 'trusted' && voting !== 'lost' && voting !== 'rolledBack';
+  }
+
+  /** Tells the voting state whether this replica is one of two voters, which matters after a rollback (rule T10). */
+  reviewVoters(): void {
+    this.onVotingEvent(this.#isOneOfTwoVoters ? 'twoVoters' : 'otherVoters');
+  }
+
   /** True if the state machine is usable: no snapshot is missing or being restored. */
   get hasState(): boolean {
     return !this.lacksImage && !this.isRestoring;
@@ -229,7 +237,7 @@ export class ReplicaState {
   }
 
   /** True if this replica and exactly one other member vote. Neither can then be elected without the other. */
-  get isOneOfTwoVoters(): boolean {
+  get #isOneOfTwoVoters(): boolean {
     const { isVoter, peers, quorums } = this.configuration;
     const others = peers & quorums.voters;
     return isVoter && others !== 0 && (others & (others - 1)) === 0;
@@ -243,7 +251,7 @@ export class ReplicaState {
    */
   get isSuperseded(): boolean {
     const behind = this.announcedEpoch - this.configuration.epoch;
-    return behind > 0 && (this.isRejoining || this.isUnverified || (behind > 1 && this.isQuorumAlone));
+    return behind > 0 && (this.#voting !== 'trusted' || (behind > 1 && this.isQuorumAlone));
   }
 
   /**
@@ -270,6 +278,7 @@ export class ReplicaState {
    */
   beginEpoch(configuration: Configuration): void {
     this.window.clear();
+    this.onVotingEvent('epoch');
     this.adopt(configuration);
     this.firstSlot = this.window.base;
     this.nextEpochSlot = 0;
@@ -286,9 +295,7 @@ export class ReplicaState {
     this.selfBit = 1 << configuration.self;
     this.outbox.from = configuration.self;
     this.outbox.epoch = configuration.epoch;
-    // A replica with rolled-back data may take part in elections, as an unverified member, only if it is one of two
-    // voters (rule T10). Check that again, because after a restart the voters may not have been known until now.
-    if (this.isRolledBack && this.isRejoining) this.isUnverified = this.isOneOfTwoVoters;
+    this.reviewVoters();
   }
 
   /**

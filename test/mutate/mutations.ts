@@ -382,7 +382,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/group/recovery',
-    'isRejoining && hasLostState ?',
+    "voting === 'lost' ?",
     'false ?',
     'truncation removes the record of a loss of state (S12)',
     ['unit/replica/group/recovery'],

@@ -366,7 +366,7 @@ test('P18: a member that may have lost votes counts in phase 1 only if all membe
     fc.property(members, fc.nat(2 ** MEMBERS - 1), (promising, doubtful) => {
       const state = makeState(0, MEMBERS);
       const proposer = new Proposer(state, new Acceptor(state), new Learner(state));
-      state.isUnverified = (doubtful & 1) === 1;
+      if ((doubtful & 1) === 1) for (const event of ['copy', 'floor'] as const) state.onVotingEvent(event);
       proposer.campaign();
       state.persistedSequence = state.lastSequence;
       proposer.onPersisted();

@@ -31,8 +31,8 @@ import type { RecoveredRecord } from '../../storage/wal/wal.ts';
  */
 const MARK_LOST_STATE = 1;
 
-export function markFlags({ isRejoining, hasLostState }: ReplicaState): number {
-  return isRejoining && hasLostState ? MARK_LOST_STATE : 0;
+export function markFlags({ voting }: ReplicaState): number {
+  return voting === 'lost' ? MARK_LOST_STATE : 0;
 }
 
 /**

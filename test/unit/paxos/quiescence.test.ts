@@ -61,7 +61,7 @@ test('a leader does not request quiescence while work or a transfer is pending',
     ({ state }) => void (state.tick -= 1),
     ({ state }) => void state.nextSequence(),
     ({ state }) => state.window.occupy(state.commitWatermark),
-    ({ state }) => void (state.isUnverified = true),
+    ({ state }) => state.onVotingEvent('copy'),
     ({ state }) => void (state.isRestoring = true),
     ({ roles }) => void (roles.preferredLeader.isMoving = true),
   ];

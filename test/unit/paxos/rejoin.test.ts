@@ -140,7 +140,7 @@ test('J3: rejoining does not end at a ballot that was promised before the loss',
 
 test('a leader takes a new ballot once when a rejoining member requests it', () => {
   const replica = make();
-  replica.state.isRejoining = false;
+  replica.state.onVotingEvent('verified');
   replica.tick();
   replica.outbox.clear();
   replica.step(message(STATUS_REPLY, { from: 1 }));
@@ -173,7 +173,7 @@ test('records from before a loss keep their learned values but not their votes',
 /** A member whose directory is a copy, with the floor or without. */
 function doubtful(floor = 0): { replica: Replica; nonce: number } {
   const replica = make();
-  replica.state.isRejoining = false;
+  replica.state.onVotingEvent('verified');
   recoverUnverified(replica.state);
   const { nonce } = ask(replica);
   if (floor === 0) return { replica, nonce };
@@ -249,7 +249,7 @@ test('votes recovered from a copy are kept, and a log that reports a loss is bel
   const { state } = make();
   recoverUnverified(state);
   assert.not(state.isUnverified);
-  state.isRejoining = false;
+  state.onVotingEvent('verified');
   recoverValue(state, 0, OLD, 1, 8, 1);
   recoverUnverified(state);
   assert.equal([state.window.voteBallot[0], state.isRejoining, state.isUnverified], [OLD, true, true]);
@@ -262,7 +262,7 @@ test('T10: a rolled-back member promises only while it is one of two voters, and
     replica.epochs.skipTo(new Configuration(epoch, nodeIds, 0));
     drain(replica.outbox);
   };
-  state.isRejoining = false;
+  state.onVotingEvent('verified');
   recoverUnverified(state, true);
   enter(2, [1]);
   assert.equal([state.isRejoining, state.isUnverified], [true, false]);
@@ -288,7 +288,7 @@ test('T10: a rolled-back member promises only while it is one of two voters, and
 
 test('T10: a rolled-back member that learns its voters only after recovery counts as one of two', () => {
   const { state } = make();
-  state.isRejoining = false;
+  state.onVotingEvent('verified');
   recoverUnverified(state, true);
   assert.is(state.isUnverified, false);
   state.adopt(new Configuration(2, [1, 2], 0));
@@ -339,7 +339,7 @@ test('I9: promises made to an earlier run elect no one, even if a copy reaches t
     return drain(replica.outbox).find(({ kind }) => kind === 'PREPARE');
   };
   const before = make();
-  before.state.isRejoining = false;
+  before.state.onVotingEvent('verified');
   const asked = prepareOf(before);
   const { replica } = doubtful(OLD);
   const again = prepareOf(replica);

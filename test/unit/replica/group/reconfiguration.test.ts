@@ -123,7 +123,7 @@ test('M18: a member that lost its votes does not count toward the quorum of a ne
   for (let left = 10; left > 0; left--) {
     cluster.members[leader]?.host.groups[0]?.change?.want(pair, false);
     cluster.ticks(5, away);
-    state.isRejoining = true;
+    state.onVotingEvent('loss');
   }
   assert.is(state.configuration.epoch, 1);
 });

@@ -140,7 +140,10 @@ test('a group that is mid-step, rejoining or without its state is not rewritten'
   const { driver } = make();
   assert.ok(isMovable(driver));
   const { state, outbox } = driver.replica;
-  for (const field of ['isRejoining', 'isRestoring', 'lacksImage'] as const) {
+  state.onVotingEvent('loss');
+  assert.not(isMovable(driver));
+  state.onVotingEvent('verified');
+  for (const field of ['isRestoring', 'lacksImage'] as const) {
     state[field] = true;
     assert.not(isMovable(driver), field);
     state[field] = false;
