@@ -45,13 +45,18 @@ struct Machine {
   //   [4] the running hash of all replies
   //   [5] the number of runs (consecutive commands of one session) that were applied
   //   [6] the fraction of its address space that the kv machine uses
+  //   [7] the bytes that the kv machine uses
+  //   [8] the number of keys in the kv machine
   double* numbers = nullptr;
   RecordRuns runs;
   WindowOwner window;
 
   void report() {
     numbers[3] = due();
-    numbers[6] = calls == kvMachine() ? kvMemoryShare(state) : 0;
+    const KvUsage usage = calls == kvMachine() ? kvUsage(state) : KvUsage{};
+    numbers[6] = usage.share;
+    numbers[7] = usage.bytes;
+    numbers[8] = usage.keys;
   }
   double due() const { return calls->due == nullptr ? std::numeric_limits<double>::infinity() : calls->due(state); }
 };
@@ -300,12 +305,13 @@ Napi::Value MachineRestore(const Napi::CallbackInfo& info) {
   return number(info, machine.calls->restore(machine.state, bytes, static_cast<int64_t>(chunk.size)));
 }
 
-// machineElapse(machine, logTime) runs the machine's timed events that are due, and returns the log time of its next
-// one.
-Napi::Value MachineElapse(const Napi::CallbackInfo& info) {
-  const Machine& machine = hiddenMachineAt(info);
+// machineElapse(machine, logTime, numbers) runs the machine's timed events that are due, and reports its next one and
+// its memory use in `numbers`.
+void MachineElapse(const Napi::CallbackInfo& info) {
+  Machine& machine = hiddenMachineAt(info);
   if (machine.calls->elapse != nullptr) machine.calls->elapse(machine.state, numberAt(info, 1));
-  return number(info, machine.due());
+  machine.numbers = reinterpret_cast<double*>(viewAt(info, 2).bytes);
+  machine.report();
 }
 
 // machineShare(machine, windowId) connects a kv machine to the ReadWindow with this id, through which application

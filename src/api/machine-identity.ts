@@ -27,6 +27,10 @@ export interface AnnouncedMachine extends MachineIdentity {
    * that run only the kv machine are accepted.
    */
   isInstalled: boolean;
+  /** The kv version that all members are known to support, if it is above the required one. */
+  kvVersion?: number | undefined;
+  /** True if the node has known only members that support the latest kv version since its directory was empty. */
+  beganLatest?: boolean | undefined;
 }
 
 /** The maximum length of a machine's name in UTF-16 code units. The name must fit in the handshake message. */

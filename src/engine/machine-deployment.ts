@@ -10,8 +10,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type AnnouncedMachine, type MachineIdentity, machineLabel } from '../api/machine-identity.ts';
 import { BUILTIN_MACHINES } from '../api/state-machine.ts';
 import { SynodError } from '../base/errors.ts';
-import type { CommonConfig, Config } from '../config/index.ts';
-import { KV_VERSION_LATEST } from '../machine/kv/protocol/layout.ts';
+import type { CommonConfig, Config, NodeConfig } from '../config/index.ts';
+import { KV_VERSION_LATEST, KV_VERSION_REQUIRED } from '../machine/kv/protocol/layout.ts';
 import { describeMachine, type HostingOptions, type MachineDescription } from '../machine/load.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../platform/memory/layout.ts';
 import type { StatusReader } from '../platform/memory/status-block.ts';
@@ -19,12 +19,13 @@ import type { Agreement, MachineSetup } from '../replica/worker/protocol.ts';
 import type { OpenedDirectory } from '../storage/datadir/cluster-directory.ts';
 import { mismatch, readJson, writeDurably } from '../storage/datadir/files.ts';
 import { type Detected, detectMachine } from './backup/detect-machine.ts';
+import type { KvSupport } from './machine-kv-agreement.ts';
 import { shareNewestSnapshots } from './machine-snapshot-sharing.ts';
 
 const MACHINE_FILE = 'machine.json';
 
 /** The contents of `machine.json`. `version` is the highest machine version that any shard has switched to. */
-interface MachineFile extends MachineIdentity, Pick<MachineSetup, 'beganVersioned' | 'machineOptions'> {}
+interface MachineFile extends MachineIdentity, KvSupport, Pick<MachineSetup, 'beganVersioned' | 'machineOptions'> {}
 
 /** Loads the machine and checks it against the directory. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH. */
 export async function prepareMachine(config: CommonConfig, isNode: boolean): Promise<MachineDeployment> {
@@ -45,6 +46,7 @@ export class MachineDeployment {
   #activeVersion: number;
   #isInstalled: boolean;
   #isStarted = false;
+  #kvSupport: KvSupport;
 
   constructor(config: CommonConfig, machine: MachineDescription, isNode: boolean) {
     const { machineOptions, acceptChangedReplies } = config;
@@ -62,20 +64,31 @@ export class MachineDeployment {
     this.#activeVersion = stored?.version ?? 0;
     this.#isInstalled = stored?.kind !== 'kv' || identity.kind === 'kv';
     this.snapshotsAtClose = directory !== '' && !Object.hasOwn(BUILTIN_MACHINES, config.machine);
+    const { bootstrap, lostReplicas } = config as Partial<NodeConfig>;
+    const isFounding = bootstrap === true && lostReplicas !== 'rejoin' && stored === undefined;
+    const { kvVersion, beganLatest } = this.#written ?? { beganLatest: isFounding };
+    this.#kvSupport = kvVersion !== undefined ? { kvVersion } : beganLatest ? { beganLatest } : {};
     this.setup = {
       beganAsKv: stored?.beganAsKv === true || !this.#isInstalled,
       beganVersioned: stored?.beganVersioned === true || (stored === undefined && identity.version > 0),
       machineOptions,
       checksReplay: this.snapshotsAtClose,
       acceptChangedReplies,
-      agreement: { isAgreed: !isNode, kvVersion: isNode ? 0 : KV_VERSION_LATEST },
+      agreement: { isAgreed: !isNode, kvVersion: isNode ? (kvVersion ?? KV_VERSION_REQUIRED) : KV_VERSION_LATEST },
     };
   }
 
   /** The description of the state machine that this node sends in its handshakes. */
   get announced(): AnnouncedMachine {
     const [optionsHash, activeVersion, isInstalled] = [this.#optionsHash, this.#activeVersion, this.#isInstalled];
-    return { ...this.machine.identity, beganAsKv: this.setup.beganAsKv, optionsHash, activeVersion, isInstalled };
+    const { beganAsKv } = this.setup;
+    return { ...this.machine.identity, beganAsKv, optionsHash, activeVersion, isInstalled, ...this.#kvSupport };
+  }
+
+  /** Records what this node knows about the kv versions of the members. */
+  noteKvSupport(support: KvSupport): void {
+    this.#kvSupport = support;
+    if (this.#isStarted) this.record();
   }
 
   /**
@@ -106,7 +119,8 @@ export class MachineDeployment {
    */
   record(): void {
     this.#isStarted = true;
-    const file = this.#isInstalled ? this.#describe() : ({ kind: 'kv', version: 0 } as const);
+    const identity = this.#isInstalled ? this.#describe() : ({ kind: 'kv', version: 0 } as const);
+    const file = { ...identity, ...this.#kvSupport };
     if (this.#directory !== '' && JSON.stringify(file) !== JSON.stringify(this.#written))
       writeDurably(this.#directory, join(this.#directory, MACHINE_FILE), file);
     this.#written = file;

@@ -38,7 +38,9 @@ const DUE = 3;
 const DIGEST = 4;
 const RUNS = 5;
 const SHARE = 6;
-const NUMBERS = 7;
+const BYTES = 7;
+const KEYS = 8;
+const NUMBERS = 9;
 
 /**
  * The batch and reply buffers that `apply` uses for a single command. All native machines of this thread share them.
@@ -67,11 +69,19 @@ export class NativeMachine implements StateMachine {
   }
 
   /**
-   * Returns the fraction of the machine's memory limit that is in use. The addon updates the value whenever commands
-   * are applied.
+   * Returns the fraction of the machine's memory limit that is in use. The addon updates this and the next two values
+   * whenever the state changes. They are 0 for a user's library.
    */
   memoryShare(): number {
     return this.#numbers[SHARE];
+  }
+
+  storeBytes(): number {
+    return this.#numbers[BYTES];
+  }
+
+  storeKeys(): number {
+    return this.#numbers[KEYS];
   }
 
   /**
@@ -95,7 +105,7 @@ export class NativeMachine implements StateMachine {
   }
 
   elapse(logTimeMs: number): void {
-    if (logTimeMs >= this.#numbers[DUE]) this.#numbers[DUE] = this.#addon.machineElapse(this.#state, logTimeMs);
+    if (logTimeMs >= this.#numbers[DUE]) this.#addon.machineElapse(this.#state, logTimeMs, this.#numbers);
   }
 
   applyBatch(batch: CommandBatch, replies: Replies): void {
@@ -230,7 +240,7 @@ export class NativeMachine implements StateMachine {
   migrate(fromVersion: number, toVersion: number, isUnused: boolean): void {
     const result = this.#addon.machineMigrate(this.#state, fromVersion, toVersion, isUnused);
     if (result !== 0) throw failure('migrate', result);
-    this.#numbers[DUE] = this.#addon.machineElapse(this.#state, 0);
+    this.#addon.machineElapse(this.#state, 0, this.#numbers);
   }
 
   *restore(chunks: Iterable<Uint8Array>, version = 0): Generator<void> {
@@ -249,7 +259,7 @@ export class NativeMachine implements StateMachine {
       if (result === 0) break;
       yield;
     }
-    this.#numbers[DUE] = this.#addon.machineElapse(this.#state, 0);
+    this.#addon.machineElapse(this.#state, 0, this.#numbers);
   }
 
   #check(result: number): void {

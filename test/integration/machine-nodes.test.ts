@@ -128,13 +128,23 @@ for (const kind of ['store-backed', 'raw']) {
   });
 }
 
-test('the leader voids a kv upgrade that a lane sends before every member has announced the version', async () => {
+test('the leader raises a kv upgrade to version 4, also after a restart with a member down', async () => {
   await startAll('kv');
   await Promise.all(nodes.map((node) => node.close()));
   await Promise.all([0, 1].map((i) => start(i, 'kv')));
+  await nodes[0].propose('k', encodeUpgrade(3));
+  assert.is(readInfo((await nodes[1].read('k', encodeInfo())) as Uint8Array).version, 4);
+});
+
+test('the leader lowers a kv upgrade that a lane sends before every member has announced the version', async () => {
+  await startAll('kv');
+  await Promise.all(nodes.map((node) => node.close()));
+  // The previous release leaves this file.
+  for (const i of [0, 1, 2]) writeFileSync(join(root, `${i}`, 'machine.json'), '{"kind":"kv","version":0}');
+  await Promise.all([0, 1].map((i) => start(i, 'kv')));
   const upgradeByLane = async (i: number): Promise<number> => {
     const lane = nodes[i].lane('k');
-    const command = encodeUpgrade(3);
+    const command = encodeUpgrade(4);
     let offset = -1;
     await until(() => {
       offset = lane.claim(command.length);
@@ -147,10 +157,10 @@ test('the leader voids a kv upgrade that a lane sends before every member has an
     return readInfo((await nodes[i].read('k', encodeInfo())) as Uint8Array).version;
   };
   await kv(nodes[0]).increment('visits');
-  assert.is(await codeOf(nodes[0].propose('k', encodeUpgrade(3))), 'ERR_SYNOD_UPGRADING');
-  for (const i of [0, 1]) assert.is(await upgradeByLane(i), 2);
+  assert.is(await codeOf(nodes[0].propose('k', encodeUpgrade(4))), 'ERR_SYNOD_UPGRADING');
+  for (const i of [0, 1]) assert.is(await upgradeByLane(i), 3);
   await start(2, 'kv');
-  await until(async () => (await upgradeByLane(0)) === 3);
+  await until(async () => (await upgradeByLane(0)) === 4);
 });
 
 test('the endpoint applies the command schema once, for typed clients, sessions and plain JSON', async () => {

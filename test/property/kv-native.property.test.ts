@@ -22,6 +22,7 @@ import {
   item,
   leased,
 } from '../../src/machine/kv/protocol/encode.ts';
+import { IDEMPOTENT_GUARDED } from '../../src/machine/kv/protocol/layout.ts';
 import { leaseKey, parkedKey } from '../../src/machine/kv/protocol/reserved-keys.ts';
 import { encodeRun } from '../../src/machine/kv/protocol/run.ts';
 import { kv } from '../../src/machine/kv/protocol/single-key.ts';
@@ -30,6 +31,7 @@ import { loadNative } from '../../src/platform/addon/binding.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { BatchWriter } from '../support/batch-writer.ts';
+import { encodePuts } from '../support/encode-puts.ts';
 import { check, operation } from '../support/kv-steps.ts';
 import { MachineCalls } from '../support/machine-calls.ts';
 import { runSteps } from '../support/run-steps.ts';
@@ -225,15 +227,23 @@ const latestOperation = fc.oneof(
 const latestAtomic = fc
   .tuple(fc.array(latestCheck, { maxLength: 1 }), fc.array(latestOperation, { maxLength: 6 }))
   .map(([checks, operations]) => encodeAtomic(checks, operations, operations.slice(1)));
+const puts = fc.array(fc.tuple(key, value), { maxLength: 4 }).map(encodePuts);
 const idempotent = fc
-  .tuple(fc.nat(5), fc.nat(1), fc.oneof(wellFormed, latestAtomic))
-  .map(([id, print, inner]) => encodeIdempotent(new Uint8Array(16).fill(id), new Uint8Array(8).fill(print), 30, inner));
-const run = fc
-  .tuple(fc.nat(2), fc.nat(4), fc.nat(200), fc.array(fc.oneof(command, latestAtomic, idempotent), { maxLength: 4 }))
-  .map(([slot, count, deadlineMs, inner]) =>
-    encodeRun({ client: new Uint8Array(16), slot, number: count, deadlineMs }, inner),
+  .tuple(fc.nat(5), fc.nat(1), fc.oneof(wellFormed, atomic, latestAtomic, puts), fc.constantFrom(0, IDEMPOTENT_GUARDED))
+  .map(([id, print, inner, flags]) =>
+    encodeIdempotent(new Uint8Array(16).fill(id), new Uint8Array(8).fill(print), 30, inner, flags),
   );
-const latest = fc.oneof(latestAtomic, latestAtomic, latestAtomic, idempotent, run);
+const run = fc
+  .tuple(
+    fc.nat(2),
+    fc.nat(4),
+    fc.nat(200),
+    fc.array(fc.oneof(command, latestAtomic, idempotent, puts), { maxLength: 4 }),
+  )
+  .map(([slot, count, deadlineMs, inner]) =>
+    encodeRun({ client: new Uint8Array(16), slot, number: count, deadlineMs, after: [0, 1, 2][deadlineMs % 5] }, inner),
+  );
+const latest = fc.oneof(latestAtomic, latestAtomic, latestAtomic, idempotent, run, puts);
 const latestDamaged = fc
   .tuple(latest, fc.nat(200), fc.nat(255))
   .map(([bytes, at, byte]) => bytes.with(at % bytes.length, byte));
@@ -261,18 +271,23 @@ if (binding === undefined) {
     );
   });
 
-  test('version 3 gives the same replies and images in both machines, before and after its upgrade', () => {
+  test('versions 3 and 4 give the same replies and images in both machines, before and after their upgrades', () => {
     fc.assert(
-      fc.property(fc.array(latestCommands, { minLength: 6, maxLength: 8 }), (batches) => {
-        const pair = new Pair();
-        for (const [i, commands] of batches.entries()) {
-          if (i < 2) pair.apply([encodeUpgrade(2 + i)], 0);
-          if (i === 4) pair.exchange(commands);
-          pair.setCalendar(13 * i + 1);
-          pair.apply(commands, 3 * i);
-        }
-        pair.compare(['key-1', 'key-2']);
-      }),
+      fc.property(
+        fc.array(latestCommands, { minLength: 6, maxLength: 8 }),
+        fc.constantFrom(2, 3, 5),
+        (batches, raisedAt) => {
+          const pair = new Pair();
+          for (const [i, commands] of batches.entries()) {
+            if (i < 2) pair.apply([encodeUpgrade(2 + i)], 0);
+            if (i === raisedAt) pair.apply([encodeUpgrade(4)], 0);
+            if (i === 4) pair.exchange(commands);
+            pair.setCalendar(13 * i + 1);
+            pair.apply(commands, 3 * i);
+          }
+          pair.compare(['key-1', 'key-2']);
+        },
+      ),
       { numRuns: 40 },
     );
   });
@@ -323,10 +338,42 @@ if (binding === undefined) {
       for (let i = 0; i < names.length; i += 7)
         assert.is(Buffer.compare(calls.query(kv.get(names[i])).subarray(16), new Uint8Array(size).fill(i)), 0);
       assert.is(Buffer.compare(pair.native.image(), pair.portable.image()), 0);
+      const full = [pair.portable, pair.native].map(({ machine }) => machine.memoryShare?.() as number);
       write((name) => (size > 5000 ? kv.put(name, 'shrunk', 9) : kv.delete(name)));
-      return [pair.portable, pair.native].map(({ machine }) => machine.memoryShare?.() as number);
+      return full;
     });
     for (const side of [0, 1]) assert.ok((shares.at(-1)?.[side] as number) < 1.5 * shares[0][side], `${shares}`);
+  });
+
+  test('the bytes in use and the key count follow puts, restores, deletes and expiries', () => {
+    for (const version of [1, 4]) {
+      const pair = new Pair();
+      const usage = () =>
+        [pair.portable.machine as KvMachine, pair.native.machine as NativeMachine].map((machine) => ({
+          keys: machine.storeKeys(),
+          megabytes: Math.round((machine.memoryShare() * 2 ** 33) / 1e6),
+          bytes: machine.storeBytes(),
+        }));
+      const names = Array.from({ length: 250 }, (_, i) => `key-${i}`);
+      if (version > 1) pair.apply([encodeUpgrade(version)], 1);
+      pair.apply(
+        names.map((name, i) => kv.put(name, new Uint8Array(4000), i % 2 === 0 ? 50 : 0)),
+        1,
+      );
+      const full = usage();
+      for (const { keys, megabytes } of full) assert.equal([keys, megabytes], [250, 1]);
+      pair.exchange([]);
+      assert.equal(usage(), full);
+      pair.apply(
+        names.filter((_, i) => i % 2 === 1).map((name) => kv.delete(name)),
+        1,
+      );
+      for (const { machine } of [pair.portable, pair.native]) machine.elapse?.(100);
+      for (const [side, { keys, megabytes, bytes }] of usage().entries()) {
+        assert.equal([keys, megabytes], [0, 0]);
+        assert.ok(bytes < full[side].bytes - 1e6);
+      }
+    }
   });
 
   test('both machines reject a reply whose length exceeds 32 bits as too long', () => {

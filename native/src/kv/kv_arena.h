@@ -26,7 +26,11 @@ class KvArena {
 
   int32_t* at(int32_t block) const { return memory_.words() + block; }
   int64_t end() const { return end_; }
-  double share() const { return static_cast<double>(end_) / kWordsMax; }
+  // The fraction of the address space that is in use. Close to the end of that space, released blocks count as used
+  // too, because they may be too scattered for later allocations.
+  double share(int64_t liveWords) const {
+    return static_cast<double>(end_ > kWordsMax / 32 * 31 ? end_ : liveWords) / kWordsMax;
+  }
   const int32_t* freeBlocks() const { return free_; }
 
   // Returns the address of a block of this size class, or 0 if the arena is full. `mayMerge` allows merging adjacent

@@ -113,8 +113,8 @@ struct Decimal {
 
 }  // namespace
 
-bool KvItems::open(const int32_t* words, int32_t length, bool isLatest, bool isQuery) {
-  isLatest_ = isLatest;
+bool KvItems::open(const int32_t* words, int32_t length, bool hasVersion3, bool isQuery) {
+  hasVersion3_ = hasVersion3;
   if (length < kHeaderBytes) return false;
   checks = words[1];
   operations = words[2];
@@ -155,7 +155,7 @@ bool KvItems::isKnown() const {
   if (!isSafeInteger(operand) || !isSafeInteger(ttl) || ttl > kTtlMax) return false;
   if (kind == kTake && (operand < 0 || ttl <= 0)) return false;
   const bool isOld = (kind >= kPut && kind <= kTake) || (kind >= kRevision && kind <= kEquals);
-  if (!isLatest_) return isOld && !hasFlags && ttl >= kTtlKept;
+  if (!hasVersion3_) return isOld && !hasFlags && ttl >= kTtlKept;
   if (isCheck()) return true;
   if (hasFlags || kind == kUnusedKind) return false;
   if (kind == kAppend) return key.length + kSequenceBytes <= kKeyBytesMax;
@@ -173,7 +173,7 @@ bool KvAtomic::apply(const int32_t* words, int32_t length, double logTimeMs, Rep
   hasChanged_ = false;
   isQuery_ = isQuery;
   reply->length = kReplyBytes;
-  if (!items_.open(words, length, isQuery || records_.isLatest, isQuery)) {
+  if (!items_.open(words, length, isQuery || records_.version >= 3, isQuery)) {
     writeHead(reply->words, kMalformed, 0);
     return true;
   }
@@ -223,7 +223,8 @@ int32_t KvAtomic::check() {
   items_.rewind();
   for (int32_t i = 0; i < items_.checks; i++) {
     items_.next();
-    if (holds() != items_.isNegated) continue;
+    hasLastCheckFailed = holds() == items_.isNegated;
+    if (!hasLastCheckFailed) continue;
     failed += 1;
     if (reply_->length + 4 <= reply_->capacity) reply_->words[reply_->length / 4] = i;
     reply_->length += 4;

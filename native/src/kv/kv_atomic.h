@@ -13,9 +13,9 @@ namespace synod {
 // Iterates over the items of an ATOMIC command: its precondition checks and its operations.
 class KvItems {
  public:
-  // Starts iterating over a command, and returns false if any part of it is malformed. `isLatest` allows the item kinds
-  // that version 3 of the kv machine added, and `isQuery` forbids writes.
-  bool open(const int32_t* words, int32_t length, bool isLatest, bool isQuery);
+  // Starts iterating over a command, and returns false if any part of it is malformed. `hasVersion3` allows the item
+  // kinds that version 3 of the kv machine added, and `isQuery` forbids writes.
+  bool open(const int32_t* words, int32_t length, bool hasVersion3, bool isQuery);
   // True if the current item acts on a key range. Its `key` is then the start of the range, and its `value` the end.
   bool hasRange() const;
   void rewind() { next_ = start_; }
@@ -41,7 +41,7 @@ class KvItems {
   bool isKnown() const;
   bool isCheck() const;
 
-  bool isLatest_ = false;
+  bool hasVersion3_ = false;
   const int32_t* start_ = nullptr;
   const int32_t* end_ = nullptr;
   const int32_t* next_ = nullptr;
@@ -55,6 +55,9 @@ class KvAtomic {
 
   // Executes a transaction and writes its reply. Returns false if memory is exhausted.
   bool apply(const int32_t* words, int32_t length, double logTimeMs, Reply* reply, bool isQuery = false);
+
+  // True if the last check of the most recent transaction failed.
+  bool hasLastCheckFailed = false;
 
  private:
   int32_t find();

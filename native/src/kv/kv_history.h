@@ -32,6 +32,21 @@ class KvHistory {
     const int32_t keyWords = wordsOf(key.length);
     reserve(kHeaderWords + keyWords + wordsOf(value.length));
     if (marks_.empty() || tail_ - marks_.back().position >= kMarkWords) marks_.push_back({tail_, revision});
+    const int64_t place = tail_ & mask();
+    const int32_t size = kHeaderWords + keyWords + wordsOf(value.length);
+    if (place + size + kAheadWords + kLineWords <= mask()) {
+      // The common case needs no wrapping. The ring is far larger than the cache, so the lines ahead are prefetched.
+      int32_t* to = words_.data() + place;
+      __builtin_prefetch(to + kAheadWords, 1);
+      __builtin_prefetch(to + kAheadWords + kLineWords, 1);
+      to[0] = kind | (key.length << 8);
+      to[1] = value.length;
+      writeNumber(to + 2, revision);
+      copyText(key, to + kHeaderWords);
+      if (value.length > 0) copyText(value, to + kHeaderWords + keyWords);
+      tail_ += size;
+      return;
+    }
     int32_t head[kHeaderWords] = {kind | (key.length << 8), value.length};
     writeNumber(head + 2, revision);
     put(Text{head, sizeof(head)});
@@ -119,6 +134,7 @@ class KvHistory {
   static constexpr int32_t kHeaderWords = 4;
   static constexpr int64_t kWordsMax = 1 << 20;
   static constexpr int64_t kWordsMin = 1 << 10;
+  static constexpr int64_t kAheadWords = 256;
   static constexpr int64_t kMarkWords = 1 << 10;
 
   // An entry of a sparse index from revisions to positions in the ring buffer, which lets `seek` use binary search.

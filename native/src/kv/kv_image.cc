@@ -11,7 +11,7 @@ constexpr int32_t kRecordWords = 6;
 KvImage::KvImage(KvRecords* records)
     : store_(records->store), revision_(records->revision), history_(records->history.all()) {
   chunk_.assign(kHeadWords, 0);
-  chunk_[0] = records->isLatest ? kLatestVersion : kVersion;
+  chunk_[0] = records->version + 1;
   int32_t offset[2];
   writeNumber(offset, records->calendarOffset);
   chunk_[1] = offset[0];
@@ -119,9 +119,8 @@ int32_t KvImage::nextUnchanged() {
 }
 
 void KvImageLoader::begin(const int32_t* head) {
-  records_.upgrade(numberAt(head + 4));
+  records_.upgrade(head[0] - 1, numberAt(head + 4));
   records_.revision = numberAt(head + 2);
-  records_.isLatest = head[0] == KvImage::kLatestVersion;
   records_.calendarOffset = numberOf(head[1], head[7]);
   historyBytes_ = head[6];
   keys_ = static_cast<int64_t>(numberAt(head + 8));

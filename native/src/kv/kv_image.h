@@ -14,7 +14,7 @@ namespace synod {
 class KvImage final : public BlockWatcher {
  public:
   static constexpr int32_t kVersion = 3;
-  static constexpr int32_t kLatestVersion = 4;
+  static constexpr int32_t kLatestVersion = 5;
   static constexpr int32_t kHeadWords = 10;
 
   explicit KvImage(KvRecords* records);

@@ -8,10 +8,14 @@
 #include <limits>
 #include <memory>
 #include <new>
+#if !defined(_WIN32)
+#include <sys/resource.h>
+#endif
 
 #include "kv_atomic.h"
 #include "kv_image.h"
 #include "kv_once.h"
+#include "kv_puts.h"
 #include "kv_range.h"
 #include "kv_records.h"
 #include "kv_reply.h"
@@ -32,7 +36,7 @@ constexpr int64_t kTooLong = SYNOD_REPLY_BYTES_MAX + 1;
 constexpr char kUpgradeKey[] = "synod.kv.version";
 constexpr int32_t kUpgradeKeyBytes = sizeof(kUpgradeKey) - 1;
 constexpr int32_t kUpgradeVersion = 2;
-constexpr int32_t kLatestVersion = 3;
+constexpr int32_t kLatestVersion = 4;
 // A RUN command bundles several commands, whose replies share one buffer. This much of the buffer is reserved for each
 // command that is still to be applied: enough for a length field and for the longest reply that is written without a
 // capacity check.
@@ -104,7 +108,11 @@ int32_t firstHash(const Parsed& command) {
 class KvMachine {
  public:
   bool open() { return records_.open(); }
-  double memoryShare() const { return records_.store.memoryShare(); }
+  KvUsage usage() const {
+    const KvStore& store = records_.store;
+    const int64_t bytes = store.bytes() + (records_.isUpgraded() ? records_.history.bytes() : 0);
+    return {store.memoryShare(), static_cast<double>(bytes), static_cast<double>(store.count())};
+  }
 
   int32_t apply(const synod_commands& commands, synod_replies* replies) {
     Parsed parsed[layout::BATCH_COMMANDS_MAX];
@@ -144,9 +152,9 @@ class KvMachine {
     Parsed query = parse(bytes, length);
     skipMark(&query);
     length = query.length;
-    if (records_.isUpgraded && query.op == kAtomicOp) {
+    if (records_.isUpgraded() && query.op == kAtomicOp) {
       atomic_.apply(query.words, length, logTimeMs, &reply, true);
-    } else if (records_.isUpgraded && query.op >= KvRange::kRangeOp) {
+    } else if (records_.isUpgraded() && query.op >= KvRange::kRangeOp) {
       range_.query(query.words, length, logTimeMs, &reply);
     } else if (query.isMalformed || query.op != kGet) {
       head(&reply, kMalformed, 0);
@@ -159,7 +167,7 @@ class KvMachine {
 
   void freeze() {
     thaw();
-    if (records_.isUpgraded) {
+    if (records_.isUpgraded()) {
       image_ = std::make_unique<KvImage>(&records_);
       return;
     }
@@ -197,10 +205,10 @@ class KvMachine {
     const auto* words = reinterpret_cast<const int32_t*>(chunk);
     if (!hasHead_) return begin(words, length) ? 0 : kFailed;
     if (length == 0) {
-      if (records_.isUpgraded) return loader_.isWhole() ? 0 : kFailed;
+      if (records_.isUpgraded()) return loader_.isWhole() ? 0 : kFailed;
       return records_.store.sort() ? SYNOD_MORE : 0;
     }
-    const bool isLoaded = records_.isUpgraded ? loader_.load(words, length / 4) : records_.store.fill(words, length / 4);
+    const bool isLoaded = records_.isUpgraded() ? loader_.load(words, length / 4) : records_.store.fill(words, length / 4);
     return isLoaded ? 0 : kFailed;
   }
 
@@ -212,7 +220,7 @@ class KvMachine {
   bool begin(const int32_t* words, int64_t length) {
     hasHead_ = true;
     if (!records_.open()) return false;
-    if (length == 4 * KvImage::kHeadWords && (words[0] == KvImage::kVersion || words[0] == KvImage::kLatestVersion)) {
+    if (length == 4 * KvImage::kHeadWords && words[0] >= KvImage::kVersion && words[0] <= KvImage::kLatestVersion) {
       loader_.begin(words);
       return true;
     }
@@ -223,13 +231,13 @@ class KvMachine {
 
   // Applies one command and writes its reply. Returns false if memory is exhausted.
   bool applyOne(const Parsed& command, double logTimeMs, Reply* reply, bool isNested) {
-    if (records_.isUpgraded) {
+    if (records_.isUpgraded()) {
       records_.elapse(logTimeMs);
       if (command.op == kAtomicOp) return atomic_.apply(command.words, command.length, logTimeMs, reply);
-      if (KvOnce::isOnce(command.words, command.length, records_.isLatest))
+      if (KvOnce::isOnce(command.words, command.length, records_.version))
         return applyOnce(command, KvOnce::kHeaderBytes, command.words[1], logTimeMs, reply);
     }
-    if (records_.isLatest && command.op >= KvRange::kRangeOp) {
+    if (records_.version >= 3 && command.op >= KvRange::kRangeOp) {
       if (command.op == KvRange::kRangeOp) {
         range_.query(command.words, command.length, logTimeMs, reply);
         return true;
@@ -237,6 +245,8 @@ class KvMachine {
       if (KvOnce::isIdempotent(command.words, command.length))
         return applyOnce(command, KvOnce::kLongHeaderBytes, numberAt(command.words + 8), logTimeMs, reply);
       if (!isNested && KvOnce::isRun(command.words, command.length)) return applyRun(command.words, logTimeMs, reply);
+      if (command.op == KvPuts::kOp && records_.version >= 4 && KvPuts::isPuts(command.words, command.length))
+        return puts_.apply(command.words, logTimeMs, reply);
     }
     if (command.isMalformed) return head(reply, kMalformed, 0);
     const int32_t found = records_.live(command.key, logTimeMs);
@@ -260,9 +270,16 @@ class KvMachine {
 
   bool applyOnce(const Parsed& command, int32_t headerBytes, double keptMs, double logTimeMs, Reply* reply) {
     if (once_.find(command.words, logTimeMs, reply)) return true;
-    const auto* inner = reinterpret_cast<const uint8_t*>(command.words) + headerBytes;
-    return applyOne(parse(inner, command.length - headerBytes), logTimeMs, reply, true) &&
-           once_.keep(*reply, logTimeMs + keptMs);
+    const Parsed inner = parse(reinterpret_cast<const uint8_t*>(command.words) + headerBytes, command.length - headerBytes);
+    if (!applyOne(inner, logTimeMs, reply, true)) return false;
+    return (inner.op == kAtomicOp && !spendsId(command, *reply)) || once_.keep(*reply, logTimeMs + keptMs);
+  }
+
+  // True if the transaction that was just applied inside `wrapper` uses up its id.
+  bool spendsId(const Parsed& wrapper, const Reply& reply) const {
+    if (records_.version < 4 || wrapper.op != KvOnce::kIdempotentOp) return true;
+    if (reply.words[0] != kConflict) return reply.words[0] != kNotANumber;
+    return (wrapper.words[0] & KvOnce::kGuarded) == 0 || !atomic_.hasLastCheckFailed;
   }
 
   bool applyRun(const int32_t* words, double logTimeMs, Reply* reply) {
@@ -288,17 +305,17 @@ class KvMachine {
     return once_.keepRun(words, *reply);
   }
 
-  // Applies an upgrade command, and answers any other command as malformed. An upgrade to version 3 inside another
-  // command is rejected, because it would bypass the check that all members support that version.
+  // Applies an upgrade command, and answers any other command as malformed. An upgrade beyond version 2 inside
+  // another command is rejected, because it would bypass the check that all members support that version.
   bool upgrade(const Parsed& command, bool isNested, Reply* reply) {
-    const bool isLatest = command.words[1] == kLatestVersion && !isNested;
+    const int32_t version = command.words[1];
     const bool isUpgrade = command.length == kHeaderBytes + kUpgradeKeyBytes && command.op == kUpgrade &&
-                           (command.words[1] == kUpgradeVersion || isLatest) &&
+                           version >= kUpgradeVersion && version <= (isNested ? kUpgradeVersion : kLatestVersion) &&
                            memcmp(command.words + 2, kUpgradeKey, kUpgradeKeyBytes) == 0;
     if (!isUpgrade) return head(reply, kMalformed, 0);
-    if (!records_.isUpgraded) records_.upgrade(records_.revision);
-    if (isLatest) records_.isLatest = true;
+    records_.upgrade(version, records_.revision);
     writeHead(reply->words, kOk, records_.revision);
+    if (records_.version >= 4) reply->words[1] = records_.version;
     reply->length = kReplyBytes;
     return true;
   }
@@ -373,6 +390,7 @@ class KvMachine {
   KvAtomic atomic_{&records_};
   KvRange range_{&records_};
   KvOnce once_{&records_};
+  KvPuts puts_{&records_};
   // The snapshot in progress, if the kv machine has been upgraded to version 2 or later. A machine that was never
   // upgraded uses the older format instead: `dumpHead_`, followed by a raw dump of the store's memory.
   std::unique_ptr<KvImage> image_;
@@ -389,6 +407,17 @@ KvMachine* of(void* machine) { return static_cast<KvMachine*>(machine); }
 constexpr int kOpenMachinesMax = 12288;
 std::atomic<int> openMachines{0};
 
+// Under a limit on address space, the reservations would take what the threads and the application need later. Such a
+// process runs the TypeScript machine, which reserves nothing.
+bool isAddressSpaceLimited() {
+#if defined(_WIN32)
+  return false;
+#else
+  rlimit limit{};
+  return getrlimit(RLIMIT_AS, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY;
+#endif
+}
+
 void closeMachine(KvMachine* machine) {
   delete machine;
   openMachines -= 1;
@@ -396,7 +425,7 @@ void closeMachine(KvMachine* machine) {
 
 }  // namespace
 
-double kvMemoryShare(void* machine) { return of(machine)->memoryShare(); }
+KvUsage kvUsage(void* machine) { return of(machine)->usage(); }
 
 void kvPrefetch(void* machine, const uint8_t* bytes, const int32_t* offsets, const int32_t* lengths, int32_t count) {
   of(machine)->prefetch(bytes, offsets, lengths, count);
@@ -406,6 +435,7 @@ const synod_machine* kvMachine() {
   static const synod_machine kMachine = {
       SYNOD_MACHINE_VERSION,
       [](int32_t, int32_t) -> void* {
+        if (isAddressSpaceLimited()) return nullptr;
         auto* machine = ++openMachines <= kOpenMachinesMax ? new (std::nothrow) KvMachine() : nullptr;
         if (machine != nullptr && machine->open()) return machine;
         closeMachine(machine);

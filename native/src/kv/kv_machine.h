@@ -5,8 +5,15 @@
 namespace synod {
 
 const synod_machine* kvMachine();
-// Returns the fraction of its reserved address space that a kv machine has used, from 0 to 1.
-double kvMemoryShare(void* machine);
+
+struct KvUsage {
+  // The fraction of the reserved address space that is in use, from 0 to 1.
+  double share;
+  double bytes;
+  double keys;
+};
+KvUsage kvUsage(void* machine);
+
 // Prefetches into the CPU cache the entries that up to BATCH_COMMANDS_MAX upcoming queries will read.
 void kvPrefetch(void* machine, const uint8_t* bytes, const int32_t* offsets, const int32_t* lengths, int32_t count);
 

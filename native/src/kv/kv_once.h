@@ -14,6 +14,8 @@ class KvOnce {
   static constexpr int32_t kOnceOp = 10;
   static constexpr int32_t kIdempotentOp = 11;
   static constexpr int32_t kRunOp = 12;
+  // The flag of an IDEMPOTENT command whose last check guards its id.
+  static constexpr int32_t kGuarded = 1 << 8;
   static constexpr int32_t kHeaderBytes = 24;
   // The header size of IDEMPOTENT and RUN commands.
   static constexpr int32_t kLongHeaderBytes = 40;
@@ -22,10 +24,10 @@ class KvOnce {
 
   // True for a valid ONCE command, which wraps another command with an idempotency key. The time for which the reply is
   // retained must be positive, and the wrapped command must not have an idempotency key of its own.
-  static bool isOnce(const int32_t* words, int32_t length, bool isLatest) {
+  static bool isOnce(const int32_t* words, int32_t length, int32_t version) {
     if (length <= kHeaderBytes || (words[0] & 0xff) != kOnceOp || words[1] <= 0) return false;
     const int32_t inner = words[kHeaderBytes / 4] & 0xff;
-    return inner != kOnceOp && !(isLatest && inner == kIdempotentOp);
+    return inner != kOnceOp && !(version >= 3 && inner == kIdempotentOp);
   }
 
   static bool isIdempotent(const int32_t* words, int32_t length) {
@@ -57,7 +59,7 @@ class KvOnce {
     const int32_t block = records_.live(KvStore::keyOf(key_, sizeof(key_)), logTimeMs);
     if (block == 0) return false;
     const Text value = records_.store.value(block);
-    const bool hasFingerprint = records_.isLatest && value.length >= 4 * kHeadWords && value.words[0] == kFingerprinted;
+    const bool hasFingerprint = records_.version >= 3 && value.length >= 4 * kHeadWords && value.words[0] == kFingerprinted;
     if (hasFingerprint && head_[0] != 0 && memcmp(value.words, head_, sizeof(head_)) != 0) return refuse(reply, kIdReused, 0);
     replay(value, hasFingerprint ? kHeadWords : 0, reply);
     return true;
@@ -69,23 +71,24 @@ class KvOnce {
     return store(KvStore::keyOf(key_, sizeof(key_)), head_, head_[0] == 0 ? 0 : kHeadWords, reply, expiryMs);
   }
 
-  // A RUN command is a numbered batch of commands. If it repeats the last batch, is older than the last batch, or is
-  // past its deadline, this answers it and returns true. Returns false if the batch is new and must be applied.
+  // A RUN command is a numbered batch of commands. If it repeats the last batch, is older than the last batch, is past
+  // its deadline or lacks the batch it is chained to, this answers it and returns true. Otherwise it must be applied.
   bool findRun(const int32_t* words, double logTimeMs, Reply* reply) {
     memcpy(runKey_ + 2, words + 2, 16);
-    runKey_[6] = (words[0] >> 8) & 0xff;
     const double number = numberAt(words + 6);
     const double deadlineMs = numberAt(words + 8);
-    const int32_t block = records_.live(KvStore::keyOf(runKey_, sizeof(runKey_)), logTimeMs);
-    const Text value = block == 0 ? Text{nullptr, 0} : records_.store.value(block);
-    const double last = value.length >= 4 * kNumberWords + kReplyBytes ? numberAt(value.words) : 0;
+    const bool isChained = records_.version >= 4 && (words[0] & kChained) != 0;
+    const bool isEarly = isChained && numberIn(findRecord(words[0] >> 16, logTimeMs)) != number - 1;
+    const int32_t block = findRecord(words[0] >> 8, logTimeMs);
+    const double last = numberIn(block);
     if (number == last) {
-      replay(value, kNumberWords, reply);
+      replay(records_.store.value(block), kNumberWords, reply);
       writeNumber(reply->words + 2, logTimeMs);
       return true;
     }
     if (number < last) return refuse(reply, kConflict, logTimeMs);
     if (deadlineMs <= logTimeMs) return refuse(reply, kExpired, logTimeMs);
+    if (isEarly) return refuse(reply, kSkipped, logTimeMs);
     runExpiryMs_ = std::max(deadlineMs, block == 0 ? 0 : records_.store.expiry(block));
     return false;
   }
@@ -98,12 +101,25 @@ class KvOnce {
  private:
   static constexpr int64_t kReplyBytesMax = 1 << 16;
   static constexpr int32_t kRunCommandsMax = 256;
+  static constexpr int32_t kChained = 1 << 24;
   static constexpr double kDurationMax = 4503599627370496.0;
   // Marks a stored reply that is preceded by a fingerprint of its command, which detects the reuse of an idempotency
   // key for a different command. No reply starts with this value, so the marker is unambiguous.
   static constexpr int32_t kFingerprinted = 0x80;
   static constexpr int32_t kHeadWords = 3;
   static constexpr int32_t kNumberWords = 2;
+
+  // Points `runKey_` at the slot in the low byte of `slot`, and returns the address of its record or 0.
+  int32_t findRecord(int32_t slot, double logTimeMs) {
+    runKey_[6] = slot & 0xff;
+    return records_.live(KvStore::keyOf(runKey_, sizeof(runKey_)), logTimeMs);
+  }
+
+  // Returns the number in a run record, or 0 if `block` is none.
+  double numberIn(int32_t block) const {
+    const Text value = block == 0 ? Text{nullptr, 0} : records_.store.value(block);
+    return value.length >= 4 * kNumberWords + kReplyBytes ? numberAt(value.words) : 0;
+  }
 
   static bool refuse(Reply* reply, KvStatus status, double number) {
     writeHead(reply->words, status, number);

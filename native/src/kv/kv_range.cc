@@ -35,7 +35,7 @@ void KvRange::query(const int32_t* words, int32_t length, double logTimeMs, Repl
   if ((length >= kQueryBytes && op == kHistoryOp) || (op == kChangesOp && hasRanges(words, length))) {
     changes(words, reply);
   } else if (op == kInfoOp) {
-    head(reply, records_.isLatest ? 3 : 2, false, kPageHeaderBytes);
+    head(reply, records_.version, false, kPageHeaderBytes);
     writeNumber(reply->words + 4, logTimeMs);
   } else if (length >= kQueryBytes && op == kRangeOp && parse(words, length)) {
     if ((flags_ & kCount) != 0) head(reply, count(), false, kPageHeaderBytes);

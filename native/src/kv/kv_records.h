@@ -34,9 +34,8 @@ class KvRecords {
   KvHistory history;
   // The last revision assigned.
   double revision = 0;
-  bool isUpgraded = false;
-  // True once the kv machine has been upgraded to version 3, the latest.
-  bool isLatest = false;
+  // The kv version to which the machine has been upgraded.
+  int32_t version = 1;
   // The offset in ms to add to log time (the clock of the replicated log) to get Unix time.
   double calendarOffset = 0;
   // Set when a memory allocation fails. `apply` then reports a failure, which stops the shard on this replica.
@@ -44,17 +43,19 @@ class KvRecords {
 
   bool open() {
     revision = 0;
-    isUpgraded = isLatest = isOutOfMemory = false;
+    version = 1;
+    isOutOfMemory = false;
     calendarOffset = 0;
     return store.open();
   }
 
-  // Upgrades the kv machine to version 2, from which on it records a history of changes. The history starts after
-  // revision `floor`.
-  void upgrade(double floor) {
-    isUpgraded = true;
+  bool isUpgraded() const { return version > 1; }
+
+  // Raises the version. The first call starts the history of changes, after revision `floor`.
+  void upgrade(int32_t to, double floor) {
+    if (!isUpgraded()) history.clear(floor);
+    version = std::max(version, to);
     store.isFine = true;
-    history.clear(floor);
   }
 
   // The log time at which a key expires, or kNever.
@@ -110,7 +111,7 @@ class KvRecords {
   // Removes a key. From version 2 of the kv machine on, the removal increments the revision and is recorded in the
   // history.
   void remove(int32_t block, int32_t hash, Change kind) {
-    if (isUpgraded) {
+    if (isUpgraded()) {
       revision += 1;
       forget(block, hash, kind);
     } else {
@@ -124,7 +125,7 @@ class KvRecords {
   void forget(int32_t block, int32_t hash, Change kind) {
     history.add(kind, revision, store.key(block), Text{nullptr, 0});
     const double lease = leaseOf(block);
-    if (isLatest && kind == kChangeExpiry) unpark(block);
+    if (version >= 3 && kind == kChangeExpiry) unpark(block);
     store.remove(block, hash);
     if (lease == 0) return;
     for (int32_t member = store.firstBound(-lease); member != 0; member = store.firstBound(-lease))
@@ -133,7 +134,7 @@ class KvRecords {
 
   // Records a key's new value in the history of changes. A kv machine that was never upgraded keeps no history.
   void remember(int32_t block) {
-    if (isUpgraded) history.add(kChangePut, store.revision(block), store.key(block), store.value(block));
+    if (isUpgraded()) history.add(kChangePut, store.revision(block), store.key(block), store.value(block));
   }
 
   // The log time at which the next key expires, or kNever.
@@ -159,7 +160,7 @@ class KvRecords {
  private:
   // If the block's key represents a lease, returns that lease's id. Otherwise returns 0.
   double leaseOf(int32_t block) const {
-    if (!isLatest || !isLeaseKey(store.key(block))) return 0;
+    if (version < 3 || !isLeaseKey(store.key(block))) return 0;
     const double id = numberAt(store.key(block).words + 2);
     return id > 0 && id <= kLeaseIdMax ? id : 0;
   }

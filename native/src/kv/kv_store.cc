@@ -12,7 +12,7 @@ bool KvStore::open() {
   expiries.clear();
   bound.clear();
   used_ = 0;
-  count_ = 0;
+  count_ = liveWords_ = 0;
   last_ = 2 * kTableMin - 2;
   return table_.reserve(2 * kTableMin) && arena_.open();
 }
@@ -61,7 +61,6 @@ int32_t KvStore::setExpiry(int32_t block, int32_t hash, double timeMs) {
 }
 
 int32_t KvStore::relocate(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords) {
-  const int32_t sizes = at(block)[kSizesWord];
   const Text key = this->key(block);
   const double expires = expiry(block);
   if (expires != 0 && seekExpiry(block, expires)) indexFor(expires).drop();
@@ -74,7 +73,7 @@ int32_t KvStore::relocate(int32_t block, int32_t hash, int32_t valueLength, int3
   setSlot(slotOf(hash, block), hash, moved);
   seekKey(key);
   keys.replace(moved);
-  arena_.release(block, sizes & 0xff);
+  release(block);
   return expires == 0 ? moved : setExpiry(moved, hash, expires);
 }
 
@@ -84,8 +83,13 @@ void KvStore::remove(int32_t block, int32_t hash) {
   if (expires != 0 && seekExpiry(block, expires)) indexFor(expires).drop();
   if (seekKey(key(block))) keys.drop();
   setSlot(slotOf(hash, block), hash, -1);
-  arena_.release(block, at(block)[kSizesWord] & 0xff);
+  release(block);
   count_ -= 1;
+}
+
+void KvStore::release(int32_t block) {
+  liveWords_ -= wordsIn(at(block)[kSizesWord]);
+  arena_.release(block, at(block)[kSizesWord] & 0xff);
 }
 
 uint32_t KvStore::slotOf(int32_t hash, int32_t block) const {
@@ -132,6 +136,7 @@ int32_t KvStore::allocate(int32_t keyLength, int32_t valueLength, int32_t extraW
   const int32_t sizeClass = classOf(blockWords(keyLength, valueLength) + extraWords, isFine);
   const int32_t block = arena_.allocate(sizeClass, isFine);
   if (block == 0) return 0;
+  liveWords_ += classWords(sizeClass);
   at(block)[kSizesWord] = sizeClass | (keyLength << 8);
   at(block)[kValueLengthWord] = valueLength;
   return block;
@@ -188,6 +193,7 @@ bool KvStore::sort() {
   for (; sorted_ < end; sorted_ += 2) {
     const int32_t block = table_.words()[sorted_ + 1];
     if (block <= 0) continue;
+    liveWords_ += wordsIn(at(block)[kSizesWord]);
     seekKey(key(block));
     keys.add(block);
     if (expiry(block) == 0) continue;

@@ -54,7 +54,7 @@ class KvStore {
   }
 
   // Prefetches the table slot that `find` reads first.
-  void prefetchSlot(int32_t hash) const { __builtin_prefetch(&table_.words()[slotOf(hash)]); }
+  __attribute__((always_inline)) void prefetchSlot(int32_t hash) const { __builtin_prefetch(&table_.words()[slotOf(hash)]); }
   // Prefetches about `bytes` bytes of the entry with this key hash into the CPU cache. The function must be inlined,
   // because GCC drops calls to functions that only prefetch.
   __attribute__((always_inline)) void prefetchBlock(int32_t hash, int32_t bytes) const {
@@ -139,9 +139,15 @@ class KvStore {
   // snapshots of format 2 (raw memory dumps), which support neither.
   bool isFine = false;
   int64_t count() const { return count_; }
-  double memoryShare() const { return arena_.share(); }
+  double memoryShare() const { return arena_.share(liveWords_); }
+  // The memory in use: the blocks of all entries, the hash table and the ordered indexes.
+  int64_t bytes() const {
+    return 4 * (liveWords_ + tableWords()) + kIndexEntryBytes * (count_ + expiries.count() + bound.count());
+  }
 
  private:
+  // The memory per entry of an ordered index, whose leaves are at least half full while it grows.
+  static constexpr int64_t kIndexEntryBytes = 8;
   static constexpr int32_t kFetchedWordsMax = 16 * kLineWords;
   // An entry whose block has at most this many words stays in that block when its value shrinks.
   static constexpr int32_t kSmallWords = 64;
@@ -170,6 +176,7 @@ class KvStore {
   void setSlot(uint32_t slot, int32_t hash, int32_t block);
   void link(int32_t hash, int32_t block);
   bool rehash();
+  void release(int32_t block);
   int32_t allocate(int32_t keyLength, int32_t valueLength, int32_t extraWords);
   // Returns a block of a suitable size for the new value. The entry moves to a new block if the old one is too small
   // or, when `isFine` is set, would be less than half used.
@@ -189,6 +196,8 @@ class KvStore {
   uint32_t last_ = 0;
   int32_t used_ = 0;
   int64_t count_ = 0;
+  // The size of all entries' blocks.
+  int64_t liveWords_ = 0;
   KvArena arena_;
   // The copy-on-write view through which a snapshot in progress reads the hash table. If a rehash replaces the table
   // meanwhile, `frozenTable_` keeps the old one alive.

@@ -35,7 +35,7 @@ export type Detected = MachineIdentity | 'kv' | 'kv-like' | 'keyed' | 'user' | '
 
 const LOG_BYTES_READ = 1 << 21;
 /** The length in bytes of the first chunk of a serialized kv state, by format version. */
-const KV_HEAD_BYTES: Readonly<Record<number, number>> = { 2: 4 * (7 + CLASSES), 3: 40, 4: 40 };
+const KV_HEAD_BYTES: Readonly<Record<number, number>> = { 2: 4 * (7 + CLASSES), 3: 40, 4: 40, 5: 40 };
 const STRONGEST_FIRST = ['kv', 'kv-like', 'keyed', 'user', 'unknown'] as const;
 
 const namesIn = (directory: string): string[] => (existsSync(directory) ? readdirSync(directory).sort() : []);

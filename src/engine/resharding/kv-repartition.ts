@@ -16,7 +16,7 @@ import { reservedKind } from '../../client/store/reserved-kind.ts';
 import { classOf, classWords, EXPIRY_WORDS } from '../../machine/kv/block.ts';
 import {
   IMAGE_CHUNK_BYTES,
-  IMAGE_VERSION_LATEST,
+  IMAGE_VERSION,
   LEASE_ID_MAX,
   RESERVED_BYTES,
   RESERVED_LEASE,
@@ -120,8 +120,7 @@ export class KvRepartition {
     this.#sources.set(shard, source);
     this.#version = Math.max(this.#version, head.version);
     this.#revision = Math.max(this.#revision, head.revision);
-    if (head.version === IMAGE_VERSION_LATEST)
-      this.#calendarMs = Math.max(this.#calendarMs, logTimeMs + head.calendarOffset);
+    if (head.version > IMAGE_VERSION) this.#calendarMs = Math.max(this.#calendarMs, logTimeMs + head.calendarOffset);
     for (let left = head.keys; left > 0; yield) left -= this.#distribute(shard, source, nextChunk(chunks));
   }
 
@@ -165,7 +164,7 @@ export class KvRepartition {
    */
   *image(shard: number, logTimeMs: number): Generator<Uint8Array> {
     const revision = this.#revision + 1;
-    const offset = this.#version === IMAGE_VERSION_LATEST ? this.#calendarMs - logTimeMs : 0;
+    const offset = this.#version > IMAGE_VERSION ? this.#calendarMs - logTimeMs : 0;
     const keys = this.#routed[shard].count + this.#countDistinct(shard % this.#unrouted.length);
     const revisions = [revision, highWord(revision), revision, highWord(revision)];
     yield new Uint8Array(

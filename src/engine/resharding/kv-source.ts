@@ -41,7 +41,7 @@ export function* openKvImage(
     const upgraded = yield* upgradeDump(first, rest);
     return yield* openKvImage(nextChunk(upgraded), upgraded);
   }
-  assert(version === IMAGE_VERSION || version === IMAGE_VERSION_LATEST, 'a kv image must have a known version');
+  assert(version >= IMAGE_VERSION && version <= IMAGE_VERSION_LATEST, 'a kv image must have a known version');
   // Skip the change history that watches use. It cannot be merged, because the revisions of different shards have no
   // common order.
   for (let left = words[6]; left > 0; ) left -= nextChunk(rest).length;

@@ -8,6 +8,7 @@ import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { routeOfStoredKey } from '../../client/store/keyspace.ts';
 import { PARKED_PREFIX_BYTES, reservedKind } from '../../client/store/reserved-kind.ts';
 import { RESERVED_PARKED } from '../../machine/kv/protocol/layout.ts';
+import { readRoutedKey } from '../../machine/kv/protocol/reserved-keys.ts';
 import { StrayKeys } from './refusals.ts';
 
 export interface ReshardPlan {
@@ -73,6 +74,8 @@ export class Placement {
     const kind = reservedKind(key);
     if (kind === RESERVED_PARKED && key.length > PARKED_PREFIX_BYTES)
       return this.ofStoredKey(source, bytes, from + PARKED_PREFIX_BYTES, to);
+    const timer = readRoutedKey(key);
+    if (timer !== undefined) return this.ofRoute(source, textOfKey(timer.route));
     if (kind >= 0) return UNROUTED;
     const route = routeOfStoredKey(key);
     const isMachineKey =

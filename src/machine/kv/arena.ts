@@ -23,6 +23,7 @@ export const ARENA_PAGE_MASK = ARENA_PAGE_WORDS - 1;
 const FIRST_WORDS_MIN = 1 << 14;
 /** Addresses are positive 32-bit word indexes, which limits the arena to 8 GiB. */
 const PAGES_MAX = 1 << (31 - ARENA_PAGE_BITS);
+const CROWDED_WORDS = (31 / 32) * PAGES_MAX * ARENA_PAGE_WORDS;
 const FIRST_BLOCK = 1 << CLASS_MIN;
 /**
  * Adjacent free blocks are merged only once all free blocks together hold at least this many 32-bit words, and at least
@@ -48,11 +49,11 @@ export class KvArena implements ExtentMemory {
   #frozen: CopyOnWriteView | undefined;
 
   /**
-   * The fraction of the arena's address space that is in use, from 0 to 1. Released blocks count as used, because they
-   * may be the wrong size for later allocations.
+   * The fraction of the arena's address space that is in use, from 0 to 1. Close to the end of that space, released
+   * blocks count as used too, because they may be too scattered for later allocations.
    */
-  get share(): number {
-    return this.end / (PAGES_MAX * ARENA_PAGE_WORDS);
+  share(liveWords: number): number {
+    return (this.end > CROWDED_WORDS ? this.end : liveWords) / (PAGES_MAX * ARENA_PAGE_WORDS);
   }
 
   /**

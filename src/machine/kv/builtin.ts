@@ -7,7 +7,7 @@ import { emptyCommand, emptyReply } from '../command-batch.ts';
 import { KvMachine } from './machine.ts';
 import { readInfo } from './protocol/decode.ts';
 import { encodeAtomic, encodeInfo, item } from './protocol/encode.ts';
-import { KV_VERSION_LATEST } from './protocol/layout.ts';
+import { KV_VERSION_REQUIRED } from './protocol/layout.ts';
 
 /**
  * The size of the reply buffer. It is enough for the reply to an INFO query or to one operation that returns no value.
@@ -21,7 +21,7 @@ export function createMachine(options: MachineOptions): StateMachine {
     // Set the machine's wall-clock time only if it has been upgraded to kv protocol version 3. An earlier version
     // rejects the clock command as malformed, but would still remove expired keys while doing so. Replicas that run
     // older releases would keep those keys until their next batch, so the replicas would differ.
-    if (readInfo(call(native, 'query', encodeInfo(), logTimeMs)).version < KV_VERSION_LATEST) return;
+    if (readInfo(call(native, 'query', encodeInfo(), logTimeMs)).version < KV_VERSION_REQUIRED) return;
     call(native, 'apply', encodeAtomic([], [item.clock(unixMs)]), logTimeMs);
   };
   return native;

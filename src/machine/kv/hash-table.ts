@@ -13,6 +13,7 @@ import { fromWords, highWord } from '../../base/bits.ts';
 import { PREFETCH_COMMANDS_MAX } from '../../base/limits.ts';
 import { ARENA_PAGE_BITS, ARENA_PAGE_MASK, KvArena } from './arena.ts';
 import {
+  BLOCK_ALIGNMENT,
   BLOCK_HEADER_WORDS,
   blockWords,
   CLASS_MASK,
@@ -47,6 +48,8 @@ const LINE_WORDS = 16;
 const SMALL_WORDS = 64;
 const FREE = 0;
 const REMOVED = -1;
+/** The memory per entry of an ordered index, whose leaves are at least half full while it grows. */
+const INDEX_ENTRY_BYTES = 8;
 
 /**
  * Given the address of an entry's memory block, returns the index at which the entry's key starts in the array
@@ -59,6 +62,8 @@ export class KvHashTable {
   #mask = TABLE_MIN - 1;
   #used = 0;
   readonly #arena = new KvArena();
+  /** The size of all entries' blocks, in units of BLOCK_ALIGNMENT words so that it stays a small integer. */
+  #liveUnits = 0;
   readonly #pages = this.#arena.pages;
   readonly #touched = new Int32Array(PREFETCH_COMMANDS_MAX);
   /**
@@ -91,7 +96,13 @@ export class KvHashTable {
   count = 0;
 
   get memoryShare(): number {
-    return this.#arena.share;
+    return this.#arena.share(BLOCK_ALIGNMENT * this.#liveUnits);
+  }
+
+  /** The memory in use: the blocks of all entries, the hash table and the ordered indexes. */
+  get bytes(): number {
+    const indexed = this.count + this.expiries.count + this.bound.count;
+    return 4 * BLOCK_ALIGNMENT * this.#liveUnits + this.#table.byteLength + INDEX_ENTRY_BYTES * indexed;
   }
 
   /**
@@ -318,7 +329,7 @@ export class KvHashTable {
     const isFound = this.keys.seek(this.#sought.block(moved));
     assert(isFound, 'a block must be in the ordered index');
     this.keys.replace(moved);
-    this.#arena.release(block, sizes & CLASS_MASK);
+    this.#release(block);
     return expiry === 0 ? moved : this.setExpiry(moved, hash, expiry);
   }
 
@@ -330,8 +341,17 @@ export class KvHashTable {
     assert(isFound, 'a block must be in the ordered index');
     this.keys.drop();
     this.#setSlot(this.#slotOf(hash, block), hash, REMOVED);
-    this.#arena.release(block, this.#word(block, SIZES_WORD) & CLASS_MASK);
+    this.#release(block);
     this.count -= 1;
+  }
+
+  #release(block: number): void {
+    this.#liveUnits -= this.#unitsOf(block);
+    this.#arena.release(block, this.#word(block, SIZES_WORD) & CLASS_MASK);
+  }
+
+  #unitsOf(block: number): number {
+    return classWords(this.#word(block, SIZES_WORD) & CLASS_MASK) / BLOCK_ALIGNMENT;
   }
 
   #slotOf(hash: number, block: number): number {
@@ -376,6 +396,7 @@ export class KvHashTable {
     const start = block & ARENA_PAGE_MASK;
     own[start + SIZES_WORD] = sizeClass | (keyLength << KEY_SHIFT);
     own[start + VALUE_LENGTH_WORD] = valueLength;
+    this.#liveUnits += this.#unitsOf(block);
     return block;
   }
 
@@ -416,6 +437,7 @@ export class KvHashTable {
     this.#mask = mask;
     this.#used = used;
     this.count = count;
+    this.#liveUnits = 0;
     this.#table = new Int32Array(2 * (mask + 1));
     this.#frozen = undefined;
     this.keys.clear();
@@ -442,6 +464,7 @@ export class KvHashTable {
     for (let i = slot; i < end; i++) {
       const block = this.#table[2 * i + 1];
       if (block <= 0) continue;
+      this.#liveUnits += this.#unitsOf(block);
       this.keys.seek(this.#sought.block(block));
       this.keys.add(block);
       const expiry = this.expiry(block);

@@ -17,10 +17,12 @@ import {
   KV_ID_REUSED,
   KV_IDEMPOTENT,
   KV_REPLY_EVICTED,
+  KV_SKIPPED,
   ONCE_ID_BYTES,
   ONCE_REPLY_BYTES_MAX,
   RESERVED_BYTES,
   RESERVED_RUN,
+  RUN_CHAINED,
 } from './protocol/layout.ts';
 import { reservedKey } from './protocol/reserved-keys.ts';
 import { KV_CONFLICT, KV_MALFORMED, KV_REPLY_BYTES } from './protocol/single-key.ts';
@@ -70,11 +72,11 @@ export class IdempotencyTable {
     if (head[0] !== 0) copyWords(words, word + 6, 2, head, 1);
     const block = this.#live(this.#key, logTimeMs);
     if (block === 0) return false;
-    const { store, isLatest } = this.#records;
+    const { store, version } = this.#records;
     const page = store.page(block);
     const at = store.valueAt(block);
     const hasFingerprint =
-      isLatest && store.valueLength(block) >= 4 * FINGERPRINTED_WORDS && page[at] === FINGERPRINTED;
+      version >= 3 && store.valueLength(block) >= 4 * FINGERPRINTED_WORDS && page[at] === FINGERPRINTED;
     if (hasFingerprint && head[0] !== 0 && (page[at + 1] !== head[1] || page[at + 2] !== head[2]))
       this.#refuse(reply, KV_ID_REUSED, 0);
     else this.#replay(block, hasFingerprint ? FINGERPRINTED_WORDS : 0, reply);
@@ -92,27 +94,28 @@ export class IdempotencyTable {
   }
 
   /**
-   * Answers a RUN command that must not be applied because it is a duplicate, was superseded or has expired. Returns
+   * Answers a RUN command that must not be applied because it is a duplicate, superseded, expired or early. Returns
    * false, without a reply, if the command is new and its deadline has not passed.
    */
   findRun({ words, offset, logTimeMs }: Command, reply: Reply): boolean {
     const word = offset >> 2;
     const { store } = this.#records;
     copyWords(words, word + 2, ONCE_ID_BYTES / 4, this.#runKey, ID_WORD);
-    this.#runKey[ID_WORD + ONCE_ID_BYTES / 4] = (words[word] >>> 8) & 0xff;
     copyWords(words, word + 6, NUMBER_WORDS, this.#number, 0);
     const number = fromWords(words[word + 6], words[word + 7]);
     const deadlineMs = fromWords(words[word + 8], words[word + 9]);
-    const block = this.#live(this.#runKey, logTimeMs);
-    const isRecord = block !== 0 && store.valueLength(block) >= 4 * NUMBER_WORDS + KV_REPLY_BYTES;
-    const at = isRecord ? store.valueAt(block) : 0;
-    const last = isRecord ? fromWords(store.page(block)[at], store.page(block)[at + 1]) : 0;
+    const isChained = this.#records.version >= 4 && (words[word] & RUN_CHAINED) !== 0;
+    const isEarly = isChained && this.#numberIn(this.#findRun(words[word] >>> 16, logTimeMs)) !== number - 1;
+    const block = this.#findRun(words[word] >>> 8, logTimeMs);
+    const last = this.#numberIn(block);
     if (number === last) {
+      const at = store.valueAt(block);
       this.#replay(block, NUMBER_WORDS, reply);
       this.#records.writeHead(reply.words, reply.offset >> 2, store.page(block)[at + 2], logTimeMs);
       reply.words[(reply.offset >> 2) + 1] = store.page(block)[at + 3];
     } else if (number < last) this.#refuse(reply, KV_CONFLICT, logTimeMs);
     else if (deadlineMs <= logTimeMs) this.#refuse(reply, KV_EXPIRED, logTimeMs);
+    else if (isEarly) this.#refuse(reply, KV_SKIPPED, logTimeMs);
     else {
       this.#runExpiryMs = Math.max(deadlineMs, block === 0 ? 0 : store.expiry(block));
       return false;
@@ -126,6 +129,19 @@ export class IdempotencyTable {
    */
   keepRun(reply: Reply): void {
     this.#store(this.#runKey, this.#number, NUMBER_WORDS, reply, this.#runExpiryMs);
+  }
+
+  /** Points `#runKey` at the slot in the low byte of `slot`, and returns the address of its record or 0. */
+  #findRun(slot: number, logTimeMs: number): number {
+    this.#runKey[ID_WORD + ONCE_ID_BYTES / 4] = slot & 0xff;
+    return this.#live(this.#runKey, logTimeMs);
+  }
+
+  /** Returns the number in a run record, or 0 if `block` is none. */
+  #numberIn(block: number): number {
+    const { store } = this.#records;
+    if (block === 0 || store.valueLength(block) < 4 * NUMBER_WORDS + KV_REPLY_BYTES) return 0;
+    return fromWords(store.page(block)[store.valueAt(block)], store.page(block)[store.valueAt(block) + 1]);
   }
 
   #live(key: Int32Array, logTimeMs: number): number {

@@ -1,5 +1,5 @@
 /**
- * Writes and loads the snapshot of a kv machine in formats 3 and 4 (machine/kv/protocol/layout). The snapshot lists all
+ * Writes and loads the snapshot of a kv machine in formats 3 to 5 (machine/kv/protocol/layout). The snapshot lists all
  * keys in order as of one moment, and is read chunk by chunk while commands continue. Before a key that has not been
  * read yet changes, its old entry is copied to a second table (`#aside`). Reading merges these copies with the
  * unchanged keys.
@@ -12,13 +12,7 @@ import { ARENA_PAGE_MASK } from './arena.ts';
 import { BLOCK_HEADER_WORDS, blockWords, compareKeys, lastWord } from './block.ts';
 import { type BlockWatcher, KvHashTable } from './hash-table.ts';
 import { KvHistory } from './history.ts';
-import {
-  IMAGE_CHUNK_BYTES,
-  IMAGE_HEAD_BYTES,
-  IMAGE_RECORD_BYTES,
-  IMAGE_VERSION,
-  IMAGE_VERSION_LATEST,
-} from './protocol/layout.ts';
+import { IMAGE_CHUNK_BYTES, IMAGE_HEAD_BYTES, IMAGE_RECORD_BYTES } from './protocol/layout.ts';
 import type { KvRecords } from './records.ts';
 
 const CHUNK_WORDS = IMAGE_CHUNK_BYTES / 4;
@@ -52,14 +46,7 @@ export class KvImage implements BlockWatcher {
     this.#store = records.store;
     this.#revision = revision;
     this.#head = Int32Array.of(
-      ...[
-        records.isLatest ? IMAGE_VERSION_LATEST : IMAGE_VERSION,
-        records.calendarOffset,
-        revision,
-        highWord(revision),
-        floor,
-        highWord(floor),
-      ],
+      ...[records.version + 1, records.calendarOffset, revision, highWord(revision), floor, highWord(floor)],
       ...[bytes, highWord(records.calendarOffset), count, highWord(count)],
     );
     this.#history = history.copy();
@@ -216,9 +203,8 @@ function bytesOf(words: Int32Array, count: number): Uint8Array {
  * chunk, and `next` returns the following ones.
  */
 export function* loadImage(records: KvRecords, head: Int32Array, next: () => Int32Array): Generator<void> {
-  const history = records.upgrade(fromWords(head[4], head[5]));
+  const history = records.upgrade(head[0] - 1, fromWords(head[4], head[5]));
   records.revision[0] = fromWords(head[2], head[3]);
-  records.isLatest = head[0] === IMAGE_VERSION_LATEST;
   records.calendarOffset = fromWords(head[1], head[7]);
   for (let left = head[6]; left > 0; yield) {
     const words = next();

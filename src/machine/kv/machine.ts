@@ -1,6 +1,6 @@
 /**
  * The built-in key-value machine. This file applies the single-key commands (machine/kv/protocol/single-key). It also
- * dispatches the transactions, range queries and other requests of kv protocol versions 2 and 3
+ * dispatches the transactions, range queries and other requests of kv protocol versions 2 to 4
  * (machine/kv/protocol/layout), which an upgrade command in the log enables.
  * @hot
  */
@@ -16,12 +16,14 @@ import { IdempotencyTable } from './idempotency.ts';
 import { KvImage, loadImage } from './image.ts';
 import {
   CHANGE_DELETE,
+  IDEMPOTENT_GUARDED,
   IDEMPOTENT_HEADER_BYTES,
   IMAGE_VERSION,
   IMAGE_VERSION_LATEST,
   KV_ATOMIC,
   KV_IDEMPOTENT,
   KV_ONCE,
+  KV_PUTS,
   KV_RANGE,
   KV_RUN,
   KV_UPGRADE,
@@ -51,6 +53,7 @@ import {
   KV_SWAP,
   KV_TTL_WORD,
 } from './protocol/single-key.ts';
+import { applyPuts } from './puts.ts';
 import { KvRange } from './range.ts';
 import { KvRecords } from './records.ts';
 import { KvTransaction } from './transaction.ts';
@@ -94,11 +97,11 @@ export class KvMachine implements StateMachine {
         this.#atomic.apply(command, reply);
         return;
       }
-      if (op === KV_ONCE && isOnce(command, this.#records.isLatest)) {
+      if (op === KV_ONCE && isOnce(command, this.#records.version)) {
         this.#applyOnce(command, reply, ONCE_HEADER_BYTES, command.words[(command.offset >> 2) + 1]);
         return;
       }
-      if (op >= KV_RANGE && this.#records.isLatest && this.#applyLatest(op, command, reply, isNested)) return;
+      if (op >= KV_RANGE && this.#records.version >= 3 && this.#applyNewer(op, command, reply, isNested)) return;
     }
     if (!this.#parse(command)) {
       this.#answer(reply, KV_MALFORMED, 0);
@@ -130,21 +133,34 @@ export class KvMachine implements StateMachine {
    * Applies a command that exists only from kv protocol version 3 on. Returns false if `command` is not a valid command
    * of that kind.
    */
-  #applyLatest(op: number, command: Command, reply: Reply, isNested: boolean): boolean {
+  #applyNewer(op: number, command: Command, reply: Reply, isNested: boolean): boolean {
     if (op === KV_RANGE) this.#range.query(command, reply);
     else if (op === KV_IDEMPOTENT && isIdempotent(command))
       this.#applyOnce(command, reply, IDEMPOTENT_HEADER_BYTES, numberAt(command, 8));
     else if (op === KV_RUN && !isNested && isRun(command)) this.#applyRun(command, reply);
-    else return false;
+    else return op === KV_PUTS && this.#records.version >= 4 && applyPuts(this.#records, command, reply);
     return true;
   }
 
   #applyOnce(command: Command, reply: Reply, headerBytes: number, keptMs: number): void {
     if (this.#once.find(command, reply)) return;
+    const first = command.words[command.offset >> 2];
     command.offset += headerBytes;
     command.length -= headerBytes;
+    const isAtomic = (command.words[command.offset >> 2] & 0xff) === KV_ATOMIC;
     this.#apply(command, reply, true);
-    this.#once.keep(reply, command.logTimeMs + keptMs);
+    if (!isAtomic || this.#spendsId(first, reply)) this.#once.keep(reply, command.logTimeMs + keptMs);
+  }
+
+  /**
+   * True if the transaction that was just applied uses up its id. `first` is the first word of its wrapper. An ordinary
+   * failed check does, or a late duplicate could be applied after its caller was told that the check failed.
+   */
+  #spendsId(first: number, reply: Reply): boolean {
+    if (this.#records.version < 4 || (first & 0xff) !== KV_IDEMPOTENT) return true;
+    const status = reply.words[reply.offset >> 2];
+    if (status !== KV_CONFLICT) return status !== KV_NOT_A_NUMBER;
+    return (first & IDEMPOTENT_GUARDED) === 0 || !this.#atomic.hasLastCheckFailed;
   }
 
   #applyRun(command: Command, reply: Reply): void {
@@ -183,9 +199,10 @@ export class KvMachine implements StateMachine {
       this.#answer(reply, KV_MALFORMED, 0);
       return;
     }
-    if (this.#records.history === undefined) this.#records.upgrade(this.#records.revision[0]);
-    if (version === KV_VERSION_LATEST) this.#records.isLatest = true;
-    this.#records.writeHead(reply.words, reply.offset >> 2, KV_OK, this.#records.revision[0]);
+    const records = this.#records;
+    records.upgrade(version, records.revision[0]);
+    records.writeHead(reply.words, reply.offset >> 2, KV_OK, records.revision[0]);
+    if (records.version >= 4) reply.words[(reply.offset >> 2) + 1] = records.version;
     reply.length = KV_REPLY_BYTES;
   }
 
@@ -203,7 +220,7 @@ export class KvMachine implements StateMachine {
    * must stay identical.
    */
   setCalendar(unixMs: number, logTimeMs: number): void {
-    if (!this.#records.isLatest) return;
+    if (this.#records.version < 3) return;
     this.#records.elapse(logTimeMs);
     this.#records.calendarOffset = unixMs - logTimeMs;
   }
@@ -400,6 +417,14 @@ export class KvMachine implements StateMachine {
     return this.#store.memoryShare;
   }
 
+  storeBytes(): number {
+    return this.#store.bytes + (this.#records.history?.bytes ?? 0);
+  }
+
+  storeKeys(): number {
+    return this.#store.count;
+  }
+
   snapshotBytesKept(): number {
     return LINE_BYTES * this.#store.linesKept + (this.#image?.bytesKept ?? 0);
   }
@@ -413,7 +438,7 @@ export class KvMachine implements StateMachine {
     this.#range = new KvRange(this.#records);
     this.#once = new IdempotencyTable(this.#records);
     this.#image = undefined;
-    if (head[0] === IMAGE_VERSION || head[0] === IMAGE_VERSION_LATEST) {
+    if (head[0] >= IMAGE_VERSION && head[0] <= IMAGE_VERSION_LATEST) {
       yield* loadImage(this.#records, head.slice(), () => takeWords(image));
       return;
     }
@@ -489,10 +514,10 @@ function numberAt({ words, offset }: Command, word: number): number {
  * Returns true if a ONCE command (a wrapper that adds an idempotency key) is valid. The time for which its reply is
  * kept must be positive, and the wrapped command must not have an idempotency key of its own.
  */
-function isOnce({ words, offset, length }: Command, isLatest: boolean): boolean {
+function isOnce({ words, offset, length }: Command, version: number): boolean {
   if (length <= ONCE_HEADER_BYTES || words[(offset >> 2) + 1] <= 0) return false;
   const inner = words[(offset + ONCE_HEADER_BYTES) >> 2] & 0xff;
-  return inner !== KV_ONCE && !(isLatest && inner === KV_IDEMPOTENT);
+  return inner !== KV_ONCE && !(version >= 3 && inner === KV_IDEMPOTENT);
 }
 
 function isIdempotent(command: Command): boolean {
@@ -520,15 +545,15 @@ function isRun(command: Command): boolean {
 const UPGRADE_WORDS = new Int32Array(new TextEncoder().encode(KV_UPGRADE_KEY).buffer);
 
 /**
- * Returns the kv version that a command upgrades to, or 0 if it is not a valid upgrade. An upgrade to version 3 inside
- * another command is invalid, because it would bypass the check that all members support that version.
+ * Returns the kv version that a command upgrades to, or 0 if it is not a valid upgrade. An upgrade beyond version 2
+ * inside another command is invalid, because it would bypass the check that all members support that version.
  */
 function upgradeOf({ words, offset, length }: Command, isNested: boolean): number {
   const word = offset >> 2;
   if (length !== KV_HEADER_BYTES + KV_UPGRADE_KEY.length || (words[word] & 0xff) !== KV_UPGRADE) return 0;
   for (let i = 0; i < UPGRADE_WORDS.length; i++) if (words[word + 2 + i] !== UPGRADE_WORDS[i]) return 0;
   const version = words[word + 1];
-  return version === KV_VERSION || (version === KV_VERSION_LATEST && !isNested) ? version : 0;
+  return version === KV_VERSION || (version > KV_VERSION && version <= KV_VERSION_LATEST && !isNested) ? version : 0;
 }
 
 export function createMachine(_options: MachineOptions): StateMachine {

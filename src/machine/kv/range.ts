@@ -15,8 +15,6 @@ import {
   KV_HISTORY,
   KV_INFO,
   KV_RANGE,
-  KV_VERSION,
-  KV_VERSION_LATEST,
   PAGE_HEADER_BYTES,
   RANGE_AFTER,
   RANGE_BYTES_MAX,
@@ -60,7 +58,7 @@ export class KvRange {
   }
 
   #info(logTimeMs: number, reply: Reply): void {
-    this.#writeHead(reply, this.#records.isLatest ? KV_VERSION_LATEST : KV_VERSION, false, PAGE_HEADER_BYTES);
+    this.#writeHead(reply, this.#records.version, false, PAGE_HEADER_BYTES);
     reply.words[(reply.offset >> 2) + 4] = logTimeMs;
     reply.words[(reply.offset >> 2) + 5] = highWord(logTimeMs);
   }

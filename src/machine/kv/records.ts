@@ -29,8 +29,8 @@ export class KvRecords {
   readonly revision = new Float64Array(1);
   /** The recent changes, which watches read. Undefined until the machine is upgraded to kv version 2. */
   history: KvHistory | undefined;
-  /** True once the machine has been upgraded to kv version 3. */
-  isLatest = false;
+  /** The kv version to which the machine has been upgraded. */
+  version = 1;
   /**
    * The wall-clock time minus the shard's log time, in ms. It converts the expiry of a key that expires at a date into
    * log time.
@@ -39,11 +39,12 @@ export class KvRecords {
   readonly #leaseKey = new Int32Array(reservedKey(RESERVED_LEASE, 8).buffer);
 
   /**
-   * Creates the change history, either at the upgrade to kv version 2 or when a snapshot is loaded. The history does
-   * not cover changes up to revision `floor`.
+   * Raises the version, at an upgrade command or when a snapshot is loaded. The first call creates the change history,
+   * which does not cover changes up to revision `floor`.
    */
-  upgrade(floor: number): KvHistory {
-    this.history = new KvHistory(floor);
+  upgrade(version: number, floor: number): KvHistory {
+    this.version = Math.max(this.version, version);
+    this.history ??= new KvHistory(floor);
     this.store.isFine = true;
     return this.history;
   }
@@ -82,7 +83,7 @@ export class KvRecords {
   #leaseOf(block: number): number {
     const page = this.store.page(block);
     const key = keyAt(block);
-    if (!this.isLatest || !this.isLeaseKey(page, key, this.store.keyLength(block))) return 0;
+    if (this.version < 3 || !this.isLeaseKey(page, key, this.store.keyLength(block))) return 0;
     const id = fromWords(page[key + 2], page[key + 3]);
     return id > 0 && id <= LEASE_ID_MAX ? id : 0;
   }
@@ -153,7 +154,7 @@ export class KvRecords {
     const key = keyAt(block);
     this.history?.add(kind, this.revision[0], store.page(block), key, store.keyLength(block), 0, 0);
     const lease = this.#leaseOf(block);
-    if (this.isLatest && kind === CHANGE_EXPIRY) this.#unpark(block);
+    if (this.version >= 3 && kind === CHANGE_EXPIRY) this.#unpark(block);
     store.remove(block, hash);
     if (lease === 0) return;
     for (let member = store.firstBound(-lease); member !== 0; member = store.firstBound(-lease))

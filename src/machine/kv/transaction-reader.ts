@@ -57,7 +57,7 @@ export class TransactionReader {
   kind = 0;
   isGuard = false;
   isNegated = false;
-  #isLatest = false;
+  #hasVersion3 = false;
   keyAt = 0;
   keyLength = 0;
   valueAt = 0;
@@ -73,11 +73,11 @@ export class TransactionReader {
   #next = 0;
 
   /**
-   * Starts reading a transaction, and returns false if any part of it is malformed. `isLatest` allows the checks and
+   * Starts reading a transaction, and returns false if any part of it is malformed. `hasVersion3` allows the checks and
    * operations of kv protocol version 3, and `isQuery` forbids operations that write.
    */
-  open(command: Command, isLatest = false, isQuery = false): boolean {
-    this.#isLatest = isLatest;
+  open(command: Command, hasVersion3 = false, isQuery = false): boolean {
+    this.#hasVersion3 = hasVersion3;
     if (command.length < ATOMIC_HEADER_BYTES) return false;
     const word = command.offset >> 2;
     this.words = command.words;
@@ -144,7 +144,7 @@ export class TransactionReader {
     if (!Number.isSafeInteger(operand) || !Number.isSafeInteger(ttl) || ttl > TTL_MAX) return false;
     if (kind === ITEM_TAKE && (operand < 0 || ttl <= 0)) return false;
     const isOld = (kind >= ITEM_PUT && kind <= ITEM_TAKE) || (kind >= CHECK_REVISION && kind <= CHECK_EQUALS);
-    if (!this.#isLatest) return isOld && !hasFlags && ttl >= TTL_KEPT;
+    if (!this.#hasVersion3) return isOld && !hasFlags && ttl >= TTL_KEPT;
     if (this.#isCheck) return true;
     if (hasFlags || kind === UNUSED_KIND) return false;
     if (kind === ITEM_APPEND) return this.keyLength + SEQUENCE_BYTES <= KEY_BYTES_MAX;

@@ -72,6 +72,8 @@ export class KvTransaction {
   readonly #key = new Int32Array(KEY_BYTES_MAX / 4);
   readonly #sum = new Int64Sum();
   readonly #jobs: JobScan;
+  /** True if the last check of the most recent transaction failed. */
+  hasLastCheckFailed = false;
   #isQuery = false;
   #reply: Reply | undefined;
   #logTimeMs = 0;
@@ -99,7 +101,7 @@ export class KvTransaction {
     this.#logTimeMs = command.logTimeMs;
     this.#hasChanged = false;
     reply.length = KV_REPLY_BYTES;
-    if (!items.open(command, isQuery || this.#records.isLatest, isQuery)) {
+    if (!items.open(command, isQuery || this.#records.version >= 3, isQuery)) {
       this.#records.writeHead(words, word, KV_MALFORMED, 0);
       return;
     }
@@ -158,7 +160,8 @@ export class KvTransaction {
     items.rewind();
     for (let i = 0; i < items.checks; i++) {
       items.next();
-      if (this.#holds() !== items.isNegated) continue;
+      this.hasLastCheckFailed = this.#holds() === items.isNegated;
+      if (!this.hasLastCheckFailed) continue;
       failed += 1;
       if (reply.length + 4 <= reply.capacity) reply.words[(reply.offset + reply.length) >> 2] = i;
       reply.length += 4;

@@ -279,7 +279,7 @@ export interface MachineBinding {
    */
   machineRestore(machine: NativeMachineState, chunk?: Uint8Array): number;
   /** Advances the machine's clock to `logTimeMs`. Returns the log time of the machine's next timer. */
-  machineElapse(machine: NativeMachineState, logTimeMs: number): number;
+  machineElapse(machine: NativeMachineState, logTimeMs: number, numbers: Float64Array): void;
 }
 
 /**

@@ -302,11 +302,11 @@ export class GroupRunner {
   }
 
   /**
-   * Finalizes a batch before it is proposed: disables premature kv upgrade commands, and adds the wall-clock time if
+   * Finalizes a batch before it is proposed: sets the version of kv upgrade commands, and adds the wall-clock time if
    * the state machine needs it. Returns the batch's new length.
    */
   #stamp(length: number): number {
-    this.#switcher?.voidEarlyUpgrades(this.#batch.offset, length);
+    this.#switcher?.adjustUpgrades(this.#batch.offset, length);
     if (!this.driver.applier.usesCalendar) return length;
     return stampBatch(this.#log.stagedWords, this.#batch.offset, length, Date.now());
   }

@@ -3,11 +3,16 @@
  * (engine/machine-rollout), and the leader enforces this for commands from every lane and every node:
  *
  *   a user machine   the leader proposes the switch record itself, ahead of any further command
- *   the kv machine   callers request the switch with an upgrade command, which the leader voids if it comes too early
+ *   the kv machine   callers request an upgrade, and the leader sets its version to the one that all members support
  */
 import { align, highWord } from '../../base/bits.ts';
 import { encodeInfo, encodeUpgrade, upgradeVersion } from '../../machine/kv/protocol/encode.ts';
-import { KV_UPGRADE, KV_VERSION_LATEST, SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
+import {
+  KV_UPGRADE,
+  KV_VERSION_LATEST,
+  KV_VERSION_REQUIRED,
+  SIDECAR_PREFIX_BYTES,
+} from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import {
   BATCH_HEADER_BYTES,
@@ -40,6 +45,9 @@ export class VersionSwitcher {
    * machine version, or -1 if it has not proposed the switch.
    */
   #proposedIn = -1;
+  /** The sidecar mark, possibly empty, of the last kv upgrade that this replica proposed. */
+  #upgradeMark: Uint8Array | undefined;
+  #isKvLatest = false;
 
   constructor(driver: GroupDriver, log: Wal, setup: MachineSetup) {
     this.#driver = driver;
@@ -70,13 +78,15 @@ export class VersionSwitcher {
   }
 
   /**
-   * Disables any command in the batch about to be proposed that would upgrade the kv machine to a version that some
-   * member may not support. The command's version is overwritten with 0, which every release rejects as malformed. The
-   * batch is not scanned once all members support the latest version.
+   * Sets the version of each kv upgrade in the batch about to be proposed. Callers cannot name the latest version
+   * themselves, because a leader of the previous release would log it and its replicas would then diverge. Batches are
+   * no longer scanned once the shard has that version.
    */
-  voidEarlyUpgrades(offset: number, length: number): void {
+  adjustUpgrades(offset: number, length: number): void {
+    if (this.#isKvLatest) return;
     const { kvVersion } = this.agreement;
-    if (kvVersion >= KV_VERSION_LATEST) return;
+    if (this.#upgradeMark !== undefined && kvVersion === KV_VERSION_LATEST)
+      this.#isKvLatest = this.#kvVersionOfShard(this.#upgradeMark) === KV_VERSION_LATEST;
     const { stagedBytes, stagedWords } = this.#log;
     for (
       let at = offset + BATCH_HEADER_BYTES;
@@ -89,16 +99,13 @@ export class VersionSwitcher {
       const payload = at + COMMAND_HEADER_BYTES;
       if (stagedBytes[payload + markBytes] !== KV_UPGRADE) continue;
       const command = stagedBytes.subarray(payload, payload + markBytes + UPGRADE_BYTES);
-      const version = upgradeVersion(command);
-      if (version > kvVersion && version > this.#kvVersionOfShard(command.subarray(0, markBytes)))
-        command[markBytes + VERSION_AT] = 0;
+      if (upgradeVersion(command) < KV_VERSION_REQUIRED) continue;
+      command[markBytes + VERSION_AT] = kvVersion;
+      this.#upgradeMark = command.slice(0, markBytes);
     }
   }
 
-  /**
-   * Returns the version of the kv machine that the shard already runs, or 0 if unknown. An upgrade command for that
-   * version changes nothing, so it is allowed even if some member has not yet announced which versions it supports.
-   */
+  /** Returns the version of the kv machine that the shard already runs, or 0 if unknown. */
   #kvVersionOfShard(mark: Uint8Array): number {
     const { applier } = this.#driver;
     if (applier.isRestoring) return 0;

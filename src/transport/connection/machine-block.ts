@@ -17,6 +17,8 @@ import { type AnnouncedMachine, machineConflict, machineLabel } from '../../api/
 const READS_BLOCK = 1;
 const SENDS_BLOCK = 2;
 const BLOCK_BYTES = 640;
+/** The protocol version (LEVEL in hello.ts) from which a peer supports the latest kv version. */
+export const KV_LATEST_LEVEL = 4;
 
 export interface PeerMachine {
   nodeId: number;
@@ -102,6 +104,8 @@ export class MachineExchange {
     if (own === undefined) return undefined;
     const theirs = this.#theirs;
     if (theirs === undefined && this.#filled > 0) return `node ${nodeId} sent an unreadable description of its machine`;
+    if (level < KV_LATEST_LEVEL && own.kvVersion !== undefined)
+      return `node ${nodeId} runs Synod 0.3, but all members have run 0.4, so the data may need it: upgrade that node`;
     this.#own?.onHeard({ nodeId, level, machine: theirs });
     if (theirs === undefined) {
       if (own.beganAsKv !== true && own.activeVersion === 0) return undefined;

@@ -66,8 +66,8 @@ test('a new node is ready once it has learned how the others route keys, and ann
 
 test('a command that needs all nodes at this version is rejected while one is older', () =>
   run(async ({ node }) => {
-    const otherKeyLength = encodeUpgrade().fill(0, 1, 4);
-    for (const command of [encodeUpgrade(), otherKeyLength]) {
+    const otherKeyLength = encodeUpgrade(4).fill(0, 1, 4);
+    for (const command of [encodeUpgrade(4), otherKeyLength]) {
       assert.is(await codeOf(node.propose('a', command)), 'ERR_SYNOD_UPGRADING');
       assert.is(await codeOf(node.tryPropose('a', command) as Promise<unknown>), 'ERR_SYNOD_UPGRADING');
     }

@@ -81,9 +81,9 @@ class FakeAddon implements Partial<MachineBinding> {
     return 1;
   }
 
-  machineElapse(_state: NativeMachineState, logTimeMs: number): number {
+  machineElapse(_state: NativeMachineState, logTimeMs: number, numbers: Float64Array): void {
     this.elapsed.push(logTimeMs);
-    return logTimeMs + 10;
+    numbers[3] = logTimeMs + 10;
   }
 }
 

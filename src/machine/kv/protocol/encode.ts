@@ -1,5 +1,5 @@
 /**
- * Encodes the commands and queries of kv protocol versions 2 and 3, such as transactions, range queries and history
+ * Encodes the commands and queries of kv protocol versions 2 to 4, such as transactions, range queries and history
  * queries (machine/kv/protocol/layout). machine/kv/protocol/decode reads the replies.
  */
 import { createHash } from 'node:crypto';
@@ -44,6 +44,7 @@ import {
   KV_IDEMPOTENT,
   KV_INFO,
   KV_ONCE,
+  KV_RANGE,
   KV_RUN,
   KV_UPGRADE,
   KV_UPGRADE_KEY,
@@ -51,11 +52,13 @@ import {
   KV_VERSION_LATEST,
   ONCE_HEADER_BYTES,
   RANGE_KEYS,
+  RESERVED_LEASE,
   RUN_HEADER_BYTES,
   SIDECAR_PREFIX_BYTES,
   SPLICE_BYTES_MAX,
   TTL_KEPT,
 } from './layout.ts';
+import { reservedKey } from './reserved-keys.ts';
 import { KV_DELETE, KV_GET } from './single-key.ts';
 
 /** One check (a precondition) or one operation of a kv transaction. */
@@ -214,7 +217,7 @@ export function upgradeVersion(command: Uint8Array): number {
   if (!isSidecar && command.length !== UPGRADE.length) return 0;
   const inner = isSidecar ? command.subarray(SIDECAR_PREFIX_BYTES) : command;
   if (!UPGRADE.every((byte, at) => inner[at] === byte || (at > 0 && at <= 4))) return 0;
-  return inner[4] === KV_VERSION || inner[4] === KV_VERSION_LATEST ? inner[4] : 0;
+  return inner[4] >= KV_VERSION && inner[4] <= KV_VERSION_LATEST ? inner[4] : 0;
 }
 
 export const isUpgrade = (command: Uint8Array): boolean => upgradeVersion(command) !== 0;
@@ -251,16 +254,18 @@ export function encodeOnce(id: Uint8Array, keptMs: number, command: Uint8Array):
 
 /**
  * Wraps a command so that it is applied once per `id`, like `encodeOnce`. In addition, a later command with the same id
- * but a different `fingerprint` (a hash of the request) is rejected with KV_ID_REUSED.
+ * but a different `fingerprint` (a hash of the request) is rejected with KV_ID_REUSED. `flags` is 0 or
+ * IDEMPOTENT_GUARDED.
  */
 export function encodeIdempotent(
   id: Uint8Array,
   fingerprint: Uint8Array,
   keptMs: number,
   command: Uint8Array,
+  flags = 0,
 ): Uint8Array {
   const bytes = new Uint8Array(IDEMPOTENT_HEADER_BYTES + command.length);
-  new Int32Array(bytes.buffer, 0, 10).set([KV_IDEMPOTENT, 0, 0, 0, 0, 0, 0, 0, keptMs, highWord(keptMs)]);
+  new Int32Array(bytes.buffer, 0, 10).set([KV_IDEMPOTENT | flags, 0, 0, 0, 0, 0, 0, 0, keptMs, highWord(keptMs)]);
   bytes.set(id, 8);
   bytes.set(fingerprint, ONCE_HEADER_BYTES);
   bytes.set(command, IDEMPOTENT_HEADER_BYTES);
@@ -300,12 +305,12 @@ export function encodeChanges(
 export const encodeInfo = (): Uint8Array => Uint8Array.of(KV_INFO, 0, 0, 0, 0, 0, 0, 0);
 
 /**
- * True if a command may enlarge the state. False if it only reads or deletes, even when it is wrapped in an ATOMIC,
- * ONCE, IDEMPOTENT or RUN command.
+ * True if a command may enlarge the state. False if it only reads, deletes or renews, even when it is wrapped in an
+ * ATOMIC, ONCE, IDEMPOTENT or RUN command. Writing a lease's record counts as renewing it.
  */
 export function mayGrow(command: Uint8Array): boolean {
   const op = command[0];
-  if (op === KV_GET || op === KV_DELETE) return false;
+  if (op === KV_GET || op === KV_DELETE || op === KV_RANGE || isUpgrade(command)) return false;
   if (op === KV_ONCE) return mayGrow(command.subarray(ONCE_HEADER_BYTES));
   if (op === KV_IDEMPOTENT) return mayGrow(command.subarray(IDEMPOTENT_HEADER_BYTES));
   if (op === KV_RUN) return mayRunGrow(command);
@@ -318,11 +323,20 @@ export function mayGrow(command: Uint8Array): boolean {
     if (at + ITEM_HEADER_BYTES > command.length) return true;
     const sizes = words.getUint32(at, true);
     const kind = sizes & 0xff;
-    if (i >= checks && !isReadingKind(kind) && kind !== ITEM_DELETE && kind !== ITEM_CLEAR) return true;
+    const isRenewal = kind === ITEM_PUT && isLeaseRecord(command, at);
+    if (i >= checks && !isReadingKind(kind) && !NOT_GROWING.includes(kind) && !isRenewal) return true;
     at += ITEM_HEADER_BYTES + padded(sizes >>> 8) + padded(words.getUint32(at + 4, true));
   }
   return false;
 }
+
+/** CLAIM only moves jobs, and a full store could never drain its queues without it. */
+const NOT_GROWING: readonly number[] = [ITEM_DELETE, ITEM_CLEAR, ITEM_TOUCH, ITEM_CLOCK, ITEM_CLAIM];
+const LEASE_PREFIX = reservedKey(RESERVED_LEASE, 0);
+
+/** True if the item at byte `at` names a lease's key. */
+const isLeaseRecord = (command: Uint8Array, at: number): boolean =>
+  LEASE_PREFIX.every((byte, i) => command[at + ITEM_HEADER_BYTES + i] === byte);
 
 function mayRunGrow(run: Uint8Array): boolean {
   for (let at = RUN_HEADER_BYTES; at < run.length; ) {

@@ -104,6 +104,16 @@
  *               is that of HISTORY, with one more word before each key: index in its revision << 1 | 1 if it is the last.
  *   INFO        14, 0. Reply: STATUS | version | last revision ×2 | log time ×2
  *   IMAGE       Version 4. The two zero words of the first chunk hold the calendar time minus the log time: low, high.
+ *
+ * VERSION 4 starts like version 3. Callers ask only for version 3, and a leader raises their UPGRADE once all members
+ * support version 4 (replica/worker/version-switcher).
+ *
+ *   UPGRADE     The second word of the reply is the version.
+ *   PUTS        See machine/kv/puts.
+ *   IDEMPOTENT  Keeps no record if nothing ran: after NOT_A_NUMBER, or if the first word has IDEMPOTENT_GUARDED and the
+ *               last check of the wrapped ATOMIC fails. Version 3 ignores that flag.
+ *   RUN         May be chained to the client's previous run.
+ *   IMAGE       Version 5, with the layout of version 4.
  */
 
 export const KV_UPGRADE = 6;
@@ -187,13 +197,25 @@ export function sidecarPrefix(): Uint8Array {
   return new TextEncoder().encode('synod.kv.beside\0');
 }
 
-export const KV_VERSION_LATEST = 3;
-export const IMAGE_VERSION_LATEST = 4;
+/** The version that callers ask for. Every member that can join a cluster supports it. */
+export const KV_VERSION_REQUIRED = 3;
+export const KV_VERSION_LATEST = 4;
+/** The version of an image is that of its machine plus one. */
+export const IMAGE_VERSION_LATEST = KV_VERSION_LATEST + 1;
 
 export const KV_IDEMPOTENT = 11;
 export const KV_RUN = 12;
 export const KV_CHANGES = 13;
 export const KV_INFO = 14;
+export const KV_PUTS = 15;
+
+export const PUTS_HEADER_BYTES = 12;
+export const PUTS_MAX = 256;
+/** Each put of a PUTS command has a word with the key's length in this many low bits, and the value's above them. */
+export const PUTS_KEY_BITS = 11;
+
+export const IDEMPOTENT_GUARDED = 1 << 8;
+export const RUN_CHAINED = 1 << 24;
 
 export const CHECK_EMPTY = 19;
 export const CHECK_EXPIRY = 20;
@@ -265,11 +287,15 @@ export const RUN_COMMANDS_MAX = 256;
 export const RESERVED_LEASE = 1;
 export const RESERVED_PARKED = 2;
 export const RESERVED_RUN = 3;
+/** The timers of a user's machine: by name, and by time once they are due. */
+export const RESERVED_TIMER = 4;
+export const RESERVED_DUE = 5;
 export const RESERVED_BYTES = 8;
 
 /**
  * CLAIM hides a job by moving its `wait/` key to a reserved key. These tags in the reserved key separate claimed jobs
- * from delayed jobs.
+ * from delayed jobs, and both from timers that are not due yet.
  */
 export const PARKED_TAKEN = 1;
 export const PARKED_DELAYED = 2;
+export const PARKED_TIMER = 3;

@@ -4,7 +4,7 @@
  */
 import { randomInt } from 'node:crypto';
 import { highWord } from '../../../base/bits.ts';
-import { ONCE_KEY, RESERVED_BYTES, RESERVED_LEASE, RESERVED_PARKED } from './layout.ts';
+import { ONCE_KEY, RESERVED_BYTES, RESERVED_DUE, RESERVED_LEASE, RESERVED_PARKED, RESERVED_TIMER } from './layout.ts';
 
 /**
  * Returns a reserved key of the given kind (a RESERVED_* constant). The prefix is followed by `length` zero bytes for
@@ -40,4 +40,45 @@ export function parkedKey(tag: number, key: Uint8Array): Uint8Array {
   parked[RESERVED_BYTES] = tag;
   parked.set(key, RESERVED_BYTES + 4);
   return parked;
+}
+
+/*
+ * The keys of a timer hold its routing key, so that resharding can place them. Numbers are big-endian.
+ *
+ *   timer   prefix │ ROUTE_LENGTH, 2 bytes │ route │ name
+ *   due     prefix │ time, 8 bytes │ ROUTE_LENGTH, 2 bytes │ route │ name
+ */
+const TIME_BYTES = 8;
+const PREFIX = reservedKey(0, 0).subarray(0, RESERVED_BYTES - 1);
+
+function routedKey(kind: number, skipped: number, route: Uint8Array, name: Uint8Array): Uint8Array {
+  const key = reservedKey(kind, skipped + 2 + route.length + name.length);
+  const at = RESERVED_BYTES + skipped;
+  key[at] = route.length >> 8;
+  key[at + 1] = route.length;
+  key.set(route, at + 2);
+  key.set(name, at + 2 + route.length);
+  return key;
+}
+
+export const timerKey = (route: Uint8Array, name: Uint8Array): Uint8Array => routedKey(RESERVED_TIMER, 0, route, name);
+
+/** Returns a key in DUE_RANGE. These keys sort by `dueMs`, a whole number that is not negative. */
+export function dueKey(dueMs: number, route: Uint8Array, name: Uint8Array): Uint8Array {
+  const key = routedKey(RESERVED_DUE, TIME_BYTES, route, name);
+  for (let i = TIME_BYTES - 1, rest = dueMs; rest > 0; i--, rest = Math.floor(rest / 256))
+    key[RESERVED_BYTES + i] = rest % 256;
+  return key;
+}
+
+export const DUE_RANGE = { from: reservedKey(RESERVED_DUE, 0), to: reservedKey(RESERVED_DUE + 1, 0) };
+
+/** Returns views of the parts of a key from `timerKey` or `dueKey`, or undefined for any other key. */
+export function readRoutedKey(key: Uint8Array): { route: Uint8Array; name: Uint8Array } | undefined {
+  const kind = key[RESERVED_BYTES - 1];
+  if ((kind !== RESERVED_TIMER && kind !== RESERVED_DUE) || PREFIX.some((byte, at) => key[at] !== byte))
+    return undefined;
+  const routeAt = RESERVED_BYTES + (kind === RESERVED_DUE ? TIME_BYTES : 0) + 2;
+  const nameAt = routeAt + 256 * key[routeAt - 2] + key[routeAt - 1];
+  return nameAt <= key.length ? { route: key.subarray(routeAt, nameAt), name: key.subarray(nameAt) } : undefined;
 }

@@ -8,9 +8,12 @@
  *
  * STATUS is KV_OK (applied now or earlier), KV_EXPIRED, KV_CONFLICT (the slot has a higher number), KV_REPLY_EVICTED
  * (applied earlier, but the replies were too long to store) or KV_MALFORMED.
+ *
+ * From kv version 4 on, the first word may also hold PREVIOUS_SLOT << 16 | RUN_CHAINED. A new run is then answered with
+ * KV_SKIPPED, and neither applied nor recorded, unless the last run of that slot has the preceding number.
  */
 import { fromWords, highWord, wordAt } from '../../../base/bits.ts';
-import { KV_RUN, RUN_HEADER_BYTES } from './layout.ts';
+import { KV_RUN, RUN_CHAINED, RUN_HEADER_BYTES } from './layout.ts';
 import { KV_MALFORMED, KV_REPLY_BYTES } from './single-key.ts';
 
 export interface RunHeader {
@@ -25,6 +28,8 @@ export interface RunHeader {
   number: number;
   /** The command is rejected with KV_EXPIRED if it is applied at or after this log time. */
   deadlineMs: number;
+  /** The slot of the run with the preceding number, if that run must have been applied first. */
+  after?: number | undefined;
 }
 
 export interface RunAnswer {
@@ -41,7 +46,8 @@ const padded = (length: number): number => (length + 3) & ~3;
 
 export function writeRunHeader(bytes: Uint8Array, at: number, header: RunHeader, count: number): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, RUN_HEADER_BYTES);
-  view.setInt32(0, KV_RUN | (header.slot << 8), true);
+  const chain = header.after === undefined ? 0 : RUN_CHAINED | (header.after << 16);
+  view.setInt32(0, KV_RUN | (header.slot << 8) | chain, true);
   view.setInt32(4, count, true);
   bytes.set(header.client, at + 8);
   view.setInt32(24, header.number, true);

@@ -19,6 +19,7 @@ import {
   KV_HISTORY,
   KV_IDEMPOTENT,
   KV_ONCE,
+  KV_PUTS,
   KV_RANGE,
   KV_UPGRADE,
   ONCE_HEADER_BYTES,
@@ -29,6 +30,7 @@ import { KV_DELETE, KV_GET, KV_INCREMENT, KV_PUT, KV_SWAP } from './single-key.t
 
 const NAMES = new Map([
   [KV_PUT, 'put'],
+  [KV_PUTS, 'put'],
   [KV_GET, 'get'],
   [KV_DELETE, 'delete'],
   [KV_SWAP, 'put'],
