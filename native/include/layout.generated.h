@@ -5,13 +5,14 @@
 
 namespace synod::layout {
 
-constexpr int32_t VERSION = 1514650618;
+constexpr int32_t VERSION = 469302677;
 constexpr int32_t LOG_BLOCK_BYTES = 4096;
 constexpr int32_t LOG_SEGMENT_BYTES = 16777216;
 constexpr int32_t LOG_SPARE_SEGMENTS_MAX = 24;
 constexpr int32_t SUBMISSIONS_IN_FLIGHT_MAX = 16;
 constexpr int32_t DOORBELL_AWAKE = 0;
 constexpr int32_t DOORBELL_ASLEEP = 1;
+constexpr int32_t DOORBELL_LOOP_OFFSET = 3;
 constexpr int32_t BATCH_COMMANDS_MAX = 64;
 constexpr int32_t RUN_REPLY_BYTES = 65536;
 constexpr int32_t RECORD_ALIGNMENT = 8;

@@ -122,6 +122,8 @@ Napi::Value LogSubmit(const Napi::CallbackInfo& info) {
   return number(info, log->submit(intAt(info, 1), intAt(info, 2), intAt(info, 3), segment, boolAt(info, 5)));
 }
 
+// logRead(log, position, target, offset, size) reads exactly these bytes. With a sixth argument, `waits`, it reads a
+// block (Log::readBlock).
 Napi::Value LogRead(const Napi::CallbackInfo& info) {
   auto log = LogRegistry::instance().find(intAt(info, 0));
   if (!log || !info[2].IsTypedArray()) return number(info, -EINVAL);
@@ -129,7 +131,10 @@ Napi::Value LogRead(const Napi::CallbackInfo& info) {
   const double offset = numberAt(info, 3);
   const double size = numberAt(info, 4);
   if (offset < 0 || size < 0 || offset + size > static_cast<double>(target.ByteLength())) return number(info, -EINVAL);
-  return number(info, log->read(static_cast<int64_t>(numberAt(info, 1)), target.Data() + static_cast<size_t>(offset), static_cast<int64_t>(size)));
+  const auto position = static_cast<int64_t>(numberAt(info, 1));
+  uint8_t* bytes = target.Data() + static_cast<size_t>(offset);
+  if (!info[5].IsBoolean()) return number(info, log->read(position, bytes, static_cast<int64_t>(size)));
+  return number(info, static_cast<double>(log->readBlock(position, bytes, static_cast<int64_t>(size), boolAt(info, 5))));
 }
 
 void LogClose(const Napi::CallbackInfo& info) { LogRegistry::instance().close(intAt(info, 0)); }

@@ -32,6 +32,11 @@ export interface ReplicaStatus {
   commitWatermark: number;
   /** The replica has applied all slots below this one. */
   appliedWatermark: number;
+  /**
+   * The number of slots that the replica knows to be chosen but has not applied. Above 768 it is catching up, and does
+   * not count as a voter.
+   */
+  slotsBehind?: number;
   /** The number of commands applied. */
   commands: number;
   /** The number of elections that the replica has started. */

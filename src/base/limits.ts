@@ -68,6 +68,8 @@ export const WINDOW_SLOTS_MAX = 256;
  * acceptor that learns of commits late can still accept every slot that the leader has in flight (rule S8).
  */
 export const ACCEPTOR_WINDOW_SLOTS = 1024;
+/** A replica that lags by more slots than this is not ready, because the leader's proposals may lie beyond its window. */
+export const VOTING_LAG_SLOTS_MAX = ACCEPTOR_WINDOW_SLOTS - WINDOW_SLOTS_MAX;
 /**
  * The most actions (such as sending a message or persisting a record) that the Paxos core can queue for its caller to
  * perform. One step of the core emits at most two actions for each slot that the acceptor tracks.

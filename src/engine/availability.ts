@@ -4,6 +4,7 @@
  */
 import type { EngineEvents } from '../api/events.ts';
 import type { LinkStatus, MemberStatus, ReplicaStatus } from '../api/status.ts';
+import { VOTING_LAG_SLOTS_MAX } from '../base/limits.ts';
 import type { Logger } from '../config/index.ts';
 
 const ROLES_WITHOUT_VOTE: readonly string[] = ['starting', 'rejoining', 'joining', 'removed'];
@@ -27,18 +28,20 @@ export interface MemberView {
 /**
  * Returns the shards in which the node should vote but does not. A standby is not meant to vote, so it has none.
  *
- * @param roles The node's role in each shard.
+ * @param shards The node's role and lag in each shard. A replica that is far behind ignores the leader's proposals.
  * @param isUnverified True while the node's directory may be a stale copy.
  */
 export function shardsWithoutVote(
   { id, members }: Omit<MemberView, 'links'>,
-  roles: readonly ReplicaStatus['role'][],
+  shards: readonly Pick<ReplicaStatus, 'role' | 'slotsBehind'>[],
   isUnverified: boolean,
 ): number[] {
   const self = members.find((member) => member.id === id);
   if (self?.votes === false && self.isLearning !== true) return [];
   const hasNoVote = isUnverified || self?.votes !== true;
-  return roles.flatMap((role, shard) => (hasNoVote || ROLES_WITHOUT_VOTE.includes(role) ? [shard] : []));
+  return shards.flatMap(({ role, slotsBehind = 0 }, shard) =>
+    hasNoVote || ROLES_WITHOUT_VOTE.includes(role) || slotsBehind > VOTING_LAG_SLOTS_MAX ? [shard] : [],
+  );
 }
 
 /** Names the unreachable voters if the node has no links to a majority; otherwise returns undefined. */

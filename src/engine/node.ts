@@ -213,7 +213,7 @@ export class Node extends Engine {
   }
 
   #withoutVote(): number[] {
-    const roles = this.#statuses().map(({ role }) => ROLES[role] ?? 'starting');
+    const roles = this.#statuses().map(({ role, slotsBehind }) => ({ role: ROLES[role] ?? 'starting', slotsBehind }));
     return shardsWithoutVote({ id: this.id, members: this.#members.members }, roles, this.#isUnverified());
   }
 

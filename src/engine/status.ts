@@ -106,6 +106,7 @@ function describeReplica(status: StatusReader, replica: number): ReplicaStatus {
     ballot: status.ballot,
     commitWatermark: status.commit,
     appliedWatermark: status.applied,
+    slotsBehind: status.slotsBehind,
     commands: status.commands,
     elections: status.elections,
     digest: status.sampleApplied() >= 0 ? status.sampledDigest : 0,

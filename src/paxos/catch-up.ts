@@ -5,11 +5,13 @@
  *   own watermark            requested up to here           the peer's watermark
  *   ┄┄┄┄┄┄┼─────────── in flight ──────────┼──── not yet requested ────┼┄┄┄▶ slots
  *
- * `FetchWindow` limits the requests in flight, and each response makes space for another request.
+ * `FetchWindow` limits the requests in flight, and each response makes space for another request. A replica that is far
+ * behind fetches from a follower, so that the leader keeps its time for commands. Followers do not know each other's
+ * watermarks, so it first probes them with an empty FETCH.
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
-import { MEMBERS_MAX } from '../base/limits.ts';
+import { ACCEPTOR_WINDOW_SLOTS, MEMBERS_MAX } from '../base/limits.ts';
 import type { Ballot, MemberIndex, Sequence, Slot, Tick } from '../base/types.ts';
 import { FETCH_SLOTS_MAX, FetchWindow, STUCK_TICKS } from './fetch-window.ts';
 import {
@@ -32,6 +34,13 @@ import {
 } from './message.ts';
 import { PERSIST_MARK } from './outbox.ts';
 import { LEADER, type ReplicaState } from './replica-state.ts';
+
+/** A replica that lacks more slots than this cannot vote, and looks for a cheaper source than the leader's log. */
+export const FAR_SLOTS = ACCEPTOR_WINDOW_SLOTS;
+/** Fetching, storing and applying one small slot takes about as long as transferring this many bytes of a snapshot. */
+export const SNAPSHOT_BYTES_PER_SLOT = 512;
+/** A snapshot is offered beside the log only if it saves at least this many slots, which pays for syncing its file. */
+export const SKIPPED_SLOTS_MIN = 4 * FAR_SLOTS;
 
 export class CatchUp {
   readonly #state: ReplicaState;
@@ -179,6 +188,8 @@ export class CatchUp {
     }
     pace.measure(bytesOfValue(message[M_VALUE_LENGTH]));
     const commit = state.commitWatermark;
+    if (this.#asked === state.nextHopToLeader && message[M_COMMIT] - commit > FAR_SLOTS)
+      this.#asked = message[M_FROM] as MemberIndex;
     if (commit === this.#settledEnd) return;
     pace.progress(commit - this.#settledEnd);
     this.#settledEnd = commit;
@@ -200,6 +211,14 @@ export class CatchUp {
     this.#askedEnd = state.commitWatermark;
     this.#settledEnd = state.commitWatermark;
     this.#sendFetches();
+    if (source === state.nextHopToLeader && this.#peerCommit[source] - state.commitWatermark > FAR_SLOTS) this.#probe();
+  }
+
+  /** Asks the followers whether they have the first missing slot. The first one that answers becomes the source. */
+  #probe(): void {
+    const state = this.#state;
+    const followers = state.configuration.peers & ~(1 << this.#asked);
+    if (followers !== 0) this.#emitFetch(followers, state.commitWatermark, state.commitWatermark);
   }
 
   /**
@@ -222,14 +241,19 @@ export class CatchUp {
     }
   }
 
-  #sendFetch(first: Slot, end: Slot): void {
+  #emitFetch(to: number, first: Slot, end: Slot): void {
     const state = this.#state;
-    const at = state.send(FETCH, 1 << this.#asked, 0);
+    const at = state.send(FETCH, to, 0);
     const words = state.outbox.words;
     words[at + M_BALLOT] = state.promisedBallot;
     words[at + M_SLOT] = first;
     words[at + FETCH_END] = end;
     words[at + M_COMMIT] = state.commitWatermark;
+  }
+
+  #sendFetch(first: Slot, end: Slot): void {
+    const state = this.#state;
+    this.#emitFetch(1 << this.#asked, first, end);
     if (this.#timedSlot < 0 && first >= this.#everAskedEnd) {
       this.#timedSlot = first;
       this.#timedTick = state.tick;
@@ -246,20 +270,31 @@ export class CatchUp {
    *
    * ensures K1: only slots in [truncationPoint, commitWatermark) are sent (I14)
    * ensures K3: if the first requested slot is truncated, the newest snapshot is offered instead
+   * ensures K10: an empty request is a probe; it is answered with its first slot, or not at all
+   * ensures K11: a snapshot that is cheaper than the slots it covers is offered too, once per FAR_SLOTS slots
    */
   onFetch(message: Float64Array): void {
     const state = this.#state;
     this.note(message[M_FROM] as MemberIndex, message[M_COMMIT] as Slot);
     const first = message[M_SLOT] as Slot;
+    const isProbe = message[FETCH_END] === first;
     if (first < state.truncationPoint) {
-      this.#offer(message[M_FROM] as MemberIndex);
+      if (!isProbe) this.#offer(message[M_FROM] as MemberIndex);
       return;
     }
-    let end = message[FETCH_END] as Slot;
+    let end = isProbe ? first + 1 : (message[FETCH_END] as Slot);
     if (end > first + FETCH_SLOTS_MAX) end = first + FETCH_SLOTS_MAX;
     if (end > state.commitWatermark) end = state.commitWatermark;
     assert(end - first <= FETCH_SLOTS_MAX, 'a fetch response must be bounded');
     for (let slot = first; slot < end; slot++) this.#serve(slot, message[M_FROM] as MemberIndex);
+    // The log is served as well, so that the member catches up even if the transfer fails.
+    const isDue = Math.floor(end / FAR_SLOTS) > Math.floor(first / FAR_SLOTS);
+    if (isDue && !isProbe && this.#isSnapshotCheaper(first)) this.#offer(message[M_FROM] as MemberIndex);
+  }
+
+  #isSnapshotCheaper(first: Slot): boolean {
+    const skipped = this.#state.snapshotWatermark - first;
+    return skipped >= SKIPPED_SLOTS_MIN && this.#state.snapshotBytes <= skipped * SNAPSHOT_BYTES_PER_SLOT;
   }
 
   #offer(to: MemberIndex): void {

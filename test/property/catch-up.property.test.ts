@@ -1,13 +1,13 @@
 /**
  * Checks what a replica serves to lagging peers, and how snapshots affect it, for any state and request: K1, K2, K3,
- * K4, K6, K7, K8, K9.
+ * K4, K6, K7, K8, K9, K10, K11.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Acceptor } from '../../src/paxos/acceptor.ts';
 import { makeBallot } from '../../src/paxos/ballot.ts';
-import { CatchUp } from '../../src/paxos/catch-up.ts';
+import { CatchUp, FAR_SLOTS, SKIPPED_SLOTS_MIN, SNAPSHOT_BYTES_PER_SLOT } from '../../src/paxos/catch-up.ts';
 import { FETCH_SLOTS_MAX } from '../../src/paxos/fetch-window.ts';
 import { Learner } from '../../src/paxos/learner.ts';
 import { ACCEPT, FETCH, FETCH_VOTE, LEARNED } from '../../src/paxos/message.ts';
@@ -74,17 +74,33 @@ test('K8, K9: a lagging replica fetches a bounded range from its own watermark, 
   );
 });
 
-test('K1, K3: a fetch returns exactly the requested slots between truncation point and watermark, or a snapshot offer', () => {
+test('K1, K3, K10: a fetch returns exactly the requested slots between truncation point and watermark, or a snapshot offer', () => {
   fc.assert(
     fc.property(shape, fc.nat(45), fc.nat(30), (given, first, count) => {
       const { state, catchUp } = make(given);
       catchUp.onFetch(message(FETCH, { slot: first, aux: first + count }));
       const actions = drain(state.outbox).map(({ kind, slot }) => [kind, slot]);
-      const end = Math.min(first + count, first + FETCH_SLOTS_MAX, given.commit);
+      const end = Math.min(first + Math.max(count, 1), first + FETCH_SLOTS_MAX, given.commit);
       const served = Array.from({ length: Math.max(0, end - first) }, (_, n) => ['LEARNED', first + n]);
-      assert.equal(actions, first < given.truncation ? [['SNAPSHOT_OFFER', given.truncation]] : served);
+      const offered = count === 0 ? [] : [['SNAPSHOT_OFFER', given.truncation]];
+      assert.equal(actions, first < given.truncation ? offered : served);
     }),
     { numRuns: 300 },
+  );
+});
+
+test('K11: a snapshot is offered beside the log only if it is cheaper, and never replaces the log', () => {
+  fc.assert(
+    fc.property(fc.nat(20_000), fc.nat(5e6), (skipped, bytes) => {
+      const { state, catchUp } = make({ commit: 0, truncation: 0, votes: [] });
+      const first = FAR_SLOTS - 1;
+      state.window.advance(30_000);
+      catchUp.published(first + skipped, bytes, 0);
+      catchUp.onFetch(message(FETCH, { slot: first, aux: first + 1 }));
+      const isCheaper = skipped >= SKIPPED_SLOTS_MIN && bytes <= skipped * SNAPSHOT_BYTES_PER_SLOT;
+      const kinds = drain(state.outbox).map(({ kind }) => kind);
+      assert.equal(kinds, isCheaper ? ['LEARNED', 'SNAPSHOT_OFFER'] : ['LEARNED']);
+    }),
   );
 });
 

@@ -42,7 +42,7 @@ bool isTransient(int error) {
 }  // namespace
 
 Log::Log(std::string directory, LogMode mode, bool mayUseRing)
-    : mode_(mode), files_(std::move(directory), mode), aheadHeader_(kBlockBytes) {
+    : mode_(mode), files_(directory, mode), blocks_(directory, mode, [this] { ring(); }), aheadHeader_(kBlockBytes) {
   if (mode == LogMode::dax) {
     const char* means = persistMeans();
     means_ = means == nullptr ? "" : means;
@@ -337,6 +337,7 @@ void Log::close() {
     flusher_->wake();
     flusher_->join();
   }
+  blocks_.close();
   files_.close();
   isClosed_ = true;
 }

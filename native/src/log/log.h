@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "block_reader.h"
 #include "segment_files.h"
 
 namespace synod {
@@ -78,6 +79,8 @@ class Log {
   // failure.
   int submit(int chunk, int64_t offset, int64_t size, int64_t segment, bool isAlone);
   int read(int64_t position, uint8_t* target, int64_t size);
+  // See BlockReader::read. The worker is woken when a background read is done.
+  int64_t readBlock(int64_t position, uint8_t* target, int64_t size, bool waits) { return blocks_.read(position, target, size, waits); }
   // Waits until no write is in flight and all threads have exited. It is idempotent, and concurrent callers all wait.
   void close();
 
@@ -104,6 +107,7 @@ class Log {
 
   const LogMode mode_;
   SegmentFiles files_;
+  BlockReader blocks_;
   std::string means_;
   std::unique_ptr<Flusher> flusher_;
   std::vector<uint8_t*> chunks_;

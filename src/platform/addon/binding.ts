@@ -23,6 +23,7 @@ import {
   COMMAND_SESSION_WORD,
   DOORBELL_ASLEEP,
   DOORBELL_AWAKE,
+  DOORBELL_LOOP_OFFSET,
   RECORD_ALIGNMENT,
   RECORD_HEADER_BYTES,
   RECORD_TYPE_SHIFT,
@@ -35,7 +36,7 @@ import { packageRoot } from '../module-url.ts';
 import { ADDON_NAME } from '../os.ts';
 
 /** Increase this, and `kAbi` in native/src/addon.cc, whenever the addon's exports change. */
-const ABI = 14;
+const ABI = 15;
 
 /** The constants that the addon is compiled with. native/generate-layout writes them into its header. */
 export const NATIVE_LAYOUT: Readonly<Record<string, number>> = {
@@ -45,6 +46,7 @@ export const NATIVE_LAYOUT: Readonly<Record<string, number>> = {
   SUBMISSIONS_IN_FLIGHT_MAX,
   DOORBELL_AWAKE,
   DOORBELL_ASLEEP,
+  DOORBELL_LOOP_OFFSET,
   BATCH_COMMANDS_MAX,
   RUN_REPLY_BYTES,
   RECORD_ALIGNMENT,
@@ -312,6 +314,8 @@ export interface NativeBinding extends LinkBinding, MachineBinding {
    */
   spin(id: number, word: number, expected: number, spinUs: number): number;
   wake(id: number, word: number, count: number): void;
+  /** Makes waking this doorbell call `onWake` on this thread's event loop. Without `onWake`, it ends that. */
+  wakeOnLoop(id: number, word: number, onWake?: () => void): void;
   /**
    * Writes the monotonic time in milliseconds to the Float64 at `index` of the shared buffer that is registered as
    * `id`.
@@ -339,7 +343,8 @@ export interface NativeBinding extends LinkBinding, MachineBinding {
    */
   logRetire(log: number, base: number): void;
   logSubmit(log: number, chunk: number, offset: number, size: number, segment: number, alone: boolean): number;
-  logRead(log: number, position: number, target: Uint8Array, offset: number, size: number): number;
+  /** With `waits`, it reads a block and returns the bytes read, or -EAGAIN (native/src/log/block_reader.h). */
+  logRead(log: number, position: number, target: Uint8Array, offset: number, size: number, waits?: boolean): number;
   /**
    * Starts writeback of the bytes [from, end) of a snapshot file, unless a WAL of this process is busy writing. Returns
    * 0 or -errno.

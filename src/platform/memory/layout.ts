@@ -210,6 +210,12 @@ export const DOORBELL_WORDS = LINE_WORDS;
  * whenever it changes a field of a group's status block other than the statistics.
  */
 export const CLIENT_CHANGE_COUNTER_WORD = 1;
+/**
+ * Two words after a doorbell describe a sleeper that waits in Node's event loop, which writes them: the id of its
+ * listener for ringers on the same thread (platform/memory/local-waker), and 1 if the addon must wake its event loop.
+ */
+export const DOORBELL_LISTENER_OFFSET = 2;
+export const DOORBELL_LOOP_OFFSET = 3;
 export const DOORBELL_AWAKE = 0;
 export const DOORBELL_ASLEEP = 1;
 
@@ -253,7 +259,7 @@ export const SNAPSHOT_TURN_BYTES = 12;
  *   three lines             REASON: why the last snapshot failed, as UTF-8 followed by zeros
  *   eight lines             FAILURE: what the machine threw
  *   one line                PAYLOADS: a word per member, the last payload that this leader saw on its votes
- *   one line                WINDOW: the id of the read window
+ *   one line                WINDOW: the id of the read window; LEADER_COMMIT (2); EARLIER_APPLIED (2)
  */
 export const STATUS_ROLE_WORD = 0;
 export const STATUS_LEADERSHIP_WORD = 1;
@@ -315,6 +321,9 @@ export const STATUS_PAYLOADS_WORD = STATUS_FAILURE_WORD + STATUS_FAILURE_BYTES /
  * find the replica's kv state for direct reads (native/src/read_window.h).
  */
 export const STATUS_WINDOW_WORD = STATUS_PAYLOADS_WORD + LINE_WORDS;
+/** The commit watermark that the leader announced last, and the highest APPLIED of the worker's earlier runs. */
+export const STATUS_LEADER_COMMIT_WORD = STATUS_WINDOW_WORD + 2;
+export const STATUS_EARLIER_APPLIED_WORD = STATUS_WINDOW_WORD + 4;
 export const STATUS_WORDS = STATUS_WINDOW_WORD + LINE_WORDS;
 export const ROLE_STARTING = 0;
 export const ROLE_FOLLOWER = 1;

@@ -9,6 +9,7 @@ import { loadNumber, storeNumber } from './counters.ts';
 import {
   LOG_FAILED,
   LOG_HEALTHY,
+  ROLE_LEADER,
   ROLE_REMOVED,
   ROLE_STARTING,
   ROLE_STOPPED,
@@ -19,6 +20,7 @@ import {
   STATUS_COMMANDS_WORD,
   STATUS_COMMIT_WORD,
   STATUS_DIGEST_WORD,
+  STATUS_EARLIER_APPLIED_WORD,
   STATUS_ELECTIONS_WORD,
   STATUS_ERROR_MEMBER_WORD,
   STATUS_ERROR_SLOT_WORD,
@@ -27,6 +29,7 @@ import {
   STATUS_FAILURE_WORD,
   STATUS_FLUSH_US_WORD,
   STATUS_FLUSHES_WORD,
+  STATUS_LEADER_COMMIT_WORD,
   STATUS_LEADER_HINT_WORD,
   STATUS_LEADERSHIP_WORD,
   STATUS_LOG_BYTES_WORD,
@@ -106,6 +109,18 @@ export class StatusWriter {
     if (Atomics.load(words, STATUS_WATCHED_WORD) === 0) return;
     Atomics.store(words, STATUS_WATCHED_WORD, 0);
     Atomics.notify(words, STATUS_WATCHED_WORD);
+  }
+
+  setLeaderCommit(watermark: number): void {
+    storeNumber(this.words, STATUS_LEADER_COMMIT_WORD, watermark);
+  }
+
+  /** Returns the highest applied watermark of the worker's earlier runs. Call it before this run applies anything. */
+  rememberApplied(): number {
+    const { words } = this;
+    const applied = Math.max(loadNumber(words, STATUS_EARLIER_APPLIED_WORD), loadNumber(words, STATUS_APPLIED_WORD));
+    storeNumber(words, STATUS_EARLIER_APPLIED_WORD, applied);
+    return applied;
   }
 
   setBallot(ballot: number): void {
@@ -244,6 +259,12 @@ export class StatusReader {
     this.sampledDigest = Atomics.load(this.words, STATUS_DIGEST_WORD);
     if ((change & 1) !== 0) return -1;
     return Atomics.load(this.words, STATUS_CHANGE_WORD) === change ? applied : -1;
+  }
+
+  /** The number of slots that this replica knows to be chosen, from its log or its leader, but has not applied. */
+  get slotsBehind(): number {
+    const announced = this.role === ROLE_LEADER ? 0 : loadNumber(this.words, STATUS_LEADER_COMMIT_WORD);
+    return Math.max(0, Math.max(announced, this.commit) - this.applied);
   }
 
   get ballot(): number {

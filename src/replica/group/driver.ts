@@ -60,6 +60,7 @@ import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../storage/wal/wal.ts'
 import { decodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { Applier } from '../apply/applier.ts';
+import type { StaleFloor } from '../requests/stale-floor.ts';
 import { EpochTransition, markKind } from './epoch-transition.ts';
 import { FrameSender } from './frame-sender.ts';
 import { PendingSends } from './pending-sends.ts';
@@ -120,6 +121,14 @@ export class GroupDriver {
     this.#clock = options.clock ?? STILL_CLOCK;
     this.replica = new Replica({ ...options, sameValue: (slot) => this.#staged.equalsRecord(this.index.get(slot)) });
     this.border = new EpochTransition(this, (set) => options.observer.onMembers?.(set));
+  }
+
+  /** How far the log must be applied after a restart before stale reads are answered. */
+  staleFloor: StaleFloor | undefined = undefined;
+
+  /** Sends the fetched values that have been read from the disk by now, and returns their number. */
+  sendLoaded(): number {
+    return this.#sender.sendLoaded();
   }
 
   get appliedWatermark(): Slot {

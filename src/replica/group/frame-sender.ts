@@ -1,9 +1,10 @@
 /**
  * Turns the driver's SEND actions into one frame per receiver. Values are copied directly from the WAL's in-memory tail
- * into the peer ring.
+ * into the peer ring. A fetched value that has left the tail is sent later, once the WAL has read it in the background.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
+import { ACCEPTOR_WINDOW_SLOTS } from '../../base/limits.ts';
 import type { GroupId, MemberIndex, Sequence, Slot } from '../../base/types.ts';
 import {
   ACCEPT,
@@ -15,6 +16,8 @@ import {
   HEARTBEAT_REPLY,
   hasValue,
   LEARNED,
+  M_BALLOT,
+  M_COMMIT,
   M_FROM,
   M_KIND,
   M_SEQUENCE,
@@ -24,12 +27,14 @@ import {
   M_VALUE_LENGTH,
   MESSAGE_FIELDS,
 } from '../../paxos/message.ts';
+import type { ReplicaState } from '../../paxos/replica-state.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { ENTRY_HEADER_BYTES, ENTRY_VALUE_CRC_WORD, ENTRY_VALUE_LENGTH_WORD } from '../../storage/wal/format.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import { encodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { Applier } from '../apply/applier.ts';
+import { PendingSends } from './pending-sends.ts';
 import type { GroupObserver } from './ports.ts';
 import { QuorumWakeup, type QuorumWakeupState } from './quorum-wakeup.ts';
 import type { SlotIndex } from './slot-index.ts';
@@ -41,8 +46,11 @@ import type { SlotIndex } from './slot-index.ts';
 export interface Applied {
   readonly appliedWatermark: Slot;
   readonly applier: Applier;
-  readonly replica: { readonly state: QuorumWakeupState };
+  readonly replica: { readonly state: QuorumWakeupState & Pick<ReplicaState, 'truncationPoint' | 'promisedBallot'> };
 }
+
+/** The most fetched values that one group sends from the disk in one iteration, so that its own slots do not wait. */
+const LOADED_SENDS_MAX = 64;
 
 export class FrameSender {
   readonly #groupId: GroupId;
@@ -52,6 +60,8 @@ export class FrameSender {
   readonly #applied: Applied;
   readonly #outbound = new Float64Array(MESSAGE_FIELDS);
   readonly #quorumWakeup = new QuorumWakeup();
+  /** The LEARNED messages whose values are being read from the disk. Most groups never need the queue. */
+  #unloaded: PendingSends | undefined;
   #log: Wal = undefined as unknown as Wal;
   /**
    * A bit mask of the members that have diverged: at the last comparison, their digest of state machine replies
@@ -81,9 +91,39 @@ export class FrameSender {
    * requires D1: the WAL records that the message depends on are durable (rule I4)
    */
   transmit(words: Float64Array, at: number, durable: Sequence): void {
+    assert(words[at + M_SEQUENCE] <= durable, 'D1: a response must not be sent before its record is durable');
+    if (words[at + M_KIND] !== LEARNED || this.#isLoaded(words[at + M_SLOT] as Slot)) this.#send(words, at);
+    else {
+      this.#unloaded ??= new PendingSends(ACCEPTOR_WINDOW_SLOTS);
+      this.#unloaded.push(words, at);
+    }
+  }
+
+  /** Sends the fetched values that the WAL has read by now, and returns their number. */
+  sendLoaded(): number {
+    const queue = this.#unloaded;
+    let sent = 0;
+    while (queue !== undefined && !queue.isEmpty && sent < LOADED_SENDS_MAX) {
+      const at = queue.ready(Number.POSITIVE_INFINITY);
+      const slot = queue.words[at + M_SLOT] as Slot;
+      // The log may have been truncated meanwhile. The peer then asks again, and is offered a snapshot.
+      const isKept = slot >= this.#applied.replica.state.truncationPoint && this.#index.get(slot) > 0;
+      if (isKept && !this.#isLoaded(slot)) break;
+      queue.pop();
+      if (isKept) this.#send(queue.words, at);
+      sent += 1;
+    }
+    return sent;
+  }
+
+  #isLoaded(slot: Slot): boolean {
+    const position = this.#index.get(slot);
+    return position === 0 || this.#log.isLoaded(position);
+  }
+
+  #send(words: Float64Array, at: number): void {
     const message = this.#outbound;
     const kind = words[at + M_KIND];
-    assert(words[at + M_SEQUENCE] <= durable, 'D1: a response must not be sent before its record is durable');
     for (let field = 0; field < MESSAGE_FIELDS; field++) message[field] = words[at + field];
     if (kind === HEARTBEAT || kind === HEARTBEAT_REPLY) this.#addDigest(message);
     if (hasValue(kind) && !this.#locateValue(message)) return;
@@ -148,6 +188,8 @@ export class FrameSender {
    */
   admits(message: Float64Array, isLeader: boolean, observer: GroupObserver): boolean {
     const kind = message[M_KIND];
+    if ((kind === HEARTBEAT || kind === ACCEPT) && message[M_BALLOT] >= this.#applied.replica.state.promisedBallot)
+      observer.onLeaderCommit?.(message[M_COMMIT] as Slot);
     if (kind === HEARTBEAT) this.#compareDigest(message, undefined);
     else if (kind === HEARTBEAT_REPLY) this.#compareDigest(message, isLeader ? observer : undefined);
     if (kind !== ACCEPTED && kind !== HEARTBEAT_REPLY) return true;

@@ -7,7 +7,10 @@ import { assert } from '../../base/assert.ts';
 import type { Sequence, Slot } from '../../base/types.ts';
 import { ACCEPTED, ACCEPTED_END, M_AUX, M_BALLOT, M_KIND, M_SEQUENCE, M_SLOT, M_TO } from '../../paxos/message.ts';
 import { ACTION_FIELDS } from '../../paxos/outbox.ts';
-import type { FrameSender } from './frame-sender.ts';
+
+interface Sender {
+  transmit(words: Float64Array, at: number, durable: Sequence): void;
+}
 
 const CAPACITY_FIRST = 4;
 
@@ -101,7 +104,7 @@ export class PendingSends {
    * Sends the queued messages whose WAL records are now durable. Consecutive ACCEPTED messages to the same member are
    * merged into one. Returns the number of messages sent.
    */
-  release(sender: FrameSender, durable: Sequence): number {
+  release(sender: Sender, durable: Sequence): number {
     const words = this.words;
     let sent = 0;
     let at = this.ready(durable);

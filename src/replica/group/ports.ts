@@ -38,6 +38,8 @@ export type SideFrameHandler = (message: Float64Array, bytes: Uint8Array, offset
 export interface GroupObserver {
   onRole(role: number, leadershipSerial: number, leader: MemberIndex): void;
   onCommit(commitWatermark: Slot, ballot: number): void;
+  /** Called with the commit watermark in a leader's message, before this replica starts to follow that leader. */
+  onLeaderCommit?(commitWatermark: Slot): void;
   onApplied(appliedWatermark: Slot, digest: number, commands: number): void;
   /**
    * Called when the members of the group's current epoch (membership configuration) become known. It is not called for

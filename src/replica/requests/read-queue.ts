@@ -6,7 +6,7 @@
  *                  follower: request ─▶ the leader's index ───┤
  *   lease          leader: index i ─────────────────────────┐ │          (S21)
  *   session        index = the lane's floor ────────────────┼─┴▶ applied ≥ index ─▶ machine.query ─▶ completion ring
- *   stale          whatever is applied ─────────────────────┘
+ *   stale          after a restart, the stale floor ────────┘
  *
  * A lease read checks the lease again after its queries, and falls back to a round if it has expired. At a node, the
  * lane stays with the local replica, and a leader change restarts the current batch with a new round.
@@ -239,6 +239,8 @@ export class ReadQueue {
    */
   #isSettled(): boolean {
     const { replica } = this.#driver;
+    if (this.#kind === LANE_READS_STALE)
+      return this.#driver.staleFloor?.isReached(this.#driver.appliedWatermark) ?? true;
     if (this.#waits === FOR_NOTHING) return true;
     if (this.#waits === FOR_ANSWER) {
       if (replica.isLeader) this.#begin(true);

@@ -40,6 +40,7 @@ import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import { ReconfigurationRequest } from '../group/reconfiguration.ts';
 import { Forwarding } from '../requests/forwarding.ts';
 import { LaneServer } from '../requests/lane-server.ts';
+import { StaleFloor } from '../requests/stale-floor.ts';
 import { type GroupSnapshotsOptions, SnapshotManager } from '../snapshot/manager.ts';
 import { SnapshotThrottle } from '../snapshot/throttle.ts';
 import { GroupRunner } from './group-runner.ts';
@@ -243,6 +244,9 @@ export class GroupBuilder {
     status.setRole(driver.replica.state.isRejoining ? ROLE_REJOINING : ROLE_FOLLOWER);
     driver.attachLog(log);
     driver.finishRecovery(serial);
+    const { commitWatermark, window } = driver.replica.state;
+    const chosen = Math.max(commitWatermark, status.rememberApplied());
+    driver.staleFloor = new StaleFloor(chosen, window.nextSlot, this.#clock.ms);
     const snapshots = this.#simulation.snapshotsOf?.(driver) ?? this.#makeSnapshots(group, driver, logData);
     snapshots?.start();
     const setup = this.#data.machineSetup ?? {};

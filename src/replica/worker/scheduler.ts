@@ -56,6 +56,10 @@ function execute(group: GroupRunner): number {
   return group.execute();
 }
 
+function serveFetches(group: GroupRunner): number {
+  return group.isRunning ? group.driver.sendLoaded() : 0;
+}
+
 function countDurable(group: GroupRunner): number {
   return group.isRunning ? group.driver.onDurable() + 1 : 0;
 }
@@ -187,6 +191,7 @@ export class GroupScheduler implements Scheduler {
     // blocks this thread, so it is postponed until the clients have their replies.
     if (!this.#isAlone) work += this.#submit(false);
     work += this.#eachGroup(execute);
+    work += this.#eachGroup(serveFetches) + log.readAhead();
     this.#transport.flush();
     work += this.#submit(this.#isAlone) + this.#takeDurable();
     work += this.#truncator.work(attended);

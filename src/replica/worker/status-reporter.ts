@@ -84,6 +84,10 @@ export class StatusObserver implements GroupObserver {
     this.#status.setBallot(ballot);
   }
 
+  onLeaderCommit(commitWatermark: Slot): void {
+    this.#status.setLeaderCommit(commitWatermark);
+  }
+
   onApplied(appliedWatermark: Slot, digest: number, commands: number): void {
     this.#status.setApplied(appliedWatermark, digest);
     this.#status.setCommands(commands);

@@ -24,7 +24,7 @@ const LOG = words('sound', 'full', 'slow', 'failed');
 const LEVEL = words('ok', 'wait', 'warn', 'bad');
 const REPLICA = {
   role: words(...ROLES),
-  ...each('ballot commitWatermark appliedWatermark commands elections digest', INTEGER),
+  ...each('ballot commitWatermark appliedWatermark slotsBehind commands elections digest', INTEGER),
   snapshot: ref('SnapshotStatus'),
 };
 const SHARD = each('shard leader preferred', INTEGER);

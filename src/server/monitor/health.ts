@@ -84,8 +84,10 @@ function describeWorstProblem(nodes: readonly MemberOverview[], at: number): [st
   const unhealthy = nodes.find(({ log }) => log !== 'sound');
   if (unhealthy !== undefined) return [`${unhealthy.name} has ${LOG_WORDS[unhealthy.log]}`, led];
   const learning = nodes.find(({ votes }) => !votes);
-  if (learning !== undefined)
-    return [`${learning.name} is catching up`, 'It will vote again once it has caught up with the others.'];
+  if (learning !== undefined) {
+    const lag = learning.behind ? `It is ${learning.behind.toLocaleString('en-US')} slots behind, and` : 'It';
+    return [`${learning.name} is catching up`, `${lag} will vote again once it has caught up with the others.`];
+  }
   const apart = nodes.find((node) => unreachablePeers(node, nodes).length > 0);
   if (apart !== undefined) {
     const others = joined(unreachablePeers(apart, nodes).map(({ name }) => name));

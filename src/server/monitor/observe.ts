@@ -7,6 +7,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
 import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../../api/status.ts';
+import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
 import type { Observation } from './monitor.ts';
 import type { LogState, Overview } from './overview.ts';
 
@@ -163,7 +164,7 @@ const UNREPORTED: Member = {
   certificateEnd: null,
 };
 
-type Part = Pick<ReplicaStatus, 'role' | 'snapshot'>;
+type Part = Pick<ReplicaStatus, 'role' | 'snapshot' | 'slotsBehind'>;
 
 export function describeMember(workers: readonly WorkerStatus[], parts: readonly Part[]): Member {
   const sum = (figure: (worker: WorkerStatus) => number): number => workers.reduce((all, one) => all + figure(one), 0);
@@ -174,7 +175,8 @@ export function describeMember(workers: readonly WorkerStatus[], parts: readonly
     isHeard: true,
     state: isStarting ? 'starting' : 'up',
     log: LOG_STATES[Math.max(0, ...workers.map(({ log }) => LOG_STATES.indexOf(log)))] ?? 'sound',
-    votes: parts.every(({ role }) => role !== 'rejoining'),
+    votes: parts.every(({ role, slotsBehind = 0 }) => role !== 'rejoining' && slotsBehind <= VOTING_LAG_SLOTS_MAX),
+    behind: parts.reduce((all, { slotsBehind = 0 }) => all + slotsBehind, 0),
     flushMs: Math.max(0, ...workers.map(({ flushMs }) => flushMs)),
     logBytes: sum(({ logBytes }) => logBytes),
     kept: sum(({ logKeptBytes }) => logKeptBytes),

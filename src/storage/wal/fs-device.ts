@@ -97,6 +97,16 @@ export class FsDevice implements WalDevice {
     }
   }
 
+  readBlock(position: LogPosition, target: Uint8Array, targetOffset: number, size: number): number {
+    const offset = position % LOG_SEGMENT_BYTES;
+    try {
+      return this.#fs.readSync(this.#file(position - offset), target, targetOffset, size, offset);
+    } catch {
+      // reason: the caller falls back to `read`, which reports the error if it affects a record that is needed.
+      return 0;
+    }
+  }
+
   openSegment(base: LogPosition, header: Uint8Array): void {
     assert(!this.#isClosed, 'cannot open a segment on a closed device');
     const what = 'open a segment of';

@@ -204,6 +204,14 @@ export class MemoryWal implements Wal {
     assert(size >= ENTRY_HEADER_BYTES, 'a record must start at the position');
   }
 
+  isLoaded(): boolean {
+    return true;
+  }
+
+  readAhead(): number {
+    return 0;
+  }
+
   /**
    * Does nothing. A floor record helps recovery to tell corruption from a torn write, and an in-memory WAL has no torn
    * writes.

@@ -11,7 +11,7 @@ import type { LogPosition } from '../../base/types.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
 import { durableWordOf, logErrorWordOf, WORKER_DOORBELL_WORD } from '../../platform/memory/layout.ts';
 import { deviceError } from './device-errors.ts';
-import type { WalDevice } from './wal.ts';
+import { READ_PENDING, type WalDevice } from './wal.ts';
 
 const REFUSED = -constants.errno.EINVAL;
 const AGAIN = -constants.errno.EAGAIN;
@@ -83,6 +83,11 @@ export class NativeDevice implements WalDevice {
 
   read(position: LogPosition, target: Uint8Array, targetOffset: number, size: number): void {
     this.#check(this.#binding.logRead(this.#log, position, target, targetOffset, size), 'read');
+  }
+
+  readBlock(position: LogPosition, target: Uint8Array, targetOffset: number, size: number, waits: boolean): number {
+    const result = this.#binding.logRead(this.#log, position, target, targetOffset, size, waits);
+    return result === AGAIN && !waits ? READ_PENDING : Math.max(0, result);
   }
 
   openSegment(base: LogPosition, header: Uint8Array): void {

@@ -2,7 +2,7 @@
  * Finds a record by its position, either in the in-memory tail or by reading it from the device.
  *
  *   locate(position) ──resident──▶ chunk of the TailCache
- *                    ──evicted───▶ WalDevice.read ──▶ scratch buffer, both checksums verified
+ *                    ──evicted───▶ BlockCache, or else WalDevice.read ──▶ both checksums verified
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -12,6 +12,7 @@ import { SynodError } from '../../base/errors.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, VALUE_BYTES_MAX } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { alignedMemory } from '../../platform/memory/aligned-memory.ts';
+import { BlockCache, CACHE_BLOCK_BYTES } from './block-cache.ts';
 import { ENTRY_ALIGNMENT, ENTRY_HEADER_BYTES, ENTRY_SIZE_WORD, ENTRY_VALUE_CRC_WORD } from './format.ts';
 import { isRecordHeaderValid } from './headers.ts';
 import type { TailCache } from './tail-cache.ts';
@@ -22,6 +23,11 @@ import type { WalDevice } from './wal.ts';
  * record even if that record starts in the middle of a block.
  */
 const SCRATCH_BYTES = align(ENTRY_HEADER_BYTES + VALUE_BYTES_MAX, LOG_BLOCK_BYTES) + LOG_BLOCK_BYTES;
+/**
+ * `locate` reads a whole block after this many misses in it, as happens during a replay. Reading one at every miss would
+ * multiply the cost of a group whose records are far apart.
+ */
+const SEQUENTIAL_MISSES = 3;
 
 export class RecordReader {
   /** The memory that holds the most recently located record. `offset` is the offset of its header. */
@@ -33,12 +39,17 @@ export class RecordReader {
   readonly #checksum: Checksum;
   readonly #scratchBytes: Uint8Array;
   readonly #scratchWords: Int32Array;
+  /** Undefined if the device cannot read blocks. */
+  readonly #cache: BlockCache | undefined;
+  #missedBlock = -1;
+  #misses = 0;
 
   constructor(device: WalDevice, store: TailCache, checksum: Checksum) {
     const memory = alignedMemory(SCRATCH_BYTES);
     this.#device = device;
     this.#store = store;
     this.#checksum = checksum;
+    this.#cache = device.readBlock === undefined ? undefined : new BlockCache(device, store, checksum);
     this.#scratchBytes = new Uint8Array(memory);
     this.#scratchWords = new Int32Array(memory);
     checksum.attach(this.#scratchBytes);
@@ -62,27 +73,92 @@ export class RecordReader {
     );
   }
 
-  /**
-   * Reads a record from the device and verifies its checksums. The disk block with the record's header is read first,
-   * because the header gives the record's size.
-   */
-  #readBack(position: LogPosition): void {
-    const offset = position % LOG_BLOCK_BYTES;
-    const block = position - offset;
-    this.bytes = this.#scratchBytes;
-    this.words = this.#scratchWords;
-    this.offset = offset;
-    this.#device.read(block, this.bytes, 0, LOG_BLOCK_BYTES);
-    if (!isRecordHeaderValid(this.words, offset >> 2, position)) this.#refuse(position);
-    const size = this.words[(offset >> 2) + ENTRY_SIZE_WORD];
-    const end = align(offset + size, LOG_BLOCK_BYTES);
-    if (end > LOG_BLOCK_BYTES) {
-      this.#device.read(block + LOG_BLOCK_BYTES, this.bytes, LOG_BLOCK_BYTES, end - LOG_BLOCK_BYTES);
+  /** See `Wal.isLoaded`. */
+  isLoaded(position: LogPosition): boolean {
+    const cache = this.#cache;
+    if (cache === undefined || this.#store.isResident(position)) return true;
+    if (!cache.has(position)) return false;
+    const offset = cache.find(position);
+    // If the header is unreadable or damaged, `locate` reports that.
+    if (offset < 0 || !isRecordHeaderValid(cache.words, offset >> 2, position)) return true;
+    const size = cache.words[(offset >> 2) + ENTRY_SIZE_WORD];
+    for (let at = cache.available; at < size; at += CACHE_BLOCK_BYTES) {
+      if (!cache.has(position + at)) return false;
+      cache.find(position + at);
     }
+    return true;
+  }
+
+  readAhead(): number {
+    return this.#cache === undefined ? 0 : this.#cache.load();
+  }
+
+  /** Finds a record that has left the in-memory tail, and verifies its checksums. */
+  #readBack(position: LogPosition): void {
+    if (!this.#findCached(position)) this.#readFromDevice(position);
+    const { offset } = this;
+    const size = this.words[(offset >> 2) + ENTRY_SIZE_WORD];
     const valueBytes = size - ENTRY_HEADER_BYTES;
     if (valueBytes === 0) return;
     const crc = this.#checksum.crc32c(this.bytes, offset + ENTRY_HEADER_BYTES, valueBytes, 0);
     if (crc !== this.words[(offset >> 2) + ENTRY_VALUE_CRC_WORD]) this.#refuse(position);
+  }
+
+  /** Returns false unless the cache has the whole record. */
+  #findCached(position: LogPosition): boolean {
+    const cache = this.#cache;
+    if (cache === undefined) return false;
+    if (cache.find(position) < 0 && this.#isSequential(position)) cache.loadNow(position);
+    const offset = cache.find(position);
+    if (offset < 0 || cache.available < ENTRY_HEADER_BYTES) return false;
+    if (!isRecordHeaderValid(cache.words, offset >> 2, position)) return false;
+    const size = cache.words[(offset >> 2) + ENTRY_SIZE_WORD];
+    if (size > cache.available) return this.#join(cache, position, size);
+    this.bytes = cache.bytes;
+    this.words = cache.words;
+    this.offset = offset;
+    return true;
+  }
+
+  /** Counts a cache miss, and returns true if it is at least the SEQUENTIAL_MISSES-th in a row in one block. */
+  #isSequential(position: LogPosition): boolean {
+    const block = Math.floor(position / CACHE_BLOCK_BYTES);
+    this.#misses = block === this.#missedBlock ? this.#misses + 1 : 1;
+    this.#missedBlock = block;
+    return this.#misses >= SEQUENTIAL_MISSES;
+  }
+
+  /** Copies a record that spans several blocks into the scratch buffer. Returns false if a part is not cached. */
+  #join(cache: BlockCache, position: LogPosition, size: number): boolean {
+    for (let done = 0; done < size; ) {
+      const offset = cache.find(position + done);
+      if (offset < 0) return false;
+      const count = Math.min(cache.available, size - done);
+      // reason: only one record per block spans the block's end.
+      this.#scratchBytes.set(cache.bytes.subarray(offset, offset + count), done);
+      done += count;
+    }
+    this.#useScratch(0);
+    return true;
+  }
+
+  /** The disk block with the record's header is read first, because the header gives the record's size. */
+  #readFromDevice(position: LogPosition): void {
+    const offset = position % LOG_BLOCK_BYTES;
+    const block = position - offset;
+    this.#useScratch(offset);
+    this.#device.read(block, this.bytes, 0, LOG_BLOCK_BYTES);
+    if (!isRecordHeaderValid(this.words, offset >> 2, position)) this.#refuse(position);
+    const end = align(offset + this.words[(offset >> 2) + ENTRY_SIZE_WORD], LOG_BLOCK_BYTES);
+    if (end > LOG_BLOCK_BYTES) {
+      this.#device.read(block + LOG_BLOCK_BYTES, this.bytes, LOG_BLOCK_BYTES, end - LOG_BLOCK_BYTES);
+    }
+  }
+
+  #useScratch(offset: number): void {
+    this.bytes = this.#scratchBytes;
+    this.words = this.#scratchWords;
+    this.offset = offset;
   }
 
   #refuse(position: LogPosition): never {

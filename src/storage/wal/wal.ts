@@ -13,6 +13,9 @@ import type { GroupId, LogPosition, Sequence } from '../../base/types.ts';
 import { M_FROM, M_SEQUENCE } from '../../paxos/message.ts';
 import { ENTRY_HEADER_BYTES } from './format.ts';
 
+/** The result of `WalDevice.readBlock` while the block is still being read. */
+export const READ_PENDING = -1;
+
 /**
  * The storage device of a WAL. It makes submissions (writes of a batch of records) durable, and acknowledges them in
  * the order in which they were submitted.
@@ -47,6 +50,12 @@ export interface WalDevice {
   error(): number;
   /** Synchronously reads durable bytes into `target`. Throws ERR_SYNOD_LOG_FAILED if the disk fails. */
   read(position: LogPosition, target: Uint8Array, targetOffset: number, size: number): void;
+  /**
+   * Reads a large block of a complete segment, and returns the number of bytes read. That is less than `size` at the end
+   * of the file, and 0 after an error, which `read` then reports. Unless `waits` is true, the device may return
+   * READ_PENDING, leave `target` alone and wake the worker later; call it again with the same position.
+   */
+  readBlock?(position: LogPosition, target: Uint8Array, targetOffset: number, size: number, waits: boolean): number;
   /**
    * Opens the segment that starts at the WAL position `base`, a multiple of LOG_SEGMENT_BYTES, and blocks until
    * `header` is durable as the segment's first disk block. This method is used at startup.
@@ -114,6 +123,10 @@ export interface Wal {
   readonly readBytes: Uint8Array;
   readonly readWords: Int32Array;
   readonly readOffset: number;
+  /** Returns true if `locate(position)` need not wait for the disk. Otherwise `readAhead` starts reading the record. */
+  isLoaded(position: LogPosition): boolean;
+  /** Continues reading the records that `isLoaded` has missed since the last call. Returns the amount of work done. */
+  readAhead(): number;
 
   /**
    * If the WAL is idle, appends a floor record, which states that everything before it is durable. Recovery can then

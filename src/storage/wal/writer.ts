@@ -313,6 +313,14 @@ export class WalWriter implements Wal {
     this.#reader.locate(position);
   }
 
+  isLoaded(position: LogPosition): boolean {
+    return this.#reader.isLoaded(position);
+  }
+
+  readAhead(): number {
+    return this.#reader.readAhead();
+  }
+
   /**
    * Appends a floor record, which states that everything before it is durable, if the WAL is idle and has grown since
    * the last such record. Recovery can then tell corruption of the last records from a torn write (rule S11). Returns

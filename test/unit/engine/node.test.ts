@@ -285,7 +285,7 @@ const members = [
 
 availabilityTest('voters, learners and removed nodes lack votes until they have them; standbys never do', () => {
   const lacking = (id: number, isUnverified = false) =>
-    shardsWithoutVote({ id, members }, ['leader', 'rejoining', 'follower'], isUnverified);
+    shardsWithoutVote({ id, members }, [{ role: 'leader' }, { role: 'rejoining' }, { role: 'follower' }], isUnverified);
   assert.equal(lacking(1), [1]);
   assert.equal(lacking(1, true), [0, 1, 2]);
   assert.equal(lacking(4), []);

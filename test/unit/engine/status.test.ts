@@ -37,6 +37,7 @@ test('a shard reports its leader, its preferred leader and the state of each rep
       ballot: 77,
       commitWatermark: 2 ** 33,
       appliedWatermark: 2 ** 32,
+      slotsBehind: 2 ** 32,
       commands: 9,
       elections: 3,
       digest: -5,

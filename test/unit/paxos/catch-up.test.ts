@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Acceptor } from '../../../src/paxos/acceptor.ts';
 import { makeBallot } from '../../../src/paxos/ballot.ts';
-import { CatchUp } from '../../../src/paxos/catch-up.ts';
+import { CatchUp, FAR_SLOTS, SKIPPED_SLOTS_MIN, SNAPSHOT_BYTES_PER_SLOT } from '../../../src/paxos/catch-up.ts';
 import { FETCH_SLOTS_MAX } from '../../../src/paxos/fetch-window.ts';
 import { Learner } from '../../../src/paxos/learner.ts';
 import { ACCEPT, FETCH, FETCH_VOTE, LEARNED } from '../../../src/paxos/message.ts';
@@ -174,6 +174,60 @@ test('no value is sent twice because of a long round-trip time', () => {
     const { values } = catchUpOver(way, 3000, 300);
     assert.ok(values < 3100, `${values} values for 3,000 slots at ${way} ticks`);
   }
+});
+
+test('K10: a probe is answered with its first slot, and never with a snapshot', () => {
+  const { state, catchUp } = make();
+  state.window.advance(100);
+  catchUp.published(70, 1234, 50);
+  for (const slot of [49, 50, 100]) catchUp.onFetch(message(FETCH, { slot, aux: slot }));
+  assert.equal(
+    drain(state.outbox).map(({ kind, slot }) => [kind, slot]),
+    [['LEARNED', 50]],
+  );
+});
+
+test('K11: a snapshot is offered beside the log if it is cheaper', () => {
+  const offers = (skipped: number, bytes: number): number => {
+    const { state, catchUp } = make();
+    state.window.advance(100_000);
+    catchUp.published(FAR_SLOTS - FETCH_SLOTS_MAX + skipped, bytes, 0);
+    const sent = [];
+    for (let slot = 0; slot < FAR_SLOTS; slot += FETCH_SLOTS_MAX) {
+      catchUp.onFetch(message(FETCH, { slot, aux: slot + FETCH_SLOTS_MAX }));
+      sent.push(...drain(state.outbox).map(({ kind }) => kind));
+    }
+    assert.is(sent.filter((kind) => kind === 'LEARNED').length, FAR_SLOTS);
+    return sent.length - FAR_SLOTS;
+  };
+  const even = SKIPPED_SLOTS_MIN * SNAPSHOT_BYTES_PER_SLOT;
+  assert.equal(
+    [offers(SKIPPED_SLOTS_MIN, even), offers(SKIPPED_SLOTS_MIN, even + 1), offers(SKIPPED_SLOTS_MIN - 1, 1)],
+    [1, 0, 0],
+  );
+});
+
+test('a replica that is far behind moves from the leader to a follower that answers its probe', () => {
+  const { state, catchUp } = make();
+  const learner = new Learner(state);
+  const fetches = () =>
+    drain(state.outbox).flatMap(({ kind, to, slot, aux }) => (kind === 'FETCH' ? [[to, slot, aux]] : []));
+  state.leaderHint = 1;
+  catchUp.note(1, 5000);
+  catchUp.fetchNow();
+  assert.equal(fetches(), [
+    [0b010, 0, FETCH_SLOTS_MAX],
+    [0b100, 0, 0],
+  ]);
+  catchUp.note(2, 4990);
+  const asked = new Set<number>();
+  for (const [from, slot] of [[2, 0], ...Array.from({ length: FETCH_SLOTS_MAX }, (_, slot) => [1, slot])]) {
+    const learned = message(LEARNED, { from, slot, commit: 4990, length: 8, crc: slot + 1 });
+    learner.onLearned(learned);
+    catchUp.onLearned(learned);
+    for (const [to] of fetches()) asked.add(to);
+  }
+  assert.equal([...asked], [0b100]);
 });
 
 test('nothing is fetched while no member is ahead', () => {

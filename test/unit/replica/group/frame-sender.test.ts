@@ -23,6 +23,7 @@ import { DriverKit, FrameRecorder, GROUP } from '../../../support/driver-kit.ts'
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 import { appendVote, open } from '../../../support/log-fixture.ts';
 import { TestMedium } from '../../../support/test-device.ts';
+import { withOldRecords } from '../../storage/wal/old-records.ts';
 
 const VALUE = Buffer.from('the value');
 const CRC = crc32c(VALUE, 0, VALUE.length, 0);
@@ -47,7 +48,7 @@ function make() {
     for (const [field, value] of Object.entries(fields)) words[Number(field)] = value;
     sender.transmit(words, 0, DURABLE);
   };
-  return { transport, sender, send };
+  return { transport, sender, send, index, replica };
 }
 
 const test = suite('replica/group/frame-sender');
@@ -89,6 +90,25 @@ test('a chosen value below the window is known by its record alone', () => {
     transport.take().map(({ value }) => value),
     ['the value', 'the value'],
   );
+});
+
+test('a fetched value that is only on the disk is sent once it has been read, unless it is truncated first', () => {
+  const { transport, sender, send, index, replica } = make();
+  const { log, device, positions } = withOldRecords([8, 8]);
+  sender.attachLog(log);
+  for (const slot of [0, 1]) {
+    index.set(slot, positions[slot]);
+    send(LEARNED, { [M_SLOT]: slot, [M_TO]: 1, [M_VALUE_LENGTH]: -1 });
+  }
+  assert.equal([sender.sendLoaded(), transport.take()], [0, []]);
+  replica.state.truncationPoint = 1;
+  while (log.readAhead() === 0) sender.sendLoaded();
+  sender.sendLoaded();
+  assert.equal(
+    transport.take().map(({ slot, value }) => [slot, value.slice(0, 7)]),
+    [[1, 'value 1']],
+  );
+  assert.is(device.blockingReads, 0);
 });
 
 test('a no-op has no record and no bytes; a value without record is an error', () => {

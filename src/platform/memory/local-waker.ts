@@ -1,0 +1,44 @@
+/**
+ * Turns the ringing of a doorbell into a function call if the ringer and the sleeper run on the same thread.
+ *
+ *   sleeper: listenLocally ─▶ the listener's id, beside the doorbell ─▶ ringer: LocalWaker.wake ─▶ listener()
+ *
+ * Ids are valid only within one thread, so only a ringer that shares the sleeper's thread may use a LocalWaker.
+ * @hot
+ */
+
+import type { Waker } from './doorbell.ts';
+import { DOORBELL_LISTENER_OFFSET } from './layout.ts';
+
+const listeners = new Map<number, WeakRef<() => void>>();
+let lastId = 0;
+
+/** Makes a LocalWaker call `listener` for the doorbell at `word`, for as long as the caller keeps `listener` alive. */
+export function listenLocally(words: Int32Array, word: number, listener: () => void): void {
+  // reason: a task registers once, when it starts.
+  for (const [id, known] of listeners) if (known.deref() === undefined) listeners.delete(id);
+  lastId += 1;
+  listeners.set(lastId, new WeakRef(listener));
+  Atomics.store(words, word + DOORBELL_LISTENER_OFFSET, lastId);
+}
+
+/** A Waker that calls the sleeper's listener, and uses another Waker while there is none. */
+export class LocalWaker implements Waker {
+  readonly #words: Int32Array;
+  readonly #other: Waker;
+
+  constructor(block: SharedArrayBuffer, other: Waker) {
+    this.#words = new Int32Array(block);
+    this.#other = other;
+  }
+
+  park(word: number, expected: number, timeoutUs: number): void {
+    this.#other.park(word, expected, timeoutUs);
+  }
+
+  wake(word: number): void {
+    const listener = listeners.get(this.#words[word + DOORBELL_LISTENER_OFFSET])?.deref();
+    if (listener === undefined) this.#other.wake(word);
+    else listener();
+  }
+}
