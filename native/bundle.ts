@@ -37,6 +37,8 @@ async function bundle(entries: readonly string[]): Promise<void> {
     packages: 'external',
     ignoreAnnotations: true,
     legalComments: 'none',
+    inject: ['src/platform/real-timers.js'],
+    define: { 'process.nextTick': 'nextTick' },
     plugins: [constants],
     logLevel: 'warning',
   });

@@ -45,8 +45,27 @@ export interface ReplicaStatus {
   digest: number;
   /** 0, or the code of the error that stopped the shard on this replica. */
   error: number;
+  /** The number of keys in the kv store, including those of locks, leases and other records. */
+  keys: number;
+  /** The memory that the kv store uses for its live keys and their indexes. */
+  stateBytes: number;
   snapshot: SnapshotStatus;
 }
+
+/** The memory of the state, summed over all replicas in this process. */
+export interface MemoryStatus {
+  /** The bytes of the kv stores, plus twice the heap of a plain state. */
+  usedBytes: number;
+  /** The most that `usedBytes` may reach on the member with the smallest budget; 0 if there is no limit. */
+  limitBytes: number;
+  /** What `memoryBytesMax` resolved to in this process; 0 if there is no limit. */
+  budgetBytes: number;
+  /** True while commands that may grow the state are rejected with `ERR_SYNOD_STATE_FULL`. */
+  isFull: boolean;
+}
+
+/** A shard's `refusal` while `memory.isFull` is true. */
+export const AT_MEMORY_LIMIT = 'The state has reached its memory limit, so only reads and deletes are served.';
 
 /** The snapshots of a shard on one replica. Counts start when the worker starts. */
 export interface SnapshotStatus {
@@ -119,6 +138,8 @@ export interface WorkerStatus {
   logBytes: number;
   /** The bytes of the write-ahead log that have not been truncated yet. */
   logKeptBytes: number;
+  /** The heap that a plain state uses in this worker, including recent garbage; 0 for other machines. */
+  heapBytes: number;
   /**
    * The latency of each stage of command processing, measured while this worker leads a shard. Empty until the worker
    * has led one.
@@ -172,6 +193,7 @@ export interface ClusterStatus {
   calls?: CallStatus;
   /** The `durability` setting. `workers[].device` is the mode that it resolved to. */
   durability: string;
+  memory: MemoryStatus;
   shards: ShardStatus[];
   workers: WorkerStatus[];
 }
@@ -204,6 +226,7 @@ export interface NodeStatus {
   durability: string;
   /** The address for connections from other nodes. */
   listen: { host: string; port: number } | undefined;
+  memory: MemoryStatus;
   shards: NodeShardStatus[];
   workers: WorkerStatus[];
   links: LinkStatus[];

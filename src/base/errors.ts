@@ -42,7 +42,7 @@ export const ERROR_CODES = {
   ERR_SYNOD_DIRECTORY_LOCKED: { retryable: true },
   /** The disk has too little free space. */
   ERR_SYNOD_DISK_FULL: { retryable: true },
-  /** The state machine has no memory left for more state. The command was not applied. */
+  /** The state has reached its memory limit (`memoryBytesMax`). The command was not applied. */
   ERR_SYNOD_STATE_FULL: { retryable: false },
   /** A write or fsync of the write-ahead log failed. The log rejects all writes until the replica restarts. */
   ERR_SYNOD_LOG_FAILED: { retryable: true },

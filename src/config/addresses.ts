@@ -97,7 +97,7 @@ function isHost(host: unknown): host is string {
 }
 
 function readMembers(value: unknown): readonly Member[] | undefined {
-  const items = typeof value === 'string' ? value.split(',').map((item) => item.trim()) : value;
+  const items = typeof value === 'string' ? value.trim().split(/\s*[,\n\r]\s*/) : value;
   if (!Array.isArray(items) || items.length === 0 || items.length > MEMBERS_MAX) return undefined;
   const read = items.map(readMember);
   if (read.includes(undefined)) return undefined;

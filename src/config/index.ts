@@ -3,6 +3,7 @@ export { type AccessEntry, ROLES, type Role, readAccessFile } from './access-fil
 export { type Address, checkMembers, formatAddress, formatMember, isLoopback, type Member } from './addresses.ts';
 export { type ConfigSources, type LoadedConfig, loadConfig, loadNodeConfig } from './load.ts';
 export { elsewhereIn, hiddenWarning, movedWarning } from './loopback-warnings.ts';
+export { type MemoryPlan, planMemory, replyBudgetBytes } from './memory-budget.ts';
 export { SETTINGS, type Setting } from './settings.ts';
 export type {
   ClientEndpointConfig,

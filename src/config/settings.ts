@@ -94,6 +94,9 @@ const MEMORY_LOG_BYTES_MAX = 2 ** 40;
  */
 const COMPLETION_BYTES_MIN = 4 * REPLY_BYTES_MAX;
 const PAYLOAD_BYTES_MIN = 64;
+/** A smaller memory budget was probably meant in another unit. */
+const MEMORY_BYTES_MIN = 1 << 20;
+const MEMORY_BYTES_MAX = 2 ** 44;
 
 /** Every setting with its default, allowed values and description, for tools that generate help or forms. */
 export const SETTINGS: readonly Setting[] = [
@@ -211,6 +214,12 @@ export const SETTINGS: readonly Setting[] = [
   ),
   // Settings for the sizes of commands, buffers and logs, and for snapshots.
   both(
+    'memoryBytesMax',
+    'auto',
+    wordOr(['auto'], zeroOr(MEMORY_BYTES_MIN, MEMORY_BYTES_MAX)),
+    "memory that the process may use; commands that grow the state are rejected before it is reached; auto is the container's limit or the machine's memory, and 0 means no limit",
+  ),
+  both(
     'payloadBytesMax',
     PAYLOAD_BYTES_DEFAULT,
     integer(PAYLOAD_BYTES_MIN, PAYLOAD_BYTES_MAX),
@@ -246,7 +255,7 @@ export const SETTINGS: readonly Setting[] = [
     'snapshotLogBytes',
     SNAPSHOT_LOG_BYTES_DEFAULT,
     integer(0, MEMORY_LOG_BYTES_MAX),
-    'log bytes per worker after which its shards take snapshots and the log is truncated; 0 turns this trigger off',
+    'log bytes per worker after which its shards take snapshots and the log is truncated, or the size of their last snapshots if that is more; 0 turns this trigger off',
   ),
   both(
     'snapshotIntervalMs',

@@ -54,6 +54,11 @@ export interface CommonConfig {
    * directory.
    */
   durability: Durability;
+  /**
+   * The memory in bytes that the process may use. Before it is reached, commands that may grow the state are rejected
+   * with `ERR_SYNOD_STATE_FULL`. 0 means no limit. Default: `'auto'`, the container's limit or the machine's memory.
+   */
+  memoryBytesMax: number | 'auto';
   /** Maximum size of a command or query in bytes, up to 1 MiB. Default: 64 KiB. */
   payloadBytesMax: number;
   /** Size in bytes of the ring buffer that carries requests from one client to a shard. Default: 1 MiB. */
@@ -87,7 +92,8 @@ export interface CommonConfig {
   memoryLogBytes: number;
   /**
    * Each time a worker thread has written this many bytes to its log, its shards take snapshots and the log is
-   * truncated. 0 turns off snapshots by log size. Default: 256 MiB.
+   * truncated. If their last snapshots are larger, that size applies instead. 0 turns off snapshots by log size.
+   * Default: 256 MiB.
    */
   snapshotLogBytes: number;
   /**

@@ -338,7 +338,9 @@ export class Node extends Engine {
   }
 
   #onPeerMessage(member: number, bytes: Uint8Array): void {
-    if (this.rollout?.onPeerMessage(this.topology.nodeIds[member] ?? 0, bytes) !== true) this.onNews?.(member, bytes);
+    const nodeId = this.topology.nodeIds[member] ?? 0;
+    if (this.memoryLimit.onPeerMessage(nodeId, bytes)) return;
+    if (this.rollout?.onPeerMessage(nodeId, bytes) !== true) this.onNews?.(member, bytes);
   }
 
   protected override announceMachine(machine: AnnouncedMachine): void {
@@ -373,6 +375,8 @@ export class Node extends Engine {
     const change = { node: this.topology.nodeIds[memberIndex] ?? 0, isUp, transport, reason };
     this.tell('link', change);
     this.#availability.onLink(change);
+    // A node below protocol version 4 would take the message for a status report.
+    if (isUp && !this.#negotiation.before(4).includes(change.node)) this.memoryLimit.announce(change.node);
     if (isUp) return;
     for (const slot of this.workers.slots) slot.post({ kind: 'suspect', memberIndex });
   }

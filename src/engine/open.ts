@@ -7,6 +7,7 @@ import { setFlagsFromString } from 'node:v8';
 import type { GroupId } from '../base/types.ts';
 import { describeNative, linuxPart, loadNative } from '../platform/addon/binding.ts';
 import { NativeWaker } from '../platform/addon/memory.ts';
+import { explainAllocation } from '../platform/address-space.ts';
 import { AtomicsWaker } from '../platform/memory/doorbell.ts';
 import { moduleUrl } from '../platform/module-url.ts';
 import { snapshotChecksum } from '../storage/snapshot/format.ts';
@@ -66,6 +67,7 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
           // All threads must use the same mechanism to sleep and to wake each other, either the addon's or `Atomics`. A
           // wake-up through one mechanism does not end a sleep in the other.
           wakerOf: (block) => (binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block)),
+          heapBytes: memory.plan.heapBytes,
           startTimeoutMs: config.startTimeoutMs,
           // WAL writes that a dead worker had submitted may still be reading its buffers. Closing its WALs waits for
           // those writes, so that the restarted worker can safely reuse the buffers (rule S22).
@@ -135,7 +137,7 @@ export async function openHandle<Handle extends Engine>(
     handle = make();
   } catch (error) {
     directory.release();
-    throw error;
+    throw explainAllocation(error);
   }
   try {
     await handle.begin((short) => directory.settle(short));

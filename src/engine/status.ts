@@ -3,6 +3,7 @@
 import {
   type ClusterStatus,
   type LinkStatus,
+  type MemoryStatus,
   type NodeStatus,
   type ReplicaStatus,
   ROLES,
@@ -45,12 +46,13 @@ export function describeCluster(parts: StatusParts, shards: number): ClusterStat
   const { durability, topology, router } = parts;
   return {
     durability,
+    memory: describeMemory(router),
     shards: Array.from({ length: shards }, (_, shard) => ({
       shard,
       leader: router.leaderOf(shard),
       preferred: preferredMember(shard, topology),
       error: router.failureOf(shard)?.message,
-      refusal: (router.refusalOf(shard) ?? router.growthRefusalOf(shard))?.message,
+      refusal: router.describeRefusal(shard),
       replicas: topology.hosted.map((replica) => describeReplica(router.statusOf(shard, replica), replica)),
     })),
     workers: describeWorkers(parts),
@@ -68,6 +70,7 @@ export function describeNode(
     id,
     durability,
     listen,
+    memory: describeMemory(router),
     shards: Array.from({ length: shards }, (_, shard) => {
       const { replica: _replica, error: _error, ...status } = describeReplica(router.statusOf(shard, 0), 0);
       return {
@@ -75,7 +78,7 @@ export function describeNode(
         leader: nodeIds[router.leaderOf(shard)] ?? 0,
         preferred: nodeIds[preferredMember(shard, topology)] ?? 0,
         error: router.failureOf(shard)?.message,
-        refusal: (router.refusalOf(shard) ?? router.growthRefusalOf(shard))?.message,
+        refusal: router.describeRefusal(shard),
         ...status,
       };
     }),
@@ -87,6 +90,10 @@ export function describeLinks({ nodeIds, hosted }: Topology, linkStatus: SharedA
   return nodeIds.flatMap((node, member) =>
     node === 0 || hosted.includes(member) ? [] : [{ node, ...readLinkStatus(linkStatus, member) }],
   );
+}
+
+function describeMemory({ memory: { usedBytes, limitBytes, budgetBytes, isFull } }: Router): MemoryStatus {
+  return { usedBytes, limitBytes, budgetBytes, isFull };
 }
 
 function describeWorkers({ topology, router, slots }: StatusParts): WorkerStatus[] {
@@ -111,6 +118,8 @@ function describeReplica(status: StatusReader, replica: number): ReplicaStatus {
     elections: status.elections,
     digest: status.sampleApplied() >= 0 ? status.sampledDigest : 0,
     error: status.error,
+    keys: status.keys,
+    stateBytes: status.storeBytes,
     snapshot: describeSnapshot(status),
   };
 }
@@ -157,6 +166,7 @@ function describeWorker(slot: WorkerSlot, logs: readonly StatusReader[]): Worker
     flushes: sum(({ flushes }) => flushes),
     logBytes: sum(({ logBytes }) => logBytes),
     logKeptBytes: sum(({ logKept }) => logKept),
+    heapBytes: sum(({ heapBytes }) => heapBytes),
     stages: describeStages(slot.stages),
   };
 }

@@ -50,6 +50,16 @@ export const ALERTS: readonly Alert[] = [
     ...{ for: '10m', severity: 'ticket', meaning: 'the disk will soon be full', command: 'df -h' },
   },
   {
+    name: 'SynodMemoryFills',
+    expression: 'synod_memory_used_bytes / (synod_memory_limit_bytes > 0) > 0.7',
+    ...{ for: '5m', severity: 'ticket', meaning: 'the state is nearing its memory limit', command: 'synod top' },
+  },
+  {
+    name: 'SynodMemoryFull',
+    expression: 'max(synod_memory_full) == 1',
+    ...{ for: '0s', severity: 'page', meaning: 'commands that grow the state are rejected', command: 'synod top' },
+  },
+  {
     name: 'SynodNotDurable',
     expression: 'min by (instance) (synod_worker_durable) == 0',
     ...{ for: '1m', severity: 'page', meaning: 'a power cut can lose data', command: 'synod status' },

@@ -31,6 +31,7 @@ export function screenOf(now: Overview, past: PastOverview, { width, height, has
     cut(`${'commands/s'.padEnd(NAME_WIDTH)}${String(now.rate).padStart(10)}  ${barsOf(past.rate, plotWidth)}`),
     cut(`${'latency ms'.padEnd(NAME_WIDTH)}${figuresOf({ p50: now.p50, p99: now.p99 })}`),
     ...stagesOf(now).map(cut),
+    ...memoryOf(now).map(cut),
     '',
     cut(`${'node'.padEnd(NAME_WIDTH)}${FIGURE_NAMES}  shards that it leads`),
     ...now.nodes.map((node, index) => cut(rowOf(node, index, now, width))),
@@ -50,6 +51,13 @@ function stagesOf({ stages }: Pick<Overview, 'stages'>): string[] {
   if (stages === null) return [];
   const medians = Object.fromEntries(stages.map(([median], stage) => [STAGE_NAMES[stage], median]));
   return [`${'by stage'.padEnd(NAME_WIDTH)}${figuresOf(medians)}`];
+}
+
+function memoryOf({ memory }: Pick<Overview, 'memory'>): string[] {
+  if (memory === undefined) return [];
+  const megabytes = (bytes: number): string => `${Math.round(bytes / 1e6)} MB`;
+  const limit = memory.limitBytes === 0 ? '' : ` of ${megabytes(memory.limitBytes)}`;
+  return [`${'state'.padEnd(NAME_WIDTH)}${memory.keys} keys  ${megabytes(memory.usedBytes)}${limit}`];
 }
 
 function figuresOf(milliseconds: Readonly<Record<string, number | null>>): string {

@@ -7,12 +7,14 @@
  *   one node of several     lanes stay with the local replica, which forwards to the leader; each restart of its
  *                           worker creates a new route
  */
+import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { popcount } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
-import { mayGrow } from '../../machine/kv/protocol/encode.ts';
 import {
   CLIENT_CHANGE_COUNTER_WORD,
+  CLIENT_CLOSING_WORD,
+  DOORBELL_WORDS,
   GROUP_ERROR_INVARIANT,
   GROUP_ERROR_LOG,
   GROUP_ERROR_MACHINE,
@@ -24,10 +26,13 @@ import {
   ROLE_LEADER,
   ROLE_REMOVED,
 } from '../../platform/memory/layout.ts';
+import { MemoryGauge } from '../../platform/memory/memory-gauge.ts';
 import { StatusReader } from '../../platform/memory/status-block.ts';
 import type { WorkerSlot } from '../workers/supervisor.ts';
 import { isWhole, type Topology } from '../workers/topology.ts';
+import { closed } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
+import { budgetExhausted, growthTest, shardFull } from './state-full.ts';
 
 /**
  * The router's callbacks. A `member` argument is an index among the group's members, and a `replica` argument is an
@@ -56,7 +61,7 @@ interface GroupView {
   serial: number;
   /** A bit mask of the replicas whose error has been reported. */
   stopped: number;
-  /** True if a local replica is almost out of state memory. */
+  /** True if a local replica is close to the largest size of a shard. */
   isStateFull: boolean;
   /** The error with which the group has failed in this process, or undefined while it works. */
   failure: SynodError | undefined;
@@ -86,6 +91,11 @@ const POLLS_SKIPPED = 50;
 const GROUPS_PER_SCAN = 64;
 
 export class Router {
+  readonly memory: MemoryGauge;
+  /** Tells which commands are rejected while the state is full. */
+  mayGrow = growthTest(false);
+  /** True in the handle of a port. Its thread may make a call before it has read that the engine is closing. */
+  isInOtherThread = false;
   readonly #groups: GroupView[];
   readonly #host: RouterHost;
   readonly #hosted: readonly MemberIndex[];
@@ -104,6 +114,7 @@ export class Router {
 
   constructor({ status, clientDoorbell }: RouterMemory, host: RouterHost, topology: Topology) {
     this.#host = host;
+    this.memory = new MemoryGauge(clientDoorbell ?? new SharedArrayBuffer(4 * DOORBELL_WORDS));
     this.#changeCounter = clientDoorbell === undefined ? undefined : new Int32Array(clientDoorbell);
     this.#workers = topology.workers;
     this.#hosted = topology.hosted;
@@ -148,6 +159,7 @@ export class Router {
    * or the node was removed. A removed node still serves stale and session reads.
    */
   failureOf(group: GroupId, kind = LANE_READS_STALE): SynodError | undefined {
+    if (this.isInOtherThread && this.#changeCounter?.[CLIENT_CLOSING_WORD] === 1) return closed();
     const { failure, isRemoved } = this.#groups[group];
     if (failure !== undefined || !isRemoved || kind === LANE_READS_STALE || kind === LANE_READS_SESSION) return failure;
     return new SynodError(
@@ -179,16 +191,18 @@ export class Router {
     return this.refusalOf(group) ?? this.growthRefusalOf(group, command);
   }
 
-  /**
-   * Returns an error if the command could enlarge the state while a local replica is almost out of state memory.
-   * Applying the command could stop that replica.
-   */
+  /** Returns an error if the command could enlarge a state that has reached the memory budget or a shard's limit. */
   growthRefusalOf(group: GroupId, command?: Uint8Array): SynodError | undefined {
-    if (!this.#groups[group].isStateFull || (command !== undefined && !mayGrow(command))) return undefined;
-    return new SynodError(
-      'ERR_SYNOD_STATE_FULL',
-      `Shard ${group} has nearly reached the memory limit of a kv machine (8 GiB). The command had no effect. ` +
-        'Delete keys, then restart the replicas one at a time to reclaim the memory.',
+    const { isFull } = this.memory;
+    if (!(isFull || this.#groups[group].isStateFull) || (command !== undefined && !this.mayGrow(command)))
+      return undefined;
+    return isFull ? budgetExhausted(this.memory) : shardFull(group);
+  }
+
+  /** Returns why the group rejects commands, for the status. The text becomes a metric's label, so it has no figures. */
+  describeRefusal(group: GroupId): string | undefined {
+    return (
+      this.refusalOf(group)?.message ?? (this.memory.isFull ? AT_MEMORY_LIMIT : this.growthRefusalOf(group)?.message)
     );
   }
 

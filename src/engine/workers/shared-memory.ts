@@ -9,9 +9,9 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES, PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../../base/limits.ts';
+import { LOG_SEGMENT_BYTES, PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../../base/limits.ts';
 import type { MemberIndex } from '../../base/types.ts';
-import type { CommonConfig } from '../../config/index.ts';
+import { type CommonConfig, type MemoryPlan, planMemory } from '../../config/index.ts';
 import { alignedMemory } from '../../platform/memory/aligned-memory.ts';
 import {
   DOORBELL_WORDS,
@@ -20,6 +20,7 @@ import {
   WORKER_WORDS,
   workerWords,
 } from '../../platform/memory/layout.ts';
+import { MemoryGauge } from '../../platform/memory/memory-gauge.ts';
 import { createRing } from '../../platform/memory/ring.ts';
 import { createStatusBlock } from '../../platform/memory/status-block.ts';
 import { type ImageMemory, makeImageMemory, makeVolatileControl } from '../../platform/memory/volatile-memory.ts';
@@ -62,6 +63,7 @@ export class SharedMemory {
   readonly workers: readonly WorkerMemory[][];
   /** The shared-memory status that each local replica reports for each group, indexed by replica and then by group. */
   readonly status: readonly SharedArrayBuffer[][];
+  readonly plan: MemoryPlan;
   readonly #topology: Topology;
   /**
    * The ring buffers that carry messages between members, keyed by worker index, sending member and receiving member.
@@ -71,7 +73,11 @@ export class SharedMemory {
   constructor(config: CommonConfig, topology: Topology) {
     this.#topology = topology;
     this.innerLinks = new LocalLinks(topology.hosted);
-    this.workers = topology.hosted.map(() => makeWorkers(config, topology));
+    this.plan = planMemory(config, { ...topology, replicas: topology.hosted.length });
+    const gauge = new MemoryGauge(this.clientDoorbell);
+    gauge.setBudget(this.plan.budgetBytes);
+    gauge.setLimit(this.plan.stateBytes);
+    this.workers = topology.hosted.map(() => makeWorkers(config, topology, this.plan));
     this.status = topology.hosted.map(() => Array.from({ length: config.shards }, () => createStatusBlock()));
   }
 
@@ -162,20 +168,20 @@ export class SharedMemory {
 }
 
 /** Allocates the memory of all workers of a replica. */
-function makeWorkers(config: CommonConfig, { logs, workers }: Topology): WorkerMemory[] {
+function makeWorkers(config: CommonConfig, { logs, workers }: Topology, { logChunks }: MemoryPlan): WorkerMemory[] {
   return Array.from({ length: workers }, (_, worker) => {
     const numbers = logsOfWorker(worker, logs, workers);
     return {
       block: new SharedArrayBuffer(workerWords(numbers.length) * 4),
-      logs: numbers.map((logNumber) => makeLogMemory(config, logNumber, logs)),
+      logs: numbers.map((logNumber) => makeLogMemory(config, logNumber, logs, logChunks)),
     };
   });
 }
 
-function makeLogMemory(config: CommonConfig, logNumber: number, logs: number): LogMemory {
+function makeLogMemory(config: CommonConfig, logNumber: number, logs: number, cachedChunks: number): LogMemory {
   const volatileChunks = Math.max(2, Math.floor(config.memoryLogBytes / LOG_SEGMENT_BYTES));
   const isVolatile = config.durability === 'memory';
-  const chunks = isVolatile ? volatileChunks : ENTRY_CHUNKS;
+  const chunks = isVolatile ? volatileChunks : cachedChunks;
   const imaged = isVolatile ? groupsOfLog(logNumber, logs, config.shards) : [];
   return {
     logNumber,

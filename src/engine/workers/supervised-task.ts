@@ -36,7 +36,7 @@ const LOADING_MS_MAX = 60_000;
 const LOADING_POLL_MS = 20;
 const WATCH_MS = 1000;
 const SILENT_BEATS_WARN = 5;
-const HEAP_MB = 4096;
+const HEAP_BYTES_DEFAULT = 2 ** 32;
 
 /** The startup data that every task receives in addition to its own. */
 interface TaskStartupData {
@@ -60,6 +60,8 @@ export interface TaskOptions<Data extends TaskStartupData, Message extends { kin
   /** The thread is terminated after this many watchdog checks without a heartbeat. */
   silentBeatsMax: number;
   watchMs?: number | undefined;
+  /** The limit of the thread's heap. `--max-old-space-size` overrides it. */
+  heapBytes?: number | undefined;
   /**
    * Returns the task's startup data, except for `ownerEpoch` and `control`, which the supervisor adds. It is called
    * again for every restart.
@@ -118,7 +120,7 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
       atomics: 'disabled',
       recordTiming: false,
       closeTimeout: CLOSE_MS_MAX,
-      resourceLimits: { maxOldGenerationSizeMb: HEAP_MB },
+      resourceLimits: { maxOldGenerationSizeMb: Math.ceil((options.heapBytes ?? HEAP_BYTES_DEFAULT) / 2 ** 20) },
     });
     this.#pool.on('error', (error) => this.#onPoolError(error));
     this.#pool.on('workerCreate', () => this.#noteThreads());

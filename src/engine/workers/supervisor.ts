@@ -56,6 +56,7 @@ export interface SupervisorOptions {
   /** Returns a worker's startup data, except for `ownerEpoch` and `control`, which are added at each launch. */
   startupData(replica: number, worker: number): Omit<WorkerData, 'ownerEpoch' | 'control'>;
   wakerOf(block: SharedArrayBuffer): Waker;
+  heapBytes?: number;
   startTimeoutMs: number;
   /** Closes a dead worker's WALs. None of the worker's writes may still be in flight when this returns (rule S22). */
   closeLog(replica: number, worker: number): void;
@@ -78,6 +79,7 @@ export class Supervisor {
           block,
           waker: options.wakerOf(block),
           startTimeoutMs: options.startTimeoutMs,
+          heapBytes: options.heapBytes,
           suspect: 'its log directory',
           silentBeatsMax: WORKER_SILENT_BEATS,
           startupData: () => options.startupData(replica, worker),

@@ -133,7 +133,7 @@ class NativeBulk implements BulkCopy {
     const known = this.#ids.get(buffer);
     if (known !== undefined) return known;
     assert(buffer instanceof SharedArrayBuffer, 'only shared memory can be attached, because other buffers may move');
-    const id = this.#binding.attach(new Uint8Array(buffer), true);
+    const id = this.#binding.attach(new Uint8Array(buffer, 0, buffer.byteLength), true);
     assert(id >= 0, 'the addon must accept shared memory');
     if (buffer.byteLength >= LARGE_BYTES && this.#hugeBuffers++ < HUGE_BUFFERS_MAX) this.#binding.adviseHuge(id);
     this.#ids.set(buffer, id);

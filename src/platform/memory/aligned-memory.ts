@@ -1,22 +1,22 @@
 /**
- * Page-aligned shared memory, which direct I/O requires. A plain SharedArrayBuffer is not guaranteed to be aligned, but
- * a shared WebAssembly memory is.
+ * Page-aligned shared memory, which direct I/O requires. A plain SharedArrayBuffer comes from the heap and need not be
+ * aligned, but a growable one is mapped in whole pages. Unlike a WebAssembly memory, it reserves only its own size.
  */
 import { assert } from '../../base/assert.ts';
+import { explainAllocation } from '../address-space.ts';
 
-const WASM_PAGE_BYTES = 65536;
+const PAGE_BYTES = 65536;
 
-/** The part of the WebAssembly API that is used here. TypeScript's library for Node.js does not declare it. */
-interface WebAssemblyApi {
-  Memory: new (descriptor: { initial: number; maximum: number; shared: true }) => { buffer: SharedArrayBuffer };
-}
-
-/** Returns zeroed memory, rounded up to whole WebAssembly pages. Pages use no RAM until they are touched. */
+/**
+ * Returns zeroed memory, rounded up to whole pages. Pages use no RAM until they are touched. Give each view of it a
+ * length: V8 treats a view without one as growable, and accesses it more slowly.
+ */
 export function alignedMemory(bytes: number): SharedArrayBuffer {
   assert(bytes > 0, 'the memory size must be positive');
-  const pages = Math.ceil(bytes / WASM_PAGE_BYTES);
-  const { Memory } = (globalThis as unknown as { WebAssembly: WebAssemblyApi }).WebAssembly;
-  const buffer = new Memory({ initial: pages, maximum: pages, shared: true }).buffer;
-  assert(buffer.byteLength >= bytes, 'the buffer must have at least the requested size');
-  return buffer;
+  const size = Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES;
+  try {
+    return new SharedArrayBuffer(size, { maxByteLength: size });
+  } catch (error) {
+    throw explainAllocation(error);
+  }
 }

@@ -78,6 +78,9 @@ export class LaneReader {
    */
   private settled = 0;
   private runEnd = 0;
+  /** The end position and the size of the last padding that was found. */
+  private paddingEnd = 0;
+  private paddingBytes = 0;
   /**
    * The value of the shared counter LANE_WITHDRAWN when `take` was called. If the counter changes afterwards, the
    * client has withdrawn requests, and the records that `take` found may have been overwritten.
@@ -172,6 +175,10 @@ export class LaneReader {
     const padding = this.paddingAt(this.cursor, distance);
     if (padding < 0) return this.rejectInvalid();
     const start = (this.cursor + padding) | 0;
+    if (padding > 0) {
+      this.paddingEnd = start;
+      this.paddingBytes = padding;
+    }
     const remaining = distance - padding;
     const place = start & this.mask;
     const toEnd = this.capacity - place;
@@ -256,6 +263,12 @@ export class LaneReader {
   /** The total size in bytes of the requests that this reader has read and that have not completed yet. */
   get outstanding(): number {
     return (this.cursor - this.settled) | 0;
+  }
+
+  /** Like `outstanding`, but without the padding at the ring's end, which is large if the writer has wrapped early. */
+  get outstandingRequestBytes(): number {
+    const isPadded = ((this.paddingEnd - this.settled) | 0) > 0 && ((this.cursor - this.paddingEnd) | 0) >= 0;
+    return isPadded ? this.outstanding - this.paddingBytes : this.outstanding;
   }
 
   /**

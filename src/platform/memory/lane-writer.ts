@@ -23,7 +23,7 @@
  */
 import { assert, CONTRACTS, ensures } from '../../base/assert.ts';
 import { align, assertPowerOfTwo, highWord, lowWord } from '../../base/bits.ts';
-import { SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
+import { REQUEST_RING_BYTES, SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
 import { storeNumber } from './counters.ts';
 import {
   COMMAND_HEADER_BYTES,
@@ -33,6 +33,7 @@ import {
   LANE_ATTEMPT_WORD,
   LANE_DATA_BYTES,
   LANE_FLOOR_WORD,
+  LANE_FREED_WORD,
   LANE_KIND_WORD,
   LANE_NONCE_WORD,
   LANE_OLDEST_WORD,
@@ -62,6 +63,11 @@ import {
 import { dataCapacity } from './ring.ts';
 
 const NONCE_BYTES = 8;
+/**
+ * A lane up to this size is as large as it is only to fit the largest command. While little is in flight it wraps after
+ * REQUEST_RING_BYTES, so that small commands touch no more memory and cache than in a lane of that size.
+ */
+const EARLY_WRAP_CAPACITY_MAX = 4 * REQUEST_RING_BYTES;
 
 /** Records that open, resume or close the session have no request number. */
 function isUnnumbered(type: number): boolean {
@@ -90,6 +96,12 @@ export function createLane(capacity: number, kind: number, nonce: number, attemp
   return lane;
 }
 
+/** True if the client of a lane has received a reply to every request. Any thread may ask. */
+export function isLaneIdle(lane: SharedArrayBuffer): boolean {
+  const words = new Int32Array(lane);
+  return Atomics.load(words, LANE_TAIL_WORD) === Atomics.load(words, LANE_FREED_WORD);
+}
+
 /**
  * Writes a client's requests into a lane, the shared-memory queue to a group. A lane must keep the same writer for its
  * whole life, because only the writer knows which records are unanswered.
@@ -99,6 +111,8 @@ export class LaneWriter {
   readonly bytes: Uint8Array;
   readonly capacity: number;
   private readonly mask: number;
+  /** The bytes at the end of the ring that are used only for large commands and under load. */
+  private readonly reserved: number;
   /**
    * The next and the oldest unanswered request number. They may exceed 2^31, so they are kept in a Float64Array, where
    * V8 does not allocate a heap object for each value.
@@ -123,6 +137,7 @@ export class LaneWriter {
     this.words = new Int32Array(lane);
     this.bytes = new Uint8Array(lane);
     this.mask = this.capacity - 1;
+    this.reserved = this.capacity > EARLY_WRAP_CAPACITY_MAX ? 0 : Math.max(0, this.capacity - REQUEST_RING_BYTES);
     this.tail = Atomics.load(this.words, LANE_TAIL_WORD);
     this.cursor = this.tail;
     this.oldest = this.tail;
@@ -237,7 +252,6 @@ export class LaneWriter {
    * in the ring.
    */
   stamp(ms: number): void {
-    assert(ms >= 0, 'a timestamp must not be negative');
     new Float64Array(this.words.buffer, LANE_STAMP_MS_WORD * 4, 1)[0] = ms;
     this.words[LANE_STAMP_TAIL_WORD] = this.tail;
     Atomics.store(this.words, LANE_STAMP_WORD, STAMP_GIVEN);
@@ -318,6 +332,7 @@ export class LaneWriter {
     assert(left <= this.inFlight, 'only published records may be freed');
     this.numbers[OLDEST] = this.numbers[OLDEST] + left;
     if (left > 0) this.oldest = this.ends[(this.numbers[OLDEST] - 1) & (SESSION_INFLIGHT_MAX - 1)];
+    this.words[LANE_FREED_WORD] = this.oldest;
     storeNumber(this.words, LANE_OLDEST_WORD, this.numbers[OLDEST]);
   }
 
@@ -380,8 +395,10 @@ export class LaneWriter {
     assert(size <= this.capacity >>> 1, 'a record must not exceed half of its lane');
     const length = align(size, RECORD_ALIGNMENT);
     const toEnd = this.capacity - (this.cursor & this.mask);
-    const padding = toEnd < length ? toEnd : 0;
-    if (this.capacity - ((this.cursor - this.oldest) | 0) < padding + length) return -1;
+    const used = (this.cursor - this.oldest) | 0;
+    const wrapsEarly = toEnd - length < this.reserved && used + length <= REQUEST_RING_BYTES >>> 1;
+    const padding = toEnd < length || wrapsEarly ? toEnd : 0;
+    if (this.capacity - used < padding + length) return -1;
     if (padding > 0) {
       const word = this.wordOf(this.cursor);
       this.words[word] = padding;

@@ -83,6 +83,7 @@ export const BATCH_HEADER_BYTES = 16;
  *
  *   0    TAIL            client: published bytes
  *        LANE_OLDEST_LOW, _HIGH    client: the lowest incomplete number; workers keep the replies from there on
+ *        LANE_FREED      client: ring position up to which all records are complete
  *   128  ROUTE_SERIAL    client: leadership serial of the replica that consumes the lane; 0 = none
  *        ROUTE_REPLICA   client: index of that replica
  *        ROUTE_START     client: ring position of the oldest incomplete record
@@ -103,6 +104,7 @@ export const BATCH_HEADER_BYTES = 16;
  */
 export const LANE_TAIL_WORD = 0;
 export const LANE_OLDEST_WORD = 1;
+export const LANE_FREED_WORD = 3;
 export const LANE_ROUTE_SERIAL_WORD = LINE_WORDS;
 export const LANE_ROUTE_REPLICA_WORD = LINE_WORDS + 1;
 export const LANE_ROUTE_START_WORD = LINE_WORDS + 2;
@@ -216,6 +218,20 @@ export const CLIENT_CHANGE_COUNTER_WORD = 1;
  */
 export const DOORBELL_LISTENER_OFFSET = 2;
 export const DOORBELL_LOOP_OFFSET = 3;
+/*
+ * The second cache line of the opening thread's doorbell is read by every application thread (platform/memory/memory-gauge).
+ *
+ *   MEMORY_USED         workers: the memory of the state
+ *   MEMORY_FULL_HEAPS   workers: how many of their heaps are nearly full
+ *   MEMORY_LIMIT, _LIMITER, _BUDGET   opening thread: the state's limit, the node that sets it, the process's budget
+ *   CLOSING             opening thread: 1 once the engine is closing
+ */
+export const CLIENT_MEMORY_USED_WORD = 16;
+export const CLIENT_MEMORY_FULL_HEAPS_WORD = 17;
+export const CLIENT_MEMORY_LIMIT_WORD = 18;
+export const CLIENT_MEMORY_LIMITER_WORD = 19;
+export const CLIENT_MEMORY_BUDGET_WORD = 20;
+export const CLIENT_CLOSING_WORD = 21;
 export const DOORBELL_AWAKE = 0;
 export const DOORBELL_ASLEEP = 1;
 
@@ -260,6 +276,8 @@ export const SNAPSHOT_TURN_BYTES = 12;
  *   eight lines             FAILURE: what the machine threw
  *   one line                PAYLOADS: a word per member, the last payload that this leader saw on its votes
  *   one line                WINDOW: the id of the read window; LEADER_COMMIT (2); EARLIER_APPLIED (2)
+ *   one line                KEYS, STORE_BYTES (2), and SHRUNK (2), the watermark at which the kv store last halved;
+ *                           HEAP_BYTES (2), in the worker's first group; what each has added to the memory gauge
  */
 export const STATUS_ROLE_WORD = 0;
 export const STATUS_LEADERSHIP_WORD = 1;
@@ -324,7 +342,14 @@ export const STATUS_WINDOW_WORD = STATUS_PAYLOADS_WORD + LINE_WORDS;
 /** The commit watermark that the leader announced last, and the highest APPLIED of the worker's earlier runs. */
 export const STATUS_LEADER_COMMIT_WORD = STATUS_WINDOW_WORD + 2;
 export const STATUS_EARLIER_APPLIED_WORD = STATUS_WINDOW_WORD + 4;
-export const STATUS_WORDS = STATUS_WINDOW_WORD + LINE_WORDS;
+export const STATUS_KEYS_WORD = STATUS_WINDOW_WORD + LINE_WORDS;
+export const STATUS_STORE_SHARE_WORD = STATUS_KEYS_WORD + 1;
+export const STATUS_STORE_BYTES_WORD = STATUS_KEYS_WORD + 2;
+export const STATUS_SHRUNK_WORD = STATUS_KEYS_WORD + 4;
+export const STATUS_HEAP_BYTES_WORD = STATUS_KEYS_WORD + 6;
+export const STATUS_HEAP_SHARE_WORD = STATUS_KEYS_WORD + 8;
+export const STATUS_HEAP_FULL_WORD = STATUS_KEYS_WORD + 9;
+export const STATUS_WORDS = STATUS_KEYS_WORD + LINE_WORDS;
 export const ROLE_STARTING = 0;
 export const ROLE_FOLLOWER = 1;
 export const ROLE_CANDIDATE = 2;

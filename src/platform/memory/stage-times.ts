@@ -41,15 +41,18 @@ export class StageTimes {
     return this.#figures[0];
   }
 
-  /** Records one command, whose stage times are in `ms` starting at index `from`. */
+  /**
+   * Records one command, whose stage times are in `ms` starting at index `from`. A negative time counts as unknown. It
+   * can result from the clocks of two threads, which some runtimes do not share.
+   */
   add(ms: Float64Array, from: number): void {
     assert(ms.length >= from + STAGES, 'a row must have a time for each stage');
     const figures = this.#figures;
     const row = 1 + (figures[0] % STAGE_ROWS) * STAGES;
     for (let stage = 0; stage < STAGES; stage++) {
-      assert(ms[from + stage] >= 0 || ms[from + stage] === UNKNOWN_MS, "a stage's duration must not be negative");
-      figures[row + stage] = ms[from + stage];
-      if (ms[from + stage] !== UNKNOWN_MS) this.#tally(stage, row + stage);
+      const isKnown = ms[from + stage] >= 0;
+      figures[row + stage] = isKnown ? ms[from + stage] : UNKNOWN_MS;
+      if (isKnown) this.#tally(stage, row + stage);
     }
     figures[0] = figures[0] + 1;
   }

@@ -14,6 +14,7 @@ import {
   ROLE_STARTING,
   ROLE_STOPPED,
   SNAPSHOT_FIGURES,
+  SNAPSHOT_WATERMARK,
   STATUS_APPLIED_WORD,
   STATUS_BALLOT_WORD,
   STATUS_CHANGE_WORD,
@@ -29,6 +30,8 @@ import {
   STATUS_FAILURE_WORD,
   STATUS_FLUSH_US_WORD,
   STATUS_FLUSHES_WORD,
+  STATUS_HEAP_BYTES_WORD,
+  STATUS_KEYS_WORD,
   STATUS_LEADER_COMMIT_WORD,
   STATUS_LEADER_HINT_WORD,
   STATUS_LEADERSHIP_WORD,
@@ -39,8 +42,10 @@ import {
   STATUS_REASON_BYTES,
   STATUS_REASON_WORD,
   STATUS_ROLE_WORD,
+  STATUS_SHRUNK_WORD,
   STATUS_SNAPSHOT_WORD,
   STATUS_STATE_FULL_WORD,
+  STATUS_STORE_BYTES_WORD,
   STATUS_WATCHED_WORD,
   STATUS_WINDOW_WORD,
   STATUS_WORDS,
@@ -230,6 +235,23 @@ export class StatusReader {
 
   get isStateFull(): boolean {
     return Atomics.load(this.words, STATUS_STATE_FULL_WORD) === 1;
+  }
+
+  get keys(): number {
+    return Atomics.load(this.words, STATUS_KEYS_WORD);
+  }
+
+  get storeBytes(): number {
+    return loadNumber(this.words, STATUS_STORE_BYTES_WORD);
+  }
+
+  get heapBytes(): number {
+    return loadNumber(this.words, STATUS_HEAP_BYTES_WORD);
+  }
+
+  /** True if the kv store has shrunk to half, and a restart would still load or replay the deleted keys. */
+  get isShrunk(): boolean {
+    return loadNumber(this.words, STATUS_SHRUNK_WORD) > this.snapshot(SNAPSHOT_WATERMARK);
   }
 
   get leadership(): number {

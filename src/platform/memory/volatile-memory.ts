@@ -7,6 +7,7 @@
  *   snapshot buffer    reserved address space, which is backed by memory as the snapshot grows
  */
 import { IMAGE_BYTES_MAX, IMAGE_PLACES, IMAGE_RESERVE_BYTES } from '../../base/limits.ts';
+import { addressSpaceLimit, explainAllocation } from '../address-space.ts';
 
 /**
  * The control block of an in-memory WAL contains a table that maps WAL segments to memory chunks. The table starts at
@@ -19,6 +20,9 @@ export const VOLATILE_TABLE = 2;
 export const IMAGE_NUMBERS = 3;
 
 const RESERVE_BYTES_MIN = 1 << 24;
+/** If the address space is limited, each replica reserves this share of it for snapshots. */
+const LIMITED_SHARE = 1 / 16;
+const SPACE_BYTES = Math.min(IMAGE_RESERVE_BYTES, LIMITED_SHARE * addressSpaceLimit());
 
 /** Allocates the shared control block of an in-memory WAL that has `chunks` segment-sized buffers. */
 export function makeVolatileControl(chunks: number): SharedArrayBuffer {
@@ -35,7 +39,7 @@ export interface ImageMemory {
  * Allocates the snapshot memory of one group. The address space for snapshots is divided equally among `groups` groups.
  */
 export function makeImageMemory(groups: number): ImageMemory {
-  const bytes = Math.min(IMAGE_BYTES_MAX, Math.floor(IMAGE_RESERVE_BYTES / (groups * IMAGE_PLACES)));
+  const bytes = Math.min(IMAGE_BYTES_MAX, Math.floor(SPACE_BYTES / (groups * IMAGE_PLACES)));
   return {
     control: new SharedArrayBuffer(IMAGE_PLACES * IMAGE_NUMBERS * Float64Array.BYTES_PER_ELEMENT),
     places: Array.from({ length: IMAGE_PLACES }, () => reserve(bytes)),
@@ -50,7 +54,7 @@ function reserve(bytes: number): SharedArrayBuffer {
   try {
     return new SharedArrayBuffer(0, { maxByteLength: bytes });
   } catch (error) {
-    if (!(error instanceof RangeError) || bytes <= RESERVE_BYTES_MIN) throw error;
+    if (!(error instanceof RangeError) || bytes <= RESERVE_BYTES_MIN) throw explainAllocation(error);
     return reserve(Math.floor(bytes / 2));
   }
 }

@@ -98,7 +98,8 @@ export class Forwarder {
       const laneServer = taps[i] as LaneServer;
       if (!laneServer.isActive) continue;
       this.#watch(laneServer, i);
-      while (laneServer.reader.outstanding < FORWARD_WINDOW_BYTES && this.#sendRun(laneServer, leader)) sent += 1;
+      while (laneServer.reader.outstandingRequestBytes < FORWARD_WINDOW_BYTES && this.#sendRun(laneServer, leader))
+        sent += 1;
     }
     this.sent += sent;
     return sent;

@@ -129,6 +129,8 @@ export class SnapshotManager {
   #reportedInstalled = 0;
   #soughtTick = 0;
   #soughtMember = -1;
+  /** The size of the worker's snapshots for which the interval was last computed. */
+  #stateBytes = 0;
 
   constructor(options: GroupSnapshotsOptions) {
     const { driver, store, clusterId, crc, transport, bulk, turn, everyMs, prng } = options;
@@ -240,6 +242,7 @@ export class SnapshotManager {
     const { state, isLeader } = this.driver.replica;
     if (state.truncationPoint >= this.driver.appliedWatermark) return false;
     const isHeld = this.writer.releasable > state.truncationPoint;
+    this.#followState();
     return isHeld || this.#schedule.isDue(first, position, this.#options.turn.nowMs, isLeader);
   }
 
@@ -292,9 +295,17 @@ export class SnapshotManager {
     this.#options.warn(`A snapshot of shard ${this.driver.groupId} cannot be sent to a peer: ${reason}.`);
   }
 
+  /** Recomputes the interval after any group of the worker has a new snapshot. */
+  #followState(): void {
+    if (this.#stateBytes === this.#options.turn.stateBytes) return;
+    this.#stateBytes = this.#options.turn.stateBytes;
+    this.#schedule.everyBytes = intervalOf(this.#options);
+  }
+
   #maybeBegin(first: LogPosition, position: LogPosition): void {
     const { turn } = this.#options;
     const { replica, groupId, appliedWatermark } = this.driver;
+    this.#followState();
     const isDue = this.#schedule.isDue(first, position, turn.nowMs, replica.isLeader);
     this.#awaitsPermit = false;
     if (!isDue && !this.#isAsked) return;
@@ -317,12 +328,17 @@ export class SnapshotManager {
     if (this.writer.failed > this.#reportedFailures) this.#look();
   }
 
+  /** The interval without its growth with the state. The bounds on the WAL allow for the state's size separately. */
+  get #baseInterval(): number {
+    return Math.min(this.#schedule.everyBytes, this.#options.everyBytes);
+  }
+
   /**
    * True if this group's snapshot must start without waiting any longer for other workers' snapshots, because its WAL
    * would otherwise outgrow the disk space that the manual tells operators to provide.
    */
   #isOverdue(position: LogPosition): boolean {
-    const allowed = Math.max(this.#schedule.everyBytes / 4, LOG_SEGMENT_BYTES) + this.#options.turn.stateBytes;
+    const allowed = Math.max(this.#baseInterval / 4, LOG_SEGMENT_BYTES) + this.#options.turn.stateBytes;
     return this.#schedule.overdueBytes(position) > allowed;
   }
 
@@ -334,7 +350,7 @@ export class SnapshotManager {
     const schedule = this.#schedule;
     if (schedule.everyBytes === 0 || !(this.writer.isBusy || this.#awaitsPermit)) return false;
     const grown = this.writer.isBusy ? schedule.grownBytes(position) : schedule.overdueBytes(position);
-    return grown > Math.max(schedule.everyBytes / 2, LOG_SEGMENT_BYTES) + 2 * this.#options.turn.stateBytes;
+    return grown > Math.max(this.#baseInterval / 2, LOG_SEGMENT_BYTES) + 2 * this.#options.turn.stateBytes;
   }
 
   /**
@@ -347,8 +363,7 @@ export class SnapshotManager {
     const { snapshotWatermark, snapshotBytes, timing, truncationPoint } = replica.state;
     if (this.#heldFrom < 0) this.#heldFrom = position;
     const { heldBytesMax = Number.POSITIVE_INFINITY, forceTruncationBytes = Number.POSITIVE_INFINITY } = this.#options;
-    const interval = intervalOf(this.#options);
-    const bound = Math.max(HELD_INTERVALS * interval, HELD_SNAPSHOTS * snapshotBytes, LOG_SEGMENT_BYTES);
+    const bound = Math.max(HELD_INTERVALS * this.#baseInterval, HELD_SNAPSHOTS * snapshotBytes, LOG_SEGMENT_BYTES);
     const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax) && position - first < forceTruncationBytes;
     // Do not keep slots for lagging members while the group is quiesced (idle). A leader quiesces only if no member
     // lags, and ticks barely advance afterwards, so an old report of a lagging member would wrongly look recent.

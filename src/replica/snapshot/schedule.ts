@@ -27,6 +27,14 @@ export interface ScheduleOptions {
   prng: Prng;
 }
 
+/**
+ * Returns the WAL bytes between a worker's snapshots in files. Each round of snapshots rewrites the whole state, so an
+ * interval below `stateBytes` would make the bytes written per command grow with the state.
+ */
+export function durableInterval(everyBytes: number, stateBytes: number): number {
+  return everyBytes === 0 ? 0 : Math.max(everyBytes, stateBytes);
+}
+
 export class SnapshotSchedule {
   /** The current number of WAL bytes between snapshots. It may change with the size of the snapshots. */
   everyBytes: number;
@@ -56,11 +64,13 @@ export class SnapshotSchedule {
     if (this.#atMs < 0) this.#atMs = nowMs;
     if (this.#position < 0) this.#position = first;
     if (this.#retryAtMs >= 0) return nowMs >= this.#retryAtMs;
+    // A snapshot stays due even if another group's snapshot lengthens the interval, so that the groups stay in step.
+    if (this.#duePosition >= 0 && position >= this.#duePosition) return true;
     const { everyBytes } = this;
     const { everyMs, self } = this.#options;
     const patience = 1 + STAGGER * self + this.#jitter + (isLeader ? LEADER_DELAY : 0);
     if (everyBytes > 0 && position - this.#position >= everyBytes * patience) {
-      if (this.#duePosition < 0) this.#duePosition = position;
+      this.#duePosition = position;
       return true;
     }
     return everyMs > 0 && nowMs - this.#atMs >= everyMs * patience;

@@ -4,6 +4,7 @@
  */
 
 import { join } from 'node:path';
+import { isMainThread } from 'node:worker_threads';
 import type { StateMachine } from '../../api/state-machine.ts';
 import { LOG_SEGMENT_BYTES, MEMORY_PERCENT_MAX, QUIESCE_TICKS, RETRY_TICKS } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
@@ -26,6 +27,7 @@ import {
   ROLE_REJOINING,
   ROLE_REMOVED,
 } from '../../platform/memory/layout.ts';
+import { MemoryGauge } from '../../platform/memory/memory-gauge.ts';
 import { StageTimes } from '../../platform/memory/stage-times.ts';
 import { StatusReader, StatusWriter, windowIdOf } from '../../platform/memory/status-block.ts';
 import { FileSnapshotStore } from '../../storage/snapshot/file-store.ts';
@@ -42,14 +44,17 @@ import { Forwarding } from '../requests/forwarding.ts';
 import { LaneServer } from '../requests/lane-server.ts';
 import { StaleFloor } from '../requests/stale-floor.ts';
 import { type GroupSnapshotsOptions, SnapshotManager } from '../snapshot/manager.ts';
+import { durableInterval } from '../snapshot/schedule.ts';
 import { SnapshotThrottle } from '../snapshot/throttle.ts';
 import { GroupRunner } from './group-runner.ts';
+import { HeapMeter, threadHeap } from './heap-meter.ts';
 import { MachineReporter } from './machine-reporter.ts';
 import type { GroupData, HostedLog, LaneData, LogData, WorkerData, WorkerMessage } from './protocol.ts';
 import { CheckpointWriter, verifyReplay } from './replay-check.ts';
 import { DivergenceError, type GroupScheduler, LogFailure } from './scheduler.ts';
 import { StageTimer } from './stage-timer.ts';
 import { LogReporter, type StartProgress, StatusObserver } from './status-reporter.ts';
+import { StoreMeter } from './store-meter.ts';
 import { VersionSwitcher } from './version-switcher.ts';
 export interface WorkerClock extends DriverClock {
   /**
@@ -158,10 +163,20 @@ export class GroupBuilder {
   readonly #addon: MachineBinding | undefined;
   readonly #stages: StageTimer | undefined;
   readonly #simulation: SimulationPorts;
+  readonly #hasOwnHeap: boolean;
   #publishIds = 0;
   readonly #status = new Map<GroupId, StatusWriter>();
   readonly #sessions = new Map<GroupId, SessionTable>();
   readonly #machines = new Map<GroupId, StateMachine>();
+  readonly #gauge: MemoryGauge;
+  readonly #stores = new Map<GroupId, StoreMeter>();
+  /** Undefined unless the machine has a plain state. */
+  #heap: HeapMeter | undefined;
+  readonly #storeBytes = (): number => {
+    let bytes = 0;
+    for (const store of this.#stores.values()) bytes += store.bytes;
+    return bytes;
+  };
   /**
    * For each group, the number of the last membership epoch that was reported to the application thread. FOUNDED (0.5)
    * is added if the report said that removed members may shut down.
@@ -172,9 +187,11 @@ export class GroupBuilder {
     const { data, clock } = options;
     this.#data = data;
     this.#clock = clock;
+    this.#gauge = new MemoryGauge(data.clientDoorbell);
     this.#stages = data.tuning.timeStages === false ? undefined : new StageTimer(clock, new StageTimes(data.block));
     this.#turn = new SnapshotThrottle(clock.ms, data.snapshots.sendBytesPerSecond, undefined, data.snapshots.turn);
     this.#simulation = options.simulation ?? {};
+    this.#hasOwnHeap = !isMainThread && options.simulation === undefined;
     this.#checksum = options.checksum;
     this.#addon = options.addon;
     this.#replyMemory = options.replyMemory ?? makeReplyMemory();
@@ -200,6 +217,7 @@ export class GroupBuilder {
     const { leaseMs, clockDriftPpm: driftPpm } = data.tuning;
     const { timing, prngOf, outboxOf, observerOf } = this.#simulation;
     const status = this.#observer(groupId, group.status);
+    status.measure = this.#meter(group, machine);
     const driver = new GroupDriver({
       groupId,
       configuration: firstConfiguration(data),
@@ -231,6 +249,26 @@ export class GroupBuilder {
     return driver;
   }
 
+  /** Returns the function that measures the memory of a group's state. */
+  #meter({ groupId, status }: GroupData, machine: StateMachine): StatusObserver['measure'] {
+    const { snapshots } = this.#data;
+    const store = new StoreMeter(
+      machine as object,
+      status,
+      this.#gauge,
+      snapshots.directory !== '' && snapshots.everyBytes > 0,
+    );
+    this.#stores.set(groupId, store);
+    // Only a thread of its own has a heap that says something about the state. Simulated workers share one.
+    if (machine.plainState !== undefined && this.#hasOwnHeap)
+      this.#heap ??= new HeapMeter(threadHeap(), status, this.#gauge);
+    store.measure(0);
+    return (appliedWatermark) => {
+      store.measure(appliedWatermark);
+      this.#heap?.onApplied();
+    };
+  }
+
   /**
    * Creates a group's runner after WAL recovery. Serial numbers of leaderships continue from the value in the group's
    * shared status block, so that clients never mistake a leadership from before a worker restart for a new one.
@@ -251,6 +289,7 @@ export class GroupBuilder {
     snapshots?.start();
     const setup = this.#data.machineSetup ?? {};
     const replayFailure = this.#replay(driver, snapshots);
+    this.#stores.get(group.groupId)?.measure(driver.appliedWatermark);
     const host = new GroupRunner({
       switcher: new VersionSwitcher(driver, log, setup),
       reporter: new MachineReporter(driver, snapshots, this.#post),
@@ -337,7 +376,8 @@ export class GroupBuilder {
     if (snapshots.directory === '') return undefined;
     const snapshotStore = this.#fileSnapshots(join(snapshots.directory, `group-${groupId}`), log.clusterId, groupId);
     const settle = (id: number, failure: string): void => void snapshotStore.settle(id, failure);
-    return this.#snapshotsOn(driver, log.clusterId, { store: snapshotStore, settle, kept: snapshots.kept });
+    const interval = (): number => durableInterval(snapshots.everyBytes, this.#turn.stateBytes);
+    return this.#snapshotsOn(driver, log.clusterId, { store: snapshotStore, settle, interval, kept: snapshots.kept });
   }
 
   #fileSnapshots(directory: string, clusterId: number, groupId: GroupId): FileSnapshotStore {
@@ -419,6 +459,7 @@ export class GroupBuilder {
    */
   report(hosts: readonly GroupScheduler[]): void {
     for (let i = 0; i < hosts.length; i++) this.#reportLog(hosts[i] as GroupScheduler);
+    this.#heap?.measure(this.#storeBytes);
   }
 
   /** Writes the statistics of one WAL, and the state of each of its active groups, to the shared status blocks. */
@@ -440,6 +481,9 @@ export class GroupBuilder {
   #reportGroup({ groupId, driver, snapshots, isRunning }: GroupRunner): void {
     const status = this.#status.get(groupId) as StatusWriter;
     if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
+    const store = this.#stores.get(groupId) as StoreMeter;
+    if (store.wantsSnapshot) snapshots?.request();
+    store.wantsSnapshot = false;
     if (status.setStateFull(isStateFull(this.#machines.get(groupId) as StateMachine))) this.#notifyClient();
     const { leaderHint } = driver.replica.state;
     if (status.leaderHint !== leaderHint) {
@@ -469,13 +513,7 @@ export class GroupBuilder {
   }
 }
 
-/**
- * True if the state machine uses more than MEMORY_PERCENT_MAX of the memory reserved for its state. Only machines that
- * declare version 2 of the machine interface (`contract`) are asked, because an older machine may have an unrelated
- * method named `memoryShare`.
- */
+/** True if the state machine uses more than MEMORY_PERCENT_MAX of the most that one shard can hold. */
 function isStateFull(machine: StateMachine): boolean {
-  return (
-    machine.contract === 2 && machine.memoryShare !== undefined && 100 * machine.memoryShare() > MEMORY_PERCENT_MAX
-  );
+  return machine.memoryShare !== undefined && 100 * machine.memoryShare() > MEMORY_PERCENT_MAX;
 }

@@ -24,6 +24,8 @@ import type { LogObserver } from './wal-health.ts';
 const DISPUTES_MAX = 8;
 
 export class StatusObserver implements GroupObserver {
+  /** Measures the state's memory. It is called after slots were applied, before any of their replies is delivered. */
+  measure: ((appliedWatermark: Slot) => void) | undefined;
   readonly #status: StatusWriter;
   /** The number of voters, and a bit mask of the non-voting members. */
   #memberCount: number;
@@ -89,6 +91,7 @@ export class StatusObserver implements GroupObserver {
   }
 
   onApplied(appliedWatermark: Slot, digest: number, commands: number): void {
+    this.measure?.(appliedWatermark);
     this.#status.setApplied(appliedWatermark, digest);
     this.#status.setCommands(commands);
   }

@@ -4,7 +4,7 @@
  */
 import type { Overview } from '../monitor/overview.ts';
 import { byId, element, fill, inside, setSign } from './dom.ts';
-import { ago, clock, hour, milliseconds, short, whole, ZONE } from './format.ts';
+import { ago, bytes, clock, hour, milliseconds, short, whole, ZONE } from './format.ts';
 import { buildNodes, showNodes } from './nodes.ts';
 import { drawClock, drawLine } from './plots.ts';
 import { scaleFor } from './scale.ts';
@@ -83,9 +83,16 @@ function showVerdict(now: Overview): void {
   fill('text', goneAt === undefined ? now.text : silence);
   const size = `${now.nodes.length} ${now.kind}s · ${whole.format(now.leaders.length)} shards`;
   fill('cluster', `${now.cluster} · ${size} · ${now.durable ? 'durable' : 'not durable'} (${now.device})`);
+  fill('state', stateOf(now));
   fill('live', goneAt === undefined ? `live ${clock.format(now.at)} ${ZONE}` : 'reconnecting');
   for (const [index, text] of proofOf(now).entries()) fill(['proof', 'proof-of', 'proof-from'][index] ?? '', text);
   byId('others').hidden = goneAt === undefined;
+}
+
+function stateOf({ memory }: Overview): string {
+  if (memory === undefined) return '';
+  const limit = memory.limitBytes === 0 ? '' : ` of ${bytes(memory.limitBytes)}`;
+  return `${whole.format(memory.keys)} keys · ${bytes(memory.usedBytes)}${limit} of memory in use`;
 }
 
 function proofOf(now: Overview): [string, string, string] {

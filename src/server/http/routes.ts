@@ -19,6 +19,7 @@
  */
 import { pipeline } from 'node:stream/promises';
 import type { ReadOptions } from '../../api/options.ts';
+import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
@@ -225,7 +226,11 @@ async function changeMembers(exchange: HttpExchange, { target, timeoutMs }: Rout
   exchange.json(200, { done: true });
 }
 
-/** The shards that serve reads but reject commands. */
+/**
+ * The shards that serve reads but reject commands. The memory limit does not count: all nodes reach it together, and
+ * clients must still find a node to delete keys.
+ */
 export function fullShards(status: TargetStatus): number[] {
-  return status.shards.filter(({ refusal }) => refusal !== undefined).map(({ shard }) => shard);
+  const full = status.shards.filter(({ refusal }) => refusal !== undefined && refusal !== AT_MEMORY_LIMIT);
+  return full.map(({ shard }) => shard);
 }

@@ -24,12 +24,17 @@ const LOG = words('sound', 'full', 'slow', 'failed');
 const LEVEL = words('ok', 'wait', 'warn', 'bad');
 const REPLICA = {
   role: words(...ROLES),
-  ...each('ballot commitWatermark appliedWatermark slotsBehind commands elections digest', INTEGER),
+  ...each('ballot commitWatermark appliedWatermark slotsBehind commands elections digest keys stateBytes', INTEGER),
   snapshot: ref('SnapshotStatus'),
 };
 const SHARD = each('shard leader preferred', INTEGER);
 const SHARD_PROBLEMS = each('error refusal', STRING);
-const ENGINE = { durability: STRING, workers: arrayOf(ref('WorkerStatus')) };
+const MEMORY = { ...each('usedBytes limitBytes', INTEGER), isFull: BOOLEAN };
+const ENGINE = {
+  durability: STRING,
+  memory: object({ ...MEMORY, budgetBytes: INTEGER }),
+  workers: arrayOf(ref('WorkerStatus')),
+};
 const ENGINE_OPTIONAL = { machine: ref('MachineStatus'), calls: object({ duration: ref('Histogram') }) };
 
 const STATUS_SCHEMAS = {
@@ -42,7 +47,7 @@ const STATUS_SCHEMAS = {
     { error: STRING },
   ),
   WorkerStatus: object({
-    ...each('replica worker restarts recoveredRecords recoveredBytes flushes logBytes logKeptBytes', INTEGER),
+    ...each('replica worker restarts recoveredRecords recoveredBytes flushes logBytes logKeptBytes heapBytes', INTEGER),
     ...each('isUp durable native', BOOLEAN),
     ...each('device deviceReason', STRING),
     log: LOG,
@@ -125,6 +130,7 @@ const OVERVIEW_SCHEMAS = {
     ...each('canBreak durable', BOOLEAN),
     ...each('p50 p99 lost', orNull(NUMBER)),
     stages: orNull(arrayOf(arrayOf(NUMBER))),
+    memory: object({ ...MEMORY, keys: INTEGER }),
     problems: arrayOf(object({ level: LEVEL, since: NUMBER, ...each('what why where command', STRING) })),
     nodes: arrayOf(ref('MemberOverview')),
     events: arrayOf(object({ at: NUMBER, text: STRING, level: LEVEL })),

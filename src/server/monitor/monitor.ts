@@ -8,7 +8,8 @@
  */
 import { changesBetween } from './events.ts';
 import { assessHealth } from './health.ts';
-import type { HappenedEvent, MemberOverview, Overview, PastOverview } from './overview.ts';
+import { withMemory } from './memory-health.ts';
+import type { HappenedEvent, MemberOverview, MemoryOverview, Overview, PastOverview } from './overview.ts';
 
 /**
  * The state of the cluster at one moment. The monitor derives rates from the cumulative counters of successive
@@ -20,6 +21,7 @@ export interface Observation {
   leaders: string;
   /** Commands applied since the start, over all shards. */
   commands: number;
+  memory?: MemoryOverview;
   inFlight: number;
   /** Call latencies of the last second in milliseconds; null if no call was timed. */
   p50: number | null;
@@ -66,6 +68,8 @@ export class Monitor {
   readonly #listeners = new Set<Listener>();
   #seen: { at: number; observation: Observation; overview: Overview } | undefined;
   #hadLeaders = false;
+  /** Since when the state is near its memory limit. */
+  #memorySince: number | undefined;
   #startedAt: number | undefined;
 
   constructor(source: MonitorSource) {
@@ -115,11 +119,15 @@ export class Monitor {
     const startMs = nodes.some(({ state }) => state === 'down') ? DEGRADED_START_MS_MAX : START_MS_MAX;
     const isStarting = !this.#hadLeaders && at - this.#startedAt < startMs;
     const own = { isStarting, isRemoved, isExcluded: observation.isExcluded === true };
-    const verdict = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, at });
+    const { memory } = observation;
+    const health = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, at });
+    const verdict = withMemory(health, memory, this.#memorySince ?? at);
+    this.#memorySince = verdict === health ? undefined : (this.#memorySince ?? at);
     const isSame = before?.overview.title === verdict.title;
     return {
       ...verdict,
       ...(isRemoved && { isRemoved }),
+      ...(memory && { memory }),
       at,
       since: isSame ? before.overview.since : at,
       ...{ cluster, kind, self, canBreak, device, durable, inFlight, p50, p99, stages, leaders, nodes, lost },

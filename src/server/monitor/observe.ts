@@ -70,6 +70,10 @@ export function observeCluster(
     ...measured,
     ...deviceOf(status.workers),
     stages: stagesOf(status.workers.filter(({ replica }) => status.shards.some(({ leader }) => leader === replica))),
+    ...memoryOf(
+      status,
+      status.shards.map(({ replicas }) => Math.max(0, ...replicas.map(({ keys }) => keys))),
+    ),
     nodes,
     commands,
     leaders: lettersOf(status.shards.map(({ leader }) => leader)),
@@ -130,6 +134,10 @@ export function observeNode(
   return {
     ...measured,
     ...deviceOf(status.workers),
+    ...memoryOf(
+      status,
+      status.shards.map(({ keys }) => keys),
+    ),
     stages,
     nodes,
     commands,
@@ -137,6 +145,13 @@ export function observeNode(
     isRemoved,
     ...(status.isExcluded && { isExcluded: true }),
   };
+}
+
+/** `keys` has the number of keys in each shard. The status of an earlier release has no `memory`. */
+function memoryOf({ memory }: Partial<Pick<NodeStatus, 'memory'>>, keys: number[]): Pick<Observation, 'memory'> {
+  if (memory === undefined) return {};
+  const { usedBytes, limitBytes, isFull } = memory;
+  return { memory: { keys: keys.reduce((sum, count) => sum + count, 0), usedBytes, limitBytes, isFull } };
 }
 
 /** Returns the ids of the nodes to which this node has no working connection. */

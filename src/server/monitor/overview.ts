@@ -53,6 +53,14 @@ export interface MemberOverview {
   snapshotAgeMs: number | null;
 }
 
+/** The kv store's keys, and the memory of the state in the reporting process. `limitBytes` is 0 without a limit. */
+export interface MemoryOverview {
+  keys: number;
+  usedBytes: number;
+  limitBytes: number;
+  isFull: boolean;
+}
+
 export interface Problem {
   level: 'warn' | 'bad';
   since: number;
@@ -106,6 +114,8 @@ export interface Overview extends Verdict {
   canBreak: boolean;
   device: string;
   durable: boolean;
+  /** Absent if the reporting node runs an earlier release. */
+  memory?: MemoryOverview;
   rate: number;
   inFlight: number;
   p50: number | null;

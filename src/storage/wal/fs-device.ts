@@ -47,7 +47,7 @@ export class FsDevice implements WalDevice {
     flush: FsyncStrategy = FSYNC_STRATEGY,
   ) {
     this.#directory = directory;
-    this.#chunks = chunks.map((chunk) => new Uint8Array(chunk));
+    this.#chunks = chunks.map((chunk) => new Uint8Array(chunk, 0, chunk.byteLength));
     this.durable = durable;
     this.#fs = fs;
     this.#flush = flush;

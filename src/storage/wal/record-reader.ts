@@ -50,8 +50,8 @@ export class RecordReader {
     this.#store = store;
     this.#checksum = checksum;
     this.#cache = device.readBlock === undefined ? undefined : new BlockCache(device, store, checksum);
-    this.#scratchBytes = new Uint8Array(memory);
-    this.#scratchWords = new Int32Array(memory);
+    this.#scratchBytes = new Uint8Array(memory, 0, memory.byteLength);
+    this.#scratchWords = new Int32Array(memory, 0, memory.byteLength / 4);
     checksum.attach(this.#scratchBytes);
     this.bytes = this.#scratchBytes;
     this.words = this.#scratchWords;

@@ -103,8 +103,8 @@ export class SegmentScan {
     const room = align(Math.max(READ_BYTES / 16, this.#size), LOG_BLOCK_BYTES);
     const memory = this.#lent ?? new SharedArrayBuffer(Math.min(LOG_SEGMENT_BYTES, room));
     assert(memory.byteLength >= this.#size, 'a segment must fit in the read buffer');
-    this.#bytes = new Uint8Array(memory);
-    this.#words = new Int32Array(memory);
+    this.#bytes = new Uint8Array(memory, 0, memory.byteLength);
+    this.#words = new Int32Array(memory, 0, memory.byteLength / 4);
     this.#checksum.attach(this.#bytes);
   }
 

@@ -42,6 +42,8 @@ test('a shard reports its leader, its preferred leader and the state of each rep
       elections: 3,
       digest: -5,
       error: 0,
+      keys: 0,
+      stateBytes: 0,
       snapshot: {
         watermark: 7,
         bytes: 7,
@@ -95,6 +97,7 @@ test('a worker reports whether it is up, what it recovered, its device and its l
       flushes: 12,
       logBytes: 4096,
       logKeptBytes: 512,
+      heapBytes: 0,
       stages: [
         { stage: 'ring', timed: 3, p50Ms: 0, p99Ms: 0 },
         { stage: 'log', timed: 3, p50Ms: 2, p99Ms: 3 },

@@ -3,7 +3,6 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openPort } from '../../../../src/engine/calls/thread-handle.ts';
-import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
 import { GROUP_ERROR_MACHINE, WORKER_READY_WORD } from '../../../../src/platform/memory/layout.ts';
 import { codeOf } from '../../../support/error-codes.ts';
 import { FakeCluster } from '../fake-cluster.ts';
@@ -55,7 +54,7 @@ test('a thread handle follows worker restarts', () =>
     await until(() => handle.failureOf(0) === undefined);
   }));
 
-test('an invalid port is rejected, and so is an upgrade that not every node supports', async () => {
+test('an invalid or used port is rejected', async () => {
   assert.is(await codeOf(openPort({} as MessagePort)), 'ERR_SYNOD_CONFIG');
   const { port1, port2 } = new MessageChannel();
   const config = { shards: 1, machine: 'kv', native: 'off', closeTimeoutMs: 1 };
@@ -70,11 +69,9 @@ test('an invalid port is rejected, and so is an upgrade that not every node supp
     status: [[]],
     blocks: [],
     laneCounts,
-    mayUpgrade: false,
   });
   const handle = await openPort(port2);
   assert.is(await codeOf(openPort(port2)), 'ERR_SYNOD_CONFIG');
-  assert.is(await codeOf(handle.propose('a', encodeUpgrade())), 'ERR_SYNOD_UPGRADING');
   await handle.close();
 });
 

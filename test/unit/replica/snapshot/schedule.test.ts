@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../../src/base/prng.ts';
-import { SnapshotSchedule } from '../../../../src/replica/snapshot/schedule.ts';
+import { durableInterval, SnapshotSchedule } from '../../../../src/replica/snapshot/schedule.ts';
 
 const BYTES = 1000;
 const MS = 60_000;
@@ -25,6 +25,20 @@ test('a snapshot is due after the byte limit or the time limit, whichever comes 
   assert.ok(schedule.isDue(0, 0, MS * 1.1, false));
   schedule.begun(BYTES, MS);
   assert.not(schedule.isDue(0, BYTES + 1, MS + 1, false));
+});
+
+test('the interval is at least the size of the last snapshots, unless it is off', () => {
+  assert.equal([durableInterval(100, 30), durableInterval(100, 700), durableInterval(0, 700)], [100, 700, 0]);
+});
+
+test('a due snapshot stays due when the interval grows, and the next one uses the new interval', () => {
+  const schedule = make();
+  const due = dueBytes(schedule);
+  schedule.everyBytes = 10 * BYTES;
+  assert.ok(schedule.isDue(0, due, 0, false));
+  schedule.begun(due, 0);
+  assert.not(schedule.isDue(0, due + 9 * BYTES, 0, false));
+  assert.ok(schedule.isDue(0, due + 11 * BYTES, 0, false));
 });
 
 test('followers go first, and each member has its own varying offset', () => {

@@ -1,0 +1,88 @@
+/**
+ * Divides the setting `memoryBytesMax` between the engine's buffers and the state.
+ *
+ *   budget = process + WAL caches and rings + shards' buffers + state × (1 + copies made for snapshots)
+ */
+import { totalmem } from 'node:os';
+import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../base/limits.ts';
+import type { CommonConfig } from './types.ts';
+
+const MIB = 2 ** 20;
+/** Node.js itself, the application thread with its garbage, and the threads for the network and for snapshots. */
+const PROCESS_BYTES = 128 * MIB;
+/** A worker's heap, code and rings. */
+const WORKER_BYTES = 32 * MIB;
+const SHARD_BYTES = 160 * 1024;
+/** A shard's history of changes grows to this size. Deletes do not free it, so it does not count as state. */
+const HISTORY_BYTES = 4 * MIB;
+/** With many shards, few fill their history. No more than this share of the budget is set aside for them. */
+const HISTORY_SHARE_MAX = 1 / 8;
+/** A durable state needs a quarter more, for the data that commands overwrite while a snapshot is written. */
+const DURABLE_FACTOR = 1.25;
+/** With durability 'memory', two snapshots and a log of twice their size are in memory too. */
+const VOLATILE_FACTOR = 5;
+/** However many buffers the engine could fill, this share of the budget is left to the state. */
+const STATE_SHARE_MIN = 1 / 8;
+/** A WAL caches fewer segments if the usual number would take more than this share of the budget. */
+const CACHE_SHARE_MAX = 1 / 16;
+const CHUNKS_MIN = 2;
+const HEAP_BYTES_MIN = 128 * MIB;
+const HEAP_BYTES_WITHOUT_BUDGET = 4096 * MIB;
+const REPLY_BYTES_MIN = 16 * MIB;
+const REPLY_BYTES_MAX = 256 * MIB;
+
+type Setting = CommonConfig['memoryBytesMax'];
+
+/** What one process runs. `workers` and `logs` are per replica. */
+export interface Hosted {
+  replicas: number;
+  workers: number;
+  logs: number;
+}
+
+export interface MemoryPlan {
+  /** The memory that the process may use, or 0 for no limit. */
+  budgetBytes: number;
+  /** The state of all local replicas together may grow to this size. It is 0 for no limit. */
+  stateBytes: number;
+  /** The number of segments that each durable WAL caches. */
+  logChunks: number;
+  /** The limit of each group worker's heap. */
+  heapBytes: number;
+}
+
+/** Returns the budget in bytes, or 0 if it is off. Without a container, `constrained` is 0, undefined or huge. */
+export function budgetBytes(setting: Setting, constrained = process.constrainedMemory(), total = totalmem()): number {
+  return setting === 'auto' ? Math.min(constrained || total, total) : setting;
+}
+
+export function planMemory(
+  config: Pick<CommonConfig, 'memoryBytesMax' | 'durability' | 'shards'>,
+  { replicas, workers, logs }: Hosted,
+): MemoryPlan {
+  const budget = budgetBytes(config.memoryBytesMax);
+  if (budget === 0)
+    return { budgetBytes: 0, stateBytes: 0, logChunks: ENTRY_CHUNKS, heapBytes: HEAP_BYTES_WITHOUT_BUDGET };
+  const chunkOfEachLog = replicas * logs * LOG_SEGMENT_BYTES;
+  const logChunks = clamp(Math.floor((CACHE_SHARE_MAX * budget) / chunkOfEachLog), CHUNKS_MIN, ENTRY_CHUNKS);
+  const fixed =
+    PROCESS_BYTES + logChunks * chunkOfEachLog + replicas * (workers * WORKER_BYTES + config.shards * SHARD_BYTES);
+  const histories = Math.min(replicas * config.shards * HISTORY_BYTES, HISTORY_SHARE_MAX * budget);
+  const free = Math.max(budget - fixed - histories, STATE_SHARE_MIN * budget);
+  return {
+    budgetBytes: budget,
+    stateBytes: Math.ceil(free / (config.durability === 'memory' ? VOLATILE_FACTOR : DURABLE_FACTOR)),
+    logChunks,
+    heapBytes: Math.max(HEAP_BYTES_MIN, Math.floor(free / replicas)),
+  };
+}
+
+/** Returns how many bytes all client connections of a node together may hold in unsent replies. */
+export function replyBudgetBytes(setting: Setting): number {
+  const budget = budgetBytes(setting);
+  return budget === 0 ? REPLY_BYTES_MAX : clamp(Math.floor(budget / 16), REPLY_BYTES_MIN, REPLY_BYTES_MAX);
+}
+
+function clamp(value: number, min: number, max: number): number {
+  return Math.min(max, Math.max(min, value));
+}

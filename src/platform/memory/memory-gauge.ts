@@ -1,0 +1,84 @@
+/**
+ * The memory that the state of all replicas in this process uses, and its limit (CLIENT_MEMORY_* in layout.ts). Workers
+ * add their changes to the total, and every application thread checks it before it sends a command.
+ * @hot
+ */
+import {
+  CLIENT_MEMORY_BUDGET_WORD,
+  CLIENT_MEMORY_FULL_HEAPS_WORD,
+  CLIENT_MEMORY_LIMIT_WORD,
+  CLIENT_MEMORY_LIMITER_WORD,
+  CLIENT_MEMORY_USED_WORD,
+} from './layout.ts';
+
+/** The gauge counts in units of this size, so that a figure fits one word and most commands do not change it. */
+export const GAUGE_UNIT_BYTES = 1 << 14;
+/** A heap counts this many times, because the garbage collector needs as much room again. */
+export const HEAP_WEIGHT = 2;
+
+export class MemoryGauge {
+  readonly #words: Int32Array;
+
+  /** `block` is the doorbell block of the thread that opened the engine. */
+  constructor(block: SharedArrayBuffer) {
+    this.#words = new Int32Array(block);
+  }
+
+  /** True if the state must not grow. The loads are plain, because a slightly outdated answer does no harm. */
+  get isFull(): boolean {
+    const limit = this.#words[CLIENT_MEMORY_LIMIT_WORD];
+    return (limit > 0 && this.#words[CLIENT_MEMORY_USED_WORD] >= limit) || this.isHeapFull;
+  }
+
+  /** True if the heap of some worker is close to V8's limit. */
+  get isHeapFull(): boolean {
+    return this.#words[CLIENT_MEMORY_FULL_HEAPS_WORD] > 0;
+  }
+
+  get usedBytes(): number {
+    return this.#bytes(CLIENT_MEMORY_USED_WORD);
+  }
+
+  /** The most that the state may use, or 0 if there is no limit. */
+  get limitBytes(): number {
+    return this.#bytes(CLIENT_MEMORY_LIMIT_WORD);
+  }
+
+  /** The id of the other node whose budget sets the limit, or 0 if this process does. */
+  get limiter(): number {
+    return Atomics.load(this.#words, CLIENT_MEMORY_LIMITER_WORD);
+  }
+
+  /** The memory that the whole process may use, or 0 if there is no limit. */
+  get budgetBytes(): number {
+    return this.#bytes(CLIENT_MEMORY_BUDGET_WORD);
+  }
+
+  setBudget(bytes: number): void {
+    Atomics.store(this.#words, CLIENT_MEMORY_BUDGET_WORD, Math.ceil(bytes / GAUGE_UNIT_BYTES));
+  }
+
+  setLimit(bytes: number, limiter = 0): void {
+    Atomics.store(this.#words, CLIENT_MEMORY_LIMITER_WORD, limiter);
+    Atomics.store(this.#words, CLIENT_MEMORY_LIMIT_WORD, Math.ceil(bytes / GAUGE_UNIT_BYTES));
+  }
+
+  /**
+   * Sets one contribution to the total. `shares[share]` remembers it in shared memory, so that a restarted worker
+   * replaces the contribution of its predecessor.
+   */
+  setShare(shares: Int32Array, share: number, units: number): void {
+    if (shares[share] !== units)
+      Atomics.add(this.#words, CLIENT_MEMORY_USED_WORD, units - Atomics.exchange(shares, share, units));
+  }
+
+  /** Sets whether a worker's heap is full. `flags[flag]` remembers it, as in `setShare`. */
+  setHeapFull(flags: Int32Array, flag: number, isFull: boolean): void {
+    const word = isFull ? 1 : 0;
+    Atomics.add(this.#words, CLIENT_MEMORY_FULL_HEAPS_WORD, word - Atomics.exchange(flags, flag, word));
+  }
+
+  #bytes(word: number): number {
+    return Atomics.load(this.#words, word) * GAUGE_UNIT_BYTES;
+  }
+}

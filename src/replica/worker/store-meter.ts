@@ -1,0 +1,64 @@
+/**
+ * Reports the memory that a group's kv store uses, to the status block and to the gauge of the process. It also notices
+ * when the store has shrunk to half. A restart would load or replay the deleted keys, so a snapshot is then wanted.
+ * @hot
+ */
+import type { Slot } from '../../base/types.ts';
+import { storeNumber } from '../../platform/memory/counters.ts';
+import {
+  STATUS_KEYS_WORD,
+  STATUS_SHRUNK_WORD,
+  STATUS_STORE_BYTES_WORD,
+  STATUS_STORE_SHARE_WORD,
+} from '../../platform/memory/layout.ts';
+import { GAUGE_UNIT_BYTES, type MemoryGauge } from '../../platform/memory/memory-gauge.ts';
+
+/** Freeing less than this is not worth a snapshot. */
+const SHRUNK_BYTES_MIN = 1 << 22;
+const BYTES = 0;
+const PEAK = 1;
+
+/** The figures of a machine that is or contains a kv store. */
+interface Store {
+  storeBytes?(): number;
+  storeKeys?(): number;
+}
+
+export class StoreMeter {
+  readonly #machine: Store;
+  readonly #words: Int32Array;
+  readonly #gauge: MemoryGauge;
+  readonly #takesSnapshots: boolean;
+  /** The store's size now, and its largest size since it last shrank. */
+  readonly #sizes = new Float64Array(2).fill(-1);
+  /** Set when the store has shrunk. Whoever requests the snapshot clears it. */
+  wantsSnapshot = false;
+
+  /** `takesSnapshots` is false if snapshots are taken only on request. */
+  constructor(machine: Store, status: SharedArrayBuffer, gauge: MemoryGauge, takesSnapshots: boolean) {
+    this.#machine = machine;
+    this.#words = new Int32Array(status);
+    this.#gauge = gauge;
+    this.#takesSnapshots = takesSnapshots;
+  }
+
+  /** Call it after applying slots and before replying, so that a caller who has deleted keys can write at once. */
+  measure(appliedWatermark: Slot): void {
+    const sizes = this.#sizes;
+    const bytes = this.#machine.storeBytes?.() ?? 0;
+    this.#words[STATUS_KEYS_WORD] = this.#machine.storeKeys?.() ?? 0;
+    if (bytes === sizes[BYTES]) return;
+    sizes[BYTES] = bytes;
+    storeNumber(this.#words, STATUS_STORE_BYTES_WORD, bytes);
+    this.#gauge.setShare(this.#words, STATUS_STORE_SHARE_WORD, Math.floor(bytes / GAUGE_UNIT_BYTES));
+    if (bytes > sizes[PEAK]) sizes[PEAK] = bytes;
+    if (2 * bytes > sizes[PEAK] || sizes[PEAK] - bytes < SHRUNK_BYTES_MIN || !this.#takesSnapshots) return;
+    sizes[PEAK] = bytes;
+    this.wantsSnapshot = true;
+    storeNumber(this.#words, STATUS_SHRUNK_WORD, appliedWatermark);
+  }
+
+  get bytes(): number {
+    return this.#sizes[BYTES];
+  }
+}

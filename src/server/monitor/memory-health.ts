@@ -1,0 +1,18 @@
+/** Adds the state's memory to the health summary. All members hold the same state, so it concerns the whole cluster. */
+import type { MemoryOverview, Verdict } from './overview.ts';
+
+/** The share of the limit from which the summary warns. */
+const NEAR_SHARE = 0.8;
+
+export function withMemory(verdict: Verdict, memory: MemoryOverview | undefined, since: number): Verdict {
+  if (memory === undefined) return verdict;
+  const { usedBytes, limitBytes, isFull } = memory;
+  if (!isFull && (limitBytes === 0 || usedBytes < NEAR_SHARE * limitBytes)) return verdict;
+  const what = isFull ? 'the state is at its memory limit' : 'the state is near its memory limit';
+  const why = `${isFull ? 'Only' : 'At the limit, only'} reads and deletes are served. Delete data, or add memory.`;
+  const problem = { level: 'warn', since, what, why, where: 'on any member', command: 'synod status --json' } as const;
+  const problems = [...verdict.problems, problem];
+  return verdict.level === 'ok'
+    ? { ...verdict, level: 'warn', title: `Serving, ${what}`, problems }
+    : { ...verdict, problems };
+}

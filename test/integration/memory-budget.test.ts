@@ -1,0 +1,108 @@
+/** The memory budget on real workers: what is refused, what lifts the refusal, and what the operator sees. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { kv, openCluster, openNode, openPort, type SynodError } from '../../src/index.ts';
+import { codeOf } from '../support/code-of.ts';
+import { freePorts } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
+
+const MIB = 2 ** 20;
+const FULL = 'ERR_SYNOD_STATE_FULL';
+const VALUE = 'v'.repeat(30_000);
+/** A budget that leaves the state 10 MiB on disk. */
+const SMALL = { memoryBytesMax: 100 * MIB, shards: 1 };
+
+function scratch() {
+  const path = mkdtempSync(join(tmpdir(), 'synod-memory-'));
+  return { path, [Symbol.dispose]: () => rmSync(path, { recursive: true, force: true }) };
+}
+
+function listen() {
+  const lines: string[] = [];
+  const note = (_: object, text: string) => void lines.push(text);
+  return { lines, logger: { debug() {}, info() {}, warn: note, error: note } };
+}
+
+/** Calls `write` until it is refused, eight calls at a time. Returns the error. */
+async function fill(write: (index: number) => Promise<unknown>): Promise<SynodError> {
+  for (let next = 0; next < 4000; ) {
+    const results = await Promise.allSettled(Array.from({ length: 8 }, () => write(next++)));
+    const refused = results.find((result) => result.status === 'rejected');
+    if (refused !== undefined) return refused.reason;
+  }
+  throw new Error('no write was refused');
+}
+
+const test = suite('memory budget');
+
+test('a full store serves reads and deletes in every thread, and deletes lift the refusal at once', async () => {
+  using directory = scratch();
+  const { lines, logger } = listen();
+  await using cluster = await openCluster({ ...SMALL, directory: directory.path, replicas: 1, logger });
+  await using other = await openPort(cluster.port());
+  const store = kv(cluster);
+  const error = await fill((index) => store.put(`key-${index}`, VALUE));
+  assert.is(error.code, FULL);
+  assert.match(error.message, /uses 1\d(\.\d)? MiB of the 10 MiB .* memoryBytesMax \(100 MiB\) .* Delete data/);
+  const { memory, shards } = cluster.status();
+  assert.equal([memory.isFull, memory.limitBytes, memory.budgetBytes], [true, 10 * MIB, 100 * MIB]);
+  assert.is(shards[0].replicas[0].keys, await store.count(''));
+  assert.ok(shards[0].replicas[0].stateBytes >= memory.usedBytes && memory.usedBytes >= memory.limitBytes);
+  assert.match(cluster.metrics(), /^synod_memory_full 1$/m);
+  assert.is(await codeOf(kv(other).put('more', 'x')), FULL);
+  assert.is((await store.get('key-0'))?.value, VALUE);
+  await until(() => lines.some((line) => line.includes('are rejected')));
+  await kv(other).clear('key-');
+  assert.is(await codeOf(store.put('more', VALUE)), 'none');
+});
+
+test('the smallest member sets the limit, and a full node stays ready and answers Redis clients with OOM', async () => {
+  using directory = scratch();
+  const members = (await freePorts(2)).map((port, index) => ({ id: index + 1, host: '127.0.0.1', port }));
+  const open = (id: number, memoryBytesMax: number) =>
+    openNode({
+      ...{ id, members, directory: join(directory.path, `${id}`), bootstrap: true, shards: 1, memoryBytesMax },
+      ...{ client: { listen: '127.0.0.1:0' }, resp: { listen: '127.0.0.1:0' } },
+    });
+  await using large = await open(1, 0);
+  await using _small = await open(2, SMALL.memoryBytesMax);
+  await large.ready();
+  await until(() => large.status().memory.limitBytes === 10 * MIB);
+  const error = await fill((index) => kv(large).put(`key-${index}`, VALUE));
+  assert.match(error.message, /memoryBytesMax of node 2/);
+  assert.is((await fetch(`${large.clientUrl}/readyz`)).status, 200);
+  const { Redis } = await import('ioredis');
+  const redis = new Redis(large.respUrl as string);
+  try {
+    assert.match(await redis.set('more', 'x').catch(String), /OOM The state uses/);
+    assert.is(await redis.del('key-0'), 1);
+  } finally {
+    redis.disconnect();
+  }
+});
+
+test('a store that has shrunk restarts from a snapshot of what is left', async () => {
+  using directory = scratch();
+  const options = { directory: directory.path, replicas: 1, shards: 1 };
+  const cluster = await openCluster(options);
+  await Promise.all(Array.from({ length: 400 }, (_, index) => kv(cluster).put(`key-${index}`, VALUE)));
+  const written = cluster.status().shards[0].replicas[0].appliedWatermark;
+  await kv(cluster).clear('key-');
+  await cluster.close();
+  await using reopened = await openCluster(options);
+  const { snapshot } = reopened.status().shards[0].replicas[0];
+  // The snapshot still holds the history of changes.
+  assert.ok(snapshot.watermark > written && snapshot.bytes < 5 * MIB, JSON.stringify(snapshot));
+});
+
+test('the crash of a worker is logged with its cause', async () => {
+  const { lines, logger } = listen();
+  await using cluster = await openCluster({ durability: 'memory', replicas: 1, shards: 1, logger });
+  cluster.terminateWorker(0, 0);
+  await until(() => lines.some((line) => /^Worker 0 of replica 0 crashed: .*exit/.test(line)));
+});
+
+test.run();

@@ -1,0 +1,43 @@
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { MemoryGauge } from '../../../../src/platform/memory/memory-gauge.ts';
+import { createStatusBlock, StatusReader } from '../../../../src/platform/memory/status-block.ts';
+import { StoreMeter } from '../../../../src/replica/worker/store-meter.ts';
+
+const MIB = 2 ** 20;
+
+function make(gauge = new MemoryGauge(new SharedArrayBuffer(128)), block = createStatusBlock(), takesSnapshots = true) {
+  let bytes = 0;
+  let slot = 0;
+  const meter = new StoreMeter({ storeBytes: () => bytes, storeKeys: () => 7 }, block, gauge, takesSnapshots);
+  /** Measures a store of this many MiB, and returns whether a snapshot is wanted. */
+  const resize = (mebibytes: number): boolean => {
+    bytes = mebibytes * MIB;
+    meter.wantsSnapshot = false;
+    meter.measure(++slot);
+    return meter.wantsSnapshot;
+  };
+  return { gauge, block, resize, status: new StatusReader(block) };
+}
+
+const test = suite('replica/worker/store-meter');
+
+test('the gauge sums the groups, and a restarted worker is not counted twice', () => {
+  const { gauge, block, resize, status } = make();
+  resize(5000);
+  make(gauge).resize(3);
+  assert.equal([gauge.usedBytes / MIB, status.storeBytes / MIB, status.keys], [5003, 5000, 7]);
+  make(gauge, block).resize(0);
+  assert.is(gauge.usedBytes / MIB, 3);
+});
+
+test('a snapshot is wanted each time that the store halves, unless little is freed', () => {
+  const { resize, status } = make();
+  assert.equal([6, 2.5, 100, 51].map(resize), [false, false, false, false]);
+  assert.not(status.isShrunk);
+  assert.equal([50, 30, 25, 0, 3, 0].map(resize), [true, false, true, true, false, false]);
+  assert.ok(status.isShrunk);
+  assert.equal([100, 0].map(make(undefined, undefined, false).resize), [false, false]);
+});
+
+test.run();
