@@ -3,7 +3,14 @@
 export { BatchError } from './api/batch.ts';
 export { bytes, type Codec, json, type Schema, text } from './api/codecs.ts';
 export type { EngineEvents, WorkerAllocation } from './api/events.ts';
-export type { Consistency, LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from './api/options.ts';
+export type {
+  CommandOptions,
+  Consistency,
+  LaneOptions,
+  ProposeOptions,
+  ReadOptions,
+  SessionOptions,
+} from './api/options.ts';
 export type {
   Command,
   CommandBatch,
@@ -25,6 +32,7 @@ export type {
   WorkerStatus,
 } from './api/status.ts';
 export { structured } from './api/structured-codec.ts';
+export type { RepliesByType } from './api/typed-calls.ts';
 export { ERROR_CODES, type ErrorCode, SynodError } from './base/errors.ts';
 export { kv, type StoreOptions } from './client/store/open.ts';
 export type * from './client/store/types.ts';
@@ -65,7 +73,9 @@ export {
   type Machine,
   type MachineContext,
   type MachineDefinition,
+  type QueryContext,
   type StoreMachineDefinition,
+  type Timer,
 } from './machine/define-machine.ts';
 export type { StoreState, StoreView } from './machine/store-transaction.ts';
 export { type MetricsRegistry, registerMetrics } from './server/metrics/prom-client.ts';

@@ -48,6 +48,17 @@ export interface ProposeOptions {
   signal?: AbortSignal;
 }
 
+/** The options of `propose`. */
+export interface CommandOptions extends ProposeOptions {
+  /**
+   * Makes the command safe to repeat: it is applied once, and later calls with the same `id` and routing key get the
+   * first reply. Another command with a used id is rejected with `ERR_SYNOD_REJECTED`.
+   */
+  id?: string;
+  /** How long the id is remembered, in milliseconds of log time. The default is 24 hours. */
+  idsKeptMs?: number;
+}
+
 /** The members of the engine's session object that the network servers need in order to serve remote sessions. */
 export interface SessionHandle {
   readonly token: string;

@@ -33,6 +33,8 @@ export interface Command {
    * absent if the batch carries no such time.
    */
   calendarMs?: number;
+  /** @internal True if the leader recorded in the batch that every member supports commands with an id. */
+  allowsRequests?: boolean;
   /**
    * The version of the user's machine that is active in this shard; 0 until the shard first switches to a version. The
    * engine always sets this field.
@@ -128,6 +130,23 @@ export interface StateMachine {
    * same log position on every replica. `isUnused` is true if the machine has not applied a command yet.
    */
   migrate?(fromVersion: number, toVersion: number, isUnused: boolean): void;
+  /** @internal A stepwise variant of `migrate`. No command or query arrives until it has finished. */
+  migrateInSteps?(migration: Migration): Generator<void, Migrated>;
+  /**
+   * @internal Called with the times and the slot of each batch, before its commands. Handles the timers that are due,
+   * and returns a digest of what they did, or 0 if none was due.
+   */
+  beginBatch?(batch: Command): number;
+  /** @internal True if the machine has a handler for timers. */
+  readonly hasTimers?: boolean;
+  /** @internal Describes a timer whose handler threw. It stays set until the worker has reported it. */
+  timerFailure?: string | undefined;
+  /** @internal True once the machine has read the log time, which must then advance even while the shard is idle. */
+  readsTime?: boolean;
+  /** @internal The bytes that the kv machine's live data occupies. */
+  storeBytes?(): number;
+  /** @internal The number of the kv machine's keys. */
+  storeKeys?(): number;
   /** @internal If true, the leader adds its wall-clock time to each batch of commands in the log. */
   readonly usesCalendar?: boolean;
   /** @internal Called with the leader's wall-clock time for each log batch that contains no commands. */
@@ -204,6 +223,29 @@ export interface StateMachine {
    * old and new shards have different clocks, so add `shiftMs` to every log time stored in the entry.
    */
   importByKey?(key: string, entry: Uint8Array, shiftMs: number): void;
+}
+
+/** @internal A switch to another version of a machine. */
+export interface Migration {
+  fromVersion: number;
+  version: number;
+  /** True if the machine has not applied a command yet. */
+  isUnused: boolean;
+  slot: number;
+  logTimeMs: number;
+  /**
+   * The leader's wall-clock time. It is 0 if a member of an earlier release may apply the same switch, whose rules then
+   * hold: a `put` drops the key's expiry, and the writes are not compared.
+   */
+  calendarMs: number;
+}
+
+/** @internal */
+export interface Migrated {
+  /** A digest of the migration's writes, or 0. */
+  digest: number;
+  /** True if `migrate` ran without reading `context.version`, and so converted the state to its own code's version. */
+  ignoredVersion: boolean;
 }
 
 /**

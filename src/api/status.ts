@@ -175,6 +175,8 @@ export interface MachineStatus {
    * until then.
    */
   isInstalled: boolean;
+  /** True once every member accepts calls that carry their routing key for `context.key`. */
+  takesKeys: boolean;
   /** The version of the machine's code that this process has loaded. */
   version: number;
   /**

@@ -1,9 +1,12 @@
 /**
  * The bytes that callers and a `defineMachine` machine exchange.
  *
- *   command, query   value                                     plain state
+ *   command, query   value                                       plain state
  *                    0xfe | key length (2 bytes) | key | value   store-backed: the key is the routing key's hash tag
+ *                    EXTENDED | 0xfe | key length | key | value  both kinds, once every member supports it
  *   reply            0 | value      1 | text (unreadable)      16 (undefined)      17 | text (rejected)
+ *
+ * The rejection of an extended command may end with 0xff and the JSON of the error's `code`.
  */
 import { SynodError } from '../base/errors.ts';
 import { copyBytes, readUtf8 } from './calls.ts';
@@ -20,6 +23,23 @@ export const TYPED_UNDEFINED = 16;
 export const TYPED_REJECTED = 17;
 export const KEYED = 0xfe;
 export const KEYED_HEADER_BYTES = 3;
+/** The prefix is this long so that no command in a custom codec begins with it by chance. */
+const EXTENDED = Uint8Array.of(0xfd, 0x73, 0x79, 0x6e, 0x6b);
+export const EXTENDED_BYTES = EXTENDED.length;
+/** Separates a rejection's message from its code. The byte never occurs in UTF-8. */
+export const CODE_SEPARATOR = 0xff;
+
+export function isExtended(bytes: Uint8Array, offset: number, length: number): boolean {
+  if (length < EXTENDED_BYTES + KEYED_HEADER_BYTES) return false;
+  for (let i = 0; i < EXTENDED_BYTES; i++) if (bytes[offset + i] !== EXTENDED[i]) return false;
+  return bytes[offset + EXTENDED_BYTES] === KEYED;
+}
+
+/** Returns the offset after the routing key whose header begins at `at`, or -1 if there is none before `end`. */
+export function keyEnd(bytes: Uint8Array, at: number, end: number): number {
+  const after = at + KEYED_HEADER_BYTES + (bytes[at + 1] | (bytes[at + 2] << 8));
+  return bytes[at] === KEYED && after <= end ? after : -1;
+}
 
 /** The parts of a `defineMachine` definition that a caller needs to encode commands and decode replies. */
 export interface CallerDefinition {
@@ -32,6 +52,8 @@ export interface TypedProtocol {
   /** @throws {SynodError} `ERR_SYNOD_VALUE` if the command does not match the machine's schema. */
   encodeCommand(key: string, command: unknown): Uint8Array;
   encodeQuery(key: string, query: unknown): Uint8Array;
+  /** Encodes a command as the caller passed it, without its routing key and without applying the schema. */
+  encodeInput(command: unknown): Uint8Array;
   /**
    * Decodes the machine's reply to a command or query.
    * @throws {SynodError} `ERR_SYNOD_REJECTED` if a store-backed machine (one that keeps its state in kv keys) threw an
@@ -62,11 +84,12 @@ const staging = new StagingBuffer();
 /**
  * Returns the encoders and the reply decoder for a `defineMachine` machine. If `isStaged` is true, payloads are encoded
  * into a reused buffer and are valid only until the next payload is encoded. That is enough for a `Sender`, which
- * copies them.
+ * copies them. `cluster.isExtended` is read at each call, and must be true only if every member reads that form.
  */
 export function typedProtocol(
   { codec = json, command: schema, state }: CallerDefinition,
   isStaged = false,
+  cluster: { readonly isExtended?: boolean } = {},
 ): TypedProtocol {
   const form = textFormOf(codec);
   const isJson = codec.encode === json.encode;
@@ -77,24 +100,34 @@ export function typedProtocol(
     if (isJson && small === undefined && (isSchemaOutput || state === 'store'))
       refuseJsonLoss(value, isSchemaOutput ? "The schema's output" : 'The command or query', isSchemaOutput);
     const field = small ?? form?.toText(value) ?? codec.encode(value);
-    if (state !== 'store' && typeof field !== 'string') return isStaged ? field : (small?.slice() ?? field);
+    const isExtended = cluster.isExtended === true;
+    const hasKey = isExtended || state === 'store';
+    if (!hasKey && typeof field !== 'string') return isStaged ? field : (small?.slice() ?? field);
     staging.begin();
-    const at = state === 'store' ? writeKey(key) : 0;
+    const at = hasKey ? writeKey(state === 'store' ? checkedTag(key) : key, isExtended) : 0;
     const payload = staging.view(at + staging.write(field, at));
     return isStaged ? payload : payload.slice();
   };
   return {
     encodeQuery: (key, query) => encode(key, query, false),
+    encodeInput: (command) => codec.encode(command),
     encodeCommand: (key, command) =>
       schema === undefined ? encode(key, command, false) : encode(key, validate(schema, command), true),
     decodeReply(bytes, offset = 0, length = bytes.length) {
       const status = bytes[offset];
       if (status === TYPED_OK) return decodeAt(codec, bytes, offset + 1, offset + length);
       if (status === TYPED_UNDEFINED) return undefined;
-      const code = status === TYPED_REJECTED ? 'ERR_SYNOD_REJECTED' : 'ERR_SYNOD_VALUE';
-      throw new SynodError(code, readUtf8(bytes, offset + 1, offset + length));
+      if (status === TYPED_REJECTED) throw rejection(bytes.subarray(offset + 1, offset + length));
+      throw new SynodError('ERR_SYNOD_VALUE', readUtf8(bytes, offset + 1, offset + length));
     },
   };
+}
+
+function rejection(text: Uint8Array): SynodError {
+  const end = text.indexOf(CODE_SEPARATOR);
+  const error = new SynodError('ERR_SYNOD_REJECTED', readUtf8(text, 0, end < 0 ? text.length : end));
+  if (end >= 0) error.machineCode = JSON.parse(readUtf8(text, end + 1, text.length)) as string | number;
+  return error;
 }
 
 function validate(schema: Schema<unknown>, command: unknown): unknown {
@@ -108,11 +141,8 @@ function validate(schema: Schema<unknown>, command: unknown): unknown {
   );
 }
 
-/**
- * Writes the header of a store-backed machine's payload (a marker byte and the key's hash tag) into the staging buffer,
- * and returns the header's length.
- */
-function writeKey(key: string): number {
+/** Returns the hash tag under which a store-backed machine keeps the data of a routing key. */
+function checkedTag(key: string): string {
   const tag = typeof key === 'string' ? tagOf(key) : '';
   // A store-backed machine stores its keys as `{tag}name`. If the tag were empty or contained '}', those keys would be
   // routed to a different shard than the command.
@@ -120,10 +150,17 @@ function writeKey(key: string): number {
     const text = `Invalid routing key ${JSON.stringify(key)}: a store-backed machine needs a non-empty string without a stray '}'.`;
     throw new SynodError('ERR_SYNOD_KEY', text);
   }
-  const length = staging.write(tag, KEYED_HEADER_BYTES);
+  return tag;
+}
+
+/** Writes a payload's header into the staging buffer, and returns its length. Routing rejects an invalid key later. */
+function writeKey(key: string, isExtended: boolean): number {
+  const at = isExtended ? EXTENDED_BYTES : 0;
+  const length = typeof key === 'string' ? staging.write(key, at + KEYED_HEADER_BYTES) : 0;
   const { bytes } = staging;
-  bytes[0] = KEYED;
-  bytes[1] = length;
-  bytes[2] = length >> 8;
-  return KEYED_HEADER_BYTES + length;
+  for (let i = 0; i < at; i++) bytes[i] = EXTENDED[i];
+  bytes[at] = KEYED;
+  bytes[at + 1] = length;
+  bytes[at + 2] = length >> 8;
+  return at + KEYED_HEADER_BYTES + length;
 }

@@ -114,6 +114,8 @@ export class SynodError extends Error {
   readonly code: ErrorCode;
   /** True if the same call may succeed later without any change by the caller. */
   readonly retryable: boolean;
+  /** For `ERR_SYNOD_REJECTED`: the `code` of the error that the machine's `apply` threw, if it had one. */
+  declare machineCode?: string | number;
 
   constructor(code: ErrorCode, message: string, options?: ErrorOptions) {
     super(message, options);

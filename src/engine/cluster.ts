@@ -96,7 +96,8 @@ export class Cluster extends Engine {
       );
     const leader = this.router.leaderOf(shard);
     if (!this.#exists(shard, 0) || leader < 0) throw noSuch(shard, leader);
-    this.slot(leader, shard).post({ kind: 'advance', groupId: shard, ms });
+    for (let replica = 0; replica < this.#config.replicas; replica++)
+      this.slot(replica, shard).post({ kind: 'advance', groupId: shard, ms });
     // Send a dummy query to wait until the leader's worker has handled the 'advance' message. A worker handles messages
     // in order, so any answer, even an error, shows that the shard's clock has advanced.
     await this.inspectLocal(shard, leader, new Uint8Array(8)).catch((error: SynodError) => {

@@ -1,25 +1,28 @@
 /**
  * Checks the payloads that remote callers send to a `defineMachine` machine, before they reach the log. Remote payloads
  * get the same treatment as calls through a typed handle: commands are validated against the schema, and the routing
- * key is added if the machine is store-backed.
+ * key is added.
  */
 import { readUtf8 } from '../api/calls.ts';
 import { type Codec, json } from '../api/codecs.ts';
-import { tagOf } from '../api/routing.ts';
 import type { MachineStatus } from '../api/status.ts';
 import {
   type CallerDefinition,
   decodeAt,
-  KEYED,
+  EXTENDED_BYTES,
+  isExtended,
   KEYED_HEADER_BYTES,
+  keyEnd,
   type TypedProtocol,
   typedProtocol,
 } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
+import { isRequest, REQUEST_HEADER_BYTES, withoutId } from './kv/protocol/request.ts';
 import { startsWithMark } from './kv/protocol/sidecar-mark.ts';
 
 export interface GatedDefinition extends CallerDefinition {
   requiredVersion?(command: unknown): number;
+  mayGrow?(command: unknown): boolean;
 }
 
 /** The shard that a payload is sent to, and the caller's routing key if the protocol carries it. */
@@ -30,18 +33,25 @@ export interface Destination {
 
 export class CommandGate {
   readonly #definition: GatedDefinition;
-  readonly #codec: Codec<unknown>;
+  readonly #cluster: { readonly isExtended: boolean };
   readonly #protocol: TypedProtocol;
-
+  readonly #extendedProtocol: TypedProtocol;
   readonly #hasBuiltinCodec: boolean;
 
-  constructor(definition: GatedDefinition, codecName: MachineStatus['codec']) {
-    this.#definition = definition;
-    this.#hasBuiltinCodec = codecName !== null;
+  /** `cluster.isExtended` is true once every member reads payloads in the extended form (api/typed-protocol). */
+  constructor(
+    definition: GatedDefinition,
+    codecName: MachineStatus['codec'],
+    cluster: { readonly isExtended: boolean } = { isExtended: false },
+  ) {
     // Use this package's own `json` codec if the machine uses JSON. The machine's module may have imported another copy
     // of this package, and that copy's `json` object would fail identity comparisons.
-    this.#codec = codecName === 'json' ? json : (definition.codec ?? json);
-    this.#protocol = typedProtocol({ ...definition, codec: this.#codec });
+    const codec = codecName === 'json' ? json : (definition.codec ?? json);
+    this.#definition = Object.create(definition, { codec: { value: codec } }) as GatedDefinition;
+    this.#cluster = cluster;
+    this.#hasBuiltinCodec = codecName !== null;
+    this.#protocol = typedProtocol(this.#definition);
+    this.#extendedProtocol = typedProtocol(this.#definition, false, { isExtended: true });
   }
 
   /**
@@ -52,48 +62,76 @@ export class CommandGate {
    * is invalid or belongs to another shard.
    */
   admit(payload: Uint8Array, isCommand: boolean, destination: Destination): Uint8Array {
-    if (startsWithMark(payload)) return payload;
-    const { state, command: schema } = this.#definition;
-    const { key, from } = this.#split(payload);
-    if (key !== undefined && (key.includes('}') || !destination.isShardOf(`{${key}}`)))
+    if (isCommand && isRequest(payload)) {
+      const command = this.#admitOwn(withoutId(payload), true, destination);
+      return new Uint8Array(Buffer.concat([payload.subarray(0, REQUEST_HEADER_BYTES), command]));
+    }
+    return startsWithMark(payload) ? payload : this.#admitOwn(payload, isCommand, destination);
+  }
+
+  #admitOwn(payload: Uint8Array, isCommand: boolean, destination: Destination): Uint8Array {
+    const isStore = this.#definition.state === 'store';
+    const { key, from, isExtended } = split(this.#definition, payload);
+    if (key !== undefined && ((isStore && key.includes('}')) || !destination.isShardOf(isStore ? `{${key}}` : key)))
       throw new SynodError('ERR_SYNOD_KEY', `The body has the routing key ${JSON.stringify(key)} of another shard.`);
-    const lacksKey = state === 'store' && key === undefined;
-    if (lacksKey && (destination.key === undefined || !this.#hasBuiltinCodec)) return payload;
-    if (!lacksKey && (!isCommand || schema === undefined)) return payload;
-    const decoded = this.#decode(payload, from);
+    if (isExtended && !this.#cluster.isExtended) {
+      const text = 'This call needs this release of Synod on every node. Nothing was done.';
+      throw new SynodError('ERR_SYNOD_UPGRADING', text);
+    }
+    if (key === undefined && isStore && (destination.key === undefined || !this.#hasBuiltinCodec)) return payload;
+    const addsKey = key === undefined && destination.key !== undefined && (isStore || this.#cluster.isExtended);
+    const isChecked = isCommand && this.#definition.command !== undefined;
+    if (addsKey && !isStore && !isChecked) return extend(destination.key as string, payload);
+    const decoded = addsKey || isChecked ? decode(this.#definition, payload, from) : undefined;
     if (decoded === undefined) return payload;
-    const encode = isCommand ? this.#protocol.encodeCommand : this.#protocol.encodeQuery;
-    return new Uint8Array(encode(key ?? tagOf(destination.key ?? ''), decoded.value));
+    // A store-backed machine's caller may not understand the error code in the reply to an extended command.
+    const protocol = isExtended || (addsKey && !isStore) ? this.#extendedProtocol : this.#protocol;
+    const encode = isCommand ? protocol.encodeCommand : protocol.encodeQuery;
+    return new Uint8Array(encode(key ?? destination.key ?? '', decoded.value));
   }
 
   /** Returns the machine version that a command needs, or 0 if the definition does not report one. */
   requiredVersion(payload: Uint8Array): number {
-    if (this.#definition.requiredVersion === undefined) return 0;
-    const decoded = this.#decode(payload, this.#split(payload).from);
-    try {
-      return (decoded && this.#definition.requiredVersion(decoded.value)) ?? 0;
-    } catch {
-      // The user's `requiredVersion` threw, so the command is probably malformed. Require no version, and leave it to
-      // the machine's `apply` to handle the command.
-      return 0;
-    }
-  }
-
-  /**
-   * Returns the routing key at the start of a payload, if there is one, and the byte offset at which the encoded
-   * command or query begins.
-   */
-  #split(payload: Uint8Array): { key?: string; from: number } {
-    const from = KEYED_HEADER_BYTES + (payload[1] | (payload[2] << 8));
-    if (this.#definition.state !== 'store' || payload[0] !== KEYED || from > payload.length) return { from: 0 };
-    return { key: readUtf8(payload, KEYED_HEADER_BYTES, from), from };
-  }
-
-  #decode(payload: Uint8Array, from: number): { value: unknown } | undefined {
-    try {
-      return { value: decodeAt(this.#codec, payload, from, payload.length) };
-    } catch {
-      return undefined;
-    }
+    return ask(this.#definition, 'requiredVersion', payload) ?? 0;
   }
 }
+
+/** False if the machine declares that the command cannot make its state larger. */
+export function commandMayGrow(definition: GatedDefinition, payload: Uint8Array): boolean {
+  return ask(definition, 'mayGrow', payload) !== false;
+}
+
+/**
+ * Calls a function of the definition with the command in `payload`. Returns undefined if there is no such function or
+ * it throws. The command is then probably malformed, which is left to the machine's `apply`.
+ */
+function ask<Name extends 'requiredVersion' | 'mayGrow'>(definition: GatedDefinition, name: Name, payload: Uint8Array) {
+  if (typeof definition[name] !== 'function') return undefined;
+  const command = withoutId(payload);
+  const decoded = decode(definition, command, split(definition, command).from);
+  try {
+    return (decoded && definition[name](decoded.value)) as ReturnType<NonNullable<GatedDefinition[Name]>> | undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns a payload's routing key, if it has one, and the offset at which the encoded command or query begins. */
+function split({ state }: GatedDefinition, payload: Uint8Array): { key?: string; from: number; isExtended: boolean } {
+  const at = isExtended(payload, 0, payload.length) ? EXTENDED_BYTES : 0;
+  const from = at > 0 || state === 'store' ? keyEnd(payload, at, payload.length) : -1;
+  if (from < 0) return { from: 0, isExtended: at > 0 };
+  return { key: readUtf8(payload, at + KEYED_HEADER_BYTES, from), from, isExtended: at > 0 };
+}
+
+function decode({ codec = json }: GatedDefinition, payload: Uint8Array, from: number): { value: unknown } | undefined {
+  try {
+    return { value: decodeAt(codec, payload, from, payload.length) };
+  } catch {
+    return undefined;
+  }
+}
+
+const UNCHANGED: Codec<unknown> = { encode: (bytes) => bytes as Uint8Array, decode: (bytes) => bytes };
+/** Puts a routing key in front of an encoded value. */
+const extend = typedProtocol({ codec: UNCHANGED }, false, { isExtended: true }).encodeQuery;

@@ -5,142 +5,63 @@
  */
 
 import { inspect, types } from 'node:util';
-import { type Codec, json, type Schema } from '../api/codecs.ts';
+import { type Codec, json } from '../api/codecs.ts';
 import { refuseJsonLoss } from '../api/json-loss.ts';
-import { MACHINE_NAME_LENGTH_MAX } from '../api/machine-identity.ts';
 import { writeSmallJson } from '../api/small-json.ts';
-import type { Command, MachineModule, MachineOptions, PlainState, Reply, StateMachine } from '../api/state-machine.ts';
+import type {
+  Command,
+  MachineModule,
+  MachineOptions,
+  Migrated,
+  Migration,
+  PlainState,
+  Reply,
+  StateMachine,
+} from '../api/state-machine.ts';
 import { structured } from '../api/structured-codec.ts';
 import {
+  CODE_SEPARATOR,
   decodeAt,
-  KEYED,
-  KEYED_HEADER_BYTES,
   TYPED_OK,
   TYPED_REFUSED,
   TYPED_REJECTED,
   TYPED_UNDEFINED,
 } from '../api/typed-protocol.ts';
-import { SynodError } from '../base/errors.ts';
-import { suggestName } from '../base/suggest.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../base/utf8.ts';
-import { CommandRandom, deterministicSources, WideRandom } from './determinism.ts';
+import { CallContext } from './call-context.ts';
+import {
+  type AnyDefinition,
+  type ApplyContext,
+  type CallerCommand,
+  checkDefinition,
+  type Handler,
+  type Handlers,
+  hasSteps,
+  isTable,
+  type Machine,
+  type MachineContext,
+  type MachineDefinition,
+  type MessageOf,
+  type QueryContext,
+  type ReplyOf,
+  type StoreMachineDefinition,
+  type WithHandlers,
+} from './machine-definition.ts';
 import { fingerprintState } from './state-fingerprint.ts';
 import { decodeState, encodeState, isBuiltinCodec, isJsonCodec, stateProblem } from './state-image.ts';
 import { finishSteps } from './state-walk.ts';
 import { type StoreState, StoreTransaction, type StoreView } from './store-transaction.ts';
+import type { StoredTimer, Timers } from './timers.ts';
 
-/**
- * The options that all kinds of machine definitions share. `Input` is the command type that callers pass, and `Command`
- * is the type that `apply` receives. They differ if the schema has defaults or transforms.
- */
-interface CommonDefinition<Command, Input> {
-  /**
-   * The machine's name, up to 64 characters. Data directories, snapshots, backups and peers reject a machine whose name
-   * differs from the one they recorded.
-   */
-  name?: string;
-  /**
-   * The machine's version: a whole number, 0 by default. Once every member runs this version, each shard switches to it
-   * at one position in its log.
-   */
-  version?: number;
-  /** Encodes commands, queries, replies and stored values. The default is `json`. */
-  // biome-ignore lint/suspicious/noExplicitAny: reason: one codec for values of several types
-  codec?: Codec<any>;
-  /**
-   * A synchronous validation schema for commands, from any library that implements Standard Schema (such as Zod). Typed
-   * handles and the server's client endpoint validate each command before it is written to the log.
-   */
-  command?: Schema<Command, Input>;
-  /**
-   * Returns the machine version that introduced a command. During a rolling deployment, a node delays such a command
-   * until the shard has switched to that version.
-   */
-  requiredVersion?(command: NoInfer<Command>): number;
-}
-
-/** A machine whose state is a JavaScript value in the worker's heap. */
-export interface MachineDefinition<Command, Query, Reply, State, Input = unknown>
-  extends CommonDefinition<Command, Input> {
-  init(context: MachineContext): State;
-  /**
-   * Converts the state of version `fromVersion` to that of `context.version`, and returns the new state. It runs once
-   * per shard, when the shard switches to the new version. If it throws, the shard stops.
-   */
-  // biome-ignore lint/suspicious/noExplicitAny: reason: the old state has the type of an earlier version
-  migrate?(state: any, fromVersion: number, context: MachineContext): NoInfer<State>;
-  /**
-   * Applies a command by changing `state`, and returns the reply. If it throws, the shard stops, because a partial
-   * change cannot be undone.
-   */
-  apply(state: State, command: Command, context: ApplyContext): Reply;
-  /** Answers a read-only query, and must not change the state. If it throws, only this query fails. */
-  query(state: State, query: Query, context: QueryContext): Reply;
-  /**
-   * Used when the number of shards changes. Yields the whole state as separate values, each paired with the routing key
-   * of the commands that use that value.
-   */
-  exportByKey?(state: State, context: MachineContext): Iterable<readonly [key: string, value: unknown]>;
-  /**
-   * Used when the number of shards changes. Adds a value that `exportByKey` yielded to the state of a new shard. Each
-   * shard has its own clock (log time), so add `context.shiftMs` to every log time that the value contains.
-   */
-  // biome-ignore lint/suspicious/noExplicitAny: reason: the value has the type that exportByKey gave it
-  importByKey?(state: State, key: string, value: any, context: MachineContext & { shiftMs: number }): void;
-}
-
-/**
- * A machine that keeps its state in the built-in key-value store. Each command sees only the data of its routing key,
- * which is stored under keys of the form `{routing key}name`.
- */
-export interface StoreMachineDefinition<Command, Query, Reply, Input = unknown>
-  extends CommonDefinition<Command, Input> {
-  state: 'store';
-  /**
-   * Applies a command and returns the reply. If it throws, its writes are discarded and only this call is rejected,
-   * with `ERR_SYNOD_REJECTED`.
-   */
-  apply(state: StoreState, command: Command, context: ApplyContext): Reply;
-  query(state: StoreView, query: Query, context: QueryContext): Reply;
-  /**
-   * Converts the stored data when the shard switches to a new machine version. It is called once for each routing key
-   * that has data. If it throws, the shard stops.
-   */
-  migrate?(state: StoreState, fromVersion: number, context: MachineContext & { key: string }): void;
-}
-
-export interface MachineContext {
-  /** The shard's active version. It is lower than the machine's `version` until every member runs the new code. */
-  readonly version: number;
-  /** The value of the `machineOptions` setting. */
-  // biome-ignore lint/suspicious/noExplicitAny: reason: its type is the user's
-  readonly options: any;
-}
-
-export type QueryContext = MachineContext & Pick<ApplyContext, 'logTimeMs'>;
-
-/** The context that `apply` receives. Its values are the same on every replica. */
-export interface ApplyContext extends MachineContext {
-  /**
-   * The shard's replicated clock (log time) in milliseconds. It never goes backwards, and is unrelated to the date and
-   * time of day.
-   */
-  readonly logTimeMs: number;
-  /**
-   * Returns a deterministic pseudo-random number in [0, 1). Different shards and clusters may get the same sequence. To
-   * avoid that, use `Math.random()`, which is also deterministic inside `apply`.
-   */
-  random(): number;
-}
-
-export interface Machine<Command, Query, Reply, State = unknown> extends MachineModule {
-  readonly definition: MachineDefinition<Command, Query, Reply, State>;
-}
-
-/** The command type that callers pass: the schema's input type, or `Command` if the schema accepts any input. */
-type CallerCommand<Command, Input> = unknown extends Input ? Command : Input;
-
-type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown> & { state?: unknown };
+export type {
+  ApplyContext,
+  Machine,
+  MachineContext,
+  MachineDefinition,
+  QueryContext,
+  StoreMachineDefinition,
+  Timer,
+} from './machine-definition.ts';
 
 /**
  * The reply to a command that cannot be decoded. The codec's own message is not used, because it differs between
@@ -148,9 +69,13 @@ type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown> & { s
  */
 const UNREADABLE = encodeUtf8("The machine's codec cannot decode this command. Encode it with the same codec.");
 const NOTHING = new Uint8Array(0);
-const OPTIONS =
-  'name version codec command requiredVersion state init apply query migrate exportByKey importByKey'.split(' ');
+/** The reply to a command for which a table of handlers has none. This text must never change either. */
+const UNKNOWN_TYPE = "The machine has no handler for the call's type.";
 const REJECTION_LENGTH_MAX = 4096;
+const CODE_LENGTH_MAX = 256;
+
+// biome-ignore lint/suspicious/noExplicitAny: reason: a value whose type is not named may be anything
+type Untyped = any;
 
 /**
  * Defines a deterministic state machine. Make it the default export of its module. Inside `apply`, `Date.now()`,
@@ -164,13 +89,26 @@ const REJECTION_LENGTH_MAX = 4096;
  *   query: (state) => state.get('total'),
  * });
  */
-export function defineMachine<Command, Query, Reply, Input = Command>(
-  definition: StoreMachineDefinition<Command, Query, Reply, Input>,
-): Machine<CallerCommand<Command, Input>, Query, Reply, StoreView>;
-// biome-ignore lint/suspicious/noExplicitAny: reason: a state that is not named may be anything
-export function defineMachine<Command, Query, Reply, State = any, Input = Command>(
-  definition: MachineDefinition<Command, Query, Reply, State, Input>,
-): Machine<CallerCommand<Command, Input>, Query, Reply, State>;
+export function defineMachine<Command, Query, Reply, Input = Command, Answer = Reply>(
+  definition: StoreMachineDefinition<Command, Query, Reply, Input, Answer>,
+): Machine<CallerCommand<Command, Input>, Query, Reply, StoreView, Answer>;
+/** With one handler per `type` of command, the reply of `propose` has the type that this handler returns. */
+export function defineMachine<
+  Apply extends Handlers<StoreState, ApplyContext>,
+  Query extends Handlers<StoreView, QueryContext> | Handler<StoreView, QueryContext>,
+>(
+  definition: WithHandlers<StoreMachineDefinition<Untyped, unknown, unknown>, Apply, Query>,
+): Machine<MessageOf<Apply>, MessageOf<Query>, ReplyOf<Apply>, StoreView, ReplyOf<Query>>;
+export function defineMachine<
+  State,
+  Apply extends Handlers<NoInfer<State>, ApplyContext>,
+  Query extends Handlers<NoInfer<State>, QueryContext> | Handler<NoInfer<State>, QueryContext>,
+>(
+  definition: WithHandlers<MachineDefinition<Untyped, unknown, unknown, State>, Apply, Query>,
+): Machine<MessageOf<Apply>, MessageOf<Query>, ReplyOf<Apply>, State, ReplyOf<Query>>;
+export function defineMachine<Command, Query, Reply, State = Untyped, Input = Command, Answer = Reply>(
+  definition: MachineDefinition<Command, Query, Reply, State, Input, Answer>,
+): Machine<CallerCommand<Command, Input>, Query, Reply, State, Answer>;
 export function defineMachine(
   given: object,
 ): MachineModule & { definition: unknown; codecName?: string | null; stateProblem?(options: unknown): unknown } {
@@ -190,54 +128,14 @@ export function defineMachine(
   };
 }
 
-function checkDefinition(definition: AnyDefinition): void {
-  const fail = (text: string): never => {
-    throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `defineMachine: ${text}.`);
-  };
-  const { name, version = 0, state, command } = definition;
-  const methods =
-    state === 'store' ? (['apply', 'query', 'migrate'] as const) : (['init', 'apply', 'query', 'migrate'] as const);
-  for (const method of methods)
-    if (types.isAsyncFunction(definition[method])) fail(`${method} is async, but a machine must be synchronous`);
-  if (typeof definition.apply !== 'function') fail('apply must be a function');
-  if (state !== 'store' && typeof definition.init !== 'function') fail("give either init() or state: 'store'");
-  if (state === 'store' && definition.init !== undefined) fail("a machine with state: 'store' has no init()");
-  if (name !== undefined && (typeof name !== 'string' || name === '' || name.length > MACHINE_NAME_LENGTH_MAX))
-    fail(`name must be a string of 1 to ${MACHINE_NAME_LENGTH_MAX} characters, not ${inspect(name)}`);
-  if (!Number.isSafeInteger(version) || version < 0) fail(`version must be a whole number, not ${inspect(version)}`);
-  if (command !== undefined && command?.['~standard'] === undefined) fail('command must be a Standard Schema');
-  // Skip the check for misspelled options if the definition has no `name`, `version` or `state`. It may then have been
-  // written for an earlier release, which allowed arbitrary extra properties such as helper functions.
-  if (name === undefined && version === 0 && state === undefined) return;
-  for (const [option, value] of Object.entries(definition)) {
-    if (OPTIONS.includes(option)) continue;
-    const meant = (value as Partial<Schema<unknown>> | undefined)?.['~standard']
-      ? 'command'
-      : suggestName(option, OPTIONS);
-    if (meant !== undefined && !(meant in definition)) fail(`${option} is not an option. Use ${meant}`);
-  }
-}
-
-function deepFreeze(value: unknown): unknown {
-  if (typeof value === 'object' && value !== null) Object.values(Object.freeze(value)).forEach(deepFreeze);
-  return value;
-}
-
 /**
- * The base of TypedMachine and StoreMachine. It decodes commands, provides the deterministic context and encodes
- * replies.
+ * The base of TypedMachine and StoreMachine. It decodes commands, calls the user's functions in their deterministic
+ * context and encodes replies.
  */
 abstract class ValueMachine {
   protected readonly definition: AnyDefinition;
   protected readonly codec: Codec<unknown>;
-  readonly #sources = deterministicSources();
-  readonly #contextRandom = new CommandRandom();
-  /**
-   * The generator behind `Math.random()` inside `apply`. It is separate from that of `context.random()`, so that
-   * calling one does not change the numbers that the other returns.
-   */
-  readonly #mathRandom = new WideRandom();
-  readonly #groupId: number;
+  protected readonly context: CallContext;
   /**
    * Tells the leader to record its wall-clock time in the log with each batch of commands. `Date.now()` returns that
    * time inside `apply`.
@@ -248,44 +146,96 @@ abstract class ValueMachine {
    * two kinds of commands cannot be confused.
    */
   readonly isDistinctFromKv: boolean;
+  readonly hasTimers: boolean;
+  timerFailure: string | undefined;
 
-  protected readonly options: unknown;
-
-  constructor(definition: AnyDefinition, { groupId = 0, machineOptions }: Partial<MachineOptions> = {}) {
-    this.#groupId = groupId;
-    this.options = deepFreeze(structuredClone(machineOptions));
+  constructor(definition: AnyDefinition, options: Partial<MachineOptions> = {}) {
     this.definition = definition;
     this.codec = definition.codec ?? json;
+    this.context = new CallContext(definition, options);
+    this.hasTimers = typeof definition.onTimer === 'function';
     this.isDistinctFromKv = definition.state === 'store' || isBuiltinCodec(this.codec);
   }
 
-  protected run(state: unknown, value: unknown, command: Command): unknown {
-    const { session, number, slot, logTimeMs } = command;
-    const seed = Math.imul(session ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(number | 0, 0xc2b2ae35) ^ slot;
-    const sources = this.#sources;
-    this.#contextRandom.seed = seed;
-    this.#mathRandom.seed(command, this.#groupId);
-    sources.nowMs = command.calendarMs ?? 0;
-    sources.random = this.#mathRandom.next;
+  get readsTime(): boolean {
+    return this.context.readsTime;
+  }
+
+  set readsTime(value: boolean) {
+    this.context.readsTime = value;
+  }
+
+  attachTimers(timers: Timers): void {
+    this.context.timers = timers;
+  }
+
+  /** Returns the function that handles a command or query, or undefined if its `type` has none. */
+  protected handlerOf(method: 'apply' | 'query', value: unknown): Handler<unknown, QueryContext> | undefined {
+    const handlers: unknown = this.definition[method];
+    if (!isTable(handlers)) return handlers as Handler<unknown, QueryContext>;
+    const type = (value as { type?: unknown } | null | undefined)?.type;
+    if (typeof type !== 'string' || !Object.hasOwn(handlers, type)) return undefined;
+    return (handlers as Handlers<unknown, QueryContext>)[type];
+  }
+
+  protected run(handler: Handler<unknown, ApplyContext> | undefined, state: unknown, value: unknown, at: Command) {
+    if (handler === undefined) throw new TypeError(UNKNOWN_TYPE);
+    const context = this.context.enter(at);
     try {
-      return this.definition.apply(state, value, {
-        logTimeMs,
-        random: this.#contextRandom.next,
-        version: command.version ?? 0,
-        options: this.options,
-      });
+      return handler.call(this.definition, state, value, context);
     } finally {
-      sources.nowMs = 0;
-      sources.random = undefined;
+      this.context.leave();
     }
   }
 
-  protected queryContext({ logTimeMs, version = 0 }: Command): QueryContext {
-    return { logTimeMs, version, options: this.options };
+  protected runQuery(state: unknown, value: unknown, query: Command, reply: Reply): void {
+    const handler = this.handlerOf('query', value);
+    if (handler === undefined) throw new TypeError(UNKNOWN_TYPE);
+    this.answer(reply, handler.call(this.definition, state, value, this.context.ofQuery(query)));
   }
 
-  protected decode({ bytes, offset, length }: Command, skipped = 0): unknown {
-    return decodeAt(this.codec, bytes, offset + skipped, offset + length);
+  /** Calls `onTimer`. Returns false if it threw. */
+  protected runTimer(state: unknown, timer: StoredTimer, batch: Command, finish = (): void => {}): boolean {
+    let name = '';
+    try {
+      name = this.context.beginTimer(timer);
+      const value = this.context.decodeValue(timer);
+      const result = this.run(this.definition.onTimer, state, { name, value }, batch);
+      if (types.isPromise(result)) throw new TypeError('onTimer returned a promise, but it must be synchronous.');
+      finish();
+      return true;
+    } catch (error) {
+      const [timerName, key] = [name, this.context.key].map((text) => JSON.stringify(text));
+      this.timerFailure ??= `onTimer threw for the timer ${timerName} of the key ${key}: ${messageOf(error)}`;
+      return false;
+    }
+  }
+
+  protected decode({ bytes, offset, length }: Command, from: number): unknown {
+    return decodeAt(this.codec, bytes, Math.max(from, offset), offset + length);
+  }
+
+  /** The steps of `migrations` that a migration has to run, in order. */
+  protected stepsOf({ fromVersion, version }: Migration) {
+    const steps = hasSteps(this.definition) ? Object.entries(this.definition.migrations ?? {}) : [];
+    return steps
+      .map(([step, convert]) => ({ version: Number(step), convert }))
+      .filter((step) => step.version > fromVersion && step.version <= version)
+      .sort((one, other) => one.version - other.version);
+  }
+
+  abstract migrateInSteps(migration: Migration): Generator<void, Migrated>;
+
+  migrate(fromVersion: number, version: number, isUnused: boolean): void {
+    const { logTimeMs } = this;
+    finishSteps(this.migrateInSteps({ fromVersion, version, isUnused, slot: 0, logTimeMs, calendarMs: 0 }));
+  }
+
+  readonly contract = 2;
+  private logTimeMs = 0;
+
+  elapse(logTimeMs: number): void {
+    this.logTimeMs = logTimeMs;
   }
 
   protected answer(reply: Reply, value: unknown): void {
@@ -312,39 +262,61 @@ export class TypedMachine extends ValueMachine implements StateMachine {
     fingerprint: () => fingerprintState(this.state),
   };
   #image: Uint8Array[] | undefined;
-  state: unknown = this.definition.init({ version: 0, options: this.options });
+  state: unknown = this.definition.init({ version: 0, options: this.context.options });
 
-  migrate(fromVersion: number, version: number, isUnused: boolean): void {
-    const { definition, options } = this;
-    if (isUnused) this.state = definition.init({ version, options });
-    else if (definition.migrate !== undefined) {
-      const state = definition.migrate(this.state, fromVersion, { version, options });
-      if (state === undefined) throw new TypeError('migrate returned undefined. It must return the new state.');
+  *migrateInSteps(migration: Migration): Generator<void, Migrated> {
+    const { definition, context } = this;
+    const { options } = context;
+    const { fromVersion, version, isUnused } = migration;
+    const convert = (name: string, call: () => unknown): void => {
+      const state = context.during(migration, call);
+      if (state === undefined) throw new TypeError(`${name} returned undefined. It must return the new state.`);
       this.state = state;
+    };
+    const watched = new WatchedVersion(version);
+    context.beginMigration();
+    if (isUnused) this.state = context.during(migration, () => definition.init({ version, options }));
+    else if (definition.migrate !== undefined)
+      convert('migrate', () => definition.migrate?.(this.state, fromVersion, watched.context({ options })));
+    for (const step of isUnused ? [] : this.stepsOf(migration)) {
+      convert(`migrations[${step.version}]`, () => step.convert(this.state, { version: step.version, options }));
+      yield;
     }
+    return { digest: 0, ignoredVersion: watched.isIgnored };
   }
 
   apply(command: Command, reply: Reply): void {
     let value: unknown;
     try {
-      value = this.decode(command);
+      value = this.decode(command, this.context.begin(command));
     } catch {
       writeReply(reply, TYPED_REFUSED, UNREADABLE);
       return;
     }
+    const handler = this.handlerOf('apply', value);
+    if (handler === undefined) {
+      writeReply(reply, TYPED_REFUSED, encodeUtf8(UNKNOWN_TYPE));
+      return;
+    }
     try {
-      this.answer(reply, this.run(this.state, value, command));
+      this.answer(reply, this.run(handler, this.state, value, command));
     } catch (error) {
       this.failedCommand = inspect(value, { depth: 3, breakLength: Number.POSITIVE_INFINITY });
       throw error;
     }
+    reply.writesDigest = this.context.commitTimers(command);
   }
 
   /** The command that made `apply` throw, for the error message. */
   failedCommand: string | undefined;
 
+  /** Handles a timer, and returns a digest of the outcome. A throw cannot undo changes, so it keeps the timers too. */
+  fire(timer: StoredTimer, batch: Command): number {
+    return Number(this.runTimer(this.state, timer, batch)) ^ this.context.commitTimers(batch);
+  }
+
   query(query: Command, reply: Reply): void {
-    this.answer(reply, this.definition.query(this.state, this.decode(query), this.queryContext(query)));
+    this.runQuery(this.state, this.decode(query, this.context.begin(query)), query, reply);
   }
 
   *#prepareImage(): Generator<void> {
@@ -392,51 +364,62 @@ class StoreMachine extends ValueMachine implements StateMachine {
   apply(command: Command, reply: Reply): void {
     const transaction = this.#transaction;
     try {
-      this.answer(reply, this.run(transaction, this.#begin(command, true), command));
+      const value = this.#begin(command, true);
+      this.answer(reply, this.run(this.handlerOf('apply', value), transaction, value, command));
       transaction.prepare();
     } catch (error) {
-      const message =
-        error instanceof Error ? String(error.message) : typeof error === 'string' ? error : inspect(error);
-      writeReply(reply, TYPED_REJECTED, encodeUtf8(message.slice(0, REJECTION_LENGTH_MAX)));
+      writeReply(reply, TYPED_REJECTED, encodeRejection(error, this.context.isExtended));
       // Include only the status byte in the checksum that replicas compare. The error message is left out, because its
       // wording can differ between V8 versions.
       reply.digestedLength = 1;
       return;
     }
-    reply.writesDigest = transaction.commit();
+    reply.writesDigest = transaction.commit() ^ this.context.commitTimers(command);
+  }
+
+  /** Handles a timer, and returns a digest of the outcome. */
+  fire(timer: StoredTimer, batch: Command): number {
+    const transaction = this.#transaction;
+    transaction.begin(timer.route, 0, timer.route.length, batch, true);
+    if (!this.runTimer(transaction, timer, batch, () => transaction.prepare())) return 0;
+    return 1 ^ transaction.commit() ^ this.context.commitTimers(batch);
   }
 
   query(query: Command, reply: Reply): void {
-    const value = this.#begin(query, false);
-    this.answer(reply, this.definition.query(this.#transaction, value, this.queryContext(query)));
+    this.runQuery(this.#transaction, this.#begin(query, false), query, reply);
   }
 
-  migrate(fromVersion: number, version: number, isUnused: boolean): void {
-    const { definition, options } = this;
-    if (isUnused || definition.migrate === undefined) return;
-    this.#transaction.forEachKey(
-      (key) => {
-        const context = { version, options, key };
-        definition.migrate?.(this.#transaction, fromVersion, context);
-      },
-      { logTimeMs: this.#logTimeMs },
-    );
-  }
-
-  readonly contract = 2;
-  #logTimeMs = 0;
-
-  elapse(logTimeMs: number): void {
-    this.#logTimeMs = logTimeMs;
+  *migrateInSteps(migration: Migration): Generator<void, Migrated> {
+    const { definition, context } = this;
+    const { options } = context;
+    const transaction = this.#transaction;
+    const steps = this.stepsOf(migration);
+    if (migration.isUnused || (definition.migrate === undefined && steps.length === 0))
+      return { digest: 0, ignoredVersion: false };
+    const watched = new WatchedVersion(migration.version);
+    function* visit(key: string): Generator<void> {
+      if (definition.migrate !== undefined) {
+        const given = watched.context({ options, key });
+        context.during(migration, () => definition.migrate?.(transaction, migration.fromVersion, given));
+      }
+      for (const { version, convert } of steps) {
+        const given = { version, options, key };
+        const result = context.during(migration, () => convert(transaction, given));
+        if (!types.isGeneratorObject(result)) continue;
+        while (context.during(migration, () => result.next()).done !== true) yield;
+      }
+    }
+    context.beginMigration();
+    const isCompared = migration.calendarMs !== 0;
+    const digest = yield* transaction.migrate(visit, migration, isCompared);
+    return { digest: isCompared ? digest : 0, ignoredVersion: watched.isIgnored };
   }
 
   /** Starts a transaction on the command's routing key and returns the decoded command. */
   #begin(command: Command, isWritable: boolean): unknown {
-    const { bytes, offset, length } = command;
-    const end = KEYED_HEADER_BYTES + (bytes[offset + 1] | (bytes[offset + 2] << 8));
-    if (bytes[offset] !== KEYED || !(end <= length))
-      throw new Error('The call has no routing key. Send it through a typed handle or client.');
-    this.#transaction.begin(bytes, offset + KEYED_HEADER_BYTES, offset + end, command, isWritable);
+    const end = this.context.begin(command);
+    if (end < 0) throw new Error('The call has no routing key. Send it through a typed handle or client.');
+    this.#transaction.begin(command.bytes, this.context.keyAt, end, command, isWritable);
     return this.decode(command, end);
   }
 
@@ -445,8 +428,48 @@ class StoreMachine extends ValueMachine implements StateMachine {
   }
 
   restore(): void {
-    this.#transaction.isUpgraded = false;
+    this.#transaction.onRestore();
   }
+}
+
+/** Notices whether `migrate` looks at the version that it is to produce, which may be lower than that of its code. */
+class WatchedVersion {
+  readonly #handler: ProxyHandler<object>;
+  readonly #version: number;
+  #isGiven = false;
+  #isRead = false;
+
+  constructor(version: number) {
+    this.#version = version;
+    this.#handler = {
+      get: (target, name) => {
+        this.#isRead ||= name === 'version';
+        return Reflect.get(target, name);
+      },
+    };
+  }
+
+  context(rest: Omit<MachineContext, 'version'> & { key?: string }): MachineContext {
+    this.#isGiven = true;
+    return new Proxy({ version: this.#version, ...rest }, this.#handler) as MachineContext;
+  }
+
+  get isIgnored(): boolean {
+    return this.#isGiven && !this.#isRead;
+  }
+}
+
+function messageOf(error: unknown): string {
+  const message = error instanceof Error ? String(error.message) : typeof error === 'string' ? error : inspect(error);
+  return message.slice(0, REJECTION_LENGTH_MAX);
+}
+
+function encodeRejection(error: unknown, hasCode: boolean): Uint8Array {
+  const message = encodeUtf8(messageOf(error));
+  const code = hasCode ? (error as { code?: unknown } | null | undefined)?.code : undefined;
+  if (typeof code !== 'string' && !Number.isFinite(code)) return message;
+  const text = JSON.stringify(typeof code === 'string' ? code.slice(0, CODE_LENGTH_MAX) : code);
+  return Buffer.concat([message, Uint8Array.of(CODE_SEPARATOR), encodeUtf8(text)]);
 }
 
 function writeReply(reply: Reply, status: number, value: Uint8Array): void {

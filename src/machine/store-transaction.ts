@@ -12,8 +12,9 @@ import { decodeAt } from '../api/typed-protocol.ts';
 import { highWord } from '../base/bits.ts';
 import { KEY_BYTES_MAX, PAYLOAD_BYTES_MAX } from '../base/limits.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
-import { emptyCommand, emptyReply, mixReply } from './command-batch.ts';
-import { encodeRange, encodeUpgrade } from './kv/protocol/encode.ts';
+import { mixReply } from './command-batch.ts';
+import { readAtomic, readInspection } from './kv/protocol/decode.ts';
+import { encodeAtomic, encodeRange, item } from './kv/protocol/encode.ts';
 import {
   ATOMIC_HEADER_BYTES,
   ENTRY_HEADER_BYTES,
@@ -23,8 +24,12 @@ import {
   KV_ATOMIC,
   PAGE_HEADER_BYTES,
   RANGE_AFTER,
+  RANGE_KEYS,
+  RANGE_REVERSE,
+  TTL_KEPT,
 } from './kv/protocol/layout.ts';
 import { KV_GET, KV_HEADER_BYTES, KV_OK, KV_REPLY_BYTES } from './kv/protocol/single-key.ts';
+import { KvPort } from './kv-port.ts';
 import { isJsonCodec } from './state-image.ts';
 import { storedJson } from './stored-json.ts';
 
@@ -37,7 +42,23 @@ export interface StoreView {
   get<Value = any>(name: string): Value | undefined;
   /** Returns the entries whose names begin with `prefix`, in the order of their UTF-8 bytes. */
   // biome-ignore lint/suspicious/noExplicitAny: reason: a value whose type is not named may be anything
-  list<Value = any>(prefix?: string, options?: { limit?: number }): { key: string; value: Value }[];
+  list<Value = any>(prefix?: string, options?: ListOptions): { key: string; value: Value }[];
+  /** Returns the milliseconds of log time until `name` expires, or undefined if it is absent or permanent. */
+  ttlMs(name: string): number | undefined;
+}
+
+export interface ListOptions {
+  limit?: number;
+  /** Continues after this name, such as the last `key` of the previous page. With `reverse`, continues below it. */
+  after?: string | undefined;
+  reverse?: boolean;
+}
+
+export interface PutOptions {
+  /** The key expires after this many milliseconds on the shard's replicated clock (log time). */
+  ttlMs?: number | undefined;
+  /** Keeps the key's expiry. The default is true in `migrate`. Elsewhere it is false, and the key becomes permanent. */
+  keepTtl?: boolean;
 }
 
 /**
@@ -45,11 +66,7 @@ export interface StoreView {
  * returns, and are discarded if it throws.
  */
 export interface StoreState extends StoreView {
-  /**
-   * Stores `value` under `name`. If `ttlMs` is given, the key expires after that many milliseconds on the shard's
-   * replicated clock (log time).
-   */
-  put(name: string, value: unknown, options?: { ttlMs?: number }): void;
+  put(name: string, value: unknown, options?: PutOptions): void;
   delete(name: string): void;
 }
 
@@ -60,27 +77,18 @@ export interface StoreState extends StoreView {
 const WRITE_BYTES_MAX = PAYLOAD_BYTES_MAX - 4 * KEY_BYTES_MAX;
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
+const TAGGED_KEYS_END = Uint8Array.of(OPENING_BRACE + 1);
 const TTL_MS_MAX = 2 ** 40;
 /**
- * The command that upgrades the kv machine to protocol version 2, which adds the range queries and transactions that
- * this file uses. It must keep naming version 2 even when newer versions exist, because replaying an old log must give
- * the same state.
+ * The kv version that adds the range queries and transactions that this file uses. It must stay 2 even when newer
+ * versions exist, because replaying an old log must give the same state.
  */
-const UPGRADE = encodeUpgrade(2);
+const KV_VERSION_NEEDED = 2;
+const LIST_OPTIONS = ['limit', 'after', 'reverse'];
+const PUT_OPTIONS = ['ttlMs', 'keepTtl'];
 /** Up to this many pending writes are searched linearly. With more, a `Map` is built to look them up by name. */
 const SEARCHED_WRITES_MAX = 8;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
-
-/**
- * Creates the request and reply buffers for calls to the kv machine. All machines of a thread share them, because they
- * are only used while one command is applied.
- */
-function makeBuffers() {
-  const bytes = new Uint8Array(2 * PAYLOAD_BYTES_MAX);
-  const request = { ...emptyCommand(), bytes, words: new Int32Array(bytes.buffer) };
-  return { request, reply: emptyReply(new Uint8Array(new SharedArrayBuffer(PAYLOAD_BYTES_MAX))) };
-}
-let buffers: ReturnType<typeof makeBuffers> | undefined;
 
 /**
  * A value to store: either its encoded bytes, or a 32-bit integer that is later written directly as JSON text, which
@@ -92,6 +100,7 @@ interface Write {
   name: string;
   /** The value to store, or undefined to delete the key. */
   value: Content | undefined;
+  /** 0 makes the key permanent, and TTL_KEPT keeps the expiry that is stored. */
   ttlMs: number;
 }
 
@@ -100,9 +109,10 @@ const bytesOf = (content: Content): Uint8Array => (typeof content === 'number' ?
 
 export class StoreTransaction implements StoreState {
   readonly #kv: StateMachine;
+  readonly #port: KvPort;
   readonly #codec: Codec<unknown>;
   readonly #isJson: boolean;
-  readonly #buffers = (buffers ??= makeBuffers());
+  readonly #buffers: KvPort['buffers'];
   /** The first `#count` entries are the pending writes. The entry objects are reused between commands. */
   readonly #writes: Write[] = [];
   #count = 0;
@@ -115,15 +125,13 @@ export class StoreTransaction implements StoreState {
   #prefix = new Uint8Array(32);
   #prefixLength = 0;
   #isWritable = false;
-  #writesAtOnce = false;
-  /**
-   * True once the kv machine has been sent the command that upgrades it to protocol version 2, which transactions need.
-   * It is reset when the kv machine is restored, because the snapshot may predate that upgrade.
-   */
-  isUpgraded = false;
+  /** Set while a migration runs. Its writes are applied at once, so that their total size is not limited. */
+  #migration: { keepsTtl: boolean; digest: number } | undefined;
 
   constructor(kv: StateMachine, codec: Codec<unknown>) {
     this.#kv = kv;
+    this.#port = new KvPort(kv);
+    this.#buffers = this.#port.buffers;
     this.#codec = codec;
     this.#isJson = isJsonCodec(codec);
   }
@@ -139,9 +147,13 @@ export class StoreTransaction implements StoreState {
     this.#isWritable = isWritable;
     this.#buffers.request.logTimeMs = time.logTimeMs;
     this.#forgetWrites();
-    if (!isWritable || this.isUpgraded) return;
-    this.#call('apply', UPGRADE);
-    this.isUpgraded = true;
+    if (isWritable) this.#port.requireVersion(KV_VERSION_NEEDED);
+  }
+
+  /** Must be called when the kv machine has been restored from a snapshot. */
+  onRestore(): void {
+    this.#port.forgetVersion();
+    this.#migration = undefined;
   }
 
   #forgetWrites(): void {
@@ -182,38 +194,60 @@ export class StoreTransaction implements StoreState {
       : undefined;
   }
 
-  list<Value>(prefix = '', options: { limit?: number } = {}): { key: string; value: Value }[] {
-    checkOptions('list', options, 'limit');
-    const { limit = Number.POSITIVE_INFINITY } = options;
+  ttlMs(name: string): number | undefined {
+    const pending = this.#writes[this.#find(name)] as Write | undefined;
+    if (pending !== undefined && pending.ttlMs !== TTL_KEPT) return pending.ttlMs || undefined;
+    const { reply } = this.#buffers;
+    this.#port.call('query', encodeAtomic([], [item.inspect(this.#keyOf(name))]));
+    const result = reply.words[0] === KV_OK ? readAtomic(reply.bytes, 0, reply.length).results[0] : undefined;
+    const remainingMs = result?.status === KV_OK ? readInspection(result).remainingMs : -1;
+    return remainingMs < 0 ? undefined : remainingMs;
+  }
+
+  list<Value>(prefix = '', options: ListOptions = {}): { key: string; value: Value }[] {
+    checkOptions('list', options, LIST_OPTIONS);
+    const { limit = Number.POSITIVE_INFINITY, after, reverse = false } = options;
     if (!(limit >= 0)) throw new RangeError(`Invalid limit: expected a number that is not negative, got ${limit}.`);
-    const keyLength = this.#writeKey(0, prefix);
-    const found = this.#range(this.#buffers.request.bytes.slice(0, keyLength), limit + this.#count);
+    checkFlag('reverse', reverse);
+    const direction = reverse ? -1 : 1;
+    const order = (one: string, other: string) => direction * Buffer.compare(encodeUtf8(one), encodeUtf8(other));
+    const cursor = after === undefined ? undefined : this.#keyOf(after);
+    const found = this.#range(this.#keyOf(prefix), cursor, reverse, limit + this.#count);
     for (const { name, value } of this.#writes.slice(0, this.#count)) {
       if (value === undefined) found.delete(name);
-      else if (name.startsWith(prefix)) found.set(name, bytesOf(value));
+      else if (name.startsWith(prefix) && (after === undefined || order(name, after) > 0))
+        found.set(name, bytesOf(value));
     }
     const entries = [...found];
-    if (this.#count > 0) entries.sort(([a], [b]) => Buffer.compare(encodeUtf8(a), encodeUtf8(b)));
+    if (this.#count > 0) entries.sort(([a], [b]) => order(a, b));
     return entries.slice(0, limit).map(([key, value]) => ({ key, value: this.#decodeEntry(key, value) as Value }));
   }
 
   /**
-   * Queries the keys with `prefix` page by page until `count` entries are found. The result is empty if the kv machine
-   * was never upgraded, because it then rejects range queries.
+   * Queries the keys with `prefix` that follow `after`, page by page, until `count` entries are found. The result is
+   * empty if the kv machine was never upgraded, because it then rejects range queries.
    */
-  #range(prefix: Uint8Array, count: number): Map<string, Uint8Array> {
+  #range(prefix: Uint8Array, after: Uint8Array | undefined, reverse: boolean, count: number): Map<string, Uint8Array> {
     const { words, bytes } = this.#buffers.reply;
     const found = new Map<string, Uint8Array>();
-    const to = prefix.slice();
-    to[to.length - 1] += 1;
-    for (let from: Uint8Array = prefix, flags = 0; found.size < count; flags = RANGE_AFTER) {
-      this.#call('query', encodeRange(from, to, Math.min(Math.ceil(count - found.size), 1 << 20), flags));
+    const end = prefix.slice();
+    end[end.length - 1] += 1;
+    const isInside =
+      after !== undefined && (reverse ? Buffer.compare(after, end) < 0 : Buffer.compare(after, prefix) >= 0);
+    for (let last = isInside ? after : undefined; found.size < count; ) {
+      const limit = Math.min(Math.ceil(count - found.size), 1 << 20);
+      this.#port.call(
+        'query',
+        reverse
+          ? encodeRange(prefix, last ?? end, limit, RANGE_REVERSE)
+          : encodeRange(last ?? prefix, end, limit, last === undefined ? 0 : RANGE_AFTER),
+      );
       if (words[0] !== KV_OK) break;
       for (let i = 0, at = PAGE_HEADER_BYTES; i < words[1]; i++) {
         const [keyLength, valueLength] = [words[at >> 2], words[(at >> 2) + 1]];
         const valueAt = at + ENTRY_HEADER_BYTES + padded(keyLength);
-        from = bytes.slice(at + ENTRY_HEADER_BYTES, at + ENTRY_HEADER_BYTES + keyLength);
-        found.set(decoder.decode(from.subarray(this.#prefixLength)), bytes.slice(valueAt, valueAt + valueLength));
+        last = bytes.slice(at + ENTRY_HEADER_BYTES, at + ENTRY_HEADER_BYTES + keyLength);
+        found.set(decoder.decode(last.subarray(this.#prefixLength)), bytes.slice(valueAt, valueAt + valueLength));
         at = valueAt + padded(valueLength);
       }
       if (words[4] === 0) break;
@@ -221,13 +255,11 @@ export class StoreTransaction implements StoreState {
     return found;
   }
 
-  put(name: string, value: unknown, options?: { ttlMs?: number }): void {
-    const ttlMs = options?.ttlMs;
-    if (options !== undefined) checkOptions('put', options, 'ttlMs');
-    if (ttlMs !== undefined && !(Number.isInteger(ttlMs) && ttlMs > 0 && ttlMs <= TTL_MS_MAX))
-      throw new RangeError(`Invalid ttlMs: expected a positive whole number of milliseconds, got ${ttlMs}.`);
+  put(name: string, value: unknown, options?: PutOptions): void {
+    const keepsTtl = this.#migration?.keepsTtl === true;
+    const ttlMs = options === undefined ? (keepsTtl ? TTL_KEPT : 0) : ttlOf(options, keepsTtl);
     // The encoded bytes are copied, because a codec may return its argument or reuse a buffer.
-    this.#write(name, this.#isJson ? storedJson(value) : new Uint8Array(this.#codec.encode(value)), ttlMs ?? 0);
+    this.#write(name, this.#isJson ? storedJson(value) : new Uint8Array(this.#codec.encode(value)), ttlMs);
   }
 
   delete(name: string): void {
@@ -238,44 +270,61 @@ export class StoreTransaction implements StoreState {
     if (!this.#isWritable) throw new Error('The state can only be changed inside apply and migrate.');
     const writes = this.#writes;
     let at = this.#find(name);
-    if (at < 0) {
+    const isPending = at >= 0;
+    if (!isPending) {
       at = this.#count++;
       this.#index?.set(name, at);
     }
     if (at === writes.length) writes.push({ name, value, ttlMs });
     writes[at].name = name;
     writes[at].value = value;
-    writes[at].ttlMs = ttlMs;
+    if (ttlMs !== TTL_KEPT || !isPending) writes[at].ttlMs = ttlMs;
     if (this.#count > SEARCHED_WRITES_MAX) this.#index ??= new Map(writes.map((write, i) => [write.name, i]));
-    if (!this.#writesAtOnce) return;
-    this.prepare();
-    this.commit();
-    this.#isWritable = true;
+    if (this.#migration === undefined) return;
+    try {
+      this.prepare();
+      this.#migration.digest = Math.imul(this.#migration.digest, 31) ^ this.commit();
+    } finally {
+      this.#forgetWrites();
+      this.#isWritable = true;
+    }
   }
 
   /**
-   * Calls `visit` for each routing key that has data. Writes made by `visit` are applied immediately, so their total
-   * size is not limited.
+   * Begins a transaction on each routing key that has data, and runs `visit` in it. Yields after each routing key and
+   * whenever `visit` does. Returns a checksum of all writes.
    */
-  forEachKey(visit: (key: string) => void, time: Pick<Command, 'logTimeMs'>): void {
-    const { words, bytes } = this.#buffers.reply;
+  *migrate(
+    visit: (key: string) => Iterable<unknown>,
+    time: Pick<Command, 'logTimeMs'>,
+    keepsTtl: boolean,
+  ): Generator<void, number> {
+    const { request, reply } = this.#buffers;
+    const { words, bytes } = reply;
     const keyAt = PAGE_HEADER_BYTES + ENTRY_HEADER_BYTES;
+    const migration = { keepsTtl, digest: 0 };
     this.begin(bytes, 0, 0, time, true);
-    this.#writesAtOnce = true;
-    for (let from = Uint8Array.of(OPENING_BRACE), flags = 0; ; ) {
-      this.#call('query', encodeRange(from, Uint8Array.of(OPENING_BRACE + 1), 1, flags));
+    this.#migration = migration;
+    for (let from = Uint8Array.of(OPENING_BRACE), flags = 0; ; yield) {
+      // Other shards of this thread have used the shared request since the last step.
+      request.logTimeMs = time.logTimeMs;
+      this.#port.call('query', encodeRange(from, TAGGED_KEYS_END, 1, flags | RANGE_KEYS));
       if (words[0] !== KV_OK || words[1] === 0) break;
       from = bytes.slice(keyAt, keyAt + words[PAGE_HEADER_BYTES >> 2]);
       const end = from.indexOf(CLOSING_BRACE);
       flags = end > 1 ? 0 : RANGE_AFTER;
       if (end <= 1) continue;
       this.begin(from, 1, end, time, true);
-      visit(decoder.decode(from.subarray(1, end)));
+      for (const _step of visit(decoder.decode(from.subarray(1, end)))) {
+        yield;
+        request.logTimeMs = time.logTimeMs;
+      }
       from = from.slice(0, end + 1);
       from[end] += 1;
     }
-    this.#writesAtOnce = false;
+    this.#migration = undefined;
     this.#isWritable = false;
+    return migration.digest;
   }
 
   /**
@@ -329,12 +378,8 @@ export class StoreTransaction implements StoreState {
     return digest;
   }
 
-  #call(method: 'apply' | 'query', payload: Uint8Array): void {
-    const { request, reply } = this.#buffers;
-    request.bytes.set(payload);
-    request.offset = 0;
-    request.length = payload.length;
-    this.#kv[method](request, reply);
+  #keyOf(name: string): Uint8Array {
+    return this.#buffers.request.bytes.slice(0, this.#writeKey(0, name));
   }
 
   #decodeEntry(name: string, value: Uint8Array): unknown {
@@ -369,9 +414,25 @@ export class StoreTransaction implements StoreState {
   }
 }
 
-function checkOptions(method: string, options: unknown, known: string): void {
-  if (typeof options === 'object' && options !== null && Object.keys(options).every((name) => name === known)) return;
-  throw new TypeError(`Invalid options for ${method}: expected { ${known} }, got ${inspect(options)}.`);
+function checkOptions(method: string, options: unknown, known: readonly string[]): void {
+  if (typeof options === 'object' && options !== null && Object.keys(options).every((name) => known.includes(name)))
+    return;
+  throw new TypeError(`Invalid options for ${method}: expected { ${known.join(', ')} }, got ${inspect(options)}.`);
+}
+
+function checkFlag(name: string, value: unknown): void {
+  if (typeof value !== 'boolean') throw new TypeError(`Invalid ${name}: expected a boolean, got ${inspect(value)}.`);
+}
+
+/** Returns the TTL of a write with these options. */
+function ttlOf(options: PutOptions, keepsByDefault: boolean): number {
+  checkOptions('put', options, PUT_OPTIONS);
+  const { ttlMs, keepTtl = keepsByDefault && ttlMs === undefined } = options;
+  checkFlag('keepTtl', keepTtl);
+  if (ttlMs === undefined) return keepTtl ? TTL_KEPT : 0;
+  if (keepTtl) throw new TypeError('Invalid options for put: give either ttlMs or keepTtl.');
+  if (Number.isInteger(ttlMs) && ttlMs > 0 && ttlMs <= TTL_MS_MAX) return ttlMs;
+  throw new RangeError(`Invalid ttlMs: expected a positive whole number of milliseconds, got ${ttlMs}.`);
 }
 
 /** Writes a name as UTF-8 and returns its length in bytes. A name that is too long for a key is not written. */

@@ -4,6 +4,8 @@
  * the same reply to each command and end in the same state.
  */
 
+import { inspect } from 'node:util';
+import { refuseJsonLoss } from '../api/json-loss.ts';
 import { typedProtocol } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { Prng } from '../base/prng.ts';
@@ -23,7 +25,7 @@ export interface Random {
 export interface SimulateOptions<Command, State> {
   /** Generates a command. It must take all its randomness from `random`, so that a seed reproduces the run. */
   command(random: Random): Command;
-  /** Called after every command on every replica. It throws or returns false if the state is invalid. */
+  /** Called after every command and after timers, on every replica. It throws or returns false if the state is invalid. */
   invariant?(state: State): unknown;
   /** The number of simulation runs, each with its own random seed. The default is 100. */
   seeds?: number;
@@ -67,12 +69,14 @@ const TICKS_MAX = 3000;
 const FAULT_TICKS_MAX = 20;
 const LOST_SHARE = 0.3;
 const JUMP_MS_MAX = 10_000_000;
+/** A run ends with a jump of a year, so that even a distant timer is tested. */
+const LAST_JUMP_MS = 365 * 86_400_000;
 /** The probability of each fault per tick. */
 const SHARES = { crash: 0.04, disk: 0.02, snapshot: 0.1, partition: 0.04, loss: 0.04, delay: 0.04, clock: 0.04 };
 const FAULTS = Object.keys(SHARES) as readonly Fault[];
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: a machine of any types
-type AnyMachine = Machine<any, any, any, any>;
+type AnyMachine = Machine<any, any, any, any, any>;
 
 /**
  * Runs a `defineMachine` machine under injected faults.
@@ -82,7 +86,7 @@ type AnyMachine = Machine<any, any, any, any>;
 export async function simulate<M extends AnyMachine>(
   machine: M,
   // biome-ignore lint/suspicious/noExplicitAny: reason: queries and replies do not matter here
-  options: M extends Machine<infer Command, any, any, infer State> ? SimulateOptions<Command, State> : never,
+  options: M extends Machine<infer Command, any, any, infer State, any> ? SimulateOptions<Command, State> : never,
 ): Promise<SimulateReport> {
   if (
     options.upgradeFrom !== undefined &&
@@ -144,6 +148,8 @@ class World {
   readonly #replicas: number;
   readonly #faults: readonly Fault[];
   readonly #report: SimulateReport;
+  readonly #options: unknown;
+  readonly #hasTimers: boolean;
   #tick = 0;
   #sent = 0;
   #isLossy = false;
@@ -151,7 +157,9 @@ class World {
   #present: { until: number; end(): void }[] = [];
 
   constructor({ machine, options, memory }: Tried, seed: number, commands: readonly unknown[], report: SimulateReport) {
-    const { encodeCommand } = typedProtocol(machine.definition);
+    const { encodeCommand } = typedProtocol(machine.definition, false, { isExtended: true });
+    this.#options = options.machineOptions;
+    this.#hasTimers = machine.definition.onTimer !== undefined;
     this.#random = new Prng(seed).fork('faults');
     this.#commands = commands.map((command) => encodeCommand(ROUTING_KEY, command));
     this.#faults = options.faults ?? FAULTS;
@@ -178,7 +186,14 @@ class World {
     this.#report.rejected += this.#machines.rejected;
     this.#heal();
     while (!this.#cluster.isSettled) this.#pass();
-    this.#machines.compareStates();
+    if (this.#hasTimers && this.#faults.includes('clock')) this.#firePendingTimers();
+    this.#machines.compareStates(this.#options);
+  }
+
+  #firePendingTimers(): void {
+    this.#cluster.advanceLogTime(LAST_JUMP_MS);
+    do this.#pass();
+    while (!this.#cluster.isSettled);
   }
 
   #pass(): void {
@@ -268,6 +283,16 @@ class World {
   }
 }
 
+/** Shows a command as JSON, unless JSON would lose a part of it. */
+function show(command: unknown): string {
+  try {
+    refuseJsonLoss(command, 'The command', true);
+    return JSON.stringify(command);
+  } catch {
+    return inspect(command, { depth: null, breakLength: Number.POSITIVE_INFINITY });
+  }
+}
+
 /**
  * Removes commands from a failing run for as long as it still fails, and returns an error that lists the remaining
  * commands.
@@ -283,7 +308,7 @@ function failed(tried: Tried, seed: number, commands: readonly unknown[], failur
       else [left, { cause }] = [fewer, again];
     }
   }
-  const history = left.map((command) => `  ${JSON.stringify(command)}`).join('\n');
+  const history = left.map((command) => `  ${show(command)}`).join('\n');
   const message = cause instanceof Error ? cause.message : String(cause);
   return new Error(`${message}\nafter\n${history}\nRepeat it with simulate(machine, { …, seed: ${seed} }).`, { cause });
 }

@@ -6,13 +6,19 @@ import type { Opened } from '../engine/calls/typed-handle.ts';
 import type { Cluster } from '../engine/cluster.ts';
 import { openCluster } from '../engine/open-cluster.ts';
 import { encodeAtomic, item } from '../machine/kv/protocol/encode.ts';
+import { DUE_RANGE } from '../machine/kv/protocol/reserved-keys.ts';
+import { KV_OK } from '../machine/kv/protocol/single-key.ts';
+import { definitionOf } from '../machine/load.ts';
 
 export interface TimeMachine {
   /**
-   * Advances log time by `ms` milliseconds without sleeping, so that TTLs and leases expire. The holder of a lock or
-   * lease notices this as it would after a long pause. A key with `expiresAt` expires if its date is at most `ms` away.
+   * Advances log time by `ms` milliseconds without sleeping, so that TTLs and leases expire and timers fire. The holder
+   * of a lock or lease notices this as it would after a long pause. A key with `expiresAt` expires if its date is at
+   * most `ms` away. `Date.now()` inside the machine moves ahead by `ms` too.
    */
   advance(ms: number): Promise<void>;
+  /** Returns what `Date.now()` gives inside the machine: the real time plus all advances. */
+  now(): number;
 }
 
 /**
@@ -29,21 +35,37 @@ export async function openTestCluster<M = unknown>(
 ): Promise<Opened<Cluster, M> & TimeMachine> {
   const cluster = await openCluster<M>({ replicas: 1, shards: 1, ...options, durability: 'memory' });
   const { inBytes = cluster } = cluster as { inBytes?: Cluster };
-  const advance = (ms: number): Promise<void> => advanceAll(inBytes as Cluster, ms);
-  return Object.assign(cluster as object, { advance }) as Opened<Cluster, M> & TimeMachine;
+  const definition = (await definitionOf(String(options.machine ?? 'kv'))) as { onTimer?: unknown } | undefined;
+  let advancedMs = 0;
+  const advance = async (ms: number): Promise<void> => {
+    // A date timer needs the calendar of the keys to stay ahead. Without timers, that calendar returns to the real time.
+    const keysNow = (): number => Date.now() + (definition?.onTimer === undefined ? 0 : advancedMs);
+    await onEachShard(inBytes as Cluster, (calls, key) => setCalendar(calls, key, keysNow()));
+    const { shards } = await (inBytes as Cluster).routing;
+    await Promise.all(Array.from({ length: shards }, (_, shard) => (inBytes as Cluster).advanceLogTime(shard, ms)));
+    advancedMs += ms;
+    await onEachShard(inBytes as Cluster, async (calls, key) => {
+      await applyDue(calls, key, definition?.onTimer !== undefined);
+      await setCalendar(calls, key, keysNow());
+    });
+  };
+  const now = (): number => Date.now() + advancedMs;
+  return Object.assign(cluster as object, { advance, now }) as Opened<Cluster, M> & TimeMachine;
 }
 
-async function advanceAll(cluster: Cluster, ms: number): Promise<void> {
-  const routing = await cluster.routing;
+async function onEachShard(cluster: Cluster, run: (calls: KvCalls, key: string) => Promise<unknown>): Promise<void> {
   const calls = KvCalls.of(cluster as ByteHost);
-  // Sets one shard's wall clock to the real time. Advancing log time (the shard's replicated clock) also advances its
-  // wall clock, so this function is called both before and after the advance. A shard below kv version 3 ignores the
-  // command.
-  const setCalendar = (key: string) => calls.propose(key, encodeAtomic([], [item.clock(Date.now())]));
-  await Promise.all(keysOfShards(routing).map(setCalendar));
-  await Promise.all(Array.from({ length: routing.shards }, (_, shard) => cluster.advanceLogTime(shard, ms)));
-  // Send an empty transaction to each shard. It carries the advanced time to every replica, and keys whose time to live
-  // has passed are deleted before it is applied.
-  await Promise.all(keysOfShards(routing).map((key) => calls.atomic(key, { operations: [] })));
-  await Promise.all(keysOfShards(routing).map(setCalendar));
+  await Promise.all(keysOfShards(await cluster.routing).map((key) => run(calls, key)));
+}
+
+const setCalendar = (calls: KvCalls, key: string, unixMs: number): Promise<unknown> =>
+  calls.propose(key, encodeAtomic([], [item.clock(unixMs)]));
+
+/**
+ * Sends transactions that change nothing. Each carries the advanced time to every replica, where keys expire and a
+ * limited number of timers fire before it is applied.
+ */
+async function applyDue(calls: KvCalls, key: string, hasTimers: boolean): Promise<void> {
+  const operations = hasTimers ? [item.first(DUE_RANGE.from, DUE_RANGE.to)] : [];
+  while ((await calls.atomic(key, { operations })).results[0]?.status === KV_OK);
 }

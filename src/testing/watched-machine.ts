@@ -5,11 +5,12 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { MachineIdentity } from '../api/machine-identity.ts';
-import type { MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
+import type { Command, MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
 import { TYPED_REJECTED } from '../api/typed-protocol.ts';
 import type { Machine, TypedMachine } from '../machine/define-machine.ts';
 import { KvSidecar } from '../machine/kv/sidecar.ts';
 import type { MachineFactory } from '../machine/load.ts';
+import { finishSteps } from '../machine/state-walk.ts';
 import { checkExport } from './check-export.ts';
 
 type AnyMachine = Machine<unknown, unknown, unknown>;
@@ -45,33 +46,54 @@ export class WatchedMachines {
   readonly create: MachineFactory = (options: MachineOptions): StateMachine => {
     const module = this.previous.get(options.replicaIndex) ?? this.#module;
     const own = module.createMachine(options) as TypedMachine;
-    const machine = 'attachStore' in own ? new KvSidecar(own as StateMachine, options) : (own as StateMachine);
+    const machine = new KvSidecar(own, options, declaredBy(module));
     // Make a snapshot throw if it cannot preserve the whole state. `compareStates` takes a snapshot, so the run then
     // fails.
     if (own.plainState !== undefined) own.plainState.mustBeExact = true;
     this.#machines[options.replicaIndex] = { machine, own };
+    // Check the invariant only after the shard has switched to the new machine version, because it is written for that
+    // version's state.
+    const check = ({ version = 0 }: Command): void => {
+      if (version !== declaredBy(this.#module).version || this.#invariant?.(own.state) !== false) return;
+      throw new Error('The invariant returned false.');
+    };
+    const watch = this.#watch.bind(this);
     return {
       // Catch errors from the machine and record them as the failure of the simulation run. Otherwise they would only
       // stop the shard.
       apply: (command, reply) =>
-        this.#watch(() => {
-          // Derive the calendar time from log time, because the leader's real clock would make a run impossible to
-          // reproduce from its seed.
-          command.calendarMs = START_MS + command.logTimeMs;
+        watch(() => {
           machine.apply(command, reply);
           this.#compare(command.number, reply, declaredBy(module).version);
-          // Check the invariant only after the shard has switched to the new machine version, because it is written for
-          // that version's state.
-          const isCurrent = (command.version ?? 0) === declaredBy(this.#module).version;
-          if (isCurrent && this.#invariant?.(own.state) === false) throw new Error('The invariant returned false.');
+          check(command);
         }),
+      beginBatch(batch) {
+        // Derive the calendar time from log time, because the leader's real clock would make a run impossible to
+        // reproduce from its seed.
+        batch.calendarMs &&= START_MS + batch.logTimeMs;
+        watch(() => {
+          if (machine.beginBatch(batch) === 0) return;
+          if (machine.timerFailure !== undefined) throw new Error(machine.timerFailure);
+          check(batch);
+        });
+        return 0;
+      },
+      *migrateInSteps(migration) {
+        const calendarMs = migration.calendarMs && START_MS + migration.logTimeMs;
+        let migrated = { digest: 0, ignoredVersion: false };
+        watch(() => {
+          migrated = finishSteps(machine.migrateInSteps({ ...migration, calendarMs }));
+        });
+        yield* [];
+        return { ...migrated, digest: 0 };
+      },
       declared: declaredBy(module),
       usesCalendar: own.usesCalendar,
-      migrate: (...versions) => this.#watch(() => machine.migrate?.(...versions)),
-      elapse: (logTimeMs) => machine.elapse?.(logTimeMs),
+      dueMs: () => (machine.hasTimers ? machine.dueMs() : Number.POSITIVE_INFINITY),
+      elapse: (logTimeMs) => machine.elapse(logTimeMs),
       query: (query, reply) => machine.query(query, reply),
       snapshot: () => machine.snapshot(),
-      restore: (chunks) => this.#watch(() => void [...(machine.restore(chunks) ?? [])]),
+      restore: (chunks) => watch(() => void [...machine.restore(chunks)]),
     };
   };
 
@@ -107,18 +129,21 @@ export class WatchedMachines {
   }
 
   /** Throws if two replicas that applied the same commands have different states. */
-  compareStates(): void {
-    const [first, ...others] = this.#machines.map(({ machine, own }) => ({
-      image: Buffer.concat(Array.from(machine.snapshot(), (chunk) => chunk.slice())),
-      state: machine === own ? own.state : undefined,
-    }));
-    for (const { image, state } of others) {
+  compareStates(options?: unknown): void {
+    const imageOf = (chunks: Iterable<Uint8Array>): Buffer =>
+      Buffer.concat(Array.from(chunks, (chunk) => chunk.slice()));
+    const [first, ...others] = this.#machines.map(({ machine, own }) => {
+      const image = imageOf(machine.snapshot());
+      const ownBytes = imageOf(own.snapshot()).length;
+      return { image, kv: image.subarray(0, image.length - ownBytes), state: own.plainState && own.state };
+    });
+    for (const { image, kv, state } of others) {
       // Fall back to a deep comparison if the snapshot bytes differ. Equal states can serialize differently when they
       // share object references differently.
-      const isEqual = first.image.equals(image) || (state !== undefined && isDeepStrictEqual(first.state, state));
-      if (!isEqual) throw differs('the state at the end');
+      if (!first.image.equals(image) && !(first.kv.equals(kv) && isDeepStrictEqual(first.state, state)))
+        throw differs('the state at the end');
     }
-    if (first.state !== undefined) checkExport((this.#module as AnyMachine).definition, first.state);
+    if (first.state !== undefined) checkExport((this.#module as AnyMachine).definition, first.state, options);
   }
 }
 

@@ -9,8 +9,9 @@ import { randomBytes } from 'node:crypto';
 import { BYTES_RECEIVER, callCommand, callQuery, forward, type Receiver } from '../../api/calls.ts';
 import type { ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { RUN_MODES } from '../../api/resp-runs.ts';
-import { keysOfShards, type Routing, SESSION_KEY, shardOf } from '../../api/routing.ts';
-import type { TypedProtocol } from '../../api/typed-protocol.ts';
+import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
+import type { MachineStatus } from '../../api/status.ts';
+import type { AnyReply, MachineCalls } from '../../api/typed-calls.ts';
 import { SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { encodeOnce } from '../../machine/kv/protocol/encode.ts';
@@ -44,7 +45,7 @@ import { type MachineSession, openMachineSession, type Post } from './machine-se
 import { RunWriter, withMark } from './run-writer.ts';
 import type { ClientTls } from './tls-options.ts';
 import { type Limits, type Result, remaining, type Target, Transport } from './transport.ts';
-import { type ClientMachine, protocolOfStatus, typedClient } from './typed-client.ts';
+import { type ClientMachine, typedClient, ValueCalls } from './typed-client.ts';
 import { WatchPoller } from './watch-poller.ts';
 
 export interface ClientOptions {
@@ -78,7 +79,8 @@ export class Client implements ByteHost, AsyncDisposable {
   readonly #batcher = new Batcher((batch) => void this.#sendBatch(batch));
   readonly #targets: Target[] = [];
   readonly #writers = new WeakMap<Target, RunWriter>();
-  #protocol: TypedProtocol | undefined;
+  /** Serves `openClient<typeof machine>`, whose commands and queries are values instead of bytes. */
+  readonly #values = new ValueCalls(this);
   #routingRequest: Promise<Routing> | undefined;
   /** The calls that are waiting for a node to report the key-to-shard routing, in the order in which they were made. */
   readonly #routingWaiters = new Set<(routing: Routing) => void>();
@@ -136,8 +138,7 @@ export class Client implements ByteHost, AsyncDisposable {
    */
   async propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
     checkCallOptions(options);
-    if (!ArrayBuffer.isView(command))
-      return this.#callWithValue(key, command, options, (bytes) => this.propose(key, bytes, options));
+    if (!ArrayBuffer.isView(command)) return this.#values.propose(key, command, options) as Promise<never>;
     checkPayload(command);
     const limits = this.#limits(options);
     const known = this.#transport.routing;
@@ -321,9 +322,9 @@ export class Client implements ByteHost, AsyncDisposable {
     return openMachineSession(post, options).then((session) => ({
       ...session,
       propose: (number, command, calling) => {
-        const send = (bytes: Uint8Array) => session.propose(number, bytes, calling);
-        const key = options?.key ?? (options?.token === undefined ? SESSION_KEY : '');
-        return ArrayBuffer.isView(command) ? send(command) : this.#callWithValue(key, command, calling, send);
+        const send = (bytes: Uint8Array, rest?: ProposeOptions) => session.propose(number, bytes, rest);
+        if (ArrayBuffer.isView(command)) return send(command, calling);
+        return this.#values.proposeInSession(options, command, calling, send) as Promise<never>;
       },
     }));
   }
@@ -334,28 +335,16 @@ export class Client implements ByteHost, AsyncDisposable {
    */
   async read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
     checkCallOptions(options);
-    if (!ArrayBuffer.isView(query))
-      return this.#callWithValue(key, query, options, (bytes) => this.read(key, bytes, options));
+    if (!ArrayBuffer.isView(query)) return this.#values.read(key, query, options) as Promise<never>;
     return callQuery(this, key, query, BYTES_RECEIVER, options);
   }
 
-  /**
-   * Sends a command or query that is a value instead of bytes. This serves `openClient<typeof machine>`, which has the
-   * machine's types but not its codec, so the client asks a node how the machine encodes its values.
-   */
-  async #callWithValue(
-    key: string,
-    value: unknown,
-    options: ProposeOptions | undefined,
-    send: (bytes: Uint8Array) => Promise<Uint8Array>,
-  ): Promise<never> {
-    if (this.#protocol === undefined && this.#transport.routing?.isKvBeside !== false) {
-      const request = { method: 'GET', kind: 'read', path: '/status', parameters: {} } as const;
-      this.#protocol = protocolOfStatus(await this.#http.send({ ...request, ...remaining(this.#limits(options)) }));
-    }
-    if (this.#protocol === undefined) checkPayload(value as Uint8Array);
-    const { encodeQuery, decodeReply } = this.#protocol as TypedProtocol;
-    return decodeReply(await send(encodeQuery(key, value))) as never;
+  /** @internal Asks a node about the user's machine. Resolves with undefined if the cluster runs only the kv machine. */
+  async machineStatus(options?: ProposeOptions): Promise<MachineStatus | undefined> {
+    if (this.#transport.routing?.isKvBeside === false) return undefined;
+    const request = { method: 'GET', kind: 'read', path: '/status', parameters: {} } as const;
+    const status = await this.#http.send({ ...request, ...remaining(this.#limits(options)) });
+    return parse<{ machine?: MachineStatus }>(status).machine;
   }
 
   #limits(options?: ProposeOptions): Limits {
@@ -382,17 +371,19 @@ function optionsWithin({ deadline, signal }: Limits): ProposeOptions {
   return { timeout: Math.max(1, deadline - performance.now()), ...(signal && { signal }) };
 }
 
-export type TypedClient<Command, Query, Reply> = Omit<Client, 'propose' | 'read' | 'machineSession'> & {
-  propose(key: string, command: Command, options?: ProposeOptions): Promise<Reply>;
-  read(key: string, query: Query, options?: ReadOptions): Promise<Reply>;
-  /**
-   * Opens or resumes a session for numbered commands. If the machine keeps its state in the kv store (`state:
-   * 'store'`), resuming needs the session's `key` as well as its `token`.
-   */
-  machineSession(options?: SessionOptions): Promise<MachineSession<Command, Reply>>;
-  /** The underlying untyped client, whose commands and replies are raw bytes. */
-  readonly inBytes: Client;
-};
+export type TypedClient<Command, Query, Reply, Answer = Reply> = Omit<
+  Client,
+  'propose' | 'proposeMany' | 'read' | 'machineSession'
+> &
+  MachineCalls<Command, Query, Reply, Answer> & {
+    /**
+     * Opens or resumes a session for numbered commands. If the machine keeps its state in the kv store (`state:
+     * 'store'`), resuming needs the session's `key` as well as its `token`.
+     */
+    machineSession(options?: SessionOptions): Promise<MachineSession<Command, AnyReply<Reply>>>;
+    /** The underlying untyped client, whose commands and replies are raw bytes. */
+    readonly inBytes: Client;
+  };
 
 /**
  * The client type for a machine. `M` is the type of a `defineMachine` result, or of a module whose default export is
@@ -400,8 +391,8 @@ export type TypedClient<Command, Query, Reply> = Omit<Client, 'propose' | 'read'
  */
 export type ClientOf<M> = M extends { default: infer Default }
   ? ClientOf<Default>
-  : M extends ClientMachine<infer Command, infer Query, infer Reply>
-    ? Omit<TypedClient<Command, Query, Reply>, 'inBytes'>
+  : M extends ClientMachine<infer Command, infer Query, infer Reply, infer Answer>
+    ? Omit<TypedClient<Command, Query, Reply, Answer>, 'inBytes'>
     : Client;
 
 /**
@@ -414,9 +405,9 @@ export type ClientOf<M> = M extends { default: infer Default }
  * await using client = openClient({ url: 'http://127.0.0.1:7201,http://127.0.0.1:7202' });
  * await kv(client).put('greeting', 'hello');
  */
-export function openClient<Command, Query, Reply>(
-  options: ClientOptions & { machine: ClientMachine<Command, Query, Reply> },
-): TypedClient<Command, Query, Reply>;
+export function openClient<Command, Query, Reply, Answer = Reply>(
+  options: ClientOptions & { machine: ClientMachine<Command, Query, Reply, Answer> },
+): TypedClient<Command, Query, Reply, Answer>;
 export function openClient<M = unknown>(options: ClientOptions & { machine?: M }): ClientOf<M>;
 export function openClient(options: ClientOptions & { machine?: { definition: object } }): unknown {
   const client = new Client(options);

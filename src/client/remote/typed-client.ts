@@ -1,63 +1,167 @@
 /** A client whose `propose` and `read` take and return the values of a `defineMachine` machine. */
-import type { PromiseCalls } from '../../api/calls.ts';
-import type { ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
+import { proposeMany } from '../../api/batch.ts';
+import { callQuery, PromiseReceiver, type Sender } from '../../api/calls.ts';
+import type { CommandOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { SESSION_KEY } from '../../api/routing.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { structured } from '../../api/structured-codec.ts';
 import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../api/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
+import { proposeValue } from '../machine-call.ts';
+import { checkCallOptions, checkPayload } from './check-options.ts';
 import type { MachineSession } from './machine-session.ts';
 
-/** The part of a `defineMachine` result from which TypeScript infers the command, query and reply types. */
-export interface ClientMachine<Command, Query, Reply> {
+/** The part of a `defineMachine` result from which TypeScript infers the types of commands, queries and replies. */
+export interface ClientMachine<Command, Query, Reply, Answer = Reply> {
   readonly definition: {
     apply(state: never, command: Command, context: never): Reply;
-    query(state: never, query: Query, context: never): Reply;
+    query(state: never, query: Query, context: never): Answer;
   };
 }
 
-interface ByteClient extends PromiseCalls {
+interface ByteClient extends Sender {
   machineSession(options?: SessionOptions): Promise<MachineSession>;
+  /** Asks a node about the user's machine. Resolves with undefined if the cluster runs only the kv machine. */
+  machineStatus(options?: ProposeOptions): Promise<MachineStatus | undefined>;
 }
 
-/**
- * Returns the encoders and the reply decoder for the machine that a node's `/status` response describes. Returns
- * undefined if that machine takes raw bytes.
- */
-export function protocolOfStatus(status: Uint8Array): TypedProtocol | undefined {
-  const { machine } = JSON.parse(new TextDecoder().decode(status)) as { machine?: MachineStatus };
-  if (machine === undefined || machine.kind === 'raw') return undefined;
-  if (machine.codec === null)
+/** While a cluster has members of an earlier release, a client asks this often whether they have been upgraded. */
+const STATUS_KEPT_MS = 1000;
+
+/** Encodes a client's calls in the form that the cluster reports. Calls are sent in the order in which they were made. */
+export class ValueCalls {
+  readonly #client: ByteClient;
+  /** The machine's definition, if the application passed it. Otherwise a node reports the codec. */
+  readonly #given: CallerDefinition | undefined;
+  #protocols: { extended: TypedProtocol; basic: TypedProtocol } | undefined;
+  readonly #receiver = new PromiseReceiver((bytes, offset, length) =>
+    this.#protocols?.basic.decodeReply(bytes, offset, length),
+  );
+  isExtended = false;
+  #askedAtMs = Number.NEGATIVE_INFINITY;
+  /** The calls that wait for a node's status. */
+  readonly #waiting = new Set<() => void>();
+  #status: Promise<void> | undefined;
+
+  constructor(client: ByteClient, definition?: CallerDefinition) {
+    this.#client = client;
+    this.#given = definition;
+    if (definition !== undefined) this.#adopt(definition);
+  }
+
+  propose(key: string, command: unknown, options?: CommandOptions): Promise<unknown> {
+    return this.#call(command, options, (rest) =>
+      proposeValue(this.#client, this.#protocol(), this.#receiver, key, command, rest),
+    );
+  }
+
+  proposeMany(entries: Iterable<readonly [string, unknown]>, options?: ProposeOptions): Promise<unknown[]> {
+    return this.#call(entries, options, (rest) =>
+      proposeMany(this.#client, entries, rest, this.#protocol().encodeCommand, this.#receiver.decode),
+    );
+  }
+
+  async read(key: string, query: unknown, options?: ReadOptions): Promise<unknown> {
+    checkCallOptions(options);
+    return this.#call(query, options, (rest) =>
+      callQuery(this.#client, key, this.#protocol().encodeQuery(key, query), this.#receiver, rest),
+    );
+  }
+
+  /** Proposes a command in a session that was opened with `opened`. `send` passes the bytes on. */
+  proposeInSession(
+    opened: SessionOptions | undefined,
+    command: unknown,
+    options: ProposeOptions | undefined,
+    send: (bytes: Uint8Array, options: ProposeOptions | undefined) => Promise<Uint8Array>,
+  ): Promise<unknown> {
+    const key = opened?.key ?? (opened?.token === undefined ? SESSION_KEY : '');
+    return this.#call(command, options, async (rest) => {
+      // A session that was resumed without its key cannot tell the machine the key.
+      const { encodeCommand, decodeReply } = this.#protocol(key === '' ? 'basic' : 'extended');
+      return decodeReply(await send(encodeCommand(key, command), rest));
+    });
+  }
+
+  #protocol(form: 'basic' | 'extended' = 'extended'): TypedProtocol {
+    return this.#protocols?.[form] as TypedProtocol;
+  }
+
+  /** Runs `send` once the form of the payload is known. The time spent waiting is taken off the call's timeout. */
+  #call<Value, Options extends ProposeOptions>(
+    value: unknown,
+    options: Options | undefined,
+    send: (options: Options | undefined) => Promise<Value>,
+  ): Promise<Value> {
+    return new Promise((resolve, reject) => {
+      const since = performance.now();
+      const isKnown = this.isExtended || (this.#protocols !== undefined && since - this.#askedAtMs < STATUS_KEPT_MS);
+      if (isKnown && this.#waiting.size === 0) return resolve(send(options));
+      const resume = (): void => {
+        try {
+          if (this.#protocols === undefined) checkPayload(value as Uint8Array);
+          const left = options?.timeout && Math.max(1, options.timeout - (performance.now() - since));
+          resolve(send(left ? { ...(options as Options), timeout: left } : options));
+        } catch (error) {
+          reject(error);
+        }
+      };
+      this.#waiting.add(resume);
+      // Calls with a limit of their own ask separately, so that one call's timeout or abort does not end the others.
+      const isShared = options?.timeout === undefined && options?.signal === undefined;
+      const forget = (): void => {
+        this.#status = undefined;
+      };
+      const status = isShared ? (this.#status ??= this.#ask().finally(forget)) : this.#ask(options);
+      status.catch((error) => this.#waiting.delete(resume) && reject(error));
+    });
+  }
+
+  async #ask(options?: ProposeOptions): Promise<void> {
+    const machine = await this.#client.machineStatus(options);
+    this.#askedAtMs = performance.now();
+    if (this.#protocols === undefined && machine !== undefined && machine.kind !== 'raw')
+      this.#adopt(definitionOfStatus(machine));
+    this.isExtended ||= machine?.takesKeys === true;
+    for (const resume of this.#waiting) {
+      this.#waiting.delete(resume);
+      resume();
+    }
+  }
+
+  #adopt(definition: CallerDefinition): void {
+    const protocolOf = (cluster: { isExtended: boolean }): TypedProtocol => {
+      const protocol = typedProtocol(definition, false, cluster);
+      // Validate the command locally, but send the original input instead of the schema's output. The node applies the
+      // schema too, so a transform would otherwise run twice.
+      const encodeCommand = (key: string, command: unknown): Uint8Array => {
+        const checked = protocol.encodeCommand(key, command);
+        return this.#given?.command === undefined ? checked : protocol.encodeQuery(key, command);
+      };
+      return { ...protocol, encodeCommand };
+    };
+    this.#protocols = { extended: protocolOf(this), basic: protocolOf({ isExtended: false }) };
+  }
+}
+
+function definitionOfStatus({ codec, kind }: MachineStatus): CallerDefinition {
+  if (codec === null)
     throw new SynodError('ERR_SYNOD_CONFIG', 'The machine has a custom codec. Pass the machine to openClient.');
-  return typedProtocol({
-    ...(machine.codec === 'structured' && { codec: structured }),
-    ...(machine.kind === 'store' && { state: 'store' }),
-  });
+  return { ...(codec === 'structured' && { codec: structured }), ...(kind === 'store' && { state: 'store' }) };
 }
 
 export function typedClient(client: ByteClient, machine: { definition: object }): unknown {
   if (typeof machine?.definition !== 'object')
     throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid machine: expected the result of defineMachine.');
-  const { encodeCommand: check, encodeQuery, decodeReply } = typedProtocol(machine.definition as CallerDefinition);
-  // Validate the command locally, but send the original input instead of the schema's output. The node applies the
-  // schema too, so a transform would otherwise run twice.
-  const encodeCommand = (key: string, command: unknown): Uint8Array => {
-    const checked = check(key, command);
-    return (machine.definition as CallerDefinition).command === undefined ? checked : encodeQuery(key, command);
-  };
+  const definition = machine.definition as CallerDefinition;
+  const values = new ValueCalls(client, definition);
   const calls: Record<PropertyKey, unknown> = {
     inBytes: client,
-    propose: async (key: string, command: unknown, calling?: ProposeOptions) =>
-      decodeReply(await client.propose(key, encodeCommand(key, command), calling)),
-    read: async (key: string, query: unknown, calling?: ReadOptions) =>
-      decodeReply(await client.read(key, encodeQuery(key, query), calling)),
+    propose: values.propose.bind(values),
+    proposeMany: values.proposeMany.bind(values),
+    read: values.read.bind(values),
     async machineSession(options: SessionOptions = {}): Promise<MachineSession<unknown, unknown>> {
-      const { key = SESSION_KEY, token } = options;
-      if (
-        token !== undefined &&
-        options.key === undefined &&
-        (machine.definition as CallerDefinition).state === 'store'
-      )
+      if (options.token !== undefined && options.key === undefined && definition.state === 'store')
         throw new SynodError(
           'ERR_SYNOD_CONFIG',
           "A store-backed machine needs the session's key as well as its token.",
@@ -65,8 +169,8 @@ export function typedClient(client: ByteClient, machine: { definition: object })
       const session = await client.machineSession(options);
       return {
         ...session,
-        propose: async (number, command, calling) =>
-          decodeReply(await session.propose(number, encodeCommand(key, command), calling)),
+        propose: (number, command, calling) =>
+          values.proposeInSession(options, command, calling, (bytes, rest) => session.propose(number, bytes, rest)),
       };
     },
   };

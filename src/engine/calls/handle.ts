@@ -9,11 +9,12 @@ import { EventEmitter } from 'node:events';
 import { proposeMany } from '../../api/batch.ts';
 import { BYTES_RECEIVER, callCommand, callQuery, type Receiver } from '../../api/calls.ts';
 import type { EngineEvents } from '../../api/events.ts';
-import type { LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
+import type { CommandOptions, LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { type Routing, SESSION_KEY, shardOf } from '../../api/routing.ts';
 import type { CallStatus } from '../../api/status.ts';
 import type { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
+import { proposeBytes } from '../../client/machine-call.ts';
 import { watchOf } from '../../client/store/open.ts';
 import type { Store } from '../../client/store/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
@@ -175,7 +176,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    *
    * @param key Selects the shard. It is not passed to the state machine.
    * @param command At most `payloadBytesMax` bytes. They are copied, so the buffer can be reused at once.
-   * @param options `timeout` in milliseconds (default: the `timeoutMs` setting) and an abort `signal`.
+   * @param options `timeout` in milliseconds (default: the `timeoutMs` setting), an abort `signal`, and an `id` that
+   * makes the command safe to repeat.
    * @returns The machine's reply, once the command is durable on a majority and has been applied.
    * @throws {SynodError} `ERR_SYNOD_TIMEOUT`, `ERR_SYNOD_ABORTED`, `ERR_SYNOD_FULL`: the command was not applied, and
    * retrying is safe.
@@ -183,8 +185,9 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    * @example
    * const reply = await cluster.propose('visits', kv.increment('visits'), { timeout: 2000 });
    */
-  propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    return callCommand(this, key, command, BYTES_RECEIVER, options);
+  propose(key: string, command: Uint8Array, options?: CommandOptions): Promise<Uint8Array> {
+    if (options !== undefined) return proposeBytes(this, key, command, options);
+    return callCommand(this, key, command, BYTES_RECEIVER);
   }
 
   /**

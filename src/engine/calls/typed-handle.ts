@@ -5,28 +5,22 @@
  */
 
 import { proposeMany } from '../../api/batch.ts';
-import { callCommand, callQuery, PromiseReceiver, senderOf } from '../../api/calls.ts';
-import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import { callQuery, PromiseReceiver, senderOf } from '../../api/calls.ts';
+import type { CommandOptions, ProposeOptions, ReadOptions } from '../../api/options.ts';
+import type { MachineCalls, TryPropose } from '../../api/typed-calls.ts';
 import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../api/typed-protocol.ts';
+import { proposeValue } from '../../client/machine-call.ts';
 import type { Machine } from '../../machine/define-machine.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: a machine of any types
-export type AnyMachine = Machine<any, any, any, any>;
+export type AnyMachine = Machine<any, any, any, any, any>;
 
 /** The typed calls of `M`, which is the type of a machine or of a module whose default export is one. */
 export type TypedCalls<M> = M extends { default: infer Default }
   ? TypedCalls<Default>
   : // biome-ignore lint/suspicious/noExplicitAny: reason: the state does not matter here
-    M extends Machine<infer Command, infer Query, infer Reply, any>
-    ? {
-        propose(key: string, command: Command, options?: ProposeOptions): Promise<Reply>;
-        proposeMany(
-          entries: Iterable<readonly [key: string, command: Command]>,
-          options?: ProposeOptions,
-        ): Promise<Reply[]>;
-        tryPropose(key: string, command: Command): Promise<Reply> | undefined;
-        read(key: string, query: Query, options?: ReadOptions): Promise<Reply>;
-      }
+    M extends Machine<infer Command, infer Query, infer Reply, any, infer Answer>
+    ? MachineCalls<Command, Query, Reply, Answer> & { tryPropose: TryPropose<Command, Reply> }
     : never;
 
 /** `Handle` with typed calls if `M` is a `defineMachine` machine, and otherwise `Handle` itself. */
@@ -35,6 +29,8 @@ export type Opened<Handle, M> = M extends AnyMachine | { default: AnyMachine }
   : Handle;
 
 interface ByteCalls {
+  /** True once every member reads payloads in the extended form (api/typed-protocol). */
+  readonly isExtended?: boolean;
   propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
   tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined;
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
@@ -47,7 +43,7 @@ interface ByteCalls {
 export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition: unknown): Handle {
   if (definition === undefined) return handle;
   const calls: Record<PropertyKey, unknown> = {
-    ...callsOf(handle, typedProtocol(definition as CallerDefinition, true)),
+    ...callsOf(handle, typedProtocol(definition as CallerDefinition, true, handle)),
     inBytes: handle,
   };
   // The handle has private fields, so its methods must be bound to it rather than to the proxy.
@@ -65,13 +61,8 @@ function callsOf(handle: ByteCalls, protocol: TypedProtocol): Record<string, unk
   const sender = senderOf(handle);
   const receiver = new PromiseReceiver((bytes, offset, length) => decodeReply(bytes, offset, length));
   return {
-    propose(key: string, command: unknown, options?: ProposeOptions) {
-      try {
-        return callCommand(sender, key, encodeCommand(key, command), receiver, options);
-      } catch (error) {
-        return Promise.reject(error);
-      }
-    },
+    propose: (key: string, command: unknown, options?: CommandOptions) =>
+      proposeValue(sender, protocol, receiver, key, command, options),
     proposeMany: (entries: Iterable<readonly [string, unknown]>, options?: ProposeOptions) =>
       proposeMany(sender, entries, options, encodeCommand, receiver.decode),
     tryPropose: (key: string, command: unknown) =>

@@ -15,7 +15,7 @@ import { fromWords, highWord } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import { AUDIT_CHUNKS } from './audit.ts';
 import { DUMP_VERSION } from './machine.ts';
-import { IMAGE_VERSION, IMAGE_VERSION_LATEST } from './protocol/layout.ts';
+import { IMAGE_HEAD_BYTES, IMAGE_VERSION, IMAGE_VERSION_LATEST, sidecarPrefix } from './protocol/layout.ts';
 import { isMark } from './sidecar.ts';
 
 const US_PER_MS = 1000;
@@ -44,6 +44,8 @@ export function* bumpRevisions(machine: string, chunks: Iterable<Uint8Array>, le
   if (machine !== 'kv' && machine !== 'audit') {
     const first = next();
     const isSidecar = first !== undefined && isMark(first);
+    // The lost cluster may have created its kv state after the backup, and issued revisions then.
+    if (!isSidecar) yield* [sidecarPrefix(), emptyImage(least)];
     if (first !== undefined) yield first;
     if (!isSidecar) {
       for (let chunk = next(); chunk !== undefined; chunk = next()) yield chunk;
@@ -77,6 +79,14 @@ function raise(head: Int32Array, least: number): number {
   if (version === DUMP_VERSION) return 0;
   head.set([least | 0, highWord(least), 0], FLOOR);
   return bytes;
+}
+
+/** Returns the only chunk of a kv snapshot that has no keys and the revision `least`. */
+function emptyImage(least: number): Uint8Array {
+  const head = new Int32Array(IMAGE_HEAD_BYTES / 4);
+  head[0] = IMAGE_VERSION;
+  raise(head, least);
+  return new Uint8Array(head.buffer);
 }
 
 function behindRevision(revision: number, least: number): SynodError {

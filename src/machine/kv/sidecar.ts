@@ -5,21 +5,50 @@
  * If the user's machine is being added to an existing kv cluster, all commands go to the kv machine until the shard
  * reaches the log position at which the user's machine is installed.
  *
- * The kv machine is created by the first marked command, unless the user's machine keeps its state in it or was added
+ * The kv machine also holds the timers of the user's machine and the replies to its commands that have an id. It is
+ * created by the first marked command or timer, unless the user's machine keeps its state in it or was added
  * to a kv cluster. Until then, replies and snapshots are those of the user's machine alone, so older clusters open
  * unchanged.
  *
  *   payload   mark │ kv command          snapshot with a kv machine:   mark │ kv chunks │ the user's chunks
  * @hot
  */
-import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
+import type {
+  Command,
+  CommandBatch,
+  MachineOptions,
+  Migrated,
+  Migration,
+  Replies,
+  Reply,
+  StateMachine,
+} from '../../api/state-machine.ts';
+import { EXTENDED_BYTES, isExtended, keyEnd } from '../../api/typed-protocol.ts';
+import { emptyCommand } from '../command-batch.ts';
+import { KvPort } from '../kv-port.ts';
+import { applyRequest, holdsRequest } from '../request-records.ts';
+import { type StoredTimer, Timers } from '../timers.ts';
 import { createMachine as createKv } from './builtin.ts';
 import { kvImageChunks } from './image-chunks.ts';
 import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from './protocol/layout.ts';
 import { isMarked, KV_OPCODES_END, skipMark } from './protocol/sidecar-mark.ts';
 
 /** The user's machine. It has `attachStore` if it keeps its state in the kv machine (`state: 'store'`). */
-type OwnMachine = StateMachine & { attachStore?(kv: StateMachine): void; isDistinctFromKv?: boolean };
+interface OwnMachine extends StateMachine {
+  attachStore?(kv: StateMachine): void;
+  attachTimers?(timers: Timers): void;
+  /** Handles a timer at the times of `batch`, and returns a digest of the outcome. */
+  fire?(timer: StoredTimer, batch: Command): number;
+  isDistinctFromKv?: boolean;
+}
+
+/**
+ * The most timers that one batch handles, so that many timers that are due together delay commands only briefly. It
+ * must never change, because a replayed log must handle each timer at the same position.
+ */
+const TIMERS_PER_BATCH = 500;
+/** A due time that is never reached. While a due time is finite, the leader logs the time once a second. */
+const KEEP_TIME_MS = Number.MAX_SAFE_INTEGER;
 
 /**
  * A shared, always empty kv machine. It answers the kv queries of shards that have not created their own kv machine
@@ -28,7 +57,7 @@ type OwnMachine = StateMachine & { attachStore?(kv: StateMachine): void; isDisti
 let emptyKv: StateMachine | undefined;
 
 export class KvSidecar implements StateMachine {
-  readonly own: StateMachine;
+  readonly own: OwnMachine;
   readonly mark = sidecarPrefix();
   readonly usesCalendar: boolean;
   readonly declared: StateMachine['declared'];
@@ -47,6 +76,18 @@ export class KvSidecar implements StateMachine {
   applyBatch?: NonNullable<StateMachine['applyBatch']>;
 
   readonly #hasTime: boolean;
+  readonly hasTimers: boolean;
+  /** True for a `defineMachine` machine. Other machines may have unrelated members of the same names. */
+  readonly #isTyped: boolean;
+  readonly #toOwn: Pick<StateMachine, 'apply' | 'query'>;
+  #port: KvPort | undefined;
+  readonly #timers = new Timers((mayCreate) => (mayCreate || this.#kv !== undefined ? this.#openPort() : undefined));
+  /** What a timer's handler gets in place of a command. It has session 0, which no command has. */
+  #timerCall: Command | undefined;
+  /** Whether a due timer waits for the next batch, or undefined if that has not been looked up since the last one. */
+  #hasDueTimer: boolean | undefined;
+  readonly #logTimeMs = new Float64Array(1);
+  #allowsRequests = false;
 
   constructor(
     own: OwnMachine,
@@ -59,6 +100,10 @@ export class KvSidecar implements StateMachine {
     this.usesCalendar = own.usesCalendar === true;
     this.#isStoreBacked = own.attachStore !== undefined;
     own.attachStore?.(this.#openKv());
+    this.#isTyped = this.usesCalendar && own.attachTimers !== undefined;
+    this.#toOwn = own.isDistinctFromKv !== undefined && !this.#isTyped ? withoutExtension(own) : own;
+    this.hasTimers = this.#isTyped && own.hasTimers === true;
+    if (this.#isTyped) own.attachTimers?.(this.#timers);
     if (declared?.beganAsKv === true) this.setOrigin(true, false);
     this.#hasTime = supportsTimers(own);
     if (own.contract === 2 && own.applyBatch !== undefined)
@@ -71,8 +116,14 @@ export class KvSidecar implements StateMachine {
     this.own.migrate?.(fromVersion, toVersion, isUnused);
   }
 
+  *migrateInSteps(migration: Migration): Generator<void, Migrated> {
+    if (this.#isTyped && this.own.migrateInSteps !== undefined) return yield* this.own.migrateInSteps(migration);
+    this.migrate(migration.fromVersion, migration.version, migration.isUnused);
+    return { digest: 0, ignoredVersion: false };
+  }
+
   setOrigin(beganAsKv: boolean, isInstalled: boolean): void {
-    this.#takesUnmarkedKv = beganAsKv && (this.own as OwnMachine).isDistinctFromKv === true;
+    this.#takesUnmarkedKv = beganAsKv && this.own.isDistinctFromKv === true;
     this.#isInstalled = isInstalled;
     if (beganAsKv) this.#openKv();
   }
@@ -80,6 +131,39 @@ export class KvSidecar implements StateMachine {
   #openKv(): StateMachine {
     this.#kv ??= createKv(this.#options);
     return this.#kv;
+  }
+
+  #openPort(): KvPort {
+    if (this.#port?.kv !== this.#openKv()) this.#port = new KvPort(this.#openKv());
+    return this.#port as KvPort;
+  }
+
+  get readsTime(): boolean {
+    return this.#isTyped && this.own.readsTime === true;
+  }
+
+  set readsTime(value: boolean) {
+    if (this.#isTyped) this.own.readsTime = value;
+  }
+
+  get timerFailure(): string | undefined {
+    return this.hasTimers ? this.own.timerFailure : undefined;
+  }
+
+  set timerFailure(value: string | undefined) {
+    if (this.hasTimers) this.own.timerFailure = value;
+  }
+
+  storeBytes(): number {
+    return this.#kv?.storeBytes?.() ?? 0;
+  }
+
+  storeKeys(): number {
+    return this.#kv?.storeKeys?.() ?? 0;
+  }
+
+  memoryShare(): number {
+    return Math.max(this.#kv?.memoryShare?.() ?? 0, this.own.contract === 2 ? (this.own.memoryShare?.() ?? 0) : 0);
   }
 
   get plainState(): StateMachine['plainState'] {
@@ -105,8 +189,25 @@ export class KvSidecar implements StateMachine {
   }
 
   apply(command: Command, reply: Reply): void {
-    if (this.#routesToKv(command)) this.#openKv().apply(command, reply);
-    else this.own.apply(command, reply);
+    if (!this.#routesToKv(command)) this.#toOwn.apply(command, reply);
+    else if (this.#allowsRequests && this.#isInstalled && holdsRequest(command))
+      applyRequest(this.#openPort(), this.#toOwn, command, reply);
+    else this.#openKv().apply(command, reply);
+  }
+
+  beginBatch({ logTimeMs, calendarMs = 0, slot, version = 0, allowsRequests = false }: Command): number {
+    this.#allowsRequests = allowsRequests;
+    // A batch without the leader's wall clock, such as a version switch, has no `Date` for the handlers.
+    if (!this.hasTimers || !this.#isInstalled || calendarMs === 0) return 0;
+    let digest = 0;
+    for (let number = 1; number <= TIMERS_PER_BATCH; number++) {
+      const timer = this.#timers.takeDue(logTimeMs);
+      if (timer === undefined) break;
+      this.#timerCall ??= emptyCommand();
+      const call = Object.assign(this.#timerCall, { logTimeMs, calendarMs, slot, version, number });
+      digest = Math.imul(digest ^ number, 0x9e3779b1) ^ (this.own.fire?.(timer, call) ?? 0);
+    }
+    return digest;
   }
 
   /**
@@ -137,7 +238,7 @@ export class KvSidecar implements StateMachine {
 
   query(query: Command, reply: Reply): void {
     if (!this.#isInstalled && this.#isForOwn(query)) throw new Error('The machine is not installed on every node yet.');
-    if (!this.#routesToKv(query)) this.own.query(query, reply);
+    if (!this.#routesToKv(query)) this.#toOwn.query(query, reply);
     else if (this.#kv !== undefined) this.#kv.query(query, reply);
     else {
       emptyKv ??= createKv(this.#options);
@@ -158,12 +259,17 @@ export class KvSidecar implements StateMachine {
 
   dueMs(): number {
     const due = (this.#hasTime && this.#isInstalled ? this.own.dueMs?.() : undefined) ?? Number.POSITIVE_INFINITY;
-    return this.#kv === undefined ? due : Math.min(due, this.#kv.dueMs?.() ?? due);
+    const idle = this.readsTime ? Math.min(due, KEEP_TIME_MS) : due;
+    if (this.#kv === undefined) return idle;
+    if (this.hasTimers && (this.#hasDueTimer ??= this.#timers.hasDue(this.#logTimeMs[0]))) return this.#logTimeMs[0];
+    return Math.min(idle, this.#kv.dueMs?.() ?? idle);
   }
 
   elapse(logTimeMs: number): void {
     if (this.#hasTime && this.#isInstalled) this.own.elapse?.(logTimeMs);
     this.#kv?.elapse?.(logTimeMs);
+    this.#logTimeMs[0] = logTimeMs;
+    this.#hasDueTimer = undefined;
   }
 
   setCalendar(unixMs: number, logTimeMs: number): void {
@@ -199,6 +305,8 @@ export class KvSidecar implements StateMachine {
   }
 
   *restore(chunks: Iterable<Uint8Array>, version = 0): Generator<unknown> {
+    this.#port = undefined;
+    this.#hasDueTimer = undefined;
     const image = chunks[Symbol.iterator]();
     const rest = { [Symbol.iterator]: () => ({ next: () => image.next() }) }; // reason: snapshots are not on the hot path
     if (!this.#isInstalled) {
@@ -215,6 +323,22 @@ export class KvSidecar implements StateMachine {
     this.#kv = undefined;
     yield* stepsOf(this.#restoreOwn(withFirst(first, image), version));
   }
+}
+
+/** Adapts a machine whose module imported `defineMachine` from an earlier release, which reads no extended payload. */
+function withoutExtension(own: OwnMachine): Pick<StateMachine, 'apply' | 'query'> {
+  const shorten = (call: Command): Command => {
+    const { bytes, offset, length } = call;
+    if (!isExtended(bytes, offset, length)) return call;
+    const keyAt = offset + EXTENDED_BYTES;
+    call.offset = own.attachStore === undefined ? Math.max(offset, keyEnd(bytes, keyAt, offset + length)) : keyAt;
+    call.length = offset + length - call.offset;
+    return call;
+  };
+  return {
+    apply: (command, reply) => own.apply(shorten(command), reply),
+    query: (query, reply) => own.query(shorten(query), reply),
+  };
 }
 
 /**

@@ -48,9 +48,10 @@ import {
   TYPE_RESUME_SESSION,
   TYPE_SWITCH,
 } from '../../platform/memory/layout.ts';
-import { readStamp } from './calendar-stamp.ts';
+import { readStamp, stampAllowsRequests } from './calendar-stamp.ts';
 import { DigestHistory } from './digest-history.ts';
 import { chainParts, stepsOf } from './image-chain.ts';
+import { longCall } from './long-call.ts';
 import { IMAGE_HEAD_BYTES, MachineVersion } from './machine-version.ts';
 import { NativeBatch } from './native-batch.ts';
 import { encodeMessage, messageOf } from './query-error.ts';
@@ -59,6 +60,8 @@ import { StateScanner } from './state-scanner.ts';
 
 const NONCE_BYTES = 8;
 const DETAIL_LENGTH_MAX = 300;
+/** A migration gives way to the worker's other work after this long. Where it pauses does not affect its result. */
+const MIGRATION_STEP_MS = 4;
 
 /** The state machine threw. `cause` is the thrown value. */
 export class MachineFailure extends Error {
@@ -111,7 +114,11 @@ export class Applier {
   isRestoring = false;
   /** True if the machine needs the wall-clock time, which the leader then writes into each batch. */
   readonly usesCalendar: boolean;
+  /** True if the leader stamps each batch (replica/apply/calendar-stamp). */
+  readonly isStamped: boolean;
   readonly version: MachineVersion;
+  /** The switch to another version that is being applied. */
+  #migration: { steps: Generator<void, number>; record: Uint8Array } | undefined;
   /**
    * Hashes the machine's state, or encodes it for a snapshot, in small steps. It exists only if the state is a plain
    * JavaScript value (`plainState`). No slots are applied while such a scan is in progress.
@@ -127,6 +134,7 @@ export class Applier {
     this.version = new MachineVersion(machine);
     this.scanner = machine.plainState && new StateScanner(machine.plainState);
     this.usesCalendar = machine.usesCalendar === true;
+    this.isStamped = this.usesCalendar || machine.beginBatch !== undefined;
     this.#command = emptyCommand();
     this.#reply = emptyReply(memory.reply);
     this.#query = emptyCommand();
@@ -136,6 +144,25 @@ export class Applier {
 
   get plainState(): StateMachine['plainState'] {
     return this.#machine.plainState;
+  }
+
+  get hasTimers(): boolean {
+    return this.#machine.hasTimers === true;
+  }
+
+  /** Returns the description of a timer whose handler threw since the last call, if there is one. */
+  takeTimerFailure(): string | undefined {
+    const failure = this.#machine.timerFailure;
+    if (failure !== undefined) this.#machine.timerFailure = undefined;
+    return failure;
+  }
+
+  /**
+   * True while a version switch has converted only a part of the state. Its slot does not count as applied yet, and the
+   * state must be neither queried nor saved.
+   */
+  get isMigrating(): boolean {
+    return this.#migration !== undefined;
   }
 
   beforeFinalSnapshot(): void {
@@ -160,7 +187,8 @@ export class Applier {
    * there is no timer.
    */
   get dueMs(): number {
-    return this.isRestoring ? Number.POSITIVE_INFINITY : (this.#machine.dueMs?.() ?? Number.POSITIVE_INFINITY);
+    if (this.isRestoring || this.isMigrating) return Number.POSITIVE_INFINITY;
+    return this.#machine.dueMs?.() ?? Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -177,12 +205,21 @@ export class Applier {
   }
 
   /**
-   * Applies the value of `slot`, which must be the next in order. A length of 0 is a no-op.
+   * Applies the value of `slot`, which must be the next in order. A length of 0 is a no-op. With `mayPause`, a long
+   * migration returns early with `isMigrating` set, and the caller passes the same slot again until that is false.
    *
    * requires V6: no restore is in progress
    */
-  applyValue(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot): void {
+  applyValue(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot, mayPause = false): void {
     assert(!this.isRestoring, 'V6: a value must not be applied during a restore');
+    if (this.#migration === undefined) this.#applyBatchOf(bytes, words, offset, length, slot);
+    if (this.#migration !== undefined && !this.#migrate(this.#migration, mayPause)) return;
+    this.#digests.note(slot + 1, this.digest);
+    if (this.scanner?.beginsPeriod(this.#logTime, 1, 0) === true && this.isComparable) this.scanner.hash(slot + 1);
+    if (this.#machine instanceof NativeMachine) this.#machine.publish(slot + 1, this.#logTime[0]);
+  }
+
+  #applyBatchOf(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot): void {
     this.scanner?.finish();
     this.#logTime[1] = this.#logTime[0];
     if (length > 0) {
@@ -199,14 +236,22 @@ export class Applier {
         this.#elapse();
         const unixMs = length === BATCH_HEADER_BYTES + RECORD_HEADER_BYTES ? readStamp(words, offset, length) : 0;
         if (unixMs !== 0) this.#machine.setCalendar?.(unixMs, this.#logTime[0]);
+        if (this.isStamped) this.#beginBatch(stampAllowsRequests(words, offset, length));
         this.#applyRecords(words, offset + BATCH_HEADER_BYTES, offset + length);
       } catch (cause) {
         throw cause instanceof SynodError || cause instanceof MachineFailure ? cause : new MachineFailure(cause);
       }
     }
-    this.#digests.note(slot + 1, this.digest);
-    if (this.scanner?.beginsPeriod(this.#logTime, 1, 0) === true && this.isComparable) this.scanner.hash(slot + 1);
-    if (this.#machine instanceof NativeMachine) this.#machine.publish(slot + 1, this.#logTime[0]);
+  }
+
+  #beginBatch(allowsRequests: boolean): void {
+    this.#command.allowsRequests = allowsRequests;
+    this.#mix(this.#machine.beginBatch?.(this.#command) ?? 0);
+  }
+
+  /** Adds the digest of timers or of a migration to the reply digest. 0 leaves it as an earlier release has it. */
+  #mix(digest: number): void {
+    if (digest !== 0) this.digest = Math.imul(this.digest ^ digest, 0x9e3779b1);
   }
 
   #elapse(): void {
@@ -223,13 +268,13 @@ export class Applier {
     command.bytes = bytes;
     command.words = words;
     command.slot = slot;
-    command.version = this.version.active;
+    command.version = this.version.rules;
     command.logTimeMs = logTimeMs;
     const batch = this.#batch;
     batch.bytes = bytes;
     batch.words = words;
     batch.slot = slot;
-    batch.version = this.version.active;
+    batch.version = this.version.rules;
     batch.logTimeMs = logTimeMs;
     batch.count = 0;
   }
@@ -387,13 +432,29 @@ export class Applier {
    * the commands of one batch never run under two versions.
    */
   #switch(record: Uint8Array): void {
+    const { slot, logTimeMs } = this.#command;
+    this.#migration = { steps: this.version.apply(record, { isUnused: this.commands === 0, slot, logTimeMs }), record };
+  }
+
+  /** Continues the migration, and returns true once it is complete. */
+  #migrate({ steps, record }: { steps: Generator<void, number>; record: Uint8Array }, mayPause: boolean): boolean {
+    const end = mayPause ? performance.now() + MIGRATION_STEP_MS : Number.POSITIVE_INFINITY;
+    longCall.onChange(true);
     try {
-      this.version.apply(record, this.commands === 0);
+      let step = steps.next();
+      while (step.done !== true && performance.now() < end) step = steps.next();
+      if (step.done !== true) return false;
+      assert(step.value !== undefined, 'a migration that has failed must not be continued');
+      this.#mix(step.value);
+      this.#migration = undefined;
+      return true;
     } catch (cause) {
       throw new MachineFailure(
         cause,
         `the switch from version ${this.version.active} to ${new TextDecoder().decode(record)}`,
       );
+    } finally {
+      longCall.onChange(false);
     }
   }
 
@@ -431,6 +492,7 @@ export class Applier {
    */
   image(): Iterator<Uint8Array> {
     assert(!this.isRestoring, 'V6: a snapshot must not be taken during a restore');
+    assert(!this.isMigrating, 'a snapshot must not be taken during a migration');
     const scanner = this.version.isInstalled ? this.scanner : undefined;
     return scanner === undefined ? this.#freeze() : scanner.image(() => this.#freeze());
   }
@@ -460,6 +522,7 @@ export class Applier {
    */
   *restore(image: Iterator<Uint8Array>): Generator<void> {
     this.isRestoring = true;
+    this.#migration = undefined;
     this.scanner?.cancel();
     this.#digests.clear();
     const { value, done } = image.next();
@@ -508,12 +571,13 @@ export class Applier {
     query.words = words;
     query.offset = offset;
     query.length = length;
-    query.version = this.version.active;
+    query.version = this.version.rules;
     query.logTimeMs = this.#logTime[0];
     const reply = this.#queryReply;
     reply.capacity = room < reply.bytes.length ? room : reply.bytes.length;
     reply.length = 0;
     try {
+      if (this.isMigrating) throw new Error('The replica is migrating its state.');
       this.#machine.query(query, reply);
       const fits = isLength(reply.length, reply.capacity);
       this.queryStatus = fits ? REPLY_OK : REPLY_TOO_LARGE;

@@ -6,7 +6,7 @@
  *   image head      log time, digest, commands (24 bytes) | JSON of a MachineIdentity, unless the shard runs kv alone
  */
 import { isSameMachine, type MachineIdentity, machineLabel } from '../../api/machine-identity.ts';
-import type { StateMachine } from '../../api/state-machine.ts';
+import type { Migrated, Migration, StateMachine } from '../../api/state-machine.ts';
 import { SynodError } from '../../base/errors.ts';
 
 export const IMAGE_HEAD_BYTES = 24;
@@ -16,7 +16,17 @@ export const IMAGE_HEAD_BYTES = 24;
  * was added to a cluster with existing kv data, all its switch records have `beganAsKv` set, and the first of them
  * makes the shard start using the machine.
  */
-type Switch = MachineIdentity;
+interface Switch extends MachineIdentity {
+  /** The leader's wall-clock time. It is present only if every member migrates by the rules of `Migration.calendarMs`. */
+  calendarMs?: number;
+}
+
+/** What the head of an image records about the machine. */
+interface StoredMachine extends MachineIdentity {
+  convertedTo?: number;
+  rules?: number;
+  readsTime?: boolean;
+}
 
 const parse = (bytes: Uint8Array): MachineIdentity => JSON.parse(new TextDecoder().decode(bytes)) as MachineIdentity;
 
@@ -24,7 +34,7 @@ const parse = (bytes: Uint8Array): MachineIdentity => JSON.parse(new TextDecoder
  * Returns the state machine's kind, name and version as stored in a snapshot's first chunk, `head`. Returns undefined
  * for the built-in kv machine, and for snapshots from releases that did not store this information.
  */
-export function machineOfImage(head: Uint8Array): MachineIdentity | undefined {
+export function machineOfImage(head: Uint8Array): StoredMachine | undefined {
   return head.length > IMAGE_HEAD_BYTES ? parse(head.slice(IMAGE_HEAD_BYTES)) : undefined;
 }
 
@@ -33,6 +43,13 @@ export class MachineVersion {
   /** The identity and version of the machine code that this process runs. */
   readonly code: MachineIdentity;
   active = 0;
+  /**
+   * The version whose shape the state has. It is above `active` if newer code applied the last switch with a `migrate`
+   * that ignores the version asked for. The next switch then starts from here, so that no step runs twice.
+   */
+  #convertedTo = 0;
+  /** The version that commands and queries see. It follows `#convertedTo`, unless an earlier release logged the switch. */
+  rules = 0;
   /**
    * False while a user's state machine is being added to a shard with existing kv data, until the log record that
    * switches the shard to that machine has been applied.
@@ -57,27 +74,40 @@ export class MachineVersion {
 
   /**
    * Returns the payload of the log record that switches the shard to the state machine version that this process has
-   * loaded.
+   * loaded. `calendarMs` must be given only if no member runs an earlier release.
    */
-  switchRecord(): Uint8Array {
-    return new TextEncoder().encode(JSON.stringify({ ...this.code, beganAsKv: this.#beganAsKv || undefined }));
+  switchRecord(calendarMs?: number): Uint8Array {
+    const record = { ...this.code, beganAsKv: this.#beganAsKv || undefined, calendarMs };
+    return new TextEncoder().encode(JSON.stringify(record));
   }
 
   /**
-   * Applies a record that switches the machine's version. A duplicate record changes nothing. `isUnused` is true if the
-   * shard has not applied any command yet.
+   * Applies a record that switches the machine's version, in steps, and returns a digest of the migration's writes. A
+   * duplicate record changes nothing. `isUnused` is true if the shard has not applied any command yet.
    */
-  apply(record: Uint8Array, isUnused: boolean): void {
+  *apply(record: Uint8Array, at: Pick<Migration, 'isUnused' | 'slot' | 'logTimeMs'>): Generator<void, number> {
     const next: Switch = parse(record);
     this.#check(next);
     if ((next.beganAsKv === true) !== this.#beganAsKv) {
       const text = `This replica and the log disagree on whether ${machineLabel(next)} was added to kv data. Replace the replica's directory with an empty one.`;
       throw new SynodError('ERR_SYNOD_DIRECTORY_MISMATCH', text);
     }
-    if (this.isInstalled && next.version <= this.active) return;
-    if (next.version > this.active) this.#machine.migrate?.(this.active, next.version, isUnused || !this.isInstalled);
-    this.#adopt(next);
+    if (this.isInstalled && next.version <= this.active) return 0;
+    const { version, calendarMs = 0 } = next;
+    // An earlier release starts from the active version, and may have acknowledged commands after doing so.
+    const fromVersion = calendarMs === 0 ? this.active : this.#convertedTo;
+    const migration = { ...at, fromVersion, version, calendarMs, isUnused: at.isUnused || !this.isInstalled };
+    const { digest = 0, ignoredVersion = false } = (version > fromVersion && (yield* this.#migrate(migration))) || {};
+    const convertedTo = ignoredVersion ? this.code.version : Math.max(version, fromVersion);
+    this.#adopt({ ...next, convertedTo, rules: calendarMs === 0 ? version : convertedTo });
     this.switches += 1;
+    return digest;
+  }
+
+  *#migrate(migration: Migration): Generator<void, Migrated | undefined> {
+    if (this.#machine.migrateInSteps !== undefined) return yield* this.#machine.migrateInSteps(migration);
+    this.#machine.migrate?.(migration.fromVersion, migration.version, migration.isUnused);
+    return undefined;
   }
 
   /**
@@ -91,7 +121,11 @@ export class MachineVersion {
     // Until the shard switches to this code's version, the snapshot records the previous machine name (possibly none),
     // so that the previous code can still load it after a rollback.
     const name = active === code.version ? code.name : this.#name;
-    const text = JSON.stringify({ kind: code.kind, name, version: active, beganAsKv: this.#beganAsKv || undefined });
+    const text = JSON.stringify({
+      ...{ kind: code.kind, name, version: active, beganAsKv: this.#beganAsKv || undefined },
+      ...(this.#convertedTo > active && { convertedTo: this.#convertedTo, rules: this.rules }),
+      readsTime: this.#machine.readsTime || undefined,
+    });
     const padding = (-Buffer.byteLength(text) & 7) + (active > 0 ? 1 : 0);
     return new Uint8Array(Buffer.concat([head, Buffer.from(text + ' '.repeat(padding))]));
   }
@@ -102,14 +136,17 @@ export class MachineVersion {
    */
   restore(head: Uint8Array): void {
     const stored = machineOfImage(head);
-    if (stored !== undefined) this.#check(stored);
+    if (stored !== undefined) this.#check({ ...stored, version: stored.convertedTo ?? stored.version });
     this.#adopt(stored);
+    if (stored?.readsTime === true) this.#machine.readsTime = true;
   }
 
-  #adopt(stored: MachineIdentity | undefined): void {
+  #adopt(stored: StoredMachine | undefined): void {
     if (stored !== undefined) this.#beganAsKv = stored.beganAsKv === true;
     this.isInstalled = stored !== undefined || !this.#beganAsKv;
     this.active = stored?.version ?? 0;
+    this.#convertedTo = stored?.convertedTo ?? this.active;
+    this.rules = stored?.rules ?? this.active;
     this.#name = stored?.name;
     this.#machine.setOrigin?.(this.#beganAsKv, this.isInstalled);
   }

@@ -289,11 +289,13 @@ export class GroupDriver {
     let applied = 0;
     while (applied < limit && this.#appliedWatermark < stop && scanner?.isBusy !== true) {
       this.#applySlot(this.#appliedWatermark);
+      if (this.applier.isMigrating) break;
       this.#appliedWatermark += 1;
       applied += 1;
     }
     if (applied > 0) this.#observer.onApplied(this.#appliedWatermark, this.applier.digest, this.applier.commands);
-    return applied;
+    // A step of a migration counts as work, although its slot is not applied yet.
+    return this.applier.isMigrating && this.replica.state.hasState ? applied + 1 : applied;
   }
 
   #applySlot(slot: Slot): void {
@@ -303,8 +305,8 @@ export class GroupDriver {
     log.locate(position);
     const length = log.readWords[(log.readOffset >> 2) + ENTRY_VALUE_LENGTH_WORD];
     const from = log.readOffset + ENTRY_HEADER_BYTES;
-    this.applier.applyValue(log.readBytes, log.readWords, from, commandBytes(length), slot);
-    this.border.onApplied(slot, length);
+    this.applier.applyValue(log.readBytes, log.readWords, from, commandBytes(length), slot, true);
+    if (!this.applier.isMigrating) this.border.onApplied(slot, length);
   }
 
   /**

@@ -165,8 +165,8 @@ export class ReadQueue {
       this.clear();
       this.#change = this.tap.reader.adoptedChange;
     }
-    // Queries must wait while this replica's state machine is missing its snapshot or is being restored.
-    if (!this.#driver.replica.state.hasState) return 0;
+    // Queries must wait while this replica's state machine is missing its snapshot, or is being restored or migrated.
+    if (!this.#driver.replica.state.hasState || this.#driver.applier.isMigrating) return 0;
     let taken = 0;
     if (this.#size === 0) {
       if (!this.#takeBatch()) return 0;

@@ -90,7 +90,7 @@ export class SnapshotWriter {
   begin(): boolean {
     const watermark = this.#driver.appliedWatermark;
     const { snapshotWatermark } = this.#driver.replica.state;
-    if (this.isBusy || watermark === 0) return false;
+    if (this.isBusy || watermark === 0 || this.#driver.applier.isMigrating) return false;
     if (watermark <= snapshotWatermark) {
       // Nothing was applied since the newest snapshot, so that snapshot holds the entire state. Allow the log to be
       // truncated up to it, or an idle group would block WAL truncation.

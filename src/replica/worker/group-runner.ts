@@ -8,6 +8,7 @@
  */
 import { assert, CONTRACTS, ensures } from '../../base/assert.ts';
 import type { GroupId, MemberIndex, Slot } from '../../base/types.ts';
+import { KV_VERSION_EXTENDED } from '../../machine/kv/protocol/request.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { countShared } from '../../platform/memory/gc-pressure.ts';
 import { BATCH_HEADER_BYTES, LANE_READS_LEASE } from '../../platform/memory/layout.ts';
@@ -165,6 +166,8 @@ export class GroupRunner {
    */
   #emptyBatchDueMs = 0;
   #emptyBatches = 0;
+  /** How far a test has moved the machine's calendar ahead of the wall clock. */
+  #advancedMs = 0;
 
   constructor(options: GroupHostOptions) {
     this.driver = options.driver;
@@ -307,8 +310,10 @@ export class GroupRunner {
    */
   #stamp(length: number): number {
     this.#switcher?.adjustUpgrades(this.#batch.offset, length);
-    if (!this.driver.applier.usesCalendar) return length;
-    return stampBatch(this.#log.stagedWords, this.#batch.offset, length, Date.now());
+    if (!this.driver.applier.isStamped) return length;
+    const allowsRequests = (this.#switcher?.agreement.kvVersion ?? 0) >= KV_VERSION_EXTENDED;
+    const nowMs = Date.now() + this.#advancedMs;
+    return stampBatch(this.#log.stagedWords, this.#batch.offset, length, nowMs, allowsRequests);
   }
 
   /**
@@ -401,7 +406,9 @@ export class GroupRunner {
   #proposeTime(): boolean {
     const length = this.#batch.buildEmpty(this.#logTime);
     if (length === 0) return false;
-    this.driver.propose(this.#batch.offset, stampBatch(this.#log.stagedWords, this.#batch.offset, length, Date.now()));
+    // Empty batches set the calendar by which keys expire. It moves with a test's clock only if timers depend on it.
+    const nowMs = Date.now() + (this.driver.applier.hasTimers ? this.#advancedMs : 0);
+    this.driver.propose(this.#batch.offset, stampBatch(this.#log.stagedWords, this.#batch.offset, length, nowMs));
     this.#emptyBatchMs = this.#logTime[0];
     return true;
   }
@@ -474,10 +481,11 @@ export class GroupRunner {
   }
 
   /**
-   * Moves the group's replicated clock (log time) forward by `ms` if this replica leads. Application tests use this
-   * instead of sleeping.
+   * Moves the group's replicated clock (log time) and the machine's calendar forward by `ms`. Application tests
+   * call this on every replica instead of sleeping.
    */
   advanceLogTime(ms: number): void {
+    this.#advancedMs += ms;
     if (!this.driver.replica.isLeader) return;
     this.#updateLogTime();
     this.#logTime[1] = this.#logTime[1] + ms;

@@ -30,6 +30,8 @@ export class MachineReporter {
   report(clockMs: Float64Array): void {
     const { applier, appliedWatermark, groupId } = this.#driver;
     this.reportVersion();
+    const failure = applier.takeTimerFailure();
+    if (failure !== undefined) this.#post({ kind: 'warning', message: `In shard ${groupId}, ${failure}` });
     const { plainState, scanner } = applier;
     if (plainState === undefined || scanner === undefined) return;
     if (plainState.loss !== undefined) {

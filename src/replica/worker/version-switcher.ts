@@ -13,6 +13,7 @@ import {
   KV_VERSION_REQUIRED,
   SIDECAR_PREFIX_BYTES,
 } from '../../machine/kv/protocol/layout.ts';
+import { KV_VERSION_EXTENDED } from '../../machine/kv/protocol/request.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import {
   BATCH_HEADER_BYTES,
@@ -117,7 +118,7 @@ export class VersionSwitcher {
   #propose(): boolean {
     const driver = this.#driver;
     const { logTimeMs, version } = driver.applier;
-    const text = version.switchRecord();
+    const text = version.switchRecord(this.agreement.kvVersion >= KV_VERSION_EXTENDED ? Date.now() : undefined);
     const size = RECORD_HEADER_BYTES + text.length;
     const length = BATCH_HEADER_BYTES + align(size, RECORD_ALIGNMENT);
     const at = driver.canPropose(length) ? this.#log.stage(length) : -1;

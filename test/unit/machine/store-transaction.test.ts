@@ -33,6 +33,13 @@ test('reads see pending and committed writes, and never those of an abandoned tr
       }
       const expected = [...model.keys()].sort().map((key) => ({ key, value: model.get(key) }));
       assert.equal(transaction.list(), expected);
+      for (const [after] of writes.slice(0, 3)) {
+        const inside = expected.filter(({ key }) => key.startsWith('b'));
+        const [above, below] = [inside.filter(({ key }) => key > after), inside.filter(({ key }) => key < after)];
+        assert.equal(transaction.list('b', { after, limit: 2 }), above.slice(0, 2));
+        assert.equal(transaction.list('b', { after, limit: 2, reverse: true }), below.reverse().slice(0, 2));
+      }
+      assert.equal(transaction.list('', { reverse: true }), [...expected].reverse());
       if (!isCommitted) continue;
       transaction.prepare();
       transaction.commit();
@@ -59,11 +66,43 @@ test('an invalid key or an oversized command is refused before anything is writt
   }
 });
 
+test('keepTtl keeps a stored or pending expiry, and a plain put or a delete drops it', () => {
+  const transaction = new StoreTransaction(new KvMachine(), json);
+  const names = ['kept', 'dropped', 'deleted', 'renewed', 'new'];
+  const ttls = () => names.map((name) => transaction.ttlMs(name));
+  begin(transaction);
+  for (const name of names.slice(0, 4)) transaction.put(name, 1, { ttlMs: 500 });
+  transaction.prepare();
+  transaction.commit();
+  begin(transaction);
+  transaction.put('dropped', 2);
+  transaction.delete('deleted');
+  transaction.put('renewed', 2, { ttlMs: 900 });
+  for (const name of names) transaction.put(name, 3, { keepTtl: true });
+  assert.equal(ttls(), [500, undefined, undefined, 900, undefined]);
+  transaction.prepare();
+  transaction.commit();
+  assert.equal(ttls(), [500, undefined, undefined, 900, undefined]);
+  begin(transaction);
+  assert.throws(() => transaction.put('a', 1, { ttlMs: 5, keepTtl: true }), /either ttlMs or keepTtl/);
+});
+
+test('a list in reverse continues across the pages of the kv machine', () => {
+  const transaction = new StoreTransaction(new KvMachine(), json);
+  const names = Array.from({ length: 300 }, (_, n) => `${1000 + n}`);
+  begin(transaction);
+  for (const name of names) transaction.put(name, 'x'.repeat(2000));
+  transaction.prepare();
+  transaction.commit();
+  const listed = transaction.list('', { reverse: true, after: '1290' }).map(({ key }) => key);
+  assert.equal(listed, names.slice(0, 290).reverse());
+});
+
 test('an unknown option is refused', () => {
   const transaction = new StoreTransaction(new KvMachine(), json);
   begin(transaction);
-  assert.throws(() => transaction.put('a', 1, { ttl: 5 } as object), /expected { ttlMs }, got { ttl: 5 }/);
-  assert.throws(() => transaction.list('', 5 as never), /expected { limit }, got 5/);
+  assert.throws(() => transaction.put('a', 1, { ttl: 5 } as object), /expected { ttlMs, keepTtl }, got { ttl: 5 }/);
+  assert.throws(() => transaction.list('', 5 as never), /expected { limit, after, reverse }, got 5/);
 });
 
 test.run();

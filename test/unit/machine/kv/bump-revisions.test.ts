@@ -73,10 +73,14 @@ test('a clock that is behind the stored revision is rejected, because the next r
   assert.throws(() => [...bumpRevisions('kv', imageOf(machine), CLOCK)], /revision 1125899906842624.*--min-revision/);
 });
 
-test('a machine without keys keeps its image', () => {
+test('a machine without kv state keeps its own state, and its first revision is raised too', () => {
   const machine = new KvSidecar(new CounterMachine());
-  new MachineCalls(machine).apply(Uint8Array.of(7, 0, 0, 0, 0, 0, 0, 0));
-  assert.equal([...bumpRevisions('counter', imageOf(machine), CLOCK)], imageOf(machine));
+  const count = new MachineCalls(machine).apply(Uint8Array.of(7, 0, 0, 0, 0, 0, 0, 0));
+  const restored = new KvSidecar(new CounterMachine());
+  runSteps(restored.restore(bumpRevisions('counter', imageOf(machine), CLOCK)));
+  const calls = new MachineCalls(restored);
+  assert.equal(calls.apply(new Uint8Array(8)), count);
+  assert.is(kv.decodeReply(calls.apply(Uint8Array.of(...sidecarPrefix(), ...kv.put('a', 'x')))).revision, CLOCK + 1);
 });
 
 test.run();

@@ -1,0 +1,134 @@
+/**
+ * Proposes a command with the options of a public `propose`, embedded or remote. A command with an `id` is sent as a
+ * request (machine/kv/protocol/request), which the shard applies once.
+ */
+import { createHash } from 'node:crypto';
+import { inspect } from 'node:util';
+import { BYTES_RECEIVER, callCommand, PromiseReceiver, type Sender, senderOf } from '../api/calls.ts';
+import type { CommandOptions } from '../api/options.ts';
+import { tagOf } from '../api/routing.ts';
+import type { TypedProtocol } from '../api/typed-protocol.ts';
+import { SynodError } from '../base/errors.ts';
+import { fingerprintOf } from '../machine/kv/protocol/encode.ts';
+import { KV_ID_REUSED, KV_REPLY_EVICTED, ONCE_ID_BYTES, SIDECAR_PREFIX_BYTES } from '../machine/kv/protocol/layout.ts';
+import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../machine/kv/protocol/request.ts';
+import { startsWithMark } from '../machine/kv/protocol/sidecar-mark.ts';
+import { KV_OK } from '../machine/kv/protocol/single-key.ts';
+import { type ByteHost, KvCalls } from './store/kv-calls.ts';
+
+/** `consistency` is accepted so that one object can serve `read` and `propose`. Every command is linearizable. */
+const OPTIONS: readonly string[] = ['timeout', 'signal', 'id', 'idsKeptMs', 'consistency'];
+const IDS_KEPT_MS_DEFAULT = 86_400_000;
+const IDS_KEPT_MS_MAX = 2 ** 40;
+
+const show = (value: unknown): string => inspect(value, { depth: 0, maxStringLength: 60 });
+const invalid = (text: string): SynodError => new SynodError('ERR_SYNOD_CONFIG', text);
+
+/**
+ * Returns the id in the options of `propose`, if any. `timeout` and `signal` are checked when the command is sent.
+ *
+ * @throws {SynodError} `ERR_SYNOD_CONFIG` if an option is unknown or invalid.
+ */
+function checkedId(options: CommandOptions | undefined): string | undefined {
+  if (typeof options !== 'object' || options === null) return undefined;
+  for (const name of Object.keys(options)) {
+    if (!OPTIONS.includes(name) && options[name as keyof CommandOptions] !== undefined)
+      throw invalid(`propose has no option ${show(name)}. It takes id, idsKeptMs, timeout and signal.`);
+  }
+  const { id, idsKeptMs } = options;
+  if (id !== undefined && (typeof id !== 'string' || id === ''))
+    throw invalid(`Invalid id: expected a non-empty string, got ${show(id)}.`);
+  if (idsKeptMs === undefined) return id;
+  if (id === undefined) throw invalid('idsKeptMs has no effect without an id.');
+  if (!Number.isInteger(idsKeptMs) || idsKeptMs < 1 || idsKeptMs > IDS_KEPT_MS_MAX)
+    throw invalid(`Invalid idsKeptMs: expected a positive whole number of milliseconds, got ${show(idsKeptMs)}.`);
+  return id;
+}
+
+/** Proposes a value to a `defineMachine` machine. `receiver` decodes the machine's reply. */
+export function proposeValue(
+  sender: Sender,
+  protocol: TypedProtocol,
+  receiver: PromiseReceiver<unknown>,
+  key: string,
+  command: unknown,
+  options: CommandOptions | undefined,
+): Promise<unknown> {
+  try {
+    if (checkedId(options) === undefined)
+      return callCommand(sender, key, protocol.encodeCommand(key, command), receiver, options);
+    // A retry is recognized by what the caller passed, because a schema may add a different default each time.
+    const fingerprint = fingerprintOf(protocol.encodeInput(command));
+    const bytes = protocol.encodeCommand(key, command);
+    return request(sender, key, bytes, fingerprint, receiver, options as CommandOptions);
+  } catch (error) {
+    return Promise.reject(error);
+  }
+}
+
+/** Proposes bytes to any machine. */
+export function proposeBytes(
+  host: ByteHost,
+  key: string,
+  command: Uint8Array,
+  options: CommandOptions | undefined,
+): Promise<Uint8Array> {
+  try {
+    if (checkedId(options) === undefined || !ArrayBuffer.isView(command))
+      return callCommand(senderOf(host), key, command, BYTES_RECEIVER, options);
+    const { routing } = host;
+    if (routing instanceof Promise) {
+      const copy = new Uint8Array(command);
+      routing.catch(() => {});
+      const known = host.routingWithin?.(options) ?? routing;
+      return known.then(({ isKvBeside }) => proposeNamed(host, isKvBeside, key, copy, options as CommandOptions));
+    }
+    return proposeNamed(host, routing.isKvBeside, key, command, options as CommandOptions);
+  } catch (error) {
+    return Promise.reject(error);
+  }
+}
+
+function proposeNamed(
+  host: ByteHost,
+  hasUserMachine: boolean | undefined,
+  key: string,
+  command: Uint8Array,
+  options: CommandOptions,
+): Promise<Uint8Array> {
+  const isMarked = startsWithMark(command);
+  if (hasUserMachine === true && !isMarked)
+    return request(senderOf(host), key, command, fingerprintOf(command), BYTES_RECEIVER, options);
+  return KvCalls.of(host).propose(key, isMarked ? command.subarray(SIDECAR_PREFIX_BYTES) : command, options);
+}
+
+function request<Value>(
+  sender: Sender,
+  key: string,
+  command: Uint8Array,
+  fingerprint: Uint8Array,
+  { decode }: PromiseReceiver<Value>,
+  { id, idsKeptMs = IDS_KEPT_MS_DEFAULT, ...options }: CommandOptions,
+): Promise<Value> {
+  // The store hashes text that is valid UTF-8, so the first byte keeps its ids apart from these.
+  const scope = JSON.stringify([id, typeof key === 'string' ? tagOf(key) : '']);
+  const hash = createHash('sha256').update(Uint8Array.of(0xff)).update(scope).digest().subarray(0, ONCE_ID_BYTES);
+  const receiver = new PromiseReceiver((bytes, offset, length) => {
+    if (bytes[offset] !== KV_OK) throw refusal(bytes[offset], show(id));
+    return decode(bytes, offset + REQUEST_REPLY_HEADER_BYTES, length - REQUEST_REPLY_HEADER_BYTES);
+  });
+  return callCommand(sender, key, encodeRequest(hash, fingerprint, idsKeptMs, command), receiver, options);
+}
+
+function refusal(status: number, id: string): SynodError {
+  if (status === KV_ID_REUSED) {
+    const text = `The id ${id} was already used for another command with this key. Nothing was done. A new command needs a new id.`;
+    return new SynodError('ERR_SYNOD_REJECTED', text);
+  }
+  if (status === KV_REPLY_EVICTED) {
+    const text = `The command with the id ${id} was applied earlier, but its reply was too large to keep. Query the state instead.`;
+    return new SynodError('ERR_SYNOD_REPLY_EVICTED', text);
+  }
+  const text = 'A command with an id needs this release of Synod, and the machine, on every node. Nothing was done.';
+  return new SynodError('ERR_SYNOD_UPGRADING', text);
+}

@@ -1,0 +1,206 @@
+/**
+ * What the functions of a `defineMachine` machine see besides their state: the `context` argument, the clock and the
+ * random numbers. It also collects the timers that a call sets, until the machine commits or discards the call.
+ *
+ *   begin or beginTimer ─▶ enter ─▶ the user's function ─▶ leave ─▶ commitTimers
+ */
+import { inspect, types } from 'node:util';
+import { readUtf8 } from '../api/calls.ts';
+import { type Codec, json } from '../api/codecs.ts';
+import { refuseJsonLoss } from '../api/json-loss.ts';
+import type { Command, MachineOptions, Migration } from '../api/state-machine.ts';
+import { decodeAt, EXTENDED_BYTES, isExtended, KEYED_HEADER_BYTES, keyEnd } from '../api/typed-protocol.ts';
+import { encodeUtf8 } from '../base/utf8.ts';
+import { emptyCommand } from './command-batch.ts';
+import { CommandRandom, deterministicSources, WideRandom } from './determinism.ts';
+import type { AnyDefinition, ApplyContext, QueryContext } from './machine-definition.ts';
+import { isJsonCodec } from './state-image.ts';
+import {
+  type StoredTimer,
+  TIMER_NAME_BYTES_MAX,
+  TIMER_VALUE_BYTES_MAX,
+  type TimerChange,
+  type Timers,
+} from './timers.ts';
+
+const NOTHING = new Uint8Array(0);
+/** About 140 years. */
+const DELAY_MS_MAX = 2 ** 42;
+
+export class CallContext {
+  readonly options: unknown;
+  /** True once a function has read `logTimeMs`. */
+  readsTime = false;
+  timers: Timers | undefined;
+  /** True if the current payload has the extended form. */
+  isExtended = false;
+  /** The current routing key is `#bytes[keyAt, #keyEnd)`. */
+  keyAt = 0;
+  #keyEnd = 0;
+  #bytes: Uint8Array = NOTHING;
+  readonly #definition: AnyDefinition;
+  readonly #codec: Codec<unknown>;
+  readonly #isStore: boolean;
+  readonly #groupId: number;
+  readonly #sources = deterministicSources();
+  readonly #contextRandom = new CommandRandom();
+  /**
+   * The generator behind `Math.random()`. It is separate from that of `context.random()`, so that calling one does not
+   * change the numbers that the other returns.
+   */
+  readonly #mathRandom = new WideRandom();
+  /** The command or timer whose function is running. */
+  #call: Command | undefined;
+  #changes: TimerChange[] | undefined;
+  #migrationCalls = 0;
+  /**
+   * A context is a proxy, so that the key is decoded only on demand and a read of the time is noticed, also by a spread.
+   * Creating an object with its own getters for each command would take several times as long.
+   */
+  readonly #handler: ProxyHandler<QueryContext> = {
+    get: (target, name) => {
+      if (name === 'logTimeMs') this.readsTime = true;
+      return name === 'key' && target.key === '' ? this.key : target[name as keyof QueryContext];
+    },
+  };
+
+  constructor(definition: AnyDefinition, { groupId = 0, machineOptions }: Partial<MachineOptions>) {
+    this.#definition = definition;
+    this.#codec = definition.codec ?? json;
+    this.#isStore = definition.state === 'store';
+    this.#groupId = groupId;
+    this.options = deepFreeze(structuredClone(machineOptions));
+  }
+
+  get key(): string {
+    return readUtf8(this.#bytes, this.keyAt, this.#keyEnd);
+  }
+
+  /** Begins a command or query. Returns the offset at which its routing key ends, or -1 if it has none. */
+  begin({ bytes, offset, length }: Command): number {
+    this.isExtended = isExtended(bytes, offset, length);
+    const at = this.isExtended ? offset + EXTENDED_BYTES : offset;
+    const end = this.isExtended || this.#isStore ? keyEnd(bytes, at, offset + length) : -1;
+    this.#bytes = bytes;
+    this.keyAt = end < 0 ? 0 : at + KEYED_HEADER_BYTES;
+    this.#keyEnd = end < 0 ? 0 : end;
+    this.#changes = undefined;
+    return end;
+  }
+
+  /** Begins a timer, and returns its name. */
+  beginTimer({ route, name }: StoredTimer): string {
+    this.#bytes = route;
+    this.keyAt = 0;
+    this.#keyEnd = route.length;
+    this.#changes = undefined;
+    return readUtf8(name, 0, name.length);
+  }
+
+  /** A timer's stored value is empty, or one byte followed by the encoded value. */
+  decodeValue({ value }: StoredTimer): unknown {
+    return value.length === 0 ? undefined : decodeAt(this.#codec, value, 1, value.length);
+  }
+
+  ofQuery({ logTimeMs, version = 0 }: Command): QueryContext {
+    return new Proxy({ logTimeMs, version, options: this.options, key: '' }, this.#handler);
+  }
+
+  /** Fixes the clock and the random numbers until `leave`, and returns the context for a command or timer. */
+  enter(call: Command): ApplyContext {
+    const { session, number, slot, logTimeMs, version = 0 } = call;
+    this.#contextRandom.seed = Math.imul(session ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(number | 0, 0xc2b2ae35) ^ slot;
+    this.#fixSources(call);
+    this.#call = call;
+    const context: ApplyContext = {
+      logTimeMs,
+      random: this.#contextRandom.next,
+      version,
+      options: this.options,
+      key: '',
+      setTimer: this.#setTimer,
+      cancelTimer: this.#cancelTimer,
+    };
+    return new Proxy<ApplyContext>(context, this.#handler);
+  }
+
+  #fixSources(call: Command): void {
+    this.#mathRandom.seed(call, this.#groupId);
+    this.#sources.nowMs = call.calendarMs ?? 0;
+    this.#sources.random = this.#mathRandom.next;
+  }
+
+  leave(): void {
+    this.#sources.nowMs = 0;
+    this.#sources.random = undefined;
+    this.#call = undefined;
+  }
+
+  beginMigration(): void {
+    this.#migrationCalls = 0;
+  }
+
+  /** Runs one call of a migration with a fixed clock and with random numbers that are equal on all replicas. */
+  during<Result>({ slot, calendarMs }: Migration, run: () => Result): Result {
+    this.#fixSources(Object.assign(MIGRATION_CALL, { slot, calendarMs, number: ++this.#migrationCalls }));
+    try {
+      return run();
+    } finally {
+      this.leave();
+    }
+  }
+
+  readonly #setTimer = (name: string, when: number | Date, value?: unknown): void => {
+    if (typeof this.#definition.onTimer !== 'function')
+      throw new TypeError('setTimer needs an onTimer function in the definition of the machine.');
+    const isDate = types.isDate(when);
+    const delayMs = isDate ? when.getTime() - (this.#call?.calendarMs ?? 0) : when;
+    if (typeof delayMs !== 'number' || !(delayMs <= DELAY_MS_MAX))
+      throw new RangeError(`Invalid time for a timer: expected milliseconds or a Date, got ${inspect(when)}.`);
+    // A timer is never due in the batch that sets it, so a handler that sets its own timer again cannot loop.
+    this.#change(name, Math.max(1, Math.ceil(delayMs)), isDate, value === undefined ? NOTHING : this.#encode(value));
+  };
+
+  readonly #cancelTimer = (name: string): void => this.#change(name, 0, false, NOTHING);
+
+  #encode(value: unknown): Uint8Array {
+    // As for replies, only a machine whose throw rejects just one call refuses what JSON would change.
+    if (this.#isStore && isJsonCodec(this.#codec)) refuseJsonLoss(value, "The timer's value");
+    const encoded = this.#codec.encode(value);
+    if (encoded.length > TIMER_VALUE_BYTES_MAX)
+      throw new RangeError(`The timer's value has ${encoded.length} bytes, and the limit is ${TIMER_VALUE_BYTES_MAX}.`);
+    const stored = new Uint8Array(1 + encoded.length);
+    stored.set(encoded, 1);
+    return stored;
+  }
+
+  #change(text: string, delayMs: number, isDate: boolean, value: Uint8Array): void {
+    if (this.#call === undefined) throw new Error('Timers can only be changed inside apply and onTimer.');
+    if (this.timers === undefined) throw new Error('Timers need the same release of Synod to run the machine.');
+    if (typeof text !== 'string' || /\p{Surrogate}/u.test(text))
+      throw new TypeError(`Invalid name for a timer: expected a well-formed string, got ${inspect(text)}.`);
+    const [route, name] = [this.#bytes.slice(this.keyAt, this.#keyEnd), encodeUtf8(text)];
+    const length = route.length + name.length;
+    if (length > TIMER_NAME_BYTES_MAX)
+      throw new RangeError(
+        `The timer's name has ${length} bytes with its routing key, and the limit is ${TIMER_NAME_BYTES_MAX}.`,
+      );
+    this.#changes ??= [];
+    this.#changes.push({ route, name, value, delayMs, isDate });
+  }
+
+  /** Stores the timer changes of the current call. Returns their checksum, which is 0 if there are none. */
+  commitTimers(call: Command): number {
+    if (this.#changes === undefined) return 0;
+    let digest = 0;
+    for (const change of this.#changes) digest = Math.imul(digest, 31) ^ (this.timers as Timers).change(change, call);
+    return digest;
+  }
+}
+
+const MIGRATION_CALL = emptyCommand();
+
+function deepFreeze(value: unknown): unknown {
+  if (typeof value === 'object' && value !== null) Object.values(Object.freeze(value)).forEach(deepFreeze);
+  return value;
+}

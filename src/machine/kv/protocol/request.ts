@@ -1,0 +1,45 @@
+/**
+ * A request is a command for a user's machine that carries an id. It is addressed like a kv command, with an opcode that
+ * every kv machine answers as malformed. Replicas of an earlier release therefore refuse it without a change of state,
+ * and so do all others until the leader has recorded in the batch that every member supports requests.
+ *
+ *   request   sidecar mark │ the header of IDEMPOTENT (machine/kv/protocol/layout), with KV_REQUEST │ the command
+ *   reply     KV_OK, 8 bytes │ the machine's reply,   or KV_ID_REUSED, KV_REPLY_EVICTED or KV_MALFORMED
+ */
+import { encodeIdempotent } from './encode.ts';
+import { IDEMPOTENT_HEADER_BYTES, SIDECAR_PREFIX_BYTES, sidecarPrefix } from './layout.ts';
+import { startsWithMark } from './sidecar-mark.ts';
+
+/** Members that support this kv version also support requests and extended payloads (api/typed-protocol). */
+export const KV_VERSION_EXTENDED = 4;
+export const KV_REQUEST = 31;
+export const REQUEST_HEADER_BYTES = SIDECAR_PREFIX_BYTES + IDEMPOTENT_HEADER_BYTES;
+export const REQUEST_REPLY_HEADER_BYTES = 8;
+
+const MARK = sidecarPrefix();
+const NOTHING = new Uint8Array(0);
+
+export function encodeRequest(
+  id: Uint8Array,
+  fingerprint: Uint8Array,
+  keptMs: number,
+  command: Uint8Array,
+): Uint8Array {
+  const request = new Uint8Array(REQUEST_HEADER_BYTES + command.length);
+  request.set(MARK);
+  request.set(encodeIdempotent(id, fingerprint, keptMs, NOTHING), SIDECAR_PREFIX_BYTES);
+  request[SIDECAR_PREFIX_BYTES] = KV_REQUEST;
+  request.set(command, REQUEST_HEADER_BYTES);
+  return request;
+}
+
+/** True if the payload is a request. It is then safe to send again, also to another node. */
+export function isRequest(payload: Uint8Array): boolean {
+  return (
+    payload.length >= REQUEST_HEADER_BYTES && payload[SIDECAR_PREFIX_BYTES] === KV_REQUEST && startsWithMark(payload)
+  );
+}
+
+/** Returns the command inside a request, or the payload itself if it is not a request. */
+export const withoutId = (payload: Uint8Array): Uint8Array =>
+  isRequest(payload) ? payload.subarray(REQUEST_HEADER_BYTES) : payload;

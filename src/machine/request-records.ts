@@ -1,0 +1,87 @@
+/**
+ * Applies each request (machine/kv/protocol/request) once. The first reply is kept under an idempotency key of the kv
+ * machine, so it expires, and survives snapshots and resharding, like the reply to a write of the store.
+ *
+ *   record   fingerprint, 8 bytes │ 1 if the reply was kept │ the reply's digested length │ 0 0 │ the machine's reply
+ */
+import type { Command, Reply, StateMachine } from '../api/state-machine.ts';
+import { fromWords } from '../base/bits.ts';
+import { isLength } from './command-batch.ts';
+import { item } from './kv/protocol/encode.ts';
+import {
+  FINGERPRINT_BYTES,
+  IDEMPOTENT_HEADER_BYTES,
+  KV_ID_REUSED,
+  KV_REPLY_EVICTED,
+  ONCE_HEADER_BYTES,
+  ONCE_ID_BYTES,
+  ONCE_REPLY_BYTES_MAX,
+  RESERVED_BYTES,
+} from './kv/protocol/layout.ts';
+import { KV_REQUEST, REQUEST_REPLY_HEADER_BYTES } from './kv/protocol/request.ts';
+import { reservedKey } from './kv/protocol/reserved-keys.ts';
+import { KV_OK } from './kv/protocol/single-key.ts';
+import type { KvPort } from './kv-port.ts';
+
+const ID_AT = ONCE_HEADER_BYTES - ONCE_ID_BYTES;
+const KEPT_MS_WORD = 8;
+const KEPT_MS_MAX = 2 ** 52;
+const IS_KEPT_AT = FINGERPRINT_BYTES;
+const DIGESTED_AT = IS_KEPT_AT + 1;
+const REPLY_AT = FINGERPRINT_BYTES + 4;
+
+function keptMsOf({ words, offset }: Command): number {
+  return fromWords(words[(offset >> 2) + KEPT_MS_WORD], words[(offset >> 2) + KEPT_MS_WORD + 1]);
+}
+
+/** True if a command, whose sidecar mark has been skipped, is a well-formed request. */
+export function holdsRequest(command: Command): boolean {
+  if (command.length < IDEMPOTENT_HEADER_BYTES || command.bytes[command.offset] !== KV_REQUEST) return false;
+  return keptMsOf(command) > 0 && keptMsOf(command) <= KEPT_MS_MAX;
+}
+
+/** Passes the request's command to `machine` if its id is new, and otherwise repeats the first reply. */
+export function applyRequest(port: KvPort, machine: Pick<StateMachine, 'apply'>, command: Command, reply: Reply): void {
+  const { bytes, offset, logTimeMs } = command;
+  const keptMs = keptMsOf(command);
+  const key = reservedKey(0, ONCE_ID_BYTES);
+  key.set(bytes.subarray(offset + ID_AT, offset + ONCE_HEADER_BYTES), RESERVED_BYTES);
+  const fingerprint = bytes.slice(offset + ONCE_HEADER_BYTES, offset + ONCE_HEADER_BYTES + FINGERPRINT_BYTES);
+  const found = port.read(key, logTimeMs);
+  if (found !== undefined) {
+    repeat(found, fingerprint, reply);
+    return;
+  }
+  const at = reply.offset + REQUEST_REPLY_HEADER_BYTES;
+  const inner = { ...reply, offset: at, capacity: reply.capacity - REQUEST_REPLY_HEADER_BYTES };
+  command.offset += IDEMPOTENT_HEADER_BYTES;
+  command.length -= IDEMPOTENT_HEADER_BYTES;
+  machine.apply(command, inner);
+  const { length, digestedLength = 0, writesDigest = 0 } = inner;
+  const isKept = isLength(length, ONCE_REPLY_BYTES_MAX);
+  const record = new Uint8Array(REPLY_AT + (isKept ? length : 0));
+  record.set(fingerprint);
+  record[IS_KEPT_AT] = isKept ? 1 : 0;
+  record[DIGESTED_AT] = digestedLength;
+  if (isKept) record.set(reply.bytes.subarray(at, at + length), REPLY_AT);
+  port.write([item.put(key, record, keptMs)], logTimeMs);
+  finish(reply, KV_OK, isLength(length, inner.capacity) ? length : reply.capacity, digestedLength);
+  reply.writesDigest = writesDigest;
+}
+
+function repeat(record: Uint8Array, fingerprint: Uint8Array, reply: Reply): void {
+  if (fingerprint.some((byte, at) => record[at] !== byte)) finish(reply, KV_ID_REUSED, 0, 0);
+  else if (record[IS_KEPT_AT] !== 1 || record.length > REPLY_AT + ONCE_REPLY_BYTES_MAX)
+    finish(reply, KV_REPLY_EVICTED, 0, 0);
+  else {
+    reply.bytes.set(record.subarray(REPLY_AT), reply.offset + REQUEST_REPLY_HEADER_BYTES);
+    finish(reply, KV_OK, record.length - REPLY_AT, record[DIGESTED_AT]);
+  }
+}
+
+function finish(reply: Reply, status: number, length: number, digestedLength: number): void {
+  reply.words[reply.offset >> 2] = status;
+  reply.words[(reply.offset >> 2) + 1] = 0;
+  reply.length = REQUEST_REPLY_HEADER_BYTES + length;
+  reply.digestedLength = digestedLength && REQUEST_REPLY_HEADER_BYTES + digestedLength;
+}
