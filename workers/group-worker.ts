@@ -4,13 +4,16 @@
  */
 import { receiveMessageOnPort } from 'node:worker_threads';
 import { SynodError } from '../src/base/errors.ts';
+import { loadNative } from '../src/platform/addon/binding.ts';
+import { BindingScope } from '../src/platform/addon/scoped-binding.ts';
 import { AllocationMeter } from '../src/platform/allocation-meter.ts';
 import { logEndIndexOf, logErrorWordOf, WORKER_READY_WORD } from '../src/platform/memory/layout.ts';
 import { beginTask, noteLoaded } from '../src/platform/memory/task-startup.ts';
-import { buildWorker } from '../src/replica/worker/build.ts';
+import { type BuiltWorker, buildWorker } from '../src/replica/worker/build.ts';
 import { ControlHandler } from '../src/replica/worker/control-handler.ts';
 import { WorkerLoop } from '../src/replica/worker/event-loop.ts';
 import type { WorkerData, WorkerMessage } from '../src/replica/worker/protocol.ts';
+import { SharedLoop } from '../src/replica/worker/shared-loop.ts';
 
 /** Runs a group worker until it is told to stop. The piscina thread pool calls this function as a single long task. */
 export async function run(data: WorkerData): Promise<void> {
@@ -21,19 +24,27 @@ export async function run(data: WorkerData): Promise<void> {
     new Float64Array(data.block)[logEndIndexOf(index)] = 0;
   }
   const post = (message: WorkerMessage): void => data.control.postMessage(message);
+  let scope: BindingScope | undefined;
+  let built: BuiltWorker | undefined;
   try {
+    const addon = data.isThreadShared === true ? loadNative(data.native).binding : undefined;
+    scope = addon && new BindingScope(addon);
     const meter = new AllocationMeter();
-    const worker = await buildWorker(data, post, () => noteLoaded(words, data.ownerEpoch));
+    const worker = await buildWorker(data, post, () => noteLoaded(words, data.ownerEpoch), scope?.binding);
+    built = worker;
     const controlHandler = new ControlHandler(worker, meter, post, () => receiveMessageOnPort(data.control)?.message);
-    const agent = new WorkerLoop(worker.host, { ...worker.ports, onControl: () => controlHandler.handleAll() });
+    const loop = new WorkerLoop(worker.host, { ...worker.ports, onControl: () => controlHandler.handleAll() });
     Atomics.store(words, WORKER_READY_WORD, 1);
     post(worker.ready);
-    agent.run();
+    if (data.isThreadShared === true) await new SharedLoop(loop, worker.ports, data.ownerEpoch, scope?.binding).run();
+    else loop.run();
     worker.close();
   } catch (error) {
     post(describe(error));
+    if (data.isThreadShared === true) built?.abandon();
     throw error;
   } finally {
+    scope?.release();
     Atomics.store(words, WORKER_READY_WORD, 0);
     data.control.close();
   }

@@ -27,9 +27,12 @@ struct Machine {
   Machine(const synod_machine* calls, void* state) : calls(calls), state(state) {}
   Machine(const Machine&) = delete;
   Machine& operator=(const Machine&) = delete;
-  ~Machine() {
+  ~Machine() { close(); }
+
+  void close() {
     window.hide();
-    calls->close(state);
+    if (state != nullptr) calls->close(state);
+    state = nullptr;
   }
 
   const synod_machine* calls;
@@ -191,6 +194,8 @@ Napi::Value MachineOpen(const Napi::CallbackInfo& info) {
   opened->identity = identityOf(name);
   return Napi::External<Machine>::New(info.Env(), opened, [](Napi::Env, Machine* machine) { delete machine; });
 }
+
+void MachineClose(const Napi::CallbackInfo& info) { machineAt(info).close(); }
 
 // machineBind(machine, offsets, lengths, sessions, requestNumbers, replies, numbers) registers the typed arrays that
 // later calls use. The arrays from `offsets` to `requestNumbers` have one element per command of a batch. `replies`
@@ -361,6 +366,7 @@ void exportMachines(Napi::Env env, Napi::Object exports) {
   exports.Set("readerOpen", Napi::Function::New(env, ReaderOpen));
   exports.Set("readerQuery", Napi::Function::New(env, ReaderQuery));
   exports.Set("machineOpen", Napi::Function::New(env, MachineOpen));
+  exports.Set("machineClose", Napi::Function::New(env, MachineClose));
   exports.Set("machineIdentity", Napi::Function::New(env, MachineIdentity));
   exports.Set("machineMigrate", Napi::Function::New(env, MachineMigrate));
   exports.Set("machineBeforeRestore", Napi::Function::New(env, MachineBeforeRestore));

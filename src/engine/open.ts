@@ -5,16 +5,19 @@
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import type { GroupId } from '../base/types.ts';
-import { describeNative, linuxPart, loadNative } from '../platform/addon/binding.ts';
+import { describeNative, linuxPart, loadNative, type NativeBinding } from '../platform/addon/binding.ts';
 import { NativeWaker } from '../platform/addon/memory.ts';
 import { explainAllocation } from '../platform/address-space.ts';
-import { AtomicsWaker } from '../platform/memory/doorbell.ts';
+import { AtomicsWaker, type Waker } from '../platform/memory/doorbell.ts';
+import { LocalWaker } from '../platform/memory/local-waker.ts';
 import { moduleUrl } from '../platform/module-url.ts';
 import { snapshotChecksum } from '../storage/snapshot/format.ts';
 import { fileSnapshotReader, memorySnapshotReader, type SnapshotReader } from '../storage/snapshot/reader.ts';
 import type { Engine, EngineParts } from './engine.ts';
 import { SnapshotPublisher } from './workers/snapshot-publisher.ts';
 import { Supervisor, type WorkerSlot } from './workers/supervisor.ts';
+import { CallingThread, PoolThread, type TaskThread } from './workers/task-thread.ts';
+import { hostThread, sharesThread } from './workers/thread-sharing.ts';
 import { logsOfWorker, routingOf } from './workers/topology.ts';
 import type { WorkerDataFactory } from './workers/worker-data.ts';
 
@@ -22,11 +25,16 @@ import type { WorkerDataFactory } from './workers/worker-data.ts';
  * Builds the `EngineParts` from which a cluster or node creates its workers. When the engine closes, it calls `release`
  * with the end positions of each replica's WALs; that callback must unlock the data directory.
  */
-export function openWorkers(factory: WorkerDataFactory, release: (ends: number[][]) => void): EngineParts {
+export function openWorkers(
+  factory: WorkerDataFactory,
+  release: (ends: number[][]) => void,
+): EngineParts & { sharedThread: TaskThread | undefined } {
   const { config, topology, directories, memory, leading } = factory;
   const load = loadNative(config.native);
   const { binding } = load;
   config.logger?.info({}, describeNative(load));
+  const sharedThread = openSharedThread(factory);
+  const runsWorkers = sharedThread instanceof CallingThread;
   const publisher = new SnapshotPublisher(config.native);
   /** The workers in which every group has confirmed that its state is not a stale copy. */
   const verified = new Set<WorkerSlot>();
@@ -50,6 +58,8 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
     clusterId: directories.clusterId,
     machine: factory.machine,
     leading,
+    sharedThread,
+    runsWorkers,
     images: (replica, group) => openSnapshotReader(factory, replica, group),
     release: async () => {
       leading.end();
@@ -63,10 +73,9 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
         memory.workers.map((row) => row.map(({ block }) => block)),
         {
           entry: moduleUrl('workers/group-worker'),
+          sharedThread,
           startupData: (replica, worker) => factory.of(replica, worker, (place, group) => engine.lanesOf(place, group)),
-          // All threads must use the same mechanism to sleep and to wake each other, either the addon's or `Atomics`. A
-          // wake-up through one mechanism does not end a sleep in the other.
-          wakerOf: (block) => (binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block)),
+          wakerOf: (block) => wakerOf(block, binding, runsWorkers),
           heapBytes: memory.plan.heapBytes,
           startTimeoutMs: config.startTimeoutMs,
           // WAL writes that a dead worker had submitted may still be reading its buffers. Closing its WALs waits for
@@ -104,6 +113,29 @@ export function openWorkers(factory: WorkerDataFactory, release: (ends: number[]
       return workers;
     },
   };
+}
+
+/**
+ * All threads must use the same mechanism to sleep and to wake each other, either the addon's or `Atomics`. A wake-up
+ * through one mechanism does not end a sleep in the other.
+ */
+function wakerOf(block: SharedArrayBuffer, binding: NativeBinding | undefined, isOnThisThread: boolean): Waker {
+  const waker = binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block);
+  return isOnThisThread ? new LocalWaker(block, waker) : waker;
+}
+
+/** Returns the thread for a node's group worker and transport, or undefined if each task gets its own. */
+function openSharedThread({ config, topology, directories, memory }: WorkerDataFactory): TaskThread | undefined {
+  if (!sharesThread(config, topology)) return undefined;
+  if (hostThread.onOpen === undefined)
+    return new PoolThread(moduleUrl('workers/group-worker'), { tasks: 2, heapBytes: memory.plan.heapBytes });
+  const { block, logs } = memory.workers[0][0];
+  hostThread.onOpen({
+    lock: directories.lock,
+    logDirectories: logs.map(({ logNumber }) => directories.logDirectory(0, logNumber)),
+    buffers: [block, ...logs.flatMap(({ chunks }) => chunks)],
+  });
+  return new CallingThread();
 }
 
 /** Reads snapshots from files, or from shared memory if the replica has no directory. */

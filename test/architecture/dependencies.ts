@@ -31,6 +31,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'cli/': ['index.ts', ...LAYER_2, ...LAYER_3, 'client/', 'server/', 'engine/'],
   'testing/': [...LAYER_2, ...LAYER_3, 'replica/', 'client/', 'engine/'],
   '../workers/': ['platform/', 'storage/', 'transport/', 'replica/'],
+  '../workers/node-worker.ts': ['platform/', 'engine/'],
 };
 
 /** Packages that an area may import. No other area has dependencies. */

@@ -6,14 +6,15 @@
 
 import { loadNodeConfig } from '../../config/load.ts';
 import { settingHelp } from '../../config/settings.ts';
-import type { Logger } from '../../config/types.ts';
+import type { Logger, NodeConfig } from '../../config/types.ts';
 import { NODE_SETTINGS } from '../../config/validate.ts';
-import type { Node } from '../../engine/node.ts';
-import { openNode } from '../../engine/open-node.ts';
+import { describeOpened, type OpenedNode } from '../../engine/workers/node-task.ts';
+import { servesOnWorker } from '../../engine/workers/thread-sharing.ts';
 import { exampleLines, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../args/config-flags.ts';
 import { EXIT_INTERRUPTED, EXIT_OK } from '../args/exit-codes.ts';
 import { parseFlags } from '../args/flags.ts';
+import { NodeThread } from './node-thread.ts';
 
 const FLAGS = [CONFIG_FLAG, ...settingFlags(NODE_SETTINGS), JSON_FLAG, HELP_FLAG];
 
@@ -30,14 +31,14 @@ export async function runNode(args: readonly string[]): Promise<number> {
     environment: process.env,
     file: configFileOf(values, process.env),
   });
-  const opening = openNode({ ...config, logger: stderrLogger(isJson) });
+  const opening = open(config, stderrLogger(isJson));
   // `openNode` does not resolve while the node waits to join or rejoin a cluster. There is no node to close yet, so a
   // stop signal during that wait exits the process directly.
   const mayWait = config.join || (config.lostReplicas === 'rejoin' && !config.bootstrap);
   const wasStopped = mayWait && (await Promise.race([opening.then(() => false), stop.then(() => true)]));
   if (wasStopped) process.exit((await stop) === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED);
   const node = await opening;
-  console.log(isJson ? JSON.stringify(openedJson(node)) : openedLine(node));
+  console.log(isJson ? JSON.stringify(node.opened) : openedLine(node.opened));
   const signal = await stop;
   await node.close();
   return signal === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED;
@@ -64,30 +65,23 @@ function stopSignal(): Promise<NodeJS.Signals> {
   });
 }
 
-function openedJson(node: Node): object {
-  const { id, listen, durability, workers } = node.status();
-  const [worker] = workers;
-  return {
-    node: id,
-    pid: process.pid,
-    listen: listen ?? null,
-    client: node.clientUrl ?? null,
-    resp: node.respUrl ?? null,
-    monitor: node.monitor?.url ?? null,
-    durability,
-    device: worker?.device ?? null,
-    durable: worker?.durable ?? false,
-  };
+/** Opens the node on a thread of its own if that thread can also run its worker, and otherwise on this thread. */
+async function open(config: NodeConfig, logger: Logger): Promise<{ opened: OpenedNode; close(): Promise<void> }> {
+  if (servesOnWorker(config)) {
+    const thread = new NodeThread(config, logger);
+    return { opened: await thread.open(), close: () => thread.close() };
+  }
+  const { openNode } = await import('../../engine/open-node.ts');
+  const node = await openNode({ ...config, logger });
+  return { opened: describeOpened(node), close: () => node.close() };
 }
 
-function openedLine(node: Node): string {
-  const { listen, workers } = node.status();
-  const [worker] = workers;
-  const device = `${worker?.device ?? '?'}${worker?.durable === true ? '' : ', not durable'}`;
-  const client = node.clientUrl === undefined ? 'no client endpoint' : `clients at ${node.clientUrl}`;
-  const redis = node.respUrl === undefined ? '' : `, Redis clients at ${node.respUrl}`;
-  const dashboard = node.monitor === undefined ? '' : `, dashboard at ${node.monitor.url}`;
-  return `node ${node.id} is open: nodes at ${listen?.host}:${listen?.port}, ${client}${redis}${dashboard}, log device ${device}`;
+function openedLine({ node, listen, client, resp, monitor, device, durable }: OpenedNode): string {
+  const clients = client === null ? 'no client endpoint' : `clients at ${client}`;
+  const redis = resp === null ? '' : `, Redis clients at ${resp}`;
+  const dashboard = monitor === null ? '' : `, dashboard at ${monitor}`;
+  const log = `${device ?? '?'}${durable ? '' : ', not durable'}`;
+  return `node ${node} is open: nodes at ${listen?.host}:${listen?.port}, ${clients}${redis}${dashboard}, log device ${log}`;
 }
 
 /** Writes each log message to stderr as one line. */

@@ -20,7 +20,7 @@ import type { Store } from '../../client/store/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { Spinner } from '../../platform/addon/spinning-waker.ts';
-import { AtomicsWaker, type Doorbell, Sleeper } from '../../platform/memory/doorbell.ts';
+import { AtomicsWaker, type Doorbell, LocalSleeper, Sleeper } from '../../platform/memory/doorbell.ts';
 import { DOORBELL_ASLEEP, LANE_READS_STALE, LANE_WRITES } from '../../platform/memory/layout.ts';
 import { GroupDoorbell } from '../../platform/memory/wakeup-bitmap.ts';
 import { mintId } from '../../storage/datadir/files.ts';
@@ -58,6 +58,8 @@ export interface HandleParts {
   status: readonly (readonly SharedArrayBuffer[])[];
   /** The shared memory through which workers wake this thread when they have replies for it. */
   clientDoorbell: SharedArrayBuffer;
+  /** True if the workers run on this thread, and so can wake it by a function call. */
+  runsWorkers?: boolean | undefined;
   /**
    * Shared memory with a counter that workers increment whenever they change a replica's status. Without this counter,
    * every poll must read the status of all groups.
@@ -107,7 +109,16 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   readonly #localReads: LocalReads | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor({ config, topology, routing, status, changeCounter, clientDoorbell, laneCounts }: HandleParts) {
+  constructor({
+    config,
+    topology,
+    routing,
+    status,
+    changeCounter,
+    clientDoorbell,
+    laneCounts,
+    runsWorkers,
+  }: HandleParts) {
     super();
     this.#config = config;
     this.topology = topology;
@@ -141,7 +152,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
       laneCounts,
     );
     this.pump = new CompletionLoop(
-      new Sleeper(clientDoorbell, 0, new AtomicsWaker(clientDoorbell)),
+      new (runsWorkers === true ? LocalSleeper : Sleeper)(clientDoorbell, 0, new AtomicsWaker(clientDoorbell)),
       () => this.#turn(),
       () => this.#dropIdleLanes(),
       this.#sequentialSpin(clientDoorbell),

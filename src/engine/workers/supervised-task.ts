@@ -1,13 +1,16 @@
 /**
- * Supervises one long-running task on its own thread: startup handshake, restart after a crash, watchdog and orderly
+ * Supervises one long-running task on a thread: startup handshake, restart after a crash, watchdog and orderly
  * stop. Group workers and the transport worker run this way.
  *
  *   launch ─▶ 'ready' ─▶ runs until STOP ─▶ resolved
  *               │ exits, throws, runs out of memory, stalls, or is terminated
  *               ▼
  *   onDown ─▶ thread has exited ─▶ cleanUp ─▶ back-off ─▶ launch with owner epoch + 1   (S22)
+ *
+ * A task that shares its thread is asked to end instead, so that the other task continues. The thread is terminated
+ * only if that does not happen in time, and then both tasks restart.
  */
-import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads';
+import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 import { Doorbell, type Waker } from '../../platform/memory/doorbell.ts';
 import {
@@ -20,14 +23,12 @@ import {
   WORKER_STOP_WORD,
   WORKER_THREAD_ID_WORD,
 } from '../../platform/memory/layout.ts';
-import { makeThreadPool, type ThreadPool } from '../../platform/thread-pool.ts';
+import { CLOSE_MS_MAX, PoolThread, type TaskThread } from './task-thread.ts';
 
 const BACKOFF_MS_MIN = 100;
 const BACKOFF_MS_MAX = 5000;
 /** A task that was up for this long is restarted without delay. */
 const HEALTHY_MS = 60_000;
-/** The longest wait for the task to stop at close. After that its thread is terminated. */
-const CLOSE_MS_MAX = 5000;
 /**
  * The longest wait for a thread that is still loading modules or the addon. Terminating it during loading would crash
  * the process.
@@ -36,7 +37,11 @@ const LOADING_MS_MAX = 60_000;
 const LOADING_POLL_MS = 20;
 const WATCH_MS = 1000;
 const SILENT_BEATS_WARN = 5;
-const HEAP_BYTES_DEFAULT = 2 ** 32;
+/**
+ * A group worker that makes no progress for this many seconds is terminated and restarted. The limit is generous
+ * because a state machine may take long to apply one command.
+ */
+export const WORKER_SILENT_BEATS = 30;
 
 /** The startup data that every task receives in addition to its own. */
 interface TaskStartupData {
@@ -62,6 +67,13 @@ export interface TaskOptions<Data extends TaskStartupData, Message extends { kin
   watchMs?: number | undefined;
   /** The limit of the thread's heap. `--max-old-space-size` overrides it. */
   heapBytes?: number | undefined;
+  /** The thread, if the task shares it with another. */
+  sharedThread?: TaskThread | undefined;
+  /**
+   * True if the thread's other task may block it for long, as a group worker does during recovery. That task's
+   * supervisor watches the thread, so this one has no watchdog, and no time limit for a restart.
+   */
+  isGuest?: boolean;
   /**
    * Returns the task's startup data, except for `ownerEpoch` and `control`, which the supervisor adds. It is called
    * again for every restart.
@@ -90,13 +102,8 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
   /** The number of consecutive crashes, which determines the back-off. */
   deaths = 0;
   readonly #options: TaskOptions<Data, Message>;
-  readonly #pool: ThreadPool;
-  readonly #watch: NodeJS.Timeout;
-  /**
-   * The pool's threads that have not exited yet, by thread id. This includes threads that the pool has already
-   * discarded.
-   */
-  readonly #threads = new Map<number, Worker>();
+  readonly #thread: TaskThread;
+  readonly #watch: NodeJS.Timeout | undefined;
   #port: MessagePort | undefined;
   #run: Promise<void> | undefined;
   /** The promise of the latest restart. It is pending from the crash until the relaunched task is ready. */
@@ -106,26 +113,17 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
   #upSince = Number.NEGATIVE_INFINITY;
   #heartbeat = 0;
   #silentBeats = 0;
+  #isFinishing = false;
   #isClosing = false;
 
   constructor(options: TaskOptions<Data, Message>) {
     this.#options = options;
     this.words = new Int32Array(options.block);
     this.doorbell = new Doorbell(options.block, WORKER_DOORBELL_WORD, options.waker);
-    this.#pool = makeThreadPool({
-      filename: options.entry.href,
-      minThreads: 1,
-      maxThreads: 1,
-      concurrentTasksPerWorker: 1,
-      atomics: 'disabled',
-      recordTiming: false,
-      closeTimeout: CLOSE_MS_MAX,
-      resourceLimits: { maxOldGenerationSizeMb: Math.ceil((options.heapBytes ?? HEAP_BYTES_DEFAULT) / 2 ** 20) },
-    });
-    this.#pool.on('error', (error) => this.#onPoolError(error));
-    this.#pool.on('workerCreate', () => this.#noteThreads());
-    this.#watch = setInterval(() => this.#checkHeartbeat(), options.watchMs ?? WATCH_MS);
-    this.#watch.unref();
+    this.#thread = options.sharedThread ?? new PoolThread(options.entry, { heapBytes: options.heapBytes });
+    this.#thread.join((error) => this.#onPoolError(error));
+    if (options.isGuest !== true)
+      this.#watch = setInterval(() => this.#checkHeartbeat(), options.watchMs ?? WATCH_MS).unref();
   }
 
   /** Posts a control message and wakes the worker. */
@@ -134,6 +132,12 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     this.#port.postMessage(message);
     Atomics.add(this.words, WORKER_CONTROL_WORD, 1);
     this.doorbell.ring();
+  }
+
+  /** Posts a message that makes the task end. It is not restarted afterwards. */
+  finish(message: unknown): void {
+    this.#isFinishing = true;
+    this.post(message);
   }
 
   /** Launches the task on its thread, and resolves when the task has sent its 'ready' message. */
@@ -146,9 +150,21 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     Atomics.store(this.words, WORKER_THREAD_ID_WORD, 0);
     Atomics.store(this.words, WORKER_LOADED_WORD, 0);
     Atomics.store(this.words, WORKER_READY_WORD, 0);
-    const data = { ...this.#options.startupData(), ownerEpoch: this.epoch, control: port2 };
+    const { entry, sharedThread, isGuest, startTimeoutMs } = this.#options;
+    const launch = { ownerEpoch: this.epoch, control: port2, ...(sharedThread && { isThreadShared: true }) };
+    const data = { ...this.#options.startupData(), ...launch };
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(this.#lateStart()), this.#options.startTimeoutMs);
+      const timer = setTimeout(() => {
+        // If this thread was blocked, the task's progress reports may still be queued.
+        if (!drain() && !(isGuest === true && this.epoch > 1)) reject(this.#lateStart());
+        else if (this.#failStart === settle) timer.refresh();
+      }, startTimeoutMs);
+      const drain = (): boolean => {
+        let count = 0;
+        for (let next = receiveMessageOnPort(port1); next !== undefined; next = receiveMessageOnPort(port1), count++)
+          this.#onMessage(next.message as Message, settle);
+        return count > 0;
+      };
       const settle = (error?: unknown): void => {
         clearTimeout(timer);
         this.#failStart = undefined;
@@ -161,13 +177,11 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
         this.#onMessage(message, settle);
       });
       port1.unref();
-      this.#run = this.#pool.run(data, { name: 'run', transferList: [port2] });
+      this.#run = this.#thread.run(entry, data);
       const onEnd = (error: unknown): void => {
         // Messages that the task sent before it ended may still be queued, so process them first. One may be 'ready',
         // or the task's error with its code, which a promise rejection loses when it crosses threads.
-        for (let next = receiveMessageOnPort(port1); next !== undefined; next = receiveMessageOnPort(port1)) {
-          this.#onMessage(next.message as Message, settle);
-        }
+        drain();
         settle(this.#startFailure(error));
       };
       this.#run.then(() => onEnd(new Error('the thread exited before it was ready')), onEnd);
@@ -177,7 +191,9 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
   /** From now on, restarts the task if it ends without being told to. */
   supervise(): void {
     const ended = (error: unknown): void => {
-      if (!this.#isClosing) this.#restarting = this.#restart(error);
+      if (this.#isClosing) return;
+      if (!this.#isFinishing) this.#restarting = this.#restart(error);
+      else this.#options.onDown(error);
     };
     this.#run?.then(() => ended(undefined), ended);
   }
@@ -201,15 +217,24 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
       await delay(LOADING_POLL_MS);
   }
 
-  /** Terminates the thread, if one is running, as a crash would, and waits for it to exit. */
+  /** Ends the task, if it is running, as a crash would, and waits until it can touch no shared memory any more. */
   async terminate(): Promise<void> {
     await this.#giveUp();
-    this.#noteThreads();
     const id = Atomics.load(this.words, WORKER_THREAD_ID_WORD);
-    const end = this.#threads.get(id)?.terminate();
+    if (this.#options.sharedThread !== undefined && (await this.#endsByItself())) {
+      await this.#thread.reap();
+      return;
+    }
+    const end = this.#thread.terminate(id);
     // `terminate()` does not interrupt a thread that sleeps inside the native addon, so wake the thread as well.
     this.doorbell.ring();
     await end;
+  }
+
+  /** Wakes the task, which then finds that it has lost its rings. Returns false if it does not end in time. */
+  #endsByItself(): Promise<boolean> {
+    this.doorbell.ring();
+    return within(SILENT_BEATS_WARN * (this.#options.watchMs ?? WATCH_MS), Promise.allSettled([this.#run]));
   }
 
   /**
@@ -226,24 +251,11 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     const ends = Promise.allSettled([this.#run, this.#restarting]);
     const isOrderly = await within(CLOSE_MS_MAX, ends);
     this.#port?.close();
-    if (isOrderly) {
-      await this.#pool.close({ force: true });
-    } else {
-      await mayEnd;
-      await this.#pool.destroy();
-    }
+    if (!isOrderly) await mayEnd;
+    await this.#thread.leave(isOrderly);
     // If the thread crashed or had to be terminated during close, its WALs are still open. No restart follows that
     // would close them, so clean up now.
     if (!isOrderly || (await ends)[0].status === 'rejected') this.#options.cleanUp();
-  }
-
-  #noteThreads(): void {
-    for (const thread of this.#pool.threads) {
-      const id = thread.threadId;
-      if (id < 0 || this.#threads.has(id)) continue;
-      this.#threads.set(id, thread);
-      thread.once('exit', () => this.#threads.delete(id));
-    }
   }
 
   /**

@@ -8,13 +8,9 @@ import { StageTimes } from '../../platform/memory/stage-times.ts';
 import type { WorkerData, WorkerMessage } from '../../replica/worker/protocol.ts';
 import type { TransportControl, TransportData, TransportMessage } from '../../transport/link/worker-protocol.ts';
 import { LinkStatusWriter } from '../../transport/link-status.ts';
-import { SupervisedTask, type TaskOptions } from './supervised-task.ts';
+import { SupervisedTask, type TaskOptions, WORKER_SILENT_BEATS } from './supervised-task.ts';
+import type { TaskThread } from './task-thread.ts';
 
-/**
- * A group worker that makes no progress for this many seconds is terminated and restarted. The limit is generous
- * because a state machine may take long to apply one command.
- */
-const WORKER_SILENT_BEATS = 30;
 /**
  * A transport worker that makes no progress for this many seconds is terminated and restarted. The limit is short
  * because that worker does no blocking work.
@@ -53,6 +49,8 @@ export class WorkerSlot extends SupervisedTask<WorkerData, WorkerMessage> {
 
 export interface SupervisorOptions {
   entry: URL;
+  /** The thread that a node's only group worker shares with the transport. */
+  sharedThread?: TaskThread | undefined;
   /** Returns a worker's startup data, except for `ownerEpoch` and `control`, which are added at each launch. */
   startupData(replica: number, worker: number): Omit<WorkerData, 'ownerEpoch' | 'control'>;
   wakerOf(block: SharedArrayBuffer): Waker;
@@ -76,6 +74,7 @@ export class Supervisor {
         const slot: WorkerSlot = new WorkerSlot(replica, worker, {
           name: `Worker ${worker} of replica ${replica}`,
           entry: options.entry,
+          sharedThread: options.sharedThread,
           block,
           waker: options.wakerOf(block),
           startTimeoutMs: options.startTimeoutMs,
@@ -115,7 +114,7 @@ export class Supervisor {
 export interface TransportHostOptions
   extends Pick<
     TaskOptions<TransportData, TransportMessage>,
-    'entry' | 'block' | 'startTimeoutMs' | 'startupData' | 'onMessage' | 'onWarning' | 'watchMs'
+    'entry' | 'block' | 'startTimeoutMs' | 'startupData' | 'onMessage' | 'onWarning' | 'watchMs' | 'sharedThread'
   > {
   linkStatus: SharedArrayBuffer;
   members: number;
@@ -133,6 +132,7 @@ export class TransportSupervisor {
       name: 'The transport worker',
       waker: new AtomicsWaker(options.block),
       suspect: 'its address',
+      isGuest: options.sharedThread !== undefined,
       silentBeatsMax: TRANSPORT_SILENT_BEATS,
       cleanUp: () => {},
       onUp: () => {

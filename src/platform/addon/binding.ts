@@ -182,6 +182,8 @@ export interface NativeReader {
 export interface MachineBinding {
   /** Opens a built-in machine by name, or a shared library by path. Returns an error message on failure. */
   machineOpen(name: string, group: number, replica: number): NativeMachineState | string;
+  /** Frees a machine's state now, instead of when it is garbage collected. The machine must not be used afterwards. */
+  machineClose(machine: NativeMachineState): void;
   /**
    * Registers the arrays through which a native state machine receives commands and returns replies. The caller must
    * keep the arrays alive. `shared` carries scalars in both directions. The caller writes the log time (the replicated

@@ -15,20 +15,10 @@
 import { assert } from '../../base/assert.ts';
 import { IDLE_MS, PARK_US_MAX } from '../../base/limits.ts';
 import { DOORBELL_ASLEEP, DOORBELL_AWAKE } from './layout.ts';
+import { listenLocally } from './local-waker.ts';
+import type { Waker } from './waker.ts';
 
-/**
- * Lets threads sleep and wake each other on the words of one shared buffer. It is implemented by `AtomicsWaker` and by
- * the addon. `word` is an index into an Int32Array over the buffer.
- */
-export interface Waker {
-  /**
-   * Blocks for at most `timeoutUs` while the shared 32-bit integer at index `word` equals `expected`. It may return
-   * early.
-   */
-  park(word: number, expected: number, timeoutUs: number): void;
-  /** Wakes the threads that are blocked in `park` on the shared integer at index `word`. */
-  wake(word: number): void;
-}
+export type { Waker };
 
 /**
  * A Waker that uses `Atomics.wait` and `Atomics.notify`. It needs no addon, but native threads cannot wake a thread
@@ -99,6 +89,11 @@ export class Sleeper {
     this.waker = waker;
   }
 
+  /** True if nobody has rung since `prepare`. */
+  get isAsleep(): boolean {
+    return Atomics.load(this.words, this.word) === DOORBELL_ASLEEP;
+  }
+
   /** Announces that this thread is about to sleep. It must check every source for work after this call. */
   prepare(): void {
     Atomics.store(this.words, this.word, DOORBELL_ASLEEP);
@@ -141,5 +136,34 @@ export class Sleeper {
     assert(timeoutMs > 0, 'the wait timeout must be positive');
     const wait = Atomics.waitAsync(this.words, this.word, DOORBELL_ASLEEP, timeoutMs);
     return wait.async ? wait.value : undefined;
+  }
+}
+
+/** A Sleeper whose `asyncWait` a LocalWaker on the same thread can end, without a system call. */
+export class LocalSleeper extends Sleeper {
+  #isWaiting = false;
+  #resume: (how: string) => void = () => {};
+  readonly #onRing = (): void => this.#resume('ok');
+  readonly #onNotified = (how: string): void => {
+    this.#isWaiting = false;
+    this.#resume(how);
+  };
+
+  constructor(block: SharedArrayBuffer, word: number, waker: Waker) {
+    super(block, word, waker);
+    listenLocally(new Int32Array(block), word, this.#onRing);
+  }
+
+  /** A local ring leaves the wait for other threads pending, and that wait then serves the next sleep. */
+  override asyncWait(timeoutMs: number): Promise<string> | undefined {
+    if (!this.#isWaiting) {
+      const wait = super.asyncWait(timeoutMs);
+      if (wait === undefined) return undefined;
+      this.#isWaiting = true;
+      void wait.then(this.#onNotified);
+    } else if (!this.isAsleep) return undefined;
+    return new Promise((resolve) => {
+      this.#resume = resolve;
+    });
   }
 }

@@ -7,8 +7,8 @@
  * @hot
  */
 
-import type { Waker } from './doorbell.ts';
 import { DOORBELL_LISTENER_OFFSET } from './layout.ts';
+import type { Waker } from './waker.ts';
 
 const listeners = new Map<number, WeakRef<() => void>>();
 let lastId = 0;

@@ -11,6 +11,7 @@ import { SpinningWaker } from '../../platform/addon/spinning-waker.ts';
 import { makePortableBulk } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell, Sleeper, type Waker } from '../../platform/memory/doorbell.ts';
 import { CLIENT_CHANGE_COUNTER_WORD, logEndIndexOf, WORKER_DOORBELL_WORD } from '../../platform/memory/layout.ts';
+import { LocalWaker } from '../../platform/memory/local-waker.ts';
 import { LockHeartbeat, type LockOwner } from '../../storage/datadir/lock-heartbeat.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { RingTransport } from '../../transport/ring-transport.ts';
@@ -33,24 +34,33 @@ export interface BuiltWorker {
   /** Adds the transport links to a member that joined after this worker started. */
   addPeer(peer: PeerLinkData): void;
   close(): void;
+  /** Closes the files of a worker that has failed, without recording a clean end. */
+  abandon(): void;
 }
 
 /**
  * Builds a worker and recovers its WALs. `onLoaded` is called once all modules and the addon are loaded, before any WAL
- * is opened, and may throw to abort the start.
+ * is opened, and may throw to abort the start. `addon` replaces the addon's usual binding.
  */
-export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): void => {}): Promise<BuiltWorker> {
+export async function buildWorker(
+  data: WorkerData,
+  post: Post,
+  onLoaded = (): void => {},
+  addon?: NativeBinding,
+): Promise<BuiltWorker> {
   const createMachine = await loadHostedMachine(data.machine, data.machineSetup);
-  const binding = loadNative(data.native).binding;
+  const binding = addon ?? loadNative(data.native).binding;
   onLoaded();
   const bulk = binding === undefined ? makePortableBulk(crc32c) : makeNativeBulk(binding);
-  const wakerOf = (block: SharedArrayBuffer, kind: WakeKind = 'thread'): Waker =>
-    binding === undefined || kind === 'eventLoop' ? new AtomicsWaker(block) : new NativeWaker(binding, block);
+  const wakerOf = (block: SharedArrayBuffer, kind: WakeKind = 'thread'): Waker => {
+    if (kind === 'thread' && binding !== undefined) return new NativeWaker(binding, block);
+    return data.isThreadShared === true ? new LocalWaker(block, new AtomicsWaker(block)) : new AtomicsWaker(block);
+  };
   const { spinUs = 0 } = data.tuning;
   const ownWaker =
     binding === undefined || spinUs === 0 ? wakerOf(data.block) : new SpinningWaker(binding, data.block, spinUs);
   const transport = new RingTransport(data.peers, wakerOf);
-  const clientDoorbell = new Doorbell(data.clientDoorbell, 0, new AtomicsWaker(data.clientDoorbell));
+  const clientDoorbell = new Doorbell(data.clientDoorbell, 0, wakerOf(data.clientDoorbell, 'eventLoop'));
   const ringClient = (): void => void clientDoorbell.ring();
   const clientWords = new Int32Array(data.clientDoorbell);
   const notifyClient = (): void => {
@@ -97,6 +107,10 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
     addPeer: (peer) => {
       // The transport may already know this peer, if the worker restarted after the peer was added.
       if (!transport.knows(peer.memberIndex)) transport.add(peer);
+    },
+    abandon: () => {
+      for (const { snapshots } of host.groups) snapshots?.stop();
+      for (const { close } of logs) close();
     },
     close: () => {
       const numbers = new Float64Array(data.block);

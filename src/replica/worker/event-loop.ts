@@ -4,7 +4,8 @@
  *   read the clock ─▶ control messages ─▶ scheduler ─▶ due ticks ─▶ wake the client ─▶ if idle, park until the next tick
  *
  * If all groups are quiesced, the thread parks for many ticks and then runs them together. It waits only on its
- * doorbell, which every thread that gives it work must ring.
+ * doorbell, which every thread that gives it work must ring. A worker that shares its thread runs the same iterations
+ * from Node's event loop (shared-loop.ts).
  * @hot
  */
 
@@ -61,10 +62,20 @@ export class WorkerLoop {
 
   /** Runs the event loop until the application thread sets the stop flag in the worker's shared memory. */
   run(): void {
+    this.start();
+    while (Atomics.load(this.#words, WORKER_STOP_WORD) === 0) if (this.turn() === 0) this.#park();
+  }
+
+  /** Schedules the first tick. */
+  start(): void {
     const ports = this.#ports;
     ports.readClock();
     this.#nextTickMs[0] = ports.clockMs[0] + ports.tickMs;
-    while (Atomics.load(this.#words, WORKER_STOP_WORD) === 0) if (this.turn() === 0) this.#park();
+  }
+
+  /** True if all groups are quiesced. */
+  get isQuiet(): boolean {
+    return this.#host.isQuiet;
   }
 
   /** Runs one iteration, and returns the amount of work done. */
@@ -116,14 +127,14 @@ export class WorkerLoop {
     const dueUs = (this.#nextTickMs[0] - ports.clockMs[0]) * 1000;
     const timeoutUs = dueUs < 100 ? 100 : dueUs > PARK_US_MAX ? PARK_US_MAX : dueUs;
     ports.sleeper.park(isQuiet ? IDLE_MS * 1000 : Math.floor(timeoutUs));
-    if (isQuiet) this.#runMissedTicks();
+    if (isQuiet) this.runMissedTicks();
   }
 
   /**
    * Runs the ticks that were missed while the thread slept because all groups were quiesced (idle). It stops as soon as
    * a group becomes active, because a burst of ticks could expire that group's timeouts.
    */
-  #runMissedTicks(): void {
+  runMissedTicks(): void {
     const ports = this.#ports;
     ports.readClock();
     const endMs = ports.clockMs[0];

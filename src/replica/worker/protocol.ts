@@ -149,6 +149,8 @@ export interface MachineSetup {
 export interface WorkerData {
   /** A counter that increases with each start of this worker. */
   ownerEpoch: number;
+  /** True if the node's transport runs on the same thread (engine/workers/thread-sharing). */
+  isThreadShared?: boolean;
   memberIndex: number;
   /**
    * This replica's index among the replicas in its process. A client names this index to choose the replica that serves

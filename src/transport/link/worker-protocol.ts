@@ -90,6 +90,8 @@ export interface TransportData {
    * number is stored at WORKER_OWNER_WORD of the shared memory `block` before the worker starts.
    */
   ownerEpoch: number;
+  /** True if the node's only group worker runs on the same thread. */
+  isThreadShared?: boolean;
   memberIndex: number;
   nodeId: number;
   clusterId: number;

@@ -9,6 +9,7 @@ import { makeNativeBulk, NativeWaker } from '../../platform/addon/memory.ts';
 import { makePortableBulk } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell, Sleeper } from '../../platform/memory/doorbell.ts';
 import { WORKER_DOORBELL_WORD } from '../../platform/memory/layout.ts';
+import { LocalWaker, listenLocally } from '../../platform/memory/local-waker.ts';
 import type { ChannelUpgrader } from '../channel/channel.ts';
 import { RdmaUpgrader } from '../channel/rdma-upgrader.ts';
 import { ShmUpgrader } from '../channel/shm-upgrader.ts';
@@ -95,10 +96,12 @@ export async function buildTransport(
   const agent = new TransportLoop(links, {
     words: new Int32Array(data.block),
     sleeper: new Sleeper(data.block, WORKER_DOORBELL_WORD, new AtomicsWaker(data.block)),
+    isThreadShared: data.isThreadShared,
     now,
     onHousekeeping: (nowMs) => tls.onHousekeeping(nowMs),
   });
   late.agent = agent;
+  if (data.isThreadShared === true) listenLocally(new Int32Array(data.block), WORKER_DOORBELL_WORD, agent.sendNow);
   return {
     agent,
     links,
@@ -113,7 +116,7 @@ export async function buildTransport(
       else if (message.kind === 'kept') links.admission.kept(message.memberIndex, message.mark);
       else if (message.kind === 'about') about = message.text;
       else if (message.kind === 'leave') links.close();
-      else if (message.kind === 'member') links.add(peerOf(message.member, data.workers, message.links, binding));
+      else if (message.kind === 'member') links.add(peerOf(message.member, data, message.links, binding));
       else links.renewStamp(message.stamps, message.isAfterRollback);
     },
     close: () => {
@@ -195,7 +198,7 @@ function peersOf(data: TransportData, binding: NativeBinding | undefined): PeerM
       assert(link !== undefined, 'every worker must have rings for every peer');
       return link;
     });
-    return peerOf(member, data.workers, links, binding);
+    return peerOf(member, data, links, binding);
   });
 }
 
@@ -205,16 +208,16 @@ function peersOf(data: TransportData, binding: NativeBinding | undefined): PeerM
  */
 function peerOf(
   member: TransportMember,
-  workers: readonly TransportWorker[],
+  { workers, isThreadShared = false }: TransportData,
   links: readonly TransportLink[],
   binding: NativeBinding | undefined,
 ): PeerMember {
-  return { ...member, workers: workers.map((worker, i) => linkWorker(worker, links[i] as TransportLink, binding)) };
-}
-
-function linkWorker(worker: TransportWorker, link: TransportLink, binding: NativeBinding | undefined): LinkWorker {
-  const waker = binding === undefined ? new AtomicsWaker(worker.block) : new NativeWaker(binding, worker.block);
-  return { ...link, groups: worker.groups, doorbell: new Doorbell(worker.block, WORKER_DOORBELL_WORD, waker) };
+  const linkWorker = ({ block, groups }: TransportWorker, index: number): LinkWorker => {
+    const waker = binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block);
+    const doorbell = new Doorbell(block, WORKER_DOORBELL_WORD, isThreadShared ? new LocalWaker(block, waker) : waker);
+    return { ...links[index], groups, doorbell };
+  };
+  return { ...member, workers: workers.map(linkWorker) };
 }
 
 function makeReports(post: Post): LinkReports {

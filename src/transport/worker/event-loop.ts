@@ -4,6 +4,7 @@
  *
  *   woken by a group worker, a writable socket or a fast channel ─▶ send frames from the outbound rings
  *   nothing to send ─▶ flag this worker as sleeping, check once more, wait
+ *   rung by a group worker on this thread ─▶ send at once, before that worker blocks on the disk
  *   socket data ─▶ inbound rings ─▶ wake the group workers
  *   every HOUSEKEEPING_MS, or less often while all links are up ─▶ reconnect, ping, check deadlines, heartbeat
  */
@@ -37,6 +38,8 @@ export interface TransportAgentPorts {
   /** The transport worker's shared control memory, which holds its stop flag and heartbeat counter. */
   words: Int32Array;
   sleeper: Sleeper;
+  /** True if the group worker runs on this thread, and rings by calling `sendNow`. */
+  isThreadShared?: boolean | undefined;
   now(): number;
   /** Called after each round of periodic housekeeping (reconnecting, pinging and checking deadlines). */
   onHousekeeping(nowMs: number): void;
@@ -89,6 +92,21 @@ export class TransportLoop {
     setImmediate(this.#iterate);
   };
 
+  /** Sends the waiting frames now. The doorbell stays armed, so that the worker's next flush is sent at once too. */
+  readonly sendNow = (): void => {
+    if (this.#isStopped) return;
+    try {
+      this.#links.turn();
+    } catch (error) {
+      // Do not blame the group worker that rang. Like any error in this loop, this one ends the thread.
+      setImmediate(() => {
+        throw error;
+      });
+    }
+    this.#ports.sleeper.prepare();
+    if (this.#links.isStalled || this.#links.isDue()) this.wake();
+  };
+
   readonly #iterate = (): void => {
     this.#isScheduled = false;
     if (this.#isStopped) return;
@@ -102,8 +120,11 @@ export class TransportLoop {
     if (this.#links.isStalled && this.#stallTimer === undefined) {
       this.#stallTimer = setTimeout(this.#retry, STALL_RETRY_MS);
     }
-    if (work > 0) this.wake();
-    else this.#sleep();
+    if (work === 0) this.#sleep();
+    else {
+      if (this.#ports.isThreadShared === true) this.#ports.sleeper.prepare();
+      this.wake();
+    }
   };
 
   readonly #retry = (): void => {

@@ -146,8 +146,11 @@ export class System {
     });
     this.#replace(createRequire(import.meta.url)('piscina') as object, {
       Piscina: class extends SimPool {
-        constructor({ filename }: { filename: string }) {
-          super(run().world, run().waits, filename);
+        constructor({
+          filename,
+          concurrentTasksPerWorker = 1,
+        }: { filename: string; concurrentTasksPerWorker?: number }) {
+          super(run().world, run().waits, filename, concurrentTasksPerWorker > 1);
         }
       },
     });

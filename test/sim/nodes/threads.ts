@@ -9,6 +9,7 @@ import { buildWorker } from '../../../src/replica/worker/build.ts';
 import { ControlHandler } from '../../../src/replica/worker/control-handler.ts';
 import { WorkerLoop } from '../../../src/replica/worker/event-loop.ts';
 import type { WorkerData, WorkerMessage } from '../../../src/replica/worker/protocol.ts';
+import { run as runSharedWorker } from '../../../workers/group-worker.ts';
 import { publish } from '../../../workers/snapshot-worker.ts';
 import { run as runTransportWorker } from '../../../workers/transport-worker.ts';
 import { type Resource, type SimEvent, Thread, type World } from './world.ts';
@@ -119,21 +120,57 @@ export class Waits {
   }
 }
 
-/** A piscina pool with the production workers. Each task gets a new thread. */
+/** A piscina pool with the production workers. Each task gets a new thread, unless the pool's tasks share one. */
 export class SimPool extends EventEmitter {
   readonly threads: SimWorker[] = [];
   readonly #world: World;
   readonly #waits: Waits;
   readonly #entry: string;
+  readonly #isShared: boolean;
+  /** The functions that fail the running tasks of a shared thread. */
+  readonly #failures = new Set<(error: unknown) => void>();
 
-  constructor(world: World, waits: Waits, entry: string) {
+  constructor(world: World, waits: Waits, entry: string, isShared: boolean) {
     super();
+    this.#isShared = isShared;
     this.#world = world;
     this.#waits = waits;
     this.#entry = entry;
   }
 
-  run(task: unknown): Promise<void> {
+  #runShared(task: unknown, entry: string): Promise<void> {
+    const world = this.#world;
+    const parent = world.current;
+    const data = clone(task) as WorkerData;
+    if (this.threads.length === 0) {
+      const onExit = (error: unknown): void => {
+        this.threads.length = 0;
+        for (const fail of this.#failures) fail(error);
+        this.#failures.clear();
+      };
+      this.threads.push(new SimWorker(world, onExit));
+    }
+    const [worker] = this.threads;
+    return new Promise((resolve, reject) => {
+      this.#failures.add(reject);
+      const end = (settle: () => void): void => {
+        if (worker.thread.isDead) return;
+        this.#failures.delete(reject);
+        world.schedule(parent, WAKE_MS, settle);
+      };
+      world.schedule(worker.thread, 1 + 30 * world.prng.float(), () => {
+        const running = entry.includes('group-worker') ? runSharedWorker(data) : runTransportWorker(data as never);
+        running.then(
+          () => end(resolve),
+          (error: unknown) => end(() => reject(error)),
+        );
+        new Int32Array(data.block)[WORKER_THREAD_ID_WORD] = worker.threadId;
+      });
+    });
+  }
+
+  run(task: unknown, { filename = this.#entry } = {}): Promise<void> {
+    if (this.#isShared) return this.#runShared(task, filename);
     const world = this.#world;
     const data = clone(task) as { block?: SharedArrayBuffer };
     return new Promise((resolve, reject) => {
@@ -162,6 +199,7 @@ export class SimPool extends EventEmitter {
   }
 
   async close(): Promise<void> {
+    if (this.#isShared) await this.destroy();
     while (this.threads.length > 0) await this.#world.sleep(1);
   }
 

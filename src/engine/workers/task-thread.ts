@@ -1,0 +1,101 @@
+/**
+ * The threads on which supervised tasks run.
+ *
+ *   PoolThread      a worker thread that is replaced when it dies; it runs one task, or both tasks of a node
+ *   CallingThread   the thread that opened the node; only `synod node` uses it, which is itself supervised
+ */
+import type { MessagePort, Worker } from 'node:worker_threads';
+import { makeThreadPool, type ThreadPool } from '../../platform/thread-pool.ts';
+
+/** The longest wait for a task to stop at close. After that its thread is terminated. */
+export const CLOSE_MS_MAX = 5000;
+const HEAP_BYTES_DEFAULT = 2 ** 32;
+
+export interface TaskThread {
+  /** Registers a task. `onError` is called if the thread fails outside a task, for example while it starts. */
+  join(onError: (error: unknown) => void): void;
+  /** Calls the `run` function of the module `entry` with a copy of `data`. */
+  run(entry: URL, data: { control: MessagePort }): Promise<void>;
+  /** Terminates the thread with this id, which ends all its tasks. Resolves when it has exited. */
+  terminate(id: number): Promise<unknown> | undefined;
+  /** Resolves when the threads that have died are gone, so that they touch no shared memory any more. */
+  reap(): Promise<unknown>;
+  /** Unregisters a task, and ends the thread after the last one. `hasEnded` is false if that task still runs. */
+  leave(hasEnded: boolean): Promise<void>;
+}
+
+export class PoolThread implements TaskThread {
+  readonly #pool: ThreadPool;
+  /** The pool's threads that have not exited yet, by thread id, including those that the pool has discarded. */
+  readonly #threads = new Map<number, Worker>();
+  #tasks = 0;
+
+  /** `entry` is loaded as soon as the thread starts. */
+  constructor(
+    entry: URL,
+    { tasks = 1, heapBytes = HEAP_BYTES_DEFAULT }: { tasks?: number; heapBytes?: number | undefined },
+  ) {
+    this.#pool = makeThreadPool({
+      filename: entry.href,
+      minThreads: 1,
+      maxThreads: 1,
+      concurrentTasksPerWorker: tasks,
+      atomics: 'disabled',
+      recordTiming: false,
+      closeTimeout: CLOSE_MS_MAX,
+      resourceLimits: { maxOldGenerationSizeMb: Math.ceil(heapBytes / 2 ** 20) },
+    });
+    this.#pool.on('workerCreate', () => this.#noteThreads());
+  }
+
+  join(onError: (error: unknown) => void): void {
+    this.#tasks += 1;
+    this.#pool.on('error', onError);
+  }
+
+  run(entry: URL, data: { control: MessagePort }): Promise<void> {
+    return this.#pool.run(data, { filename: entry.href, name: 'run', transferList: [data.control] });
+  }
+
+  terminate(id: number): Promise<unknown> | undefined {
+    this.#noteThreads();
+    return this.#threads.get(id)?.terminate();
+  }
+
+  reap(): Promise<unknown> {
+    const discarded = [...this.#threads.values()].filter((thread) => !this.#pool.threads.includes(thread));
+    return Promise.all(discarded.map((thread) => thread.terminate()));
+  }
+
+  async leave(hasEnded: boolean): Promise<void> {
+    this.#tasks -= 1;
+    if (this.#tasks === 0) await (hasEnded ? this.#pool.close({ force: true }) : this.#pool.destroy());
+    else if (!hasEnded) await Promise.all(this.#pool.threads.map((thread) => thread.terminate()));
+  }
+
+  #noteThreads(): void {
+    for (const thread of this.#pool.threads) {
+      const id = thread.threadId;
+      if (id < 0 || this.#threads.has(id)) continue;
+      this.#threads.set(id, thread);
+      thread.once('exit', () => this.#threads.delete(id));
+    }
+  }
+}
+
+/** Its tasks need no terminating: while the supervisor runs, they do not, and they stop at their next iteration. */
+export class CallingThread implements TaskThread {
+  join(): void {}
+
+  async run(entry: URL, data: { control: MessagePort }): Promise<void> {
+    const copy = structuredClone(data, { transfer: [data.control] });
+    const task = (await import(entry.href)) as { run(data: unknown): Promise<void> };
+    await task.run(copy);
+  }
+
+  terminate(): undefined {}
+
+  async reap(): Promise<void> {}
+
+  async leave(): Promise<void> {}
+}

@@ -1,0 +1,44 @@
+/**
+ * Decides which parts of a node share a thread. Each hand-over between threads costs more than the work for a small
+ * command, so a put is fastest if one thread takes it from the socket through Paxos and back.
+ *
+ *   user machine, or several workers   application │ group workers │ transport
+ *   kv machine and one worker          application │ group worker and transport
+ *   the same under `synod node`        client endpoint, group worker and transport
+ *
+ * User code may block for long. On the transport's thread it would delay the pings, and so cause elections in quiesced
+ * groups; on the worker's thread it would delay the heartbeats.
+ */
+import { KV_MACHINES } from '../../api/state-machine.ts';
+import type { CommonConfig, NodeConfig } from '../../config/index.ts';
+import type { LockOwner } from '../../storage/datadir/lock-heartbeat.ts';
+import { type Topology, workersAsked } from './topology.ts';
+
+/** With more shards, describing them for the monitor or the metrics could delay heartbeats. */
+const SERVING_SHARDS_MAX = 256;
+
+/** True if the group worker and the transport run on one thread. */
+export function sharesThread({ machine }: Pick<CommonConfig, 'machine'>, { isNode, workers }: Topology): boolean {
+  return isNode === true && workers === 1 && KV_MACHINES.includes(machine);
+}
+
+/**
+ * True if `synod node` serves its clients on that thread too. Redis clients rule it out, because their scripts are user
+ * code. So does a log in memory, which must outlive the thread.
+ */
+export function servesOnWorker(config: NodeConfig): boolean {
+  const isSmall = workersAsked(config) === 1 && config.shards <= SERVING_SHARDS_MAX;
+  const isDurable = config.durability !== 'memory' && config.directory !== undefined;
+  return isSmall && isDurable && KV_MACHINES.includes(config.machine) && config.resp?.listen === undefined;
+}
+
+/** What the supervisor of a node's only thread needs in order to keep the directory locked, and to clean up. */
+export interface NodeResources {
+  lock: LockOwner | undefined;
+  logDirectories: string[];
+  /** Memory that WAL writes in flight still use after the thread has died. */
+  buffers: SharedArrayBuffer[];
+}
+
+/** `onOpen` is set on a thread that runs the tasks of the node that it opens. It is called before they start. */
+export const hostThread: { onOpen?: (resources: NodeResources) => void } = {};

@@ -1,0 +1,58 @@
+/** Two supervised tasks on one thread. */
+import { threadId } from 'node:worker_threads';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { SupervisedTask } from '../../../../src/engine/workers/supervised-task.ts';
+import { CallingThread, PoolThread, type TaskThread } from '../../../../src/engine/workers/task-thread.ts';
+import { AtomicsWaker } from '../../../../src/platform/memory/doorbell.ts';
+import { WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
+import { until } from '../../../support/until.ts';
+import type { Data, Message } from './shared-task.ts';
+
+const entry = new URL('./shared-task.js', import.meta.url);
+
+async function startBoth(sharedThread: TaskThread, watchMs: number) {
+  const tasks = [false, true].map((isGuest) => {
+    const block = new SharedArrayBuffer(WORKER_WORDS * 4);
+    const ignored = { cleanUp() {}, onMessage() {}, onUp() {}, onDown() {}, onWarning() {} };
+    return new SupervisedTask<Data, Message>({
+      ...{ name: 'It', entry, block, waker: new AtomicsWaker(block), startTimeoutMs: 60_000, suspect: 'nothing' },
+      ...{ silentBeatsMax: 10, watchMs, sharedThread, isGuest, startupData: () => ({ block }), ...ignored },
+    });
+  });
+  for (const task of tasks) {
+    await task.launch();
+    task.supervise();
+  }
+  const close = async (): Promise<void> => {
+    for (const task of tasks) await task.close();
+  };
+  return { tasks, threads: () => tasks.map(({ ready }) => ready?.threadId), [Symbol.asyncDispose]: close };
+}
+
+const test = suite('engine/workers/task-thread');
+
+for (const makeThread of [() => new PoolThread(entry, { tasks: 2 }), () => new CallingThread()]) {
+  test('a terminated task restarts on the same thread, and the other task continues', async () => {
+    const thread = makeThread();
+    await using both = await startBoth(thread, 10_000);
+    const [worker, guest] = both.tasks;
+    const before = both.threads();
+    assert.equal([before[0] === before[1], before[0] === threadId], [true, thread instanceof CallingThread]);
+    await worker.terminate();
+    await until(() => worker.restarts === 1 && worker.isUp);
+    assert.equal([both.threads(), guest.restarts], [before, 0]);
+  });
+}
+
+test('the watchdog replaces a blocked thread, and both tasks restart on the new one', async () => {
+  await using both = await startBoth(new PoolThread(entry, { tasks: 2 }), 20);
+  const [before] = both.threads();
+  both.tasks[1].post('block');
+  await until(() =>
+    both.tasks.every(({ restarts, isUp, ready }) => restarts > 0 && isUp && ready?.threadId !== before),
+  );
+  assert.is(new Set(both.threads()).size, 1);
+});
+
+test.run();

@@ -1,0 +1,42 @@
+/**
+ * The entry point of the thread on which `synod node` runs a whole node: client endpoint, group worker and transport
+ * (engine/workers/thread-sharing). This is one long piscina task. If the thread dies or stalls, the command starts a
+ * replacement.
+ */
+import { SynodError } from '../src/base/errors.ts';
+import { IDLE_MS } from '../src/base/limits.ts';
+import { openNode } from '../src/engine/open-node.ts';
+import { describeOpened, type NodeTaskData, type NodeTaskMessage } from '../src/engine/workers/node-task.ts';
+import { hostThread } from '../src/engine/workers/thread-sharing.ts';
+import { loadNative } from '../src/platform/addon/binding.ts';
+import { WORKER_HEARTBEAT_WORD } from '../src/platform/memory/layout.ts';
+import { beginTask, noteLoaded } from '../src/platform/memory/task-startup.ts';
+
+export async function run({ block, ownerEpoch, control, config }: NodeTaskData): Promise<void> {
+  const words = new Int32Array(block);
+  beginTask(words, ownerEpoch);
+  const post = (message: NodeTaskMessage): void => control.postMessage(message);
+  const log = (level: 'info' | 'warn' | 'error') => (fields: object, text: string) =>
+    post({ kind: 'log', level, fields: JSON.parse(JSON.stringify(fields)), text });
+  const logger = { debug: () => {}, info: log('info'), warn: log('warn'), error: log('error') };
+  const heartbeat = setInterval(() => Atomics.add(words, WORKER_HEARTBEAT_WORD, 1), IDLE_MS);
+  hostThread.onOpen = (resources) => post({ kind: 'resources', resources });
+  try {
+    loadNative(config.native);
+    noteLoaded(words, ownerEpoch);
+    // A caller must not spin for a reply that only this same thread can produce.
+    const node = await openNode({ ...config, logger, spinUs: 0 });
+    post({ kind: 'ready', opened: describeOpened(node) });
+    await new Promise((resolve) => control.once('message', resolve));
+    await node.close().then(
+      () => post({ kind: 'closed' }),
+      (error: unknown) => post({ kind: 'closed', failure: String(error) }),
+    );
+  } catch (error) {
+    if (error instanceof SynodError) post({ kind: 'error', code: error.code, message: error.message });
+    throw error;
+  } finally {
+    clearInterval(heartbeat);
+    control.close();
+  }
+}
