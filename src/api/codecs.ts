@@ -1,4 +1,5 @@
 /** The built-in codecs `text`, `bytes` and `json`, and the choice of a codec by key prefix. */
+import { isDeepStrictEqual } from 'node:util';
 import { SynodError } from '../base/errors.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
 
@@ -109,32 +110,68 @@ function parse(schema: Schema<unknown>, value: unknown): unknown {
   throw noValue(`The value does not match the schema: ${describeIssues(result.issues)}`);
 }
 
-/**
- * Serializes `output`, a value that the schema produced, as JSON. Returns that text only if parsing it and applying the
- * schema again yields the same text; otherwise returns undefined.
- */
-function stableJson(schema: Schema<unknown>, output: unknown): string | undefined {
+/** A value's JSON text, and what a reader with the schema gets from that text. */
+interface RoundTrip {
+  written: string;
+  read: unknown;
+}
+
+/** Returns undefined unless the schema accepts the JSON form of its own `output`, and then yields the same JSON. */
+function stableRoundTrip(schema: Schema<unknown>, output: unknown): RoundTrip | undefined {
   try {
     const written = stringify(output);
-    return stringify(parse(schema, JSON.parse(written))) === written ? written : undefined;
+    const read = parse(schema, JSON.parse(written));
+    return stringify(read) === written ? { written, read } : undefined;
   } catch {
     return undefined;
   }
 }
 
+/** Returns the objects in `value` that JSON writes by their public fields although they are not plain data. */
+function instancesIn(value: unknown, found: object[] = []): object[] {
+  if (typeof value !== 'object' || value === null || 'toJSON' in value) return found;
+  const prototype = Object.getPrototypeOf(value);
+  if (!Array.isArray(value) && prototype !== null && Object.getPrototypeOf(prototype) !== null) found.push(value);
+  for (const member of Object.values(value)) instancesIn(member, found);
+  return found;
+}
+
+/** True if JSON writes `{}` for an object with content, such as a Map or an instance with only private fields. */
+function dropsContent(value: unknown): boolean {
+  return instancesIn(value).some((one) => Object.keys(one).length === 0 && (one as Set<unknown>).size !== 0);
+}
+
 /**
  * Returns the JSON text to store for a value that has a schema. Every read passes the stored value through the schema
- * again. If that second pass leaves the schema's output unchanged, the output is stored, which persists defaults and
- * drops unknown fields. Otherwise the input is stored, so that the reader sees a transform applied exactly once.
+ * again. The schema's output is stored if it survives that, which persists defaults and drops unknown fields. Otherwise
+ * the input is stored, so that the reader sees a transform applied exactly once.
  */
 function stringifyWith(schema: Schema<unknown>, input: unknown): string {
-  const stable = stableJson(schema, parse(schema, input));
-  if (stable !== undefined) return stable;
-  const written = stringify(input);
-  const { issues } = validate(schema, JSON.parse(written));
-  if (issues === undefined) return written;
+  const output = parse(schema, input);
+  const stable = stableRoundTrip(schema, output);
+  if (stable !== undefined && isDeepStrictEqual(stable.read, output) && instancesIn(output).length === 0)
+    return stable.written;
+  // An output that changes only as JSON changes it, such as a Date that becomes a string, is the second choice.
+  const fallback = stable === undefined || dropsContent(output) ? undefined : stable.written;
+  let written: string;
+  try {
+    written = stringify(input);
+  } catch (error) {
+    if (fallback === undefined) throw error;
+    return fallback;
+  }
+  const result = validate(schema, JSON.parse(written));
+  const isLossless = !dropsContent(input);
+  if (result.issues === undefined && isLossless && isDeepStrictEqual(result.value, output)) return written;
+  if (fallback !== undefined) return fallback;
+  if (result.issues === undefined && (isLossless || (!dropsContent(output) && isDeepStrictEqual(result.value, output))))
+    return written;
+  const reason =
+    result.issues === undefined
+      ? 'JSON drops the content of a Map, a Set or a class instance in it'
+      : `its JSON form does not match the schema: ${describeIssues(result.issues)}`;
   throw noValue(
-    `The value could not be read back, because its JSON form does not match the schema: ${describeIssues(issues)}. Use a schema that accepts the JSON form, such as z.coerce.date(), or the codec \`structured\`.`,
+    `The value could not be read back, because ${reason}. Use a schema that accepts the JSON form, such as z.coerce.date(), or the codec \`structured\`.`,
   );
 }
 

@@ -60,4 +60,43 @@ test('a value that could not be read back is rejected, with the path of the fiel
   assert.throws(() => json.of(schemaOf(() => Promise.reject(new Error('late')))).encode(1), noValue);
 });
 
+const parsing = (parse: (input: never) => unknown) =>
+  json.of<unknown, unknown>({ '~standard': { validate: (input) => ({ value: parse(input as never) }) } });
+
+test('an output whose content JSON drops is read back whole', () => {
+  class Secret {
+    readonly #text: string;
+    constructor(text: unknown) {
+      this.#text = typeof text === 'string' ? text : 'default';
+    }
+    get text() {
+      return this.#text;
+    }
+  }
+  const cases: [(input: never) => unknown, unknown, (read: never) => unknown][] = [
+    [(record) => new Map(Object.entries(record)), { a: 1 }, (map) => Object.fromEntries(map)],
+    [({ n }) => ({ n: new Map(Object.entries(n)) }), { n: { a: 1 } }, ({ n }) => ({ n: Object.fromEntries(n) })],
+    [(list) => new Set(Array.isArray(list) ? list : []), ['a'], (set: Set<string>) => [...set]],
+    [(text) => new Secret(text), 'kept', ({ text }) => text],
+    [(time) => (typeof time === 'number' ? new Date(time) : time), 7, (date: Date) => date.getTime()],
+  ];
+  for (const [parse, input, asInput] of cases) {
+    const codec = parsing(parse);
+    assert.equal(asInput(codec.decode(codec.encode(input)) as never), input);
+  }
+});
+
+test('a value whose content neither the input nor the output can keep is rejected', () => {
+  const anything = parsing((input) => input);
+  assert.throws(() => anything.encode({ tags: new Set(['a']) }), /JSON drops the content/);
+  const lenient = parsing((input: unknown) => (input instanceof Map ? input : new Map()));
+  assert.throws(() => lenient.encode(new Map([['a', 1]])), /JSON drops the content/);
+});
+
+test('unknown fields are still dropped from an output that JSON changes without losing content', () => {
+  const codec = parsing(({ at, note }) => ({ at, note }));
+  const stored = codec.encode({ at: new Date(0), password: 'secret' });
+  assert.is(text.decode(stored), '{"at":"1970-01-01T00:00:00.000Z"}');
+});
+
 test.run();
