@@ -1,11 +1,14 @@
 /** `synod/keyv`: a storage adapter for Keyv 5 and 6, and through Keyv for cache-manager. It does not import Keyv. */
 import { EventEmitter } from 'node:events';
+import type { SynodError } from '../base/errors.ts';
 import type { Host } from '../client/store/kv-calls.ts';
 import { kv } from '../client/store/open.ts';
 import type { Store } from '../client/store/types.ts';
 import { type AdapterOptions, checkAdapterOptions, expiryAfter } from './options.ts';
 
 export type { AdapterOptions } from './options.ts';
+
+const isInvalidKey = (error: unknown): boolean => (error as SynodError).code === 'ERR_SYNOD_KEY';
 
 /**
  * Stores Keyv's entries under `<prefix><namespace>/<key>`. The default prefix is `'keyv/'`.
@@ -39,14 +42,28 @@ export class KeyvSynod extends EventEmitter {
 
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
     const prefix = this.#prefix();
-    const entries = await this.#store.getMany(keys.map((key) => prefix + key));
-    return entries.map((entry) => entry?.value as Value | undefined);
+    try {
+      const entries = await this.#store.getMany(keys.map((key) => prefix + key));
+      return entries.map((entry) => entry?.value as Value | undefined);
+    } catch (error) {
+      if (!isInvalidKey(error)) throw error;
+      // A key that cannot be stored is a miss, and must not turn the other keys into misses.
+      const missIfInvalid = (other: unknown) => (isInvalidKey(other) ? undefined : Promise.reject(other));
+      return Promise.all(keys.map((key) => this.get<Value>(key).catch(missIfInvalid)));
+    }
   }
 
   /** `value` is the string that Keyv's serializer produced. `ttl` is in milliseconds. */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    await this.#store.put(this.#prefix() + key, value, expiryAfter(ttl));
-    return true;
+    const name = this.#prefix() + key;
+    try {
+      await this.#store.put(name, value, expiryAfter(ttl));
+      return true;
+    } catch (error) {
+      // Keyv reports the error only as an event, so the cache would go on serving the value that was to be replaced.
+      if ((error as SynodError).code === 'ERR_SYNOD_PAYLOAD_TOO_LARGE') await this.#store.delete(name);
+      throw error;
+    }
   }
 
   delete(key: string): Promise<boolean> {

@@ -24,7 +24,7 @@ export interface SynodDriver {
   flags: { ttl: true };
   hasItem(key: string): Promise<boolean>;
   getItem(key: string): Promise<string | null>;
-  getItemRaw(key: string): Promise<Uint8Array | null>;
+  getItemRaw(key: string): Promise<Buffer | null>;
   setItem(key: string, value: string, options?: ItemOptions): Promise<void>;
   setItemRaw(key: string, value: Uint8Array | ArrayBuffer | string, options?: ItemOptions): Promise<void>;
   removeItem(key: string): Promise<void>;
@@ -58,7 +58,10 @@ export function synodDriver(host: Host, options: DriverOptions = {}): SynodDrive
     flags: { ttl: true },
     hasItem: async (key) => (await raws.count({ key })) > 0,
     getItem: async (key) => (await texts.get(key))?.value ?? null,
-    getItemRaw: async (key) => (await raws.get(key))?.value ?? null,
+    async getItemRaw(key) {
+      const value = (await raws.get(key))?.value;
+      return value === undefined ? null : Buffer.from(value.buffer, value.byteOffset, value.length);
+    },
     setItem,
     async setItemRaw(key, value, item) {
       if (typeof value === 'string') return setItem(key, value, item);

@@ -77,7 +77,9 @@ class Batch<Entry, Value, Options extends ProposeOptions> implements Receiver<nu
     this.#entries = entries;
     this.#steps = steps;
     this.#options = options;
-    this.#deadline = typeof options?.timeout === 'number' ? performance.now() + options.timeout : undefined;
+    // The meaning of a timeout of 0 depends on the handle, so it is passed on with every part.
+    this.#deadline =
+      typeof options?.timeout === 'number' && options.timeout !== 0 ? performance.now() + options.timeout : undefined;
     this.#values = new Array(entries.length);
     this.#resolve = resolve;
     this.#reject = reject;

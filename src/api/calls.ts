@@ -149,6 +149,13 @@ export function forward<C>(call: Promise<Uint8Array>, receiver: Receiver<C>, con
   );
 }
 
+/** Returns only the timeout and the signal from a call's options, or undefined if neither is set. */
+export function limitOptions(options: ProposeOptions | null | undefined): ProposeOptions | undefined {
+  const { timeout, signal } = options ?? {};
+  if (timeout === undefined) return signal === undefined ? undefined : { signal };
+  return signal === undefined ? { timeout } : { timeout, signal };
+}
+
 /**
  * Returns `host` itself if it implements `Sender`. Otherwise returns a `Sender` that calls the host's promise-based
  * `propose` and `read` methods.
@@ -157,7 +164,7 @@ export function senderOf(host: PromiseCalls & Partial<Sender>): Sender {
   if (typeof host.sendCommand === 'function' && typeof host.sendQuery === 'function') return host as Sender;
   return {
     sendCommand: (key, command, receiver, context, options) =>
-      forward(host.propose(key, new Uint8Array(command), options), receiver, context),
+      forward(host.propose(key, new Uint8Array(command), limitOptions(options)), receiver, context),
     sendQuery: (key, query, receiver, context, options) =>
       forward(host.read(key, new Uint8Array(query), options), receiver, context),
   };

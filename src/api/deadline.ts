@@ -19,7 +19,7 @@ export function limitsOf(options: ProposeOptions | null | undefined, defaultMs: 
 
 /** Returns the options of a call's next step. Its timeout is at least 1 ms, because 0 can mean "no limit". */
 export function optionsWithin({ deadline, signal }: Limits): ProposeOptions {
-  return { timeout: Math.max(1, deadline - performance.now()), ...(signal && { signal }) };
+  return { timeout: Math.max(1, Math.ceil(deadline - performance.now())), ...(signal && { signal }) };
 }
 
 export function abortedUnsent(): SynodError {

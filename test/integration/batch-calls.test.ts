@@ -106,7 +106,7 @@ test('an unknown option or a negative timeout sends nothing, and a decoding erro
   assert.match((await failureOf(kv(cluster, { prefix: 'bad/', codec: json }).getMany(['text']))).message, "'text'");
 });
 
-test('every kind of write is in its lane when the call returns, so writes to one key keep their order', async () => {
+test('every kind of write is in its lane before the next command is, so writes to one key keep their order', async () => {
   const store = kv(cluster, { prefix: '{order}' });
   await using held = await lock(cluster, '{order}lock');
   await using lease = await store.lease({ ttlMs: 3_600_000 });
@@ -125,7 +125,9 @@ test('every kind of write is in its lane when the call returns, so writes to one
   for (const options of kinds) await store.put('é', '', options);
   const before = cluster.inFlight;
   const calls = kinds.map((options, n) => store.put('é', `${n}`, options));
-  assert.is(cluster.inFlight - before, kinds.length);
+  const next = store.delete('other');
+  assert.is(cluster.inFlight - before, kinds.length + 1);
+  await next;
   const revisions = (await Promise.all(calls)) as number[];
   assert.equal(
     revisions,

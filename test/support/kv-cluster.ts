@@ -10,8 +10,7 @@ import type { ByteHost } from '../../src/client/store/kv-calls.ts';
 import { CounterMachine } from '../../src/machine/counter.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { encodeUpgrade } from '../../src/machine/kv/protocol/encode.ts';
-import { KV_INFO, KV_VERSION_LATEST } from '../../src/machine/kv/protocol/layout.ts';
-import { KV_MALFORMED } from '../../src/machine/kv/protocol/single-key.ts';
+import { KV_VERSION_LATEST } from '../../src/machine/kv/protocol/layout.ts';
 import { KvSidecar } from '../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from './machine-calls.ts';
 
@@ -34,7 +33,7 @@ export class KvCluster {
     this.#calls = this.machines.map((machine) => new MachineCalls(machine));
   }
 
-  /** Brings every shard to the latest kv version. Without this call, the recipes use the commands of version 2. */
+  /** Brings every shard to the latest kv version. Without this call, shards stop at version 3, as in a rolling upgrade. */
   upgrade(): this {
     for (const calls of this.#calls) calls.apply(encodeUpgrade(KV_VERSION_LATEST), this.logTimeMs);
     return this;
@@ -72,16 +71,6 @@ export class KvCluster {
   }
 }
 
-/** Defines a test twice: for a shard at kv version 2, as during a rolling upgrade, and for an upgraded one. */
-export function atBothVersions(
-  test: (title: string, run: () => Promise<void>) => void,
-): (title: string, run: (cluster: KvCluster) => Promise<void>) => void {
-  return (title, run) => {
-    test(`${title} (kv version 2)`, () => run(new KvCluster()));
-    test(`${title} (kv version 3)`, () => run(new KvCluster().upgrade()));
-  };
-}
-
 /** The handle of one process. */
 export class KvProcess implements ByteHost {
   readonly #cluster: KvCluster;
@@ -90,8 +79,6 @@ export class KvProcess implements ByteHost {
   isCut = false;
   /** This many of the next commands are applied but lose their replies. */
   lostAnswers = 0;
-  /** Hides the shard's version, so that this process sends the commands of the previous release. */
-  isPreviousRelease = false;
   /** The number of calls in flight. */
   travelling = 0;
 
@@ -110,8 +97,6 @@ export class KvProcess implements ByteHost {
 
   async read(key: string, query: Uint8Array, options: ProposeOptions = {}): Promise<Uint8Array> {
     await this.#travel(options);
-    if (this.isPreviousRelease && query[0] === KV_INFO)
-      return new Uint8Array(Int32Array.of(KV_MALFORMED, 0, 0, 0).buffer);
     return this.#cluster.query(key, query);
   }
 

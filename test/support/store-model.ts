@@ -34,11 +34,6 @@ export const storeSteps = fc.array(step, { minLength: 20, maxLength: 40 });
 
 export interface ModelCluster {
   host: Host;
-  /**
-   * False for shards at kv version 2, which do not support expiry dates and do not detect an idempotency key that is
-   * reused for a different request.
-   */
-  isCurrent: boolean;
   advance(ms: number): unknown;
   failOver?(): Promise<void>;
 }
@@ -109,7 +104,7 @@ export class StoreModel {
       this.#drop(true, (_, expiry) => expiry !== 'lease' && expiry <= this.#nowMs);
     } else if (call === 'release') {
       await this.#lease.release();
-      this.#drop(this.#cluster.isCurrent, (_, expiry) => expiry === 'lease');
+      this.#drop(true, (_, expiry) => expiry === 'lease');
       this.#lease = await this.#store.lease(HOLD);
     } else if (call === 'resume') {
       const after = this.#watch.cursor;
@@ -143,8 +138,7 @@ export class StoreModel {
   #expiry({ expiry }: Step): [Pick<PutOptions, 'ttlMs' | 'lease' | 'expiresAt'>, Expiry | undefined] {
     if (expiry === 'none') return [{}, undefined];
     if (expiry === 'lease') return [{ lease: this.#lease }, 'lease'];
-    if (expiry === 'date' && this.#cluster.isCurrent)
-      return [{ expiresAt: Date.now() + DATE_MS }, this.#nowMs + DATE_MS];
+    if (expiry === 'date') return [{ expiresAt: Date.now() + DATE_MS }, this.#nowMs + DATE_MS];
     return [{ ttlMs: TTL_MS }, this.#nowMs + TTL_MS];
   }
 
@@ -160,9 +154,6 @@ export class StoreModel {
 
   async #write(step: Step): Promise<void> {
     const [key] = step.keys;
-    // Skip this case: at kv version 2, a lease holder renews a key until its revision changes, and a touch does not
-    // change the revision.
-    if (step.call === 'touch' && !this.#cluster.isCurrent && this.#entries.get(key)?.expiry === 'lease') return;
     const takesId = step.id !== 'none' && !['update', 'transaction', 'clear'].includes(step.call);
     const named = takesId ? { id: crypto.randomUUID() } : {};
     const guard = step.lock === 'none' ? {} : { held: this.#locks[step.lock] };
@@ -172,7 +163,7 @@ export class StoreModel {
     const result = await send();
     assert.equal(result, predict());
     if (takesId && step.id === 'repeated') assert.equal(await send(), result);
-    if (takesId && step.id === 'reused' && this.#cluster.isCurrent)
+    if (takesId && step.id === 'reused')
       assert.is(await codeOf(this.#store.put(key, 'another write', named)), 'ERR_SYNOD_REJECTED');
   }
 

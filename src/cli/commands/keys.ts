@@ -6,9 +6,8 @@ import { json } from '../../api/codecs.ts';
 import { keysOfShards } from '../../api/routing.ts';
 import type { QueueTicket } from '../../client/recipes/wait-queue.ts';
 import { type Client, openClient } from '../../client/remote/client.ts';
-import { parseRecipeKey, RECIPES } from '../../client/store/keyspace.ts';
+import { keyAfter, parseRecipeKey, RECIPES } from '../../client/store/keyspace.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
-import { behindKey } from '../../client/store/listing.ts';
 import { kv } from '../../client/store/open.ts';
 import { jsonBytes, textOf } from '../args/bytes-input.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOptionsOf, printHelp } from '../args/client-flags.ts';
@@ -44,7 +43,7 @@ const WATCH: CommandHelp = {
 };
 const LOCKS: CommandHelp = {
   usage: 'synod locks [flags]',
-  summary: 'Prints the locks and elections that are held, with their fencing tokens and the number of waiters.',
+  summary: 'Prints the locks, elections and scheduled jobs that are held, with their fencing tokens and waiters.',
   examples: ['synod locks'],
   flags: CLIENT_FLAGS,
   exits,
@@ -122,7 +121,7 @@ export async function runWatch(args: readonly string[]): Promise<number> {
 type Ticket = QueueTicket & { token: number };
 
 /**
- * Reads the wait queues of all locks or all elections, depending on `recipe`, and returns them keyed by name. A queue
+ * Reads the wait queues of all locks, elections or scheduled jobs, depending on `recipe`, and returns them keyed by name. A queue
  * has one entry (ticket) per holder or waiter, in the order in which they are served.
  */
 async function ticketsOf(client: Client, recipe: string): Promise<Map<string, Ticket[]>> {
@@ -136,7 +135,7 @@ async function ticketsOf(client: Client, recipe: string): Promise<Map<string, Ti
         const tickets = queues.get(name) ?? [];
         tickets.push({ ...json.decode(value), token: revision });
         queues.set(name, tickets);
-        from = behindKey(key);
+        from = keyAfter(key);
       }
       hasMore = page.hasMore;
     }
@@ -148,7 +147,7 @@ export async function runLocks(args: readonly string[]): Promise<number> {
   const { values } = parseCall(LOCKS.flags, args);
   if (values['help'] === true) return printHelp(LOCKS);
   await using client = connect(values);
-  for (const kind of ['lock', 'election'])
+  for (const kind of ['lock', 'election', 'schedule'])
     for (const [name, tickets] of await ticketsOf(client, kind)) {
       const exclusive = tickets.findIndex(({ mode }) => mode === 'exclusive');
       const tokens = tickets.slice(0, exclusive < 0 ? undefined : Math.max(1, exclusive)).map(({ token }) => token);

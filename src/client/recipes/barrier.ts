@@ -3,10 +3,11 @@
  * close again for reuse, so each round of synchronization needs a barrier with a new name.
  */
 import { checkInteger, checkOptions } from '../store/check-options.ts';
+import type { KeepAlive } from '../store/keep-alive.ts';
 import type { Host } from '../store/kv-calls.ts';
-import type { HoldOptions, Lock } from '../store/types.ts';
+import type { HoldOptions } from '../store/types.ts';
 import { aborted, type RecipeStore, recipeStore, ttlOf, withDeadline } from './namespace.ts';
-import { putHeldKey } from './wait-queue.ts';
+import { leave, putHeldKey } from './wait-queue.ts';
 
 /** How long a barrier stays open for processes that arrive late. */
 const OPEN_MS = 86_400_000;
@@ -24,31 +25,35 @@ export async function barrier(
 ): Promise<void> {
   checkOptions('barrier', options);
   const parties = checkInteger('parties', options?.parties, 1);
-  const line = recipeStore<string>(host, 'barrier', name);
+  const recipe = recipeStore<string>(host, 'barrier', name);
   const ttlMs = ttlOf(options);
-  return withDeadline(options, (signal) => waitForParties(line, parties, ttlMs, signal));
+  return withDeadline(recipe.calls, options, (signal) => waitForParties(recipe, parties, ttlMs, signal));
 }
 
 async function waitForParties(
-  line: RecipeStore<string>,
+  recipe: RecipeStore<string>,
   parties: number,
   ttlMs: number,
   signal?: AbortSignal,
 ): Promise<void> {
-  const { store } = line;
+  const { store } = recipe;
   while (!signal?.aborted) {
-    const { hold } = await putHeldKey(line, { key: `party/${crypto.randomUUID()}`, value: '' }, { ttlMs, signal });
-    await using party = hold as Lock;
+    const { hold } = await putHeldKey(recipe, { key: `party/${crypto.randomUUID()}`, value: '' }, { ttlMs, signal });
+    const party = hold as KeepAlive;
     const isOver = AbortSignal.any([party.signal, ...(signal === undefined ? [] : [signal])]);
     const present = new Set<string>();
-    for await (const change of store.watch('', { initial: true, signal: isOver })) {
-      if (change.type === 'reset') present.clear();
-      if (change.type === 'delete') present.delete(change.key);
-      if (change.type === 'put' && change.key === OPEN) return;
-      if (change.type === 'put') present.add(change.key);
-      // The first process that sees all parties writes the `open` key, because some parties may leave before the other
-      // processes have seen them.
-      if (present.size >= parties) await store.put(OPEN, '', { ttlMs: OPEN_MS });
+    try {
+      for await (const change of store.watch('', { initial: true, signal: isOver })) {
+        if (change.type === 'reset') present.clear();
+        if (change.type === 'delete') present.delete(change.key);
+        if (change.type === 'put' && change.key === OPEN) return;
+        if (change.type === 'put') present.add(change.key);
+        // The first process that sees all parties writes the `open` key, because some parties may leave before the
+        // other processes have seen them.
+        if (present.size >= parties) await store.put(OPEN, '', { ttlMs: OPEN_MS, ...(signal && { signal }) });
+      }
+    } finally {
+      await leave(party);
     }
   }
   throw aborted(signal as AbortSignal);

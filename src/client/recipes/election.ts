@@ -1,4 +1,5 @@
 /** Elects a leader among the application's processes. It is independent of the leaders of the shards. */
+import { json } from '../../api/codecs.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
@@ -27,28 +28,32 @@ export interface Leader {
 
 /**
  * Opens an election. Candidates become leader in the order of their calls to `campaign`.
- * @param options `ttlMs` is how long a leader that died keeps the others waiting. Default: 10,000.
+ * @param options `ttlMs` is how long a leader that died keeps the others waiting. Default: 10,000. `timeout` and
+ * `signal` apply to every call.
  * @example
  * await using term = await election(cluster, 'scheduler').campaign('http://10.0.0.1:8080');
  */
-export function election(host: Host, name: string, options: Partial<HoldOptions> = {}): Election {
-  checkOptions('election', options);
-  const line = recipeStore<QueueTicket>(host, 'election', name);
+export function election(host: Host, name: string, given?: Partial<HoldOptions>): Election {
+  checkOptions('election', given);
+  const options = given ?? {};
+  const recipe = recipeStore<QueueTicket>(host, 'election', name);
+  // The watch that all waiters share must not have one caller's limits, so reads have a store of their own.
+  const reads = recipeStore<QueueTicket>(host, 'election', name, json, options);
   return {
     async campaign(value = '', waiting = {}) {
       checkOptions('election.campaign', waiting);
-      const signals = [options.signal, waiting.signal].filter((one) => one !== undefined);
+      const signals = [options.signal, waiting?.signal].filter((one) => one != null);
       const any = signals.length === 0 ? {} : { signal: AbortSignal.any(signals) };
-      return (await enter(line, { mode: 'exclusive', value }, { ...options, ...waiting, ...any })) as Lock;
+      return (await enter(recipe, { mode: 'exclusive', value }, { ...options, ...waiting, ...any })) as Lock;
     },
     async leader(reading) {
       checkOptions('election.leader', reading);
-      const entries = await line.store.list('', reading).toArray();
+      const entries = await reads.store.list('', reading).toArray();
       return firstOf(entries.map(({ value, revision }) => ({ value: value.value ?? '', token: revision })));
     },
     watch(watching = {}) {
       checkOptions('election.watch', watching);
-      return leaders(line, watching);
+      return leaders(reads, watching ?? {});
     },
   };
 }
@@ -60,7 +65,7 @@ function firstOf(leaders: Iterable<Leader>): Leader | undefined {
 }
 
 async function* leaders(
-  line: RecipeStore<QueueTicket>,
+  recipe: RecipeStore<QueueTicket>,
   { signal }: { signal?: AbortSignal },
 ): AsyncGenerator<Leader | undefined> {
   // The candidates by key. After the initial listing has been sorted, the map stays ordered by fencing token, because
@@ -68,7 +73,7 @@ async function* leaders(
   let all = new Map<string, Leader>();
   let reported: number | undefined;
   let isListed = false;
-  for await (const change of line.store.watch('', { initial: true, ...(signal === undefined ? {} : { signal }) })) {
+  for await (const change of recipe.store.watch('', { initial: true, ...(signal === undefined ? {} : { signal }) })) {
     if (change.type === 'reset') {
       all.clear();
       isListed = false;

@@ -4,7 +4,9 @@
  */
 import { EventEmitter } from 'node:events';
 import { bytes, type Codec, json, noValue } from '../../api/codecs.ts';
+import { waitWithin } from '../../api/deadline.ts';
 import type { ProposeOptions } from '../../api/options.ts';
+import { SynodError } from '../../base/errors.ts';
 import { checkFunction, checkOptions, invalid, show } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { Store } from '../store/types.ts';
@@ -137,14 +139,20 @@ export class LiveConfig<Value extends object>
   }
 }
 
-/** Resolves with the stored settings merged over the defaults, and keeps them current until the object is disposed. */
-export function liveConfig<Value extends object>(
+/**
+ * Resolves with the stored settings merged over the defaults, and keeps them current until the object is disposed.
+ * @param options `timeout` and `signal` limit the wait for the first read, which has no limit by default.
+ */
+export async function liveConfig<Value extends object>(
   host: Host,
   name: string,
-  options: { defaults: Value; codec?: Codec<Value> },
+  options: { defaults: Value; codec?: Codec<Value> } & ProposeOptions,
 ): Promise<LiveConfig<Value>> {
   checkOptions('liveConfig', options);
   if (options === undefined || options === null) throw invalid('options of liveConfig', '{ defaults }', options);
-  const { store } = recipeStore(host, 'config', name, bytes);
-  return new LiveConfig(store, options.defaults, options.codec ?? json).begin();
+  const { calls, store } = recipeStore(host, 'config', name, bytes);
+  const config = new LiveConfig(store, options.defaults, options.codec ?? json);
+  const late = () => new SynodError('ERR_SYNOD_TIMEOUT', `The settings ${show(name)} could not be read in time.`);
+  const onGiveUp = (): void => void config[Symbol.asyncDispose]();
+  return waitWithin(config.begin(), calls.limits(options, Number.POSITIVE_INFINITY), { late, onGiveUp });
 }

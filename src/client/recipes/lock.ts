@@ -27,9 +27,10 @@ export function lock(
 export async function lock(
   host: Host,
   name: string,
-  options: LockOptions & { ifAvailable?: boolean } = {},
+  given?: LockOptions & { ifAvailable?: boolean },
 ): Promise<Lock | undefined> {
-  checkOptions('lock', options);
+  checkOptions('lock', given);
+  const options = given ?? {};
   const { mode = 'exclusive' } = options;
   if (mode !== 'exclusive' && mode !== 'shared') throw invalid('mode', "'exclusive' or 'shared'", mode);
   return enter(recipeStore(host, 'lock', name), { mode }, options);

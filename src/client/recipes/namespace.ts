@@ -4,6 +4,8 @@
  */
 
 import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/codecs.ts';
+import { onLimit } from '../../api/deadline.ts';
+import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { checkInteger, show } from '../store/check-options.ts';
 import { HALF_PAIR, recipeKeys } from '../store/keyspace.ts';
@@ -21,18 +23,20 @@ const TTL_MS_MIN = 100;
 const NAME_CHARACTERS_MAX = 200;
 
 export interface RecipeStore<Value> {
-  readonly recipe: string;
+  readonly kind: string;
   readonly name: string;
   readonly calls: KvCalls;
   readonly handle: StoreHandle;
   readonly store: Store<{ [key: string]: Value }>;
 }
 
+/** The timeout, signal and consistency in `defaults` apply to the store's calls. */
 export function recipeStore<Value>(
   host: Host,
-  recipe: string,
+  kind: string,
   name: string,
   codec: Codec<Value> | CodecsByPrefix = json,
+  defaults: ReadOptions = {},
 ): RecipeStore<Value> {
   const hasLength = typeof name === 'string' && name.length > 0 && name.length <= NAME_CHARACTERS_MAX;
   if (!hasLength || name.includes('\0') || HALF_PAIR.test(name))
@@ -42,8 +46,8 @@ export function recipeStore<Value>(
     );
   const calls = KvCalls.of(host);
   const codecOf = codecByKey(codec as Codec<unknown>);
-  const handle = new StoreHandle(calls, recipeKeys(recipe, name), (key) => codecOf(key as string));
-  return { recipe, name, calls, handle, store: handle as unknown as Store<{ [key: string]: Value }> };
+  const handle = new StoreHandle(calls, recipeKeys(kind, name), (key) => codecOf(key as string), defaults);
+  return { kind, name, calls, handle, store: handle as unknown as Store<{ [key: string]: Value }> };
 }
 
 export function ttlOf({ ttlMs = TTL_MS_DEFAULT }: Partial<HoldOptions>): number {
@@ -63,21 +67,25 @@ export function aborted(signal: AbortSignal): SynodError {
  * ends the wait, the promise rejects with ERR_SYNOD_TIMEOUT.
  */
 export async function withDeadline<Result>(
-  { timeout, signal }: Partial<HoldOptions>,
+  calls: KvCalls,
+  options: ProposeOptions,
   wait: (signal: AbortSignal | undefined) => Promise<Result>,
 ): Promise<Result> {
-  if (!timeout || timeout >= 2 ** 31) return wait(signal ?? undefined);
-  const deadline = new AbortController();
-  const timer = setTimeout(() => deadline.abort(), timeout);
+  const limits = calls.limits(options, Number.POSITIVE_INFINITY);
+  const { signal } = limits;
+  if (limits.deadline === Number.POSITIVE_INFINITY) return wait(signal);
+  const end = new AbortController();
+  const stop = (): void => end.abort(signal?.reason);
+  const cancel = onLimit(limits, stop);
+  if (signal?.aborted || (options.timeout as number) < 0) stop();
   try {
-    return await wait(signal ? AbortSignal.any([signal, deadline.signal]) : deadline.signal);
+    return await wait(end.signal);
   } catch (cause) {
-    if (!deadline.signal.aborted || signal?.aborted) throw cause;
-    throw new SynodError('ERR_SYNOD_TIMEOUT', `Timed out after waiting ${timeout} ms. Nothing was acquired.`, {
-      cause,
-    });
+    if (!end.signal.aborted || signal?.aborted) throw cause;
+    const message = `Timed out after waiting ${options.timeout} ms. Nothing was acquired.`;
+    throw new SynodError('ERR_SYNOD_TIMEOUT', message, { cause });
   } finally {
-    clearTimeout(timer);
+    cancel();
   }
 }
 

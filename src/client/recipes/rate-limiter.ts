@@ -7,10 +7,9 @@ import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import { checkInteger, checkOptions, invalid, show } from '../store/check-options.ts';
+import { checkInteger, checkOptions, invalid, show, withDefaults } from '../store/check-options.ts';
 import { recipeKeys } from '../store/keyspace.ts';
-import { type Host, KvCalls } from '../store/kv-calls.ts';
-import { calling as withoutId } from '../store/operations.ts';
+import { type Host, KvCalls, limitOptions } from '../store/kv-calls.ts';
 
 export interface RateLimiter {
   /** Takes `count` tokens (default 1). If there are too few, it resolves with `ok: false` and takes none. */
@@ -25,22 +24,32 @@ const US_PER_MS = 1000;
 
 /**
  * Opens a rate limiter that admits `limit` tokens per `perMs` milliseconds for each key, across all processes.
+ * @param options `timeout` and `signal` apply to every `take` that does not set its own.
  * @throws {SynodError} `ERR_SYNOD_CONFIG`: an option is not a positive integer, or the rate exceeds a million per second.
  * @example
  * const { ok, retryAfterMs } = await rateLimiter(cluster, 'api', { limit: 100, perMs: 60_000 }).take(user.id);
  */
-export function rateLimiter(host: Host, name: string, options: { limit: number; perMs: number }): RateLimiter {
+export function rateLimiter(
+  host: Host,
+  name: string,
+  options: { limit: number; perMs: number } & ProposeOptions,
+): RateLimiter {
   checkOptions('rateLimiter', options);
+  if (typeof name !== 'string' && typeof name !== 'number')
+    throw new SynodError('ERR_SYNOD_KEY', `Invalid name: expected a string, got ${show(name)}.`);
   const limit = checkInteger('limit', options?.limit, 1);
   const perMs = checkInteger('perMs', options.perMs, 1);
   if (limit > US_PER_MS * perMs) throw invalid('limit', `at most ${US_PER_MS * perMs} per ${perMs} ms`, limit);
   const calls = KvCalls.of(host);
   const keys = recipeKeys('rate', name);
+  const defaults = limitOptions(options);
   const holdsUs = US_PER_MS * perMs;
   const eachUs = holdsUs / limit;
   return {
-    async take(given, count = 1, calling) {
-      checkOptions('rateLimiter.take', calling);
+    async take(given, count = 1, own) {
+      checkOptions('rateLimiter.take', own);
+      const taking = withDefaults(own, defaults);
+      const next = calls.steps(limitOptions(taking));
       // Reject keys of other types. They would be converted to a string such as '[object Object]', so unrelated callers
       // would share one token bucket.
       if (!['string', 'number', 'bigint'].includes(typeof given))
@@ -50,13 +59,13 @@ export function rateLimiter(host: Host, name: string, options: { limit: number; 
         throw invalid('count', `an integer from 0 to the limit of ${limit}`, count);
       const costUs = Math.floor(count * eachUs);
       const operations = [item.take(keys.encode(key), costUs, holdsUs)];
-      const { results } = await calls.atomic(keys.route(key), { operations }, calling);
+      const { results } = await calls.atomic(keys.route(key), { operations }, taking);
       let usedUs = Number(new TextDecoder().decode(results[0]?.value));
       // The stored usage exceeds the token bucket's capacity, which happens only if a limiter with a longer `perMs`
       // wrote it. Reset the bucket to zero available tokens, so that it refills at the new rate.
       if (usedUs - costUs > holdsUs) {
         const empty = [item.delete(keys.encode(key)), item.take(keys.encode(key), holdsUs, holdsUs)];
-        await calls.atomic(keys.route(key), { operations: empty }, withoutId(calling));
+        await calls.atomic(keys.route(key), { operations: empty }, next());
         usedUs = holdsUs + costUs;
       }
       const ok = results[0]?.status === KV_OK;

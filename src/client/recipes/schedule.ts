@@ -2,27 +2,32 @@
  * Runs a job once per period across all processes. A lock admits one process at a time, and a key records the last
  * period for which the job completed.
  */
-import { setTimeout as pause } from 'node:timers/promises';
+import { onAbort } from '../../api/deadline.ts';
+import { SynodError } from '../../base/errors.ts';
+import { readInspection } from '../../machine/kv/protocol/decode.ts';
+import { calendar, item } from '../../machine/kv/protocol/encode.ts';
+import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { isPassing, withRetries } from '../store/change-feed.ts';
-import { checkFunction, checkInteger, checkOptions, invalid } from '../store/check-options.ts';
-import type { Host } from '../store/kv-calls.ts';
-import type { Lock } from '../store/types.ts';
-import { recipeStore, ttlOf } from './namespace.ts';
-import { enter, type QueueTicket } from './wait-queue.ts';
+import { checkFunction, checkInteger, checkOptions, show } from '../store/check-options.ts';
+import type { KeepAlive } from '../store/keep-alive.ts';
+import { type Host, limitOptions } from '../store/kv-calls.ts';
+import { type RecipeStore, recipeStore, ttlOf } from './namespace.ts';
+import { type Period, type PeriodOf, type PeriodOptions, periodsOf } from './periods.ts';
+import { enter, leave, type QueueTicket } from './wait-queue.ts';
 
-export interface ScheduleOptions {
-  /** The length of a period in milliseconds. Periods are counted from the Unix epoch, so a day starts at 00:00 UTC. */
-  everyMs: number;
-  /** Shifts the start of each period, for example by 3 hours for 03:00 UTC. Default: 0. */
-  offsetMs?: number;
+export type ScheduleOptions = PeriodOptions & RunOptions;
+
+interface RunOptions {
   /** The pause before this process repeats a run that failed. Default: 10,000. */
   retryMs?: number;
   /** How long the other processes must wait if the process that runs the job dies, in milliseconds. Default: 10,000. */
   ttlMs?: number;
-  /** Receives the error of a failed run. Default: a process warning. */
+  /** Receives the error of a failed run, and reports of a lost lock or a wrong clock. Default: a process warning. */
   onError?: (error: unknown) => void;
   /** Ends the schedule. A run in progress is finished first. */
   signal?: AbortSignal;
+  /** Limits each read and write of the schedule's record. One that times out is repeated. */
+  timeout?: number;
 }
 
 export interface ScheduledRun {
@@ -38,6 +43,9 @@ export interface ScheduledRun {
 
 /** The longest sleep between two checks of the time, because the system clock may be adjusted during a sleep. */
 const SLEEP_MS_MAX = 60_000;
+/** A completed period may begin this far in the future before a clock counts as wrong. */
+const CLOCK_SKEW_MS = 60_000;
+const LAST = 'last';
 
 /**
  * Runs `work` once in each period, in one of the processes that call this with the same name. `work` starts immediately
@@ -47,7 +55,7 @@ const SLEEP_MS_MAX = 60_000;
  * @returns Resolves when `signal` is aborted.
  * @throws {SynodError} `ERR_SYNOD_CLOSED`: the handle was closed.
  * @example
- * await schedule(cluster, 'report', ({ period }) => report(period), { everyMs: 86_400_000, signal });
+ * await schedule(cluster, 'report', ({ period }) => report(period), { cron: '0 3 * * *', signal });
  */
 export async function schedule(
   host: Host,
@@ -57,44 +65,134 @@ export async function schedule(
 ): Promise<void> {
   checkFunction('work', work);
   checkOptions('schedule', options);
-  const everyMs = checkInteger('everyMs', options?.everyMs, 1);
-  const { offsetMs = 0, retryMs = 10_000, signal, onError = (error) => process.emitWarning(`${error}`) } = options;
-  if (!Number.isSafeInteger(offsetMs)) throw invalid('offsetMs', 'an integer', offsetMs);
-  checkInteger('retryMs', retryMs, 1);
-  checkFunction('onError', onError);
-  const abortable = signal === undefined ? {} : { signal };
-  const holding = { ttlMs: ttlOf(options), ...abortable };
-  const line = recipeStore<QueueTicket>(host, 'schedule', name);
-  const { store } = recipeStore<number>(host, 'schedule-done', name);
-  const periodStart = (): number => Math.floor((Date.now() - offsetMs) / everyMs) * everyMs + offsetMs;
-  const isDone = async (start: number): Promise<boolean> =>
-    ((await store.get('last', abortable))?.value ?? -1) >= start;
+  await new Scheduler(host, name, work, await periodsOf(options), options).run();
+}
+
+class Scheduler {
+  readonly #work: (run: ScheduledRun) => unknown;
+  readonly #periodOf: PeriodOf;
+  readonly #retryMs: number;
+  readonly #ttlMs: number;
+  readonly #onError: (error: unknown) => void;
+  readonly #signal: AbortSignal | undefined;
+  readonly #lock: RecipeStore<QueueTicket>;
+  readonly #record: RecipeStore<number>;
+  /** The start of the last period that this process knows to be complete. */
+  #completed: number | undefined;
+  /** The last record that was reported as lying in the future. */
+  #reported: number | undefined;
+
+  constructor(host: Host, name: string, work: (run: ScheduledRun) => unknown, periodOf: PeriodOf, options: RunOptions) {
+    this.#periodOf = periodOf;
+    const { retryMs = 10_000, timeout, onError = (error) => process.emitWarning(`${error}`) } = options;
+    checkFunction('onError', onError);
+    this.#work = work;
+    this.#retryMs = checkInteger('retryMs', retryMs, 1);
+    this.#ttlMs = ttlOf(options);
+    this.#onError = onError;
+    this.#signal = options.signal ?? undefined;
+    this.#lock = recipeStore(host, 'schedule', name);
+    this.#record = recipeStore<number>(
+      host,
+      'schedule-done',
+      name,
+      undefined,
+      timeout !== undefined && timeout > 0 ? { timeout } : {},
+    );
+  }
+
+  async run(): Promise<void> {
+    const { closeSignal } = this.#lock.calls.host;
+    while (!this.#signal?.aborted) {
+      if (closeSignal?.aborted) throw new SynodError('ERR_SYNOD_CLOSED', 'The handle of the schedule was closed.');
+      const next = await this.#runIfDue().catch((error) => {
+        if (!isPassing(error)) throw error;
+        return Date.now() + Math.min(this.#retryMs, 1000);
+      });
+      await sleep(Math.min(next - Date.now(), SLEEP_MS_MAX), [this.#signal, closeSignal]);
+    }
+  }
+
+  /** Runs the job unless it has completed in the current period. Returns the Unix time at which to check again. */
+  async #runIfDue(): Promise<number> {
+    const signal = this.#signal;
+    let period = this.#periodOf(Date.now());
+    if (await this.#isDone(period)) return period.end;
+    const holding = { ttlMs: this.#ttlMs, ...(signal && { signal }) };
+    const held = (await enter(this.#lock, { mode: 'exclusive' }, holding)) as KeepAlive;
+    try {
+      period = this.#periodOf(Date.now());
+      if (await this.#isDone(period)) return period.end;
+      if (!(await held.confirm(() => signal && { signal }))) return Date.now();
+      try {
+        await this.#work({ period: new Date(period.start), token: held.token, signal: held.signal });
+      } catch (error) {
+        this.#onError(error);
+        return Date.now() + this.#retryMs;
+      }
+      await this.#complete(period, held);
+      return period.end;
+    } finally {
+      await leave(held);
+    }
+  }
+
+  async #isDone({ start }: Period): Promise<boolean> {
+    if (start === this.#completed) return true;
+    const last = (await this.#record.store.get(LAST, this.#signal && { signal: this.#signal }))?.value;
+    return last !== undefined && last >= start && !(await this.#isInFuture(last));
+  }
 
   /**
-   * Runs `work` unless it has already completed in the current period. Returns the Unix time at which to check again.
+   * True if the recorded period was run by a process whose clock is ahead. The shard's leader decides whether that clock
+   * or this one is wrong, so that a process whose clock is behind does not repeat old periods.
    */
-  async function runIfDue(): Promise<number> {
-    let start = periodStart();
-    if (await isDone(start)) return start + everyMs;
-    await using held = (await enter(line, { mode: 'exclusive' }, holding)) as Lock;
-    start = periodStart();
-    if (await isDone(start)) return start + everyMs;
-    try {
-      await work({ period: new Date(start), token: held.token, signal: held.signal });
-    } catch (error) {
-      onError(error);
-      return Date.now() + retryMs;
+  async #isInFuture(last: number): Promise<boolean> {
+    if (last <= Date.now() + CLOCK_SKEW_MS) return false;
+    const { calls, handle, name } = this.#record;
+    const probe = handle.keys.encode('clock');
+    const operations = [item.put(probe, new Uint8Array(), calendar(last)), item.inspect(probe), item.delete(probe)];
+    const { results } = await calls.atomic(name, { operations }, limitOptions(handle.checked('put', undefined)));
+    const isInFuture = results[1].status === KV_OK && readInspection(results[1]).remainingMs > CLOCK_SKEW_MS;
+    const advice = isInFuture
+      ? 'That record is ignored. Correct the clock of the process that ran it.'
+      : "The cluster's clock agrees with that, so this process runs nothing. Correct its clock.";
+    if (this.#reported !== last) {
+      this.#reported = last;
+      const when = new Date(last).toISOString();
+      this.#onError(
+        new SynodError('ERR_SYNOD_CONFIG', `The job ${show(name)} has run for ${when}, in the future. ${advice}`),
+      );
     }
-    const isLost = (): boolean => held.signal.aborted;
-    await withRetries(() => store.put('last', start, { held }), isLost);
-    return start + everyMs;
+    return isInFuture;
   }
 
-  while (!signal?.aborted) {
-    const next = await runIfDue().catch((error) => {
-      if (isPassing(error) || error?.code === 'ERR_SYNOD_LOST') return Date.now() + Math.min(retryMs, 1000);
-      throw error;
-    });
-    await pause(Math.max(0, Math.min(next - Date.now(), SLEEP_MS_MAX)), undefined, abortable).catch(() => {});
+  /** Records a completed run. It counts even if the lock was lost meanwhile, or a slow job would repeat forever. */
+  async #complete({ start }: Period, held: KeepAlive): Promise<void> {
+    const { store, name } = this.#record;
+    this.#completed = start;
+    const keepLater = (last?: number): number =>
+      last !== undefined && last > start && last !== this.#reported ? last : start;
+    await withRetries(
+      () => store.update(LAST, keepLater),
+      () => this.#signal?.aborted === true,
+    );
+    if (await held.confirm(() => ({ timeout: this.#ttlMs })).catch(() => false)) return;
+    const message = `The job ${show(name)} lost its lock while it ran, so another process may have run it too. Set ttlMs to at least twice the time for which the job blocks the thread.`;
+    this.#onError(new SynodError('ERR_SYNOD_LOST', message, { cause: held.signal.reason }));
   }
+}
+
+/** Resolves after `ms`, or as soon as one of the signals is aborted. */
+function sleep(ms: number, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
+  return new Promise((resolve) => {
+    const wake = (): void => {
+      clearTimeout(timer);
+      for (const cancel of cancels) cancel?.();
+      resolve();
+    };
+    const timer = setTimeout(wake, Math.max(0, ms));
+    const cancels = signals.map((signal) => signal && onAbort(signal, wake));
+    if (signals.some((signal) => signal?.aborted)) wake();
+  });
 }

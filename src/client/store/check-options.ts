@@ -4,11 +4,12 @@
  */
 
 import { inspect } from 'node:util';
+import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 
 /**
- * The options that every call accepts, so that an application can pass the same object to all calls. A call that has no
- * use for one of them can ignore it without changing its result.
+ * The options that every call accepts, so that an application can pass the same object to all calls. A call that opens a
+ * store or recipe makes them the defaults of its calls. Only a call that neither waits nor reads has no use for them.
  */
 export const COMMON_OPTIONS = ['timeout', 'signal', 'consistency'] as const;
 
@@ -16,6 +17,7 @@ export const COMMON_OPTIONS = ['timeout', 'signal', 'consistency'] as const;
 export const CALL_OPTIONS = {
   kv: ['prefix', 'keys', 'codec', 'idsKeptMs'],
   get: [],
+  ttl: [],
   put: ['if', 'ttlMs', 'expiresAt', 'lease', 'held', 'id'],
   delete: ['if', 'held', 'id'],
   increment: ['if', 'ttlMs', 'held', 'id'],
@@ -49,7 +51,7 @@ export const CALL_OPTIONS = {
   queue: ['codec', 'attemptsMax', 'idsKeptMs'],
   'queue.add': ['id', 'delayMs', 'held'],
   'queue.process': ['ttlMs', 'concurrency'],
-  schedule: ['everyMs', 'offsetMs', 'retryMs', 'ttlMs', 'onError'],
+  schedule: ['everyMs', 'offsetMs', 'cron', 'timeZone', 'retryMs', 'ttlMs', 'onError'],
   rateLimiter: ['limit', 'perMs'],
   'rateLimiter.take': ['id'],
 } as const satisfies Record<string, readonly string[]>;
@@ -84,6 +86,16 @@ export function checkOptions(call: CallName, options: object | null | undefined)
     if (own.includes(name) || (COMMON_OPTIONS as readonly string[]).includes(name)) checkValue(name, value);
     else throw unknownOption(call, name);
   }
+}
+
+/** Adds the default timeout and signal of a store or recipe to the options of a call that does not set its own. */
+export function withDefaults<Options extends ProposeOptions>(
+  options: Options | undefined,
+  defaults: ProposeOptions | undefined,
+): Options | undefined {
+  if (defaults === undefined) return options ?? undefined;
+  const { timeout, signal } = defaults;
+  return { ...options, timeout: options?.timeout ?? timeout, signal: options?.signal ?? signal } as Options;
 }
 
 function isOptionsObject(options: object): boolean {

@@ -1,18 +1,19 @@
 /** What listings, watchers and transactions need from the store that created them. */
-import type { ReadOptions } from '../../api/options.ts';
+import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
+import type { CallName } from './check-options.ts';
 import type { Command } from './commit.ts';
-import type { AnyKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import type { Coding } from './operations.ts';
-import type { Entry, GuardOptions, Named } from './types.ts';
+import type { GuardOptions, Named } from './types.ts';
 
 export interface StoreContext extends Coding {
   readonly calls: KvCalls;
   readonly idsKeptMs: number | undefined;
   /** Adds the store's default consistency to `options`. */
   reading(options: ReadOptions | undefined): ReadOptions | undefined;
-  get(key: AnyKey, options?: ReadOptions): Promise<Entry<unknown> | undefined>;
+  /** Validates the options of a call, and adds the store's default timeout and signal. */
+  checked<Options extends ProposeOptions>(call: CallName, options: Options | undefined): Options | undefined;
   /**
    * Sends one transaction. If `options.held` names a lock, the transaction is applied only while that lock is still
    * held.

@@ -61,7 +61,7 @@ export const HALF_PAIR = /\p{Surrogate}/u;
 const BOUNDS = ['from', 'to'];
 
 /** Returns the smallest key that sorts after all keys with this prefix, or an empty array if there is no such key. */
-function behind(prefix: Uint8Array): Uint8Array {
+function prefixEnd(prefix: Uint8Array): Uint8Array {
   const last = prefix.findLastIndex((byte) => byte < 0xff);
   if (last < 0) return NOTHING;
   const next = prefix.slice(0, last + 1);
@@ -113,29 +113,41 @@ export function checkKeys(keys: Keys<AnyKey>): void {
   );
 }
 
-/**
- * Rejects a range such as `{ from: undefined }`. The caller most likely meant to set a bound, but the range would
- * select every key.
- */
+/** Rejects a range such as `{}` or `{ from: '' }`. It selects every key, but the caller most likely meant to set a bound. */
 export function checkBounded(keys: Keys<AnyKey>): void {
-  if (isKey(keys) || 'key' in keys || Object.keys(keys).length === 0) return;
-  if (keys.from !== undefined || (keys.to !== undefined && keys.to.length > 0)) return;
+  if (isKey(keys) || 'key' in keys || keys.from?.length || keys.to?.length) return;
   throw new SynodError('ERR_SYNOD_KEY', `The range ${show(keys)} has no bounds. To delete every key, pass ''.`);
+}
+
+/** Copies a byte key that is needed after the call returns, when the caller may have reused its buffer. */
+export const ownKey = <Key>(key: Key): Key => (key instanceof Uint8Array ? (new Uint8Array(key) as Key) : key);
+
+/** Like `ownKey`, for a selection that has passed `checkKeys`. */
+export function ownKeys(keys: Keys<AnyKey>): Keys<AnyKey> {
+  if (isKey(keys)) return ownKey(keys);
+  return Object.fromEntries(Object.entries(keys).map(([name, key]) => [name, ownKey(key)]));
+}
+
+/** Returns the smallest key that sorts after `key`, which is `key` followed by a zero byte. */
+export function keyAfter(key: Uint8Array): Uint8Array {
+  const next = new Uint8Array(key.length + 1);
+  next.set(key);
+  return next;
+}
+
+/** Returns a string with one character per byte. Such strings sort as their keys do, and can index a map. */
+export function binaryText(key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
 }
 
 const concat = (...parts: Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));
 const isBefore = (key: Uint8Array, to: Uint8Array): boolean => to.length === 0 || Buffer.compare(key, to) < 0;
 
-/** True if one of the ranges contains the key. */
-export function contains(ranges: readonly KeyRange[], key: Uint8Array): boolean {
-  return ranges.some(({ from, to }) => Buffer.compare(key, from) >= 0 && isBefore(key, to));
-}
-
 /**
  * Returns the parts of a range that lie outside the key prefix that is reserved for recipes (locks, queues and so on).
  */
 function withoutRecipes({ from, to }: KeyRange): KeyRange[] {
-  const end = behind(RECIPES);
+  const end = prefixEnd(RECIPES);
   const before = { from, to: isBefore(RECIPES, to) ? RECIPES : to };
   const later = { from: Buffer.compare(from, end) < 0 ? end : from, to };
   return [before, later].filter((range) => isBefore(range.from, range.to));
@@ -148,16 +160,16 @@ function withoutRecipes({ from, to }: KeyRange): KeyRange[] {
 function rangeOf(keys: Keys<AnyKey>, inside: Uint8Array, encode: (key: AnyKey) => Uint8Array): KeyRange {
   if (typeof keys === 'string' || keys instanceof Uint8Array) {
     const from = keys.length === 0 ? inside : encode(keys);
-    return { from, to: behind(from) };
+    return { from, to: prefixEnd(from) };
   }
   if ('key' in keys) {
     const from = encode(keys.key);
-    return { from, to: concat(from, Uint8Array.of(0)) };
+    return { from, to: keyAfter(from) };
   }
   const { from, to } = keys as { from?: AnyKey; to?: AnyKey };
   return {
     from: from === undefined || from.length === 0 ? inside : encode(from),
-    to: to === undefined || to.length === 0 ? behind(inside) : encode(to),
+    to: to === undefined || to.length === 0 ? prefixEnd(inside) : encode(to),
   };
 }
 

@@ -1,5 +1,5 @@
 /**
- * Lists, counts and clears ranges. A listing merges the pages of all shards by key, and fetches a page only when one of
+ * Lists and counts ranges. A listing merges the pages of all shards by key, and fetches a page only when one of
  * its entries is needed.
  *
  *   shard 0   a d f │ …        ─▶ a b c d …
@@ -10,41 +10,34 @@ import { text } from '../../api/codecs.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
 import type { RangePage } from '../../machine/kv/protocol/decode.ts';
-import { item } from '../../machine/kv/protocol/encode.ts';
 import { RANGE_COUNT, RANGE_KEYS, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
 import type { StoreContext } from './context.ts';
-import type { AnyKey, KeyRange } from './keyspace.ts';
-import { keysOfShards } from './kv-calls.ts';
-import { calling, decodeValue, guardOf, routingFor, sameShard } from './operations.ts';
+import { type AnyKey, type KeyRange, keyAfter } from './keyspace.ts';
+import { keysOfShards, limitOptions } from './kv-calls.ts';
+import { decodeValue } from './operations.ts';
 import { isRerouted, onEveryShard } from './rerouting.ts';
-import type { GuardOptions, Keys, ListOptions } from './types.ts';
+import type { Keys, ListOptions } from './types.ts';
 
-type Options = ListOptions<AnyKey> & { keysOnly?: boolean };
+type Options = Omit<ListOptions<AnyKey>, 'after'> & { after: AnyKey | undefined; keysOnly?: boolean };
+/** Returns the options of the next query. */
+type Steps = () => ReadOptions | undefined;
 type Listed = { key: AnyKey; value?: unknown; revision: number };
 
 /** The largest value that fits in the `limit` field of a range query. */
 const LIMIT_MAX = 2 ** 31 - 1;
 
 /** Returns one routing key for each shard that may hold some of `keys`. */
-export async function routesOf(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<string[]> {
-  const routing = await routingFor(store.calls, options);
+export function routesOf(store: StoreContext, keys: Keys<AnyKey>, routing: Routing): string[] {
   const only = store.keys.onlyRoute(keys, routing);
   return only === undefined ? keysOfShards(routing) : [only];
 }
-
-/** Returns the smallest key that sorts after `key`, which is `key` followed by a zero byte. */
-export const behindKey = (key: Uint8Array): Uint8Array => {
-  const next = new Uint8Array(key.length + 1);
-  next.set(key);
-  return next;
-};
 
 const later = (a: Uint8Array, b: Uint8Array): Uint8Array => (Buffer.compare(a, b) < 0 ? b : a);
 const earlier = (a: Uint8Array, b: Uint8Array): Uint8Array => (a.length > 0 && Buffer.compare(a, b) < 0 ? a : b);
 
 /** Returns the part of a range that follows the key `after` in the direction of the listing. */
 function rest({ from, to }: KeyRange, after: Uint8Array, isReverse: boolean): KeyRange {
-  return isReverse ? { from, to: earlier(to, after) } : { from: later(from, behindKey(after)), to };
+  return isReverse ? { from, to: earlier(to, after) } : { from: later(from, keyAfter(after)), to };
 }
 
 const isEmpty = ({ from, to }: KeyRange): boolean => to.length > 0 && Buffer.compare(from, to) >= 0;
@@ -70,8 +63,8 @@ class Pages {
     return this.#page === undefined && this.#ranges.length > 0;
   }
 
-  async fill(): Promise<void> {
-    while (this.isDue) await this.#fetch();
+  async fill(next: Steps): Promise<void> {
+    while (this.isDue) await this.#fetch(next());
   }
 
   /** The current page, positioned at the next entry. Undefined if no page is loaded, as at the end of the listing. */
@@ -92,9 +85,8 @@ class Pages {
     this.#page = undefined;
   }
 
-  async #fetch(): Promise<void> {
-    const { limit = 0, reverse = false, consistency } = this.#options;
-    const options = { ...calling(this.#options), ...(consistency === undefined ? {} : { consistency }) };
+  async #fetch(options: ReadOptions | undefined): Promise<void> {
+    const { limit = 0, reverse = false } = this.#options;
     const asked = {
       ...(this.#ranges[0] as KeyRange),
       limit: Math.min(limit, LIMIT_MAX),
@@ -106,13 +98,21 @@ class Pages {
   }
 }
 
-/** Merges the entries of all shards in key order. Only fetching a page is asynchronous; taking an entry is not. */
+/**
+ * Merges the entries of all shards in key order, through a tournament tree. Only fetching a page is asynchronous;
+ * taking an entry is not.
+ */
 class Merged {
   readonly routing: Routing;
   readonly #store: StoreContext;
   readonly #shards: readonly Pages[];
   readonly #isReverse: boolean;
   readonly #isKeysOnly: boolean;
+  /**
+   * Node `i` holds the number of the shard that wins among its children `2i` and `2i + 1`. The leaves follow the inner
+   * nodes, and node 1 is the root. It is empty until the first pages have arrived.
+   */
+  #tree = new Int32Array(0);
 
   private constructor(store: StoreContext, shards: readonly Pages[], options: Options, routing: Routing) {
     this.routing = routing;
@@ -122,30 +122,47 @@ class Merged {
     this.#isKeysOnly = options.keysOnly === true;
   }
 
-  static async open(store: StoreContext, wanted: Keys<AnyKey>, options: Options): Promise<Merged> {
+  static async open(store: StoreContext, wanted: Keys<AnyKey>, options: Options, next: Steps): Promise<Merged> {
     const { reverse = false, after } = options;
     const { keys } = store;
     const all = keys.ranges(wanted);
-    const behind = after === undefined ? all : all.map((range) => rest(range, keys.encode(after), reverse));
-    const ranges = (reverse ? behind.reverse() : behind).filter((range) => !isEmpty(range));
-    const routing = await routingFor(store.calls, options);
-    const routes = await routesOf(store, wanted, options);
-    const shards = routes.map((route) => new Pages(store, route, ranges, options));
+    const remaining = after === undefined ? all : all.map((range) => rest(range, keys.encode(after), reverse));
+    const ranges = (reverse ? remaining.reverse() : remaining).filter((range) => !isEmpty(range));
+    const routing = await store.calls.routing(next());
+    const shards = routesOf(store, wanted, routing).map((route) => new Pages(store, route, ranges, options));
     return new Merged(store, shards, options, routing);
   }
 
   /** Fetches the next page of every shard whose current page is used up. Returns undefined if no shard needs a page. */
-  fill(): Promise<unknown> | undefined {
-    if (!this.#shards.some(({ isDue }) => isDue)) return undefined;
-    return Promise.all(this.#shards.map((pages) => pages.fill()));
+  fill(next: Steps): Promise<unknown> | undefined {
+    if (this.#tree.length === 0) return Promise.all(this.#shards.map((pages) => pages.fill(next)));
+    const taken = this.#shards[this.#tree[1]];
+    return taken.isDue ? taken.fill(next) : undefined;
+  }
+
+  /** Plays all matches at first, and later only those of the shard whose entry was taken last. */
+  #winner(): Pages {
+    const { length } = this.#shards;
+    if (this.#tree.length > 0) for (let node = (length + this.#tree[1]) >> 1; node > 0; node >>= 1) this.#play(node);
+    else {
+      this.#tree = Int32Array.from({ length: 2 * length }, (_, node) => node - length);
+      for (let node = length - 1; node > 0; node--) this.#play(node);
+    }
+    return this.#shards[this.#tree[1]];
+  }
+
+  #play(node: number): void {
+    const tree = this.#tree;
+    const left = tree[2 * node];
+    const right = tree[2 * node + 1];
+    tree[node] = this.#isBefore(this.#shards[right].head, this.#shards[left].head) ? right : left;
   }
 
   take(): Listed | undefined {
-    let first: Pages | undefined;
-    for (const pages of this.#shards) if (pages.head !== undefined && this.#isBefore(pages, first)) first = pages;
-    if (first === undefined) return undefined;
+    const first = this.#winner();
+    if (first.head === undefined) return undefined;
     const { keys } = this.#store;
-    const head = first.head as RangePage;
+    const head = first.head;
     const key = keys.ofText === undefined ? keys.decode(head.key) : keys.ofText(head.keyText);
     const { revision } = head;
     const entry = this.#isKeysOnly ? { key, revision } : { key, value: this.#valueOf(key, head), revision };
@@ -157,9 +174,9 @@ class Merged {
     return this.#store.codecOf(key) === text ? page.valueText : decodeValue(this.#store, key, page.value);
   }
 
-  #isBefore({ head }: Pages, other: Pages | undefined): boolean {
-    if (other === undefined) return true;
-    const order = (head as RangePage).compare(other.head as RangePage);
+  #isBefore(head: RangePage | undefined, other: RangePage | undefined): boolean {
+    if (head === undefined || other === undefined) return other === undefined;
+    const order = head.compare(other);
     return this.#isReverse ? order > 0 : order < 0;
   }
 }
@@ -175,36 +192,46 @@ export class MergedListing implements AsyncIterable<Listed> {
     this.#options = options;
   }
 
+  /** The timeout applies to each page, because the loop's own time must not count. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Listed> {
-    let merged = await Merged.open(this.#store, this.#keys, this.#options);
+    const options = this.#readOptions();
+    const next = () => options;
+    let merged = await Merged.open(this.#store, this.#keys, this.#options, next);
     let last: Listed | undefined;
     for (let left = this.#options.limit ?? Number.POSITIVE_INFINITY; left > 0; left--) {
-      const pages = merged.fill();
-      if (pages !== undefined) merged = await this.#filled(merged, pages, last);
+      const pages = merged.fill(next);
+      if (pages !== undefined) merged = await this.#filled(merged, pages, last, next);
       last = merged.take();
       if (last === undefined) return;
       yield last;
     }
   }
 
+  #readOptions(): ReadOptions {
+    const { consistency } = this.#options;
+    return { ...limitOptions(this.#options), ...(consistency === undefined ? {} : { consistency }) };
+  }
+
   /**
    * Waits for the pages that are being fetched. If the shard count has changed meanwhile, returns a new listing over
    * the new shards that continues after `last`, the entry most recently delivered.
    */
-  async #filled(merged: Merged, pages: Promise<unknown> | undefined, last: Listed | undefined): Promise<Merged> {
+  async #filled(merged: Merged, pages: unknown, last: Listed | undefined, next: Steps): Promise<Merged> {
     await pages;
     if (!isRerouted(this.#store.calls.host, merged.routing)) return merged;
-    const next = await Merged.open(this.#store, this.#keys, { ...this.#options, ...(last && { after: last.key }) });
-    return this.#filled(next, next.fill(), last);
+    const options = { ...this.#options, ...(last && { after: last.key }) };
+    const reopened = await Merged.open(this.#store, this.#keys, options, next);
+    return this.#filled(reopened, reopened.fill(next), last, next);
   }
 
   async toArray(): Promise<Listed[]> {
-    let merged = await Merged.open(this.#store, this.#keys, this.#options);
+    const next = this.#store.calls.steps(this.#readOptions());
+    let merged = await Merged.open(this.#store, this.#keys, this.#options, next);
     const { limit = Number.POSITIVE_INFINITY } = this.#options;
     const entries: Listed[] = [];
     while (entries.length < limit) {
-      const pages = merged.fill();
-      if (pages !== undefined) merged = await this.#filled(merged, pages, entries.at(-1));
+      const pages = merged.fill(next);
+      if (pages !== undefined) merged = await this.#filled(merged, pages, entries.at(-1), next);
       const entry = merged.take();
       if (entry === undefined) break;
       entries.push(entry);
@@ -214,45 +241,15 @@ export class MergedListing implements AsyncIterable<Listed> {
 }
 
 export function countKeys(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
-  return onEveryShard(store.calls, () => countInShards(store, keys, options), calling(options));
-}
-
-async function countInShards(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
-  const routes = await routesOf(store, keys, options);
-  const asked = routes.flatMap((route) => store.keys.ranges(keys).map((range) => ({ route, range })));
-  const pages = await Promise.all(
-    asked.map(({ route, range }) => store.calls.range(route, { ...range, flags: RANGE_COUNT }, store.reading(options))),
-  );
-  return pages.reduce((sum, { count }) => sum + count, 0);
-}
-
-export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options?: GuardOptions): Promise<number> {
-  const cleared = { count: 0 };
-  await onEveryShard(store.calls, () => clearShards(store, keys, cleared, options), calling(options));
-  return cleared.count;
-}
-
-async function clearShards(
-  store: StoreContext,
-  keys: Keys<AnyKey>,
-  cleared: { count: number },
-  options?: GuardOptions,
-) {
-  const routes = await routesOf(store, keys, options);
-  const guard = guardOf(options ?? {});
-  // A lock can protect writes only in its own shard. Verify that every affected shard is the lock's shard before
-  // anything is deleted.
-  if (guard !== undefined) for (const route of routes) sameShard(await store.calls.host.routing, route, guard.route);
+  const { calls } = store;
   const ranges = store.keys.ranges(keys);
-  await Promise.all(
-    routes.map(async (route) => {
-      for (const { from, to } of ranges) {
-        for (let next: Uint8Array | undefined = from; next !== undefined; ) {
-          const { results } = await store.guarded(route, { checks: [], operations: [item.clear(next, to)] }, options);
-          cleared.count += results[0]?.revision ?? 0;
-          next = results[0]?.value.length ? results[0].value : undefined;
-        }
-      }
-    }),
-  );
+  const next = calls.steps(store.reading(options));
+  const count = async (routing: Routing): Promise<number> => {
+    const step = next();
+    const pages = routesOf(store, keys, routing).flatMap((route) =>
+      ranges.map((range) => calls.range(route, { ...range, flags: RANGE_COUNT }, step)),
+    );
+    return (await Promise.all(pages)).reduce((sum, page) => sum + page.count, 0);
+  };
+  return onEveryShard(calls, count, limitOptions(options));
 }

@@ -4,7 +4,7 @@
  */
 
 import { bytes, type Codec, type CodecsByPrefix, codecByKey, json, text } from '../../api/codecs.ts';
-import type { Consistency } from '../../api/options.ts';
+import type { Consistency, ProposeOptions } from '../../api/options.ts';
 import { structured } from '../../api/structured-codec.ts';
 import { kv as commands } from '../../machine/kv/protocol/single-key.ts';
 import { checkOptions, invalid } from './check-options.ts';
@@ -14,7 +14,8 @@ import { wholeMs } from './operations.ts';
 import { StoreHandle } from './store.ts';
 import type { ByteKeys, InputsOf, Store, TypesOf } from './types.ts';
 
-export interface StoreOptions {
+/** `timeout` and `signal` apply to every call that does not set its own. */
+export interface StoreOptions extends ProposeOptions {
   /**
    * Prepended to every key, and removed from results. A prefix with a complete `{tag}` keeps all keys of the store in
    * one shard, so that any of them can be combined in a transaction.
@@ -63,9 +64,10 @@ const STRUCTURED_OR_COUNTER: Codec<unknown> = {
   decode: (stored) => (/[-1-9]/.test(String.fromCharCode(stored[0])) ? json : structured).decode(stored),
 };
 
-function openStore(host: Host, options: AnyOptions = {}): unknown {
-  checkOptions('kv', options);
-  const { prefix = '', consistency, keys: kind, codec = kind === 'bytes' ? bytes : text } = options;
+function openStore(host: Host, given?: AnyOptions): unknown {
+  checkOptions('kv', given);
+  const options = given ?? {};
+  const { prefix = '', keys: kind, codec = kind === 'bytes' ? bytes : text } = options;
   if (typeof prefix !== 'string') throw invalid('prefix', 'a string', prefix);
   if (kind !== undefined && kind !== 'bytes') throw invalid('keys', "'bytes'", kind);
   if (options.idsKeptMs !== undefined) wholeMs('idsKeptMs', options.idsKeptMs);
@@ -75,7 +77,7 @@ function openStore(host: Host, options: AnyOptions = {}): unknown {
     return found === structured ? STRUCTURED_OR_COUNTER : found;
   };
   const keys = kind === 'bytes' ? byteKeys(prefix) : textKeys(prefix);
-  return new StoreHandle(KvCalls.of(host), keys, codecOf, consistency, options.idsKeptMs);
+  return new StoreHandle(KvCalls.of(host), keys, codecOf, options);
 }
 
 /**

@@ -75,14 +75,14 @@ export function isRerouted(host: Routed, routing: Routing): boolean {
 /** Runs `work`, which visits every shard, and repeats it if the shard count changed meanwhile. */
 export async function onEveryShard<Result>(
   calls: KvCalls,
-  work: () => Promise<Result>,
+  work: (routing: Routing) => Promise<Result>,
   options?: ProposeOptions,
 ): Promise<Result> {
   const { host } = calls;
   for (;;) {
-    const routing = await (host.routingWithin?.(options) ?? host.routing);
+    const routing = await calls.routing(options);
     try {
-      const result = await work();
+      const result = await work(routing);
       if (!isRerouted(host, routing)) return result;
     } catch (error) {
       if (!isRerouted(host, routing)) throw error;

@@ -11,6 +11,11 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
   /** Reads a key. Resolves with undefined if it does not exist. */
   get<Key extends KeyOf<Types>>(key: Key, options?: ReadOptions): Promise<Entry<ValueOf<Types, Key>> | undefined>;
   /**
+   * Reads a key's remaining lifetime in milliseconds. Resolves with Infinity for a permanent key, and with undefined if
+   * the key does not exist. For a key with a lease, it is the time until the lease expires unless it is renewed.
+   */
+  ttl(key: KeyOf<Types>, options?: ReadOptions): Promise<number | undefined>;
+  /**
    * Writes a key and replaces its expiry: without `ttlMs`, `expiresAt` or `lease`, the key becomes permanent.
    * @returns The new revision, or undefined if the condition in `if` fails.
    * @throws {SynodError} `ERR_SYNOD_VALUE`: the codec rejects the value.
@@ -114,7 +119,8 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
   count(keys: Keys<KeyOf<Types>>, options?: ReadOptions): Promise<number>;
   /**
    * Deletes a range and resolves with the number of keys. It is not atomic: each command deletes up to 1,000 keys.
-   * @throws {SynodError} `ERR_SYNOD_KEY`: `keys` is not a prefix or a plain range object.
+   * @throws {SynodError} `ERR_SYNOD_KEY`: `keys` is not a prefix or a plain range object with a bound.
+   * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: some of the keys may have been deleted. Repeat the call.
    */
   clear(keys: Keys<KeyOf<Types>>, options?: GuardOptions): Promise<number>;
 
@@ -209,8 +215,8 @@ export interface PutOptions extends WriteOptions {
 export type Keys<Key = string> = (Key extends string ? string : Key) | { key: Key } | { from?: Key; to?: Key };
 
 export interface ListOptions<Key = string> extends ReadOptions {
-  /** Continues after this key, usually the last one of the previous page. */
-  after?: Key | undefined;
+  /** Continues after this key, usually the last one of the previous page. Null and '' count as absent. */
+  after?: Key | null | undefined;
   /** The maximum number of entries. Default: all, fetched page by page as they are consumed. */
   limit?: number;
   reverse?: boolean;
@@ -312,7 +318,7 @@ export type Committed<Types extends object, Results, Else> =
 
 export interface Transaction<Types extends object, Inputs extends object = Types> {
   /** Reads a key. A value that this transaction wrote has revision 0. */
-  get<Key extends KeyOf<Types>>(key: Key): Promise<Entry<ValueOf<Types, Key>> | undefined>;
+  get<Key extends KeyOf<Types>>(key: Key, options?: ProposeOptions): Promise<Entry<ValueOf<Types, Key>> | undefined>;
   put<Key extends KeyOf<Types>>(
     key: Key,
     value: ValueOf<Inputs, Key>,

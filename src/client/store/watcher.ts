@@ -9,28 +9,26 @@
  * skipped if the page with its key already reflects it.
  */
 
+import { onAbort } from '../../api/deadline.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { FilteredChange, HistoryAnswer, HistoryChange, RangeAnswer } from '../../machine/kv/protocol/decode.ts';
+import type { HistoryChange, RangeAnswer } from '../../machine/kv/protocol/decode.ts';
 import { CHANGE_EXPIRY, CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import {
-  BEGIN,
-  ChangeFeeds,
+  type ChangeListener,
+  type ChangePage,
   type ChangePoll,
-  type FeedCursor,
-  type Filter,
-  filterOf,
-  foreignRevision,
-  type Listener,
-  readCursor,
+  feedOf,
+  type ShardFeed,
   withRetries,
-  writeCursor,
 } from './change-feed.ts';
 import type { StoreContext } from './context.ts';
-import { type AnyKey, contains, type KeyRange } from './keyspace.ts';
-import { behindKey, routesOf } from './listing.ts';
+import { BEGIN, type FeedCursor, foreignRevision, laterPlace, placeAfter, readCursor, writeCursor } from './cursor.ts';
+import { type AnyKey, type KeyRange, keyAfter } from './keyspace.ts';
+import { routesOf } from './listing.ts';
 import { decodeValue } from './operations.ts';
+import { type IndexedRange, indexedRange } from './range-index.ts';
 import { isRerouted } from './rerouting.ts';
 import type { Keys, Watch, WatchOptions } from './types.ts';
 
@@ -50,39 +48,64 @@ interface Listed {
 }
 
 /** A watch's state for one shard: its position in the shard's change history, and the prefetched page of changes. */
-class Shard implements Listener {
+class Shard implements ChangeListener {
   readonly number: number;
   readonly route: string;
-  readonly #feeds: ChangeFeeds;
+  readonly ranges: readonly IndexedRange[];
+  readonly feed: ShardFeed;
   readonly #onPage: (shard: Shard) => void;
   #poll: ChangePoll | undefined;
+  /** The position after the last delivered change. While a poll is pending, `position` may be further. */
   place: FeedCursor = { after: 0, skip: 0 };
+  /** The position at the last call of `takeMoves`. */
+  reported: FeedCursor | undefined;
   listed: Listed[] = [];
-  page: HistoryAnswer | undefined;
+  page: ChangePage | undefined;
   /** The error of the last query for changes, if that query failed and so left `page` undefined. */
   error: unknown;
 
-  constructor(number: number, route: string, feeds: ChangeFeeds, onPage: (shard: Shard) => void) {
+  constructor(
+    number: number,
+    route: string,
+    ranges: readonly IndexedRange[],
+    feed: ShardFeed,
+    onPage: (shard: Shard) => void,
+  ) {
     this.number = number;
     this.route = route;
-    this.#feeds = feeds;
+    this.ranges = ranges;
+    this.feed = feed;
     this.#onPage = onPage;
   }
 
-  ask(filter: Filter): void {
-    this.page = undefined;
-    this.#poll = this.#feeds.next(this.route, this.place, this, filter);
+  get position(): FeedCursor {
+    return this.#poll?.position ?? this.place;
   }
 
-  onPollResult(page: HistoryAnswer | undefined, error: unknown): void {
-    this.#poll = undefined;
+  /** True while the position is before a page of the initial listing, so that a cursor could not resume from it. */
+  get isBeforeListing(): boolean {
+    return this.listed.some(({ revision }) => revision > this.position.after);
+  }
+
+  ask(): void {
+    this.page = undefined;
+    this.#poll = this.feed.poll(this.place, this);
+  }
+
+  onPage(page: ChangePage | undefined, error: unknown): void {
+    this.#dropPoll();
     this.page = page;
     this.error = error;
     this.#onPage(this);
   }
 
   leave(): void {
-    this.#poll?.leave(this);
+    this.#poll?.leave();
+    this.#dropPoll();
+  }
+
+  #dropPoll(): void {
+    this.place = this.position;
     this.#poll = undefined;
   }
 }
@@ -99,10 +122,7 @@ export class Watcher implements Watch<Event> {
   readonly #store: StoreContext;
   readonly #keys: Keys<AnyKey>;
   readonly #options: WatchOptions;
-  readonly #ranges: readonly KeyRange[];
-  readonly #filter: Filter;
-  /** For a watch that starts at the current state: the query for each shard's current revision, by shard number. */
-  readonly #positions = new Map<number, Promise<unknown>>();
+  readonly #ranges: readonly IndexedRange[];
   /**
    * Resolves with the shards once their starting positions are known. The positions are requested when the watch is
    * created, so that it delivers every write that the handle makes afterwards.
@@ -115,14 +135,8 @@ export class Watcher implements Watch<Event> {
    */
   #routing: Routing | undefined;
   #placed: Shard[] | undefined;
-  /**
-   * The queries for the shards' current revisions. They are used only by a watch that was given no starting position
-   * and delivers future changes.
-   */
-  #joins: ChangePoll[] = [];
-  readonly #joining: Listener = {};
   /** True if the existing keys must be listed before changes are delivered. */
-  #begins = false;
+  #mustList = false;
   #listing: AsyncGenerator<Event> | undefined;
   /**
    * `#shard` is the shard whose page of changes is being delivered, and `#at` is the index of the next change in that
@@ -140,24 +154,19 @@ export class Watcher implements Watch<Event> {
    */
   #isBusy = false;
   #isOver = false;
-  /** The shards in which the watch's position may have changed since the last call of `takeMoves`. */
-  readonly #moved = new Set<Shard>();
+  #unsubscribe: (() => void) | undefined;
 
   constructor(store: StoreContext, keys: Keys<AnyKey>, options: WatchOptions) {
     this.#store = store;
     this.#keys = keys;
     this.#options = options;
-    this.#ranges = store.keys.ranges(keys);
-    this.#filter = filterOf(this.#ranges);
-    const shards = this.#findShards();
-    this.#start = shards.then((found) => this.#place(found));
-    // Hold back this handle's writes until the watch knows its starting position, so that it cannot miss them. Each
-    // write waits only for the position in its own shard, so a shard without a leader does not delay writes to other
-    // shards.
-    store.calls.begins(this.#start, (route) => shards.then(() => this.#positions.get(store.calls.shardOf(route))));
+    this.#ranges = store.keys.ranges(keys).map(indexedRange);
+    this.#start = this.#withShards((shards) => this.#place(shards));
+    // The first call of `next()` reports a failure.
+    this.#start.catch(() => {});
     const { signal } = options;
     if (signal?.aborted) this.#end();
-    else signal?.addEventListener('abort', this.#end, { once: true });
+    else if (signal) this.#unsubscribe = onAbort(signal, this.#end);
   }
 
   /** @internal Resolves once `cursor` is the position at which the watch starts. */
@@ -168,22 +177,16 @@ export class Watcher implements Watch<Event> {
   }
 
   get cursor(): string {
-    if (this.#shards.length === 0 && this.#placed !== undefined && !this.#begins)
-      return writeCursor(new Map(this.#placed.map(({ number, place }) => [number, place])));
-    const isWhole = this.#shards.length > 0 && !this.#begins && this.#shards.every(({ listed }) => listed.length === 0);
-    return isWhole
-      ? writeCursor(new Map(this.#shards.map(({ number, place }) => [number, place])))
-      : this.#initialCursor();
+    if (this.#shards.length === 0 && this.#placed !== undefined && !this.#mustList) return cursorOf(this.#placed);
+    const isWhole = this.#shards.length > 0 && !this.#mustList && !this.#shards.some((one) => one.isBeforeListing);
+    return isWhole ? cursorOf(this.#shards) : this.#initialCursor();
   }
 
-  /**
-   * @internal Returns a partial cursor with only the shards whose position may have changed since the last call. Unlike
-   * reading `cursor`, this does not get slower as the shard count grows.
-   */
+  /** @internal Returns a partial cursor with only the shards whose position may have changed since the last call. */
   takeMoves(): string {
-    const moves = writeCursor(new Map([...this.#moved].map(({ number, place }) => [number, place])));
-    this.#moved.clear();
-    return moves;
+    const moved = this.#shards.filter(({ position, reported }) => position !== reported);
+    for (const shard of moved) shard.reported = shard.position;
+    return cursorOf(moved);
   }
 
   /**
@@ -195,12 +198,17 @@ export class Watcher implements Watch<Event> {
     return this.#shards.length === 0 && typeof after === 'string' ? after : BEGIN;
   }
 
-  async #findShards(): Promise<Shard[]> {
-    const routing = await this.#store.calls.host.routing;
-    this.#routing = routing;
-    const routes = await routesOf(this.#store, this.#keys);
-    const feeds = ChangeFeeds.of(this.#store.calls.host);
-    return routes.map((route) => new Shard(shardOf(route, routing), route, feeds, this.#onShardPage));
+  /** Passes the watched shards to `step` in call order with the handle's writes. A new node may take any time to route. */
+  #withShards(step: (shards: Shard[]) => Shard[] | Promise<Shard[]>): Promise<Shard[]> {
+    const { calls } = this.#store;
+    const { signal } = this.#options;
+    const options = { ...(signal && { signal }), ...(!calls.isRemote && { timeout: Number.POSITIVE_INFINITY }) };
+    return calls.inOrder((routing) => {
+      this.#routing = routing;
+      const shardAt = (route: string): Shard =>
+        new Shard(shardOf(route, routing), route, this.#ranges, feedOf(calls.host, route), this.#onShardPage);
+      return step(routesOf(this.#store, this.#keys, routing).map(shardAt));
+    }, options);
   }
 
   get #isRerouted(): boolean {
@@ -225,11 +233,12 @@ export class Watcher implements Watch<Event> {
 
   async #place(shards: Shard[]): Promise<Shard[]> {
     const { from, initial = false } = this.#options;
+    // Nothing is awaited before `#joinNow`, which must hold back the writes that follow the call of `watch`.
     // Treat null like undefined, because an application that loads its cursor from a database gets null if none was
     // saved.
     const after = this.#options.after ?? undefined;
     const outdated = typeof after === 'string' ? await this.#outdatedPosition(after, shards) : undefined;
-    if (this.#isRerouted) return this.#place(await this.#findShards());
+    if (this.#isRerouted) return this.#withShards((found) => this.#place(found));
     if (outdated !== undefined) for (const shard of shards) shard.place = outdated;
     else if (typeof after === 'string') {
       const places = readCursor(
@@ -237,24 +246,20 @@ export class Watcher implements Watch<Event> {
         shards.map(({ number }) => number),
       );
       for (const shard of shards) shard.place = places?.get(shard.number) ?? shard.place;
-      this.#begins = places === undefined && initial;
+      this.#mustList = places === undefined && initial;
     } else if (after !== undefined || from !== undefined) {
       const revision = after ?? Math.max(0, (from as number) - 1);
       if (!Number.isSafeInteger(revision) || revision < 0) throw invalidStart(after ?? from);
       if (shards.length > 1 && revision !== 0) throw severalShards();
       for (const shard of shards) shard.place = { after: revision, skip: 0 };
-    } else if (initial) this.#begins = true;
+    } else if (initial) this.#mustList = true;
     else await this.#joinNow(shards);
-    return this.#isRerouted ? this.#place(await this.#findShards()) : shards;
+    return this.#isRerouted ? this.#withShards((found) => this.#place(found)) : shards;
   }
 
   async #joinNow(shards: readonly Shard[]): Promise<void> {
-    const feeds = ChangeFeeds.of(this.#store.calls.host);
-    this.#joins = shards.map(({ route }) => feeds.now(route, this.#joining));
-    for (const [i, { number }] of shards.entries()) this.#positions.set(number, this.#joins[i].answer);
-    if (this.#isOver) this.#leaveAll();
-    const answers = await Promise.all(this.#joins.map(({ answer }) => answer));
-    for (const [i, { revision }] of answers.entries()) (shards[i] as Shard).place = { after: revision, skip: 0 };
+    const revisions = await Promise.all(shards.map(({ feed }) => feed.currentRevision(() => this.#isOver)));
+    for (const [i, after] of revisions.entries()) shards[i].place = { after, skip: 0 };
   }
 
   /**
@@ -353,8 +358,8 @@ export class Watcher implements Watch<Event> {
    * changes.
    */
   #begin(): void {
-    if (this.#begins) this.#listing = this.#list();
-    else for (const shard of this.#shards) shard.ask(this.#filter);
+    if (this.#mustList) this.#listing = this.#list();
+    else for (const shard of this.#shards) shard.ask();
   }
 
   readonly #onShardPage = (shard: Shard): void => {
@@ -380,25 +385,23 @@ export class Watcher implements Watch<Event> {
         this.#reload(shard);
         return undefined;
       }
-      this.#moved.add(shard);
       const event = this.#readPage(shard, shard.page);
       if (event !== undefined) return event;
       this.#open(this.#waiting.shift());
-      shard.ask(this.#filter);
+      shard.ask();
     }
     return undefined;
   }
 
-  #readPage(shard: Shard, { changes, hasMore, revision }: HistoryAnswer): Event | undefined {
+  #readPage(shard: Shard, { changes, next }: ChangePage): Event | undefined {
     while (this.#at < changes.length) {
-      const change = changes[this.#at] as HistoryChange;
+      const change = changes[this.#at];
       this.#at += 1;
-      const isShown = isListed(shard, change);
-      shard.place = behind(shard.place, change);
-      if (!isShown && contains(this.#ranges, change.key)) return this.#eventOf(change);
+      shard.place = placeAfter(change);
+      if (!isListed(shard, change)) return this.#eventOf(change);
     }
-    if (!hasMore && revision > shard.place.after) shard.place = { after: revision, skip: 0 };
-    if (shard.listed.every((page) => page.revision <= shard.place.after)) shard.listed = [];
+    shard.place = laterPlace(shard.place, next);
+    if (shard.listed.length > 0 && !shard.isBeforeListing) shard.listed = [];
     return undefined;
   }
 
@@ -409,7 +412,7 @@ export class Watcher implements Watch<Event> {
   #reload({ place }: Shard): void {
     if (this.#options.initial !== true) throw gone(place.after);
     this.#leaveAll();
-    this.#begins = true;
+    this.#mustList = true;
     this.#begin();
   }
 
@@ -420,7 +423,7 @@ export class Watcher implements Watch<Event> {
   }
 
   async *#list(): AsyncGenerator<Event> {
-    if (this.#isRerouted) this.#shards = await this.#findShards();
+    if (this.#isRerouted) this.#shards = await this.#withShards((found) => found);
     yield { type: 'reset' };
     for (const shard of this.#shards) {
       shard.listed = [];
@@ -430,7 +433,7 @@ export class Watcher implements Watch<Event> {
       if (shard.listed.every(({ revision }) => revision === first)) shard.listed = [];
     }
     if (this.#isRerouted && !this.#isOver) return yield* this.#list();
-    this.#begins = false;
+    this.#mustList = false;
     if (!this.#isOver) yield { type: 'ready' };
   }
 
@@ -447,12 +450,11 @@ export class Watcher implements Watch<Event> {
         const key = this.#store.keys.decode(name);
         yield { type: 'put', key, value: decodeValue(this.#store, key, value), revision };
       }
-      next = last === undefined ? undefined : behindKey(last);
+      next = last === undefined ? undefined : keyAfter(last);
     }
   }
 
   #leaveAll(): void {
-    for (const poll of this.#joins) poll.leave(this.#joining);
     for (const shard of this.#shards) shard.leave();
     this.#waiting.length = 0;
     this.#open(undefined);
@@ -461,7 +463,7 @@ export class Watcher implements Watch<Event> {
   readonly #end = (): void => {
     this.#isOver = true;
     this.#leaveAll();
-    this.#options.signal?.removeEventListener('abort', this.#end);
+    this.#unsubscribe?.();
     this.#serve();
   };
 
@@ -470,12 +472,8 @@ export class Watcher implements Watch<Event> {
   }
 }
 
-/** Returns the position in the shard's change history that directly follows `change`. */
-function behind({ after, skip }: FeedCursor, change: HistoryChange | FilteredChange): FeedCursor {
-  const { revision } = change;
-  if ('index' in change)
-    return change.isLast ? { after: revision, skip: 0 } : { after: revision - 1, skip: change.index + 1 };
-  return revision === after + 1 ? { after, skip: skip + 1 } : { after: revision - 1, skip: 1 };
+function cursorOf(shards: readonly Shard[]): string {
+  return writeCursor(new Map(shards.map(({ number, position }) => [number, position])));
 }
 
 function isListed({ listed }: Shard, { key, revision }: HistoryChange): boolean {

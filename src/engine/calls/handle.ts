@@ -1,13 +1,13 @@
 /**
  * The base class of every handle through which an application thread proposes commands and runs queries. It is extended
- * for the thread that opened the engine (engine.ts) and for other threads (thread-handle.ts). Calls travel through
- * lanes, which are shared-memory channels between this thread and a shard.
+ * for the thread that opened the engine (engine.ts) and for other threads (thread-handle.ts).
  *
  *   propose, read ─▶ Proposals ─▶ lane ─▶ worker (chosen by the router) ─▶ completion ring ─▶ receiver
  */
 import { EventEmitter } from 'node:events';
 import { proposeMany } from '../../api/batch.ts';
 import { BYTES_RECEIVER, callCommand, callQuery, type Receiver } from '../../api/calls.ts';
+import { limitsOf, optionsWithin } from '../../api/deadline.ts';
 import type { EngineEvents } from '../../api/events.ts';
 import type { CommandOptions, LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { type Routing, SESSION_KEY, shardOf } from '../../api/routing.ts';
@@ -36,7 +36,7 @@ import { LocalReads } from './local-reads.ts';
 import { Proposals } from './proposals.ts';
 import { Router } from './router.ts';
 import { parseToken, Session, type SessionHost, sessionToken } from './session.ts';
-import { CallTracer } from './tracing.ts';
+import { CallTracer, isTraced } from './tracing.ts';
 import { laneKindOf, resolveTimeout, validatePayload } from './validate.ts';
 
 /**
@@ -66,7 +66,7 @@ export interface HandleParts {
    */
   changeCounter?: SharedArrayBuffer | undefined;
   /**
-   * Shared memory with the last id given to a lane (a caller's channel to a shard) and the number of open lanes per
+   * Shared memory with the last id given to a lane and the number of open lanes per
    * group. The first handle allocates this memory, and the handles of other threads reuse it.
    */
   laneCounts?: SharedArrayBuffer;
@@ -89,24 +89,27 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   protected readonly topology: Topology;
   protected readonly router: Router;
   protected readonly lanes: LaneRegistry;
-  protected readonly pump: CompletionLoop;
+  protected readonly completionLoop: CompletionLoop;
   /** @internal Wakes this handle's key watches when a shard has applied new commands. */
   readonly applySignals: ApplySignals;
   readonly #config: EngineConfig;
   readonly #routing: Routing;
   /**
-   * The pending calls of each lane (shared-memory channel to a shard), indexed by the lane's kind (writes, or reads of
+   * The pending calls of each lane, indexed by the lane's kind (writes, or reads of
    * one consistency) and then by group.
    */
   readonly #tables: readonly (Proposals | undefined)[][] = Array.from({ length: LANE_READS_STALE + 1 }, () => []);
   readonly #active = new Set<Proposals>();
   /**
-   * The lanes (shared-memory channels to shards) that have been used recently. Only these lanes are polled for replies,
+   * The lanes that have been used recently. Only these lanes are polled for replies,
    * because there may be thousands of idle lanes.
    */
   readonly #polled = new Set<Proposals>();
   readonly #calls: CallTracer;
   readonly #localReads: LocalReads | undefined;
+  readonly #closeController = new AbortController();
+  /** Sends the commands that a store has collected for this handle. */
+  #flush: (() => void) | undefined;
   #closing: Promise<void> | undefined;
 
   constructor({
@@ -151,7 +154,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
       },
       laneCounts,
     );
-    this.pump = new CompletionLoop(
+    this.completionLoop = new CompletionLoop(
       new (runsWorkers === true ? LocalSleeper : Sleeper)(clientDoorbell, 0, new AtomicsWaker(clientDoorbell)),
       () => this.#turn(),
       () => this.#dropIdleLanes(),
@@ -172,7 +175,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   protected abstract slot(replica: number, group: GroupId): WorkerView;
 
   /**
-   * Tells the workers about a new lane (a shared-memory channel to a shard). `isKept` is true if the lane's session
+   * Tells the workers about a new lane. `isKept` is true if the lane's session
    * must stay open after this handle closes.
    */
   protected abstract announceLane(lane: LaneClient, isKept: boolean): void;
@@ -220,12 +223,13 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   /**
-   * Like `propose`, but does not wait if the lane (the channel to the key's shard) cannot take the command now.
+   * Like `propose`, but does not wait if the lane cannot take the command now.
    *
    * @returns A promise of the reply, or undefined if the lane is full or its session is still opening. In that case the
    * command has not been sent.
    */
   tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined {
+    this.#flushCollected();
     const proposals = this.#proposalsOf(LANE_WRITES, key, command);
     if (!(proposals instanceof Proposals)) return Promise.reject(proposals);
     return proposals.tryPropose(command);
@@ -250,7 +254,35 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   /** @internal Like `propose`, but passes the outcome to `receiver` instead of creating a promise; see `Sender`. */
   sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void {
+    this.#flushCollected();
     this.#send(LANE_WRITES, key, command, receiver, context, options);
+  }
+
+  /** @internal Calls `flush` once, before the next command or `close`, so that collected puts keep their place. */
+  beforeNextCommand(flush: () => void): void {
+    if (this.#flush !== flush) this.#flushCollected();
+    this.#flush = flush;
+  }
+
+  #flushCollected(): void {
+    const flush = this.#flush;
+    this.#flush = undefined;
+    flush?.();
+  }
+
+  /** @internal The largest pack of puts. It is 0 while calls are traced, because a trace describes one call. */
+  get packBytesMax(): number {
+    return isTraced('propose') || this.isClosing ? 0 : this.#config.payloadBytesMax;
+  }
+
+  /** @internal The default timeout of a call. 0 means none. */
+  get timeoutMs(): number {
+    return this.#config.timeoutMs;
+  }
+
+  /** @internal Aborted when `close` is called. */
+  get closeSignal(): AbortSignal {
+    return this.#closeController.signal;
   }
 
   /** @internal Like `read`, but passes the outcome to `receiver` instead of creating a promise; see `Sender`. */
@@ -290,8 +322,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     // The payload is copied, because the caller may reuse its buffer while the call waits. An invalid payload is passed
     // on unchanged and rejected later.
     const copy = validatePayload(bytes, Number.POSITIVE_INFINITY) === undefined ? new Uint8Array(bytes) : bytes;
+    const limits = limitsOf(options, resolveTimeout(this.#config.timeoutMs));
+    const rest = () => ((options?.timeout ?? 1) > 0 ? { ...options, ...optionsWithin(limits) } : options);
     held.then(
-      () => this.#send(kind, key, copy, to, context, options),
+      () => this.#send(kind, key, copy, to, context, rest()),
       (error) => to.fail(context, error),
     );
   }
@@ -407,7 +441,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     proposals.timeoutCause = () => this.timeoutCause(lane.shard);
     proposals.onUse = () => {
       this.#polled.add(proposals);
-      this.pump.useShortInterval();
+      this.completionLoop.useShortInterval();
     };
     proposals.onUse();
     this.#active.add(proposals);
@@ -424,7 +458,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return { duration: this.#calls.durations };
   }
 
-  /** Closes a lane (a shared-memory channel to a shard) and ends the lane's session. */
+  /** Closes a lane and ends its session. */
   closeLane(lane: LaneClient): void {
     this.lanes.end(lane);
   }
@@ -446,7 +480,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   nextWake(): Promise<void> {
-    return this.pump.nextWake();
+    return this.completionLoop.nextWake();
   }
 
   #turn(): number {
@@ -491,7 +525,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   protected onRestart(replica: number, worker: number): void {
     for (let group = 0; group < this.#config.shards; group++)
       if (this.workerOf(group) === worker) this.router.forget(replica, group);
-    this.pump.useShortInterval();
+    this.completionLoop.useShortInterval();
     this.tell('restart', { replica, worker });
   }
 
@@ -511,7 +545,9 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    * are still unanswered reject with `ERR_SYNOD_OUTCOME_UNKNOWN`. Calling it again returns the same promise.
    */
   close(): Promise<void> {
+    this.#flushCollected();
     this.#closing ??= this.leave();
+    this.#closeController.abort(closed());
     this.applySignals.interruptAll();
     return this.#closing;
   }
@@ -523,12 +559,12 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /** Resolves when no call is in flight and the sessions of all lanes have ended, or after `closeTimeoutMs`. */
   protected async leave(): Promise<void> {
     const deadline = performance.now() + this.#config.closeTimeoutMs;
-    while (this.inFlight > 0 && performance.now() < deadline) await this.pump.nextWake();
+    while (this.inFlight > 0 && performance.now() < deadline) await this.completionLoop.nextWake();
     for (const proposals of this.#active)
       proposals.fail(proposals.lane.isReads ? closed() : unknown('handle'), closed());
     this.lanes.endAll();
     const last = Math.min(deadline, performance.now() + ENDING_MS);
-    while (this.lanes.ending > 0 && performance.now() < last) await this.pump.nextWake();
+    while (this.lanes.ending > 0 && performance.now() < last) await this.completionLoop.nextWake();
   }
 
   /** The number of calls that wait for a reply. */

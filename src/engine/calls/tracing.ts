@@ -181,7 +181,7 @@ export class CallTracer {
   }
 }
 
-function isTraced(operation: Operation): boolean {
+export function isTraced(operation: Operation): boolean {
   return (operation === 'read' ? CHANNELS.read : CHANNELS.propose).hasSubscribers;
 }
 

@@ -8,12 +8,13 @@
  * before the first command.
  */
 
+import { limitsOf, waitWithin } from '../../api/deadline.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf, tagOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { isUpgrade } from '../../machine/kv/protocol/encode.ts';
 import type { KeyRule } from '../../transport/connection/hello.ts';
-import { resolveTimeout } from '../calls/validate.ts';
+import { resolveTimeout, validateCallOptions } from '../calls/validate.ts';
 
 /** The cluster's decision on whether a key's hash tag selects its shard, as stored in the node's data directory. */
 export interface AgreedKeys {
@@ -109,26 +110,15 @@ export class FeatureNegotiation {
    * Resolves once the members have agreed on how keys map to shards. Rejects if the timeout expires or the signal is
    * aborted first.
    */
-  async decided({ timeout, signal }: ProposeOptions, timeoutMs: number): Promise<void> {
-    const timeLimitMs = resolveTimeout(timeout ?? timeoutMs);
-    const late = new AbortController();
-    // Node.js fires a timer at once if its delay is 2^31 ms or more, so no timer is set for such a timeout.
-    const timer = timeLimitMs < 2 ** 31 ? setTimeout(() => late.abort(), timeLimitMs) : undefined;
-    const end = AbortSignal.any(signal == null ? [late.signal] : [late.signal, signal]);
-    let leave: () => void = () => {};
-    const isOver = new Promise<'over'>((resolve) => {
-      leave = () => resolve('over');
-      end.addEventListener('abort', leave, { once: true });
-    });
-    try {
-      if (!end.aborted && (await Promise.race([this.#decided, isOver])) !== 'over') return;
-    } finally {
-      clearTimeout(timer);
-      end.removeEventListener('abort', leave);
-    }
-    if (signal?.aborted === true) throw new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted. Nothing was done.');
-    throw new SynodError('ERR_SYNOD_TIMEOUT', 'This new node has not connected to its peers yet. Nothing was done.');
+  async decided(options: ProposeOptions, timeoutMs: number): Promise<void> {
+    const invalid = validateCallOptions(options);
+    if (invalid !== undefined) throw invalid;
+    await waitWithin(this.#decided, limitsOf(options, resolveTimeout(timeoutMs)), { late: notConnected });
   }
+}
+
+function notConnected(): SynodError {
+  return new SynodError('ERR_SYNOD_TIMEOUT', 'This new node has not connected to its peers yet. Nothing was done.');
 }
 
 /** True if `key` has a hash tag. A non-string returns false here and is rejected later, during routing. */

@@ -114,7 +114,7 @@ export class CursorRecords {
   }
 
   #storeOf(name: string): StoreHandle {
-    return new StoreHandle(this.#calls, recipeKeys('sse', name), () => bytes as Codec<unknown>, undefined, undefined);
+    return new StoreHandle(this.#calls, recipeKeys('sse', name), () => bytes as Codec<unknown>);
   }
 }
 

@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { keysOfShards } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
-import { BEGIN, ChangeFeeds } from '../../client/store/change-feed.ts';
+import { BEGIN, nextRevision } from '../../client/store/change-feed.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
 import type { Watcher } from '../../client/store/watcher.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
@@ -34,10 +34,9 @@ export async function respondWithRevisions(exchange: HttpExchange, { target, tim
     .split(',')
     .map((place) => parsePosition(place, keys.length));
   const timeout = exchange.timeout(timeoutMs);
-  const feeds = ChangeFeeds.of(target);
-  const listener = {};
+
   const polls = positions.map(([shard, after]) => {
-    return { shard, poll: feeds.next(keys[shard] as string, { after, skip: 0 }, listener) };
+    return { shard, poll: nextRevision(target, keys[shard] as string, after) };
   });
   let timer: NodeJS.Timeout | undefined;
   try {
@@ -49,7 +48,7 @@ export async function respondWithRevisions(exchange: HttpExchange, { target, tim
     exchange.json(200, await Promise.race([...first, end]));
   } finally {
     clearTimeout(timer);
-    for (const { poll } of polls) poll.leave(listener);
+    for (const { poll } of polls) poll.leave();
   }
 }
 

@@ -19,7 +19,7 @@ import {
 import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { GROUPS_MAX, TIMER_MS_MAX } from '../../base/limits.ts';
-import { ChangeFeeds } from '../../client/store/change-feed.ts';
+import { nextRevision } from '../../client/store/change-feed.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
 import { SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { KV_GET } from '../../machine/kv/protocol/single-key.ts';
@@ -187,9 +187,8 @@ export class RunConnection extends Connection {
     this.#unwatch(tag);
     if (this.#watches.size >= WATCHES_MAX || this.isServerFull)
       throw new SynodError('ERR_SYNOD_FULL', 'This node has no capacity for another watch. Try another node.');
-    const listener = {};
-    const poll = ChangeFeeds.of(this.context.target).next(keysOfShards(routing)[shard], { after, skip: 0 }, listener);
-    const watch: Watch = { shard, leaderlessSweeps: 0, cancel: () => poll.leave(listener) };
+    const poll = nextRevision(this.context.target, keysOfShards(routing)[shard], after);
+    const watch: Watch = { shard, leaderlessSweeps: 0, cancel: poll.leave };
     const finish = (): boolean => this.#watches.get(tag) === watch && this.#unwatch(tag);
     this.#watches.set(tag, watch);
     poll.answer.then(

@@ -221,10 +221,20 @@ export class RangePage {
     return (bits & 0x80808080) === 0;
   }
 
-  /** Compares the key at this cursor with the key at the cursor `other`. The result is as for `Buffer.compare`. */
+  /**
+   * Compares the key at this cursor with the key at the cursor `other`. The sign is as for `Buffer.compare`. Keys are
+   * padded with zeros, so whole words can be compared.
+   */
   compare(other: RangePage): number {
-    const [from, to] = [other.#at + ENTRY_HEADER_BYTES, other.#keyEnd];
-    return this.#reply.compare(other.#reply, from, to, this.#at + ENTRY_HEADER_BYTES, this.#keyEnd);
+    const length = this.#view.getInt32(this.#at, true);
+    const otherLength = other.#view.getInt32(other.#at, true);
+    const end = ENTRY_HEADER_BYTES + Math.min(length, otherLength);
+    for (let at = ENTRY_HEADER_BYTES; at < end; at += 4) {
+      const word = this.#view.getUint32(this.#at + at);
+      const otherWord = other.#view.getUint32(other.#at + at);
+      if (word !== otherWord) return word < otherWord ? -1 : 1;
+    }
+    return length - otherLength;
   }
 }
 

@@ -14,7 +14,7 @@ import { rateLimiter } from '../../../../src/client/recipes/rate-limiter.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import type { Lock } from '../../../../src/client/store/types.ts';
 import { codeOf } from '../../../support/code-of.ts';
-import { atBothVersions, type KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
+import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
 /** No test runs this long, so holds expire only when log time is advanced. */
@@ -35,7 +35,8 @@ const test = suite('recipes: faults');
 
 function each(recipe: string, play: (scenario: Scenario) => Promise<void>): void {
   for (const fault of ['killed', 'paused', 'cut off'])
-    atBothVersions(test)(`${recipe} recovers when a process is ${fault}`, async (cluster) => {
+    test(`${recipe} recovers when a process is ${fault}`, async () => {
+      const cluster = new KvCluster();
       const [host, other] = [cluster.process(), cluster.process()];
       const injectFault = (ttlMs = TTL_MS): void => {
         host.isCut = fault !== 'paused';

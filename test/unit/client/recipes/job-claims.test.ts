@@ -2,12 +2,12 @@
 import { setMaxListeners } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { recipeStore } from '../../../../src/client/recipes/namespace.ts';
 import { type Queue, queue } from '../../../../src/client/recipes/queue.ts';
-import { atBothVersions, KvCluster } from '../../../support/kv-cluster.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
 const test = suite('client/recipes/job-claims');
-const both = atBothVersions(test);
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 
 async function drain(jobs: Queue<number>, count: number, concurrency = 1): Promise<number[]> {
@@ -18,7 +18,8 @@ async function drain(jobs: Queue<number>, count: number, concurrency = 1): Promi
   return seen;
 }
 
-both('jobs run in the order of adding, also if the clock steps back', async (cluster) => {
+test('jobs run in the order of adding, also if the clock steps back', async () => {
+  const cluster = new KvCluster();
   const jobs = queue<number>(cluster.process(), 'jobs');
   const { now } = Date;
   for (const i of range(600)) {
@@ -60,11 +61,15 @@ test('twenty worker processes share a backlog without competing for the same job
   assert.ok(cluster.commands - commands <= 2 * 600 + 2 * 20);
 });
 
-test('jobs that were added or delayed before the upgrade run after it, ahead of newer ones', async () => {
+test('jobs that were stored with marker keys still run, ahead of newer ones', async () => {
   const cluster = new KvCluster();
-  const before = queue<number>(cluster.process(), 'jobs');
-  await Promise.all(range(2500).map(() => before.add(-1, { delayMs: 3_600_000 })));
-  for (const i of range(3)) await before.add(i);
+  const { store } = recipeStore(cluster.process(), 'queue', 'jobs');
+  const addWithMarker = (value: number, i: number) => {
+    const place = `${1000 + i}`;
+    const job = store.atomic().put(`job/${place}`, value).put(`wait/${place}`, { id: place, attempt: 0 });
+    return (value < 0 ? job.put(`later/${place}`, '', { ttlMs: 3_600_000 }) : job).commit();
+  };
+  await Promise.all([...range(2500).map(() => -1), ...range(3)].map(addWithMarker));
   const after = queue<number>(cluster.upgrade().process(), 'jobs');
   await after.add(3);
   assert.equal(await drain(after, 4), range(4));
@@ -74,11 +79,9 @@ test('jobs that were added or delayed before the upgrade run after it, ahead of 
   assert.equal(await after.status(), { waiting: 0, taken: 0, failed: 0 });
 });
 
-test('producers and workers with the commands of both releases share a queue, and no attempt runs twice', async () => {
+test('the producers and workers of two processes share a queue, and no attempt runs twice', async () => {
   const cluster = new KvCluster().upgrade();
-  const queues = [true, false].map((isPreviousRelease) =>
-    queue<number>(Object.assign(cluster.process(), { isPreviousRelease }), 'jobs'),
-  );
+  const queues = range(2).map(() => queue<number>(cluster.process(), 'jobs'));
   const add = (i: number) => queues[i % 2].add(i, { delayMs: i % 5 === 0 ? 60_000 : 0 });
   const attempts: string[] = [];
   const jobsOf = queues.map(() => new Set<number>());
@@ -104,7 +107,8 @@ test('producers and workers with the commands of both releases share a queue, an
   assert.equal(attempts.sort(), expected.sort());
 });
 
-both('a failed attempt is repeated after a pause, and counts as delayed meanwhile', async (cluster) => {
+test('a failed attempt is repeated after a pause, and counts as delayed meanwhile', async () => {
+  const cluster = new KvCluster();
   const jobs = queue<number>(cluster.process(), 'jobs', { attemptsMax: 12 });
   await jobs.add(1);
   const stop = new AbortController();
@@ -121,7 +125,8 @@ both('a failed attempt is repeated after a pause, and counts as delayed meanwhil
   assert.equal(attempts, range(13).slice(1));
 });
 
-both('a job is not lost if the command that ends it fails', async (cluster) => {
+test('a job is not lost if the command that ends it fails', async () => {
+  const cluster = new KvCluster();
   const host = cluster.process();
   const jobs = queue<number>(host, 'jobs');
   await jobs.add(7);
@@ -139,7 +144,8 @@ both('a job is not lost if the command that ends it fails', async (cluster) => {
   assert.equal(await drain(jobs, 1), [7]);
 });
 
-both('a failed job keeps the start of a long error, and removing it frees its id', async (cluster) => {
+test('a failed job keeps the start of a long error, and removing it frees its id', async () => {
+  const cluster = new KvCluster();
   const jobs = queue<number>(cluster.process(), 'jobs', { attemptsMax: 1 });
   await jobs.add(1, { id: 'a' });
   assert.is(await jobs.remove('a'), false);

@@ -59,7 +59,7 @@ test('an update that throws or returns no object changes neither the settings no
     [await config.update((now) => ({ ...now, limit: 2 })), defaults.hosts],
     [{ hosts: ['a'], limit: 2 }, ['a']],
   );
-  assert.throws(() => liveConfig(host, 'app', undefined as never), /Invalid options of liveConfig/);
+  assert.is(await codeOf(liveConfig(host, 'app', undefined as never)), 'ERR_SYNOD_CONFIG');
 });
 
 test.run();

@@ -7,13 +7,13 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';
 import type { TakenJob } from '../../../../src/client/recipes/queue-workers.ts';
-import { atBothVersions } from '../../../support/kv-cluster.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
 const test = suite('client/recipes/queue-workers');
-const both = atBothVersions(test);
 
-both('without faults, the workers of several processes run each job exactly once', async (cluster) => {
+test('without faults, the workers of several processes run each job exactly once', async () => {
+  const cluster = new KvCluster();
   const jobs = queue<number>(cluster.process(), 'jobs');
   for (let n = 0; n < 40; n++) await jobs.add(n);
   const done: number[] = [];
@@ -29,7 +29,8 @@ both('without faults, the workers of several processes run each job exactly once
   assert.equal(await jobs.status(), { waiting: 0, taken: 0, failed: 0 });
 });
 
-both('a job whose worker is cut off or paused goes to another, with a higher token', async (cluster) => {
+test('a job whose worker is cut off or paused goes to another, with a higher token', async () => {
+  const cluster = new KvCluster();
   const lost = cluster.process();
   await queue<string>(lost, 'jobs').add('report');
   const taken: TakenJob<string>[] = [];
@@ -58,7 +59,8 @@ both('a job whose worker is cut off or paused goes to another, with a higher tok
   assert.equal(await queue(lost, 'jobs').status(), { waiting: 0, taken: 0, failed: 0 });
 });
 
-both('workers survive a period without a leader, and lost replies', async (cluster) => {
+test('workers survive a period without a leader, and lost replies', async () => {
+  const cluster = new KvCluster();
   const host = cluster.process();
   const jobs = queue<string>(host, 'jobs');
   await jobs.add('report');

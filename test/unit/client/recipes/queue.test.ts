@@ -4,13 +4,13 @@ import * as assert from 'uvu/assert';
 import { type Codec, json } from '../../../../src/api/codecs.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';
 import { codeOf } from '../../../support/code-of.ts';
-import { atBothVersions } from '../../../support/kv-cluster.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
 const test = suite('client/recipes/queue');
-const both = atBothVersions(test);
 
-both('a repeated add creates no second job, even after the first is done', async (cluster) => {
+test('a repeated add creates no second job, even after the first is done', async () => {
+  const cluster = new KvCluster();
   const mails = queue<string>(cluster.process(), 'mails');
   await mails.add('hello', { id: 'order-17' });
   await mails.add('hello', { id: 'order-17' });
@@ -27,7 +27,8 @@ both('a repeated add creates no second job, even after the first is done', async
   assert.is(done.filter((id) => id === 'order-17').length, 1);
 });
 
-both('a delayed job runs when its delay has passed in log time', async (cluster) => {
+test('a delayed job runs when its delay has passed in log time', async () => {
+  const cluster = new KvCluster();
   const mails = queue<string>(cluster.process(), 'mails');
   await mails.add('later', { delayMs: 60_000 });
   await mails.add('now');
@@ -43,7 +44,8 @@ both('a delayed job runs when its delay has passed in log time', async (cluster)
   assert.equal(done, ['now', 'later']);
 });
 
-both('a job that cannot be decoded fails without affecting others', async (cluster) => {
+test('a job that cannot be decoded fails without affecting others', async () => {
+  const cluster = new KvCluster();
   const host = cluster.process();
   await queue<number>(host, 'sums').add(1, { id: 'old' });
   const word: Codec<string> = {
@@ -65,7 +67,8 @@ both('a job that cannot be decoded fails without affecting others', async (clust
   await working;
 });
 
-both('a job that fails too often is listed as failed with its error, and can be retried', async (cluster) => {
+test('a job that fails too often is listed as failed with its error, and can be retried', async () => {
+  const cluster = new KvCluster();
   const mails = queue<string>(cluster.process(), 'mails', { attemptsMax: 1 });
   await mails.add('broken', { id: 'b' });
   const controller = new AbortController();

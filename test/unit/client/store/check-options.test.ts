@@ -25,6 +25,7 @@ async function setUp() {
   const calls: Record<CallName, (options: never) => unknown> = {
     kv: (options) => kv(host, options),
     get: (options) => store.get('k', options),
+    ttl: (options) => store.ttl('k', options),
     put: (options) => store.put('k', '2', options),
     delete: (options) => store.delete('k', options),
     increment: (options) => store.increment('k', 1, options),
@@ -166,7 +167,7 @@ test('only a string or a plain object is a range', async () => {
       const error = await (async () => Reflect.apply(call, store, [keys]))().catch((thrown) => thrown);
       assert.is(error.code, 'ERR_SYNOD_KEY', String(keys));
     }
-  for (const keys of [{ from: undefined }, { to: '' }, { from: undefined, to: undefined }])
+  for (const keys of [{}, { from: '' }, { from: undefined }, { to: '' }, { from: undefined, to: undefined }])
     assert.is(await store.clear(keys as never).catch(({ code }) => code), 'ERR_SYNOD_KEY');
   assert.is(await stored(), '1');
 });

@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import {
   byteKeys,
-  contains,
+  type KeyRange,
   RECIPES,
   recipeKeys,
   routeOfStoredKey,
@@ -13,6 +13,9 @@ import {
 const ROUTING = { shards: 4, byTag: true };
 const hex = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
 const ranges = (found: { from: Uint8Array; to: Uint8Array }[]) => found.map(({ from, to }) => [hex(from), hex(to)]);
+
+const contains = (ranges: KeyRange[], key: Uint8Array): boolean =>
+  ranges.some(({ from, to }) => Buffer.compare(from, key) <= 0 && (to.length === 0 || Buffer.compare(key, to) < 0));
 
 const test = suite('client/store/keyspace');
 

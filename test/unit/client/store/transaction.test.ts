@@ -2,8 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
+import { KvCalls } from '../../../../src/client/store/kv-calls.ts';
 import { kv } from '../../../../src/client/store/open.ts';
-import { CONFLICT, retryOnConflict } from '../../../../src/client/store/transaction.ts';
+import { CONFLICT, retryOnConflict } from '../../../../src/client/store/retrying.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 
@@ -104,9 +105,44 @@ test('a write after the end of the transaction throws', async () => {
 });
 
 test('retries end at the timeout or the signal', async () => {
-  const all = (options: Parameters<typeof retryOnConflict>[0]) => retryOnConflict(options, async () => CONFLICT);
+  const all = (options: object) =>
+    retryOnConflict(KvCalls.of(new KvCluster().process()), options, async () => CONFLICT);
   assert.is(await codeOf(all({ timeout: 5 })), 'ERR_SYNOD_TIMEOUT');
   assert.is(await codeOf(all({ signal: AbortSignal.abort() })), 'ERR_SYNOD_ABORTED');
+});
+
+test('the validation of a read does not grow with the absent keys that were read before', async () => {
+  const host = new KvCluster().process();
+  const store = kv(host);
+  const read = host.read.bind(host);
+  let longest = 0;
+  host.read = (key, query, options) => {
+    longest = Math.max(longest, query.length);
+    return read(key, query, options);
+  };
+  let attempts = 0;
+  await store.transaction(async (tx) => {
+    attempts += 1;
+    await Promise.all(Array.from({ length: 2500 }, (_, i) => tx.get(`seat/${i}`)));
+    await store.put('seat/1 and a half', 'unrelated');
+    assert.is(await tx.get('seat/last'), undefined);
+  });
+  assert.equal([attempts, longest < 100], [1, true]);
+});
+
+test('a large transaction restarts if a key that it read was written, even if that key is absent again', async () => {
+  for (const isDeleted of [false, true]) {
+    const store = kv(new KvCluster().process());
+    let attempts = 0;
+    const seen = await store.transaction(async (tx) => {
+      attempts += 1;
+      const seats = await Promise.all(Array.from({ length: 100 }, (_, i) => tx.get(`seat/${i}`)));
+      if (attempts === 1) await store.atomic().put('seat/7', 'ann').put('sold', '1').commit();
+      if (attempts === 1 && isDeleted) await store.delete('seat/7');
+      return [seats[7]?.value, (await tx.get('sold'))?.value];
+    });
+    assert.equal([attempts, seen], [2, [isDeleted ? undefined : 'ann', '1']]);
+  }
 });
 
 test.run();
