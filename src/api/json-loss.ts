@@ -15,7 +15,7 @@ export function refuseJsonLoss(value: unknown, what: string, mustKeepTypes = fal
   const lost = findLoss(value, mustKeepTypes, []);
   if (lost === undefined) return;
   throw noValue(
-    `${what} contains ${lost}, which JSON cannot keep. Convert it, or give the machine the codec \`structured\`.`,
+    `${what} contains ${lost}, which JSON cannot keep. Convert it. A machine that has no data yet can use the codec \`structured\` instead.`,
   );
 }
 

@@ -7,6 +7,8 @@ export interface MachineIdentity {
   kind: 'kv' | 'user' | 'store';
   name?: string | undefined;
   version: number;
+  /** The format that the machine's codec writes, if it is known (machine/codec-format). */
+  codec?: 'json' | 'structured' | 'custom' | undefined;
   /**
    * True if the user's machine was added to a cluster that previously ran only the kv machine. The early part of the
    * log then holds kv commands without the prefix that later distinguishes them from the user machine's commands.
@@ -20,6 +22,12 @@ export interface MachineIdentity {
  */
 export interface AnnouncedMachine extends MachineIdentity {
   optionsHash: string;
+  /** A hash of the options that ignores the order of their keys. Release 0.3 sends only `optionsHash`. */
+  sortedOptionsHash?: string | undefined;
+  /** The zone of local times in the machine's code. */
+  timeZone?: string | undefined;
+  /** True while this new node would still take over a peer's time zone. */
+  isZoneOpen?: boolean | undefined;
   /** The highest machine version that any shard on the announcing node has switched to. */
   activeVersion: number;
   /**
@@ -50,6 +58,22 @@ export function isSameMachine(one: MachineIdentity, other: MachineIdentity): boo
   return one.kind === other.kind && (one.name === undefined || other.name === undefined || one.name === other.name);
 }
 
+/** Returns advice if the two machines cannot read each other's commands and values. */
+export function codecConflict({ codec: one }: MachineIdentity, { codec: other }: MachineIdentity): string | undefined {
+  if (one === undefined || other === undefined || one === other) return undefined;
+  return `a machine's codec cannot change (${one} and ${other}), so keep the first one or copy the data to a new cluster`;
+}
+
+export function hasSameOptions(one: AnnouncedMachine, other: AnnouncedMachine): boolean {
+  return (
+    one.optionsHash === other.optionsHash ||
+    (one.sortedOptionsHash !== undefined && one.sortedOptionsHash === other.sortedOptionsHash)
+  );
+}
+
+export const differInZone = (one: AnnouncedMachine, other: AnnouncedMachine): boolean =>
+  one.timeZone !== undefined && other.timeZone !== undefined && one.timeZone !== other.timeZone;
+
 /**
  * Returns why two nodes must not replicate with each other, or undefined if they may. The order of the arguments does
  * not matter.
@@ -57,6 +81,10 @@ export function isSameMachine(one: MachineIdentity, other: MachineIdentity): boo
 export function machineConflict(one: AnnouncedMachine, other: AnnouncedMachine): string | undefined {
   if ((one.kind === 'kv' && !other.isInstalled) || (other.kind === 'kv' && !one.isInstalled)) return undefined;
   if (!isSameMachine(one, other)) return 'start both with the same machine';
+  const otherCodec = codecConflict(one, other);
+  if (otherCodec !== undefined) return otherCodec;
+  if (differInZone(one, other) && (one.isZoneOpen === true || other.isZoneOpen === true))
+    return 'their time zones differ; the new node takes over the zone of its peer and reconnects';
   const active = Math.max(one.activeVersion, other.activeVersion);
   if (Math.min(one.version, other.version) < active) return `the cluster has switched to version ${active}`;
   if ((one.beganAsKv === true) === (other.beganAsKv === true)) return undefined;

@@ -7,17 +7,19 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type AnnouncedMachine, type MachineIdentity, machineLabel } from '../api/machine-identity.ts';
+import { type AnnouncedMachine, codecConflict, type MachineIdentity, machineLabel } from '../api/machine-identity.ts';
 import { BUILTIN_MACHINES } from '../api/state-machine.ts';
 import { SynodError } from '../base/errors.ts';
 import type { CommonConfig, Config, NodeConfig } from '../config/index.ts';
 import { KV_VERSION_LATEST, KV_VERSION_REQUIRED } from '../machine/kv/protocol/layout.ts';
 import { describeMachine, type HostingOptions, type MachineDescription } from '../machine/load.ts';
+import { processTimeZone } from '../machine/time-zone.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../platform/memory/layout.ts';
 import type { StatusReader } from '../platform/memory/status-block.ts';
 import type { Agreement, MachineSetup } from '../replica/worker/protocol.ts';
 import type { OpenedDirectory } from '../storage/datadir/cluster-directory.ts';
 import { mismatch, readJson, writeDurably } from '../storage/datadir/files.ts';
+import { isRestored } from '../storage/datadir/restored-directory.ts';
 import { type Detected, detectMachine } from './backup/detect-machine.ts';
 import type { KvSupport } from './machine-kv-agreement.ts';
 import { shareNewestSnapshots } from './machine-snapshot-sharing.ts';
@@ -25,7 +27,13 @@ import { shareNewestSnapshots } from './machine-snapshot-sharing.ts';
 const MACHINE_FILE = 'machine.json';
 
 /** The contents of `machine.json`. `version` is the highest machine version that any shard has switched to. */
-interface MachineFile extends MachineIdentity, KvSupport, Pick<MachineSetup, 'beganVersioned' | 'machineOptions'> {}
+interface MachineFile
+  extends MachineIdentity,
+    KvSupport,
+    Zone,
+    Pick<MachineSetup, 'beganVersioned' | 'machineOptions'> {}
+
+export type Zone = Pick<AnnouncedMachine, 'timeZone' | 'isZoneOpen'>;
 
 /** Loads the machine and checks it against the directory. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH. */
 export async function prepareMachine(config: CommonConfig, isNode: boolean): Promise<MachineDeployment> {
@@ -41,7 +49,8 @@ export class MachineDeployment {
   /** The data directory, or '' if nothing is stored on disk. */
   readonly #directory: string;
   readonly #stored: MachineFile | undefined;
-  readonly #optionsHash: string;
+  readonly #optionHashes: Pick<AnnouncedMachine, 'optionsHash' | 'sortedOptionsHash'>;
+  #zone: Zone = {};
   #written: MachineFile | undefined;
   #activeVersion: number;
   #isInstalled: boolean;
@@ -60,7 +69,7 @@ export class MachineDeployment {
       this.warnings.push(`The machine's state does not survive a snapshot: ${machine.stateProblem}.`);
     this.#directory = directory;
     this.#stored = stored;
-    this.#optionsHash = hashOptions(machineOptions);
+    this.#optionHashes = hashOptions(machineOptions);
     this.#activeVersion = stored?.version ?? 0;
     this.#isInstalled = stored?.kind !== 'kv' || identity.kind === 'kv';
     this.snapshotsAtClose = directory !== '' && !Object.hasOwn(BUILTIN_MACHINES, config.machine);
@@ -69,20 +78,45 @@ export class MachineDeployment {
     const { kvVersion, beganLatest } = this.#written ?? { beganLatest: isFounding };
     this.#kvSupport = kvVersion !== undefined ? { kvVersion } : beganLatest ? { beganLatest } : {};
     this.setup = {
-      beganAsKv: stored?.beganAsKv === true || !this.#isInstalled,
+      beganAsKv: isAddedToKv(stored, machine),
       beganVersioned: stored?.beganVersioned === true || (stored === undefined && identity.version > 0),
       machineOptions,
+      code: machine.code,
       checksReplay: this.snapshotsAtClose,
       acceptChangedReplies,
-      agreement: { isAgreed: !isNode, kvVersion: isNode ? (kvVersion ?? KV_VERSION_REQUIRED) : KV_VERSION_LATEST },
+      agreement: {
+        isAgreed: !isNode,
+        version: identity.version,
+        kvVersion: isNode ? (kvVersion ?? KV_VERSION_REQUIRED) : KV_VERSION_LATEST,
+      },
     };
+    if (machine.definition === undefined) return;
+    // A node that has logged commands of the machine keeps the zone in which it applied them.
+    const isNew = stored === undefined || !this.#isInstalled || (this.#written === undefined && isRestored(directory));
+    const isZoneOpen = isNode && (stored?.timeZone === undefined ? isNew : stored.isZoneOpen === true);
+    this.noteZone({ timeZone: stored?.timeZone ?? processTimeZone(), isZoneOpen });
   }
 
   /** The description of the state machine that this node sends in its handshakes. */
   get announced(): AnnouncedMachine {
-    const [optionsHash, activeVersion, isInstalled] = [this.#optionsHash, this.#activeVersion, this.#isInstalled];
+    const [activeVersion, isInstalled] = [this.#activeVersion, this.#isInstalled];
     const { beganAsKv } = this.setup;
-    return { ...this.machine.identity, beganAsKv, optionsHash, activeVersion, isInstalled, ...this.#kvSupport };
+    return {
+      ...this.machine.identity,
+      beganAsKv,
+      activeVersion,
+      isInstalled,
+      ...this.#optionHashes,
+      ...this.#kvSupport,
+      ...this.#zone,
+    };
+  }
+
+  /** Records the time zone of the machine's code. Running workers keep their zone until they restart. */
+  noteZone({ timeZone, isZoneOpen }: Zone): void {
+    this.#zone = { timeZone, ...(isZoneOpen === true && { isZoneOpen }) };
+    this.setup.environment = { timeZone };
+    if (this.#isStarted) this.record();
   }
 
   /** Records what this node knows about the kv versions of the members. */
@@ -119,15 +153,17 @@ export class MachineDeployment {
    */
   record(): void {
     this.#isStarted = true;
-    const identity = this.#isInstalled ? this.#describe() : ({ kind: 'kv', version: 0 } as const);
-    const file = { ...identity, ...this.#kvSupport };
+    const identity = this.#isInstalled
+      ? this.#describe()
+      : ({ kind: 'kv', version: 0, machineOptions: this.setup.machineOptions } as const);
+    const file = { ...identity, ...this.#kvSupport, ...this.#zone };
     if (this.#directory !== '' && JSON.stringify(file) !== JSON.stringify(this.#written))
       writeDurably(this.#directory, join(this.#directory, MACHINE_FILE), file);
     this.#written = file;
   }
 
   #describe(): MachineFile {
-    const { kind, name, version } = this.machine.identity;
+    const { kind, name, version, codec = this.#stored?.codec } = this.machine.identity;
     const { beganAsKv, beganVersioned, machineOptions } = this.setup;
     return {
       kind,
@@ -135,6 +171,7 @@ export class MachineDeployment {
       // roll back to the previous code, and that code may not declare a name.
       name: this.#stored === undefined || this.#activeVersion === version ? name : this.#stored.name,
       version: this.#activeVersion,
+      codec,
       ...(beganAsKv && { beganAsKv }),
       ...(beganVersioned && { beganVersioned }),
       machineOptions,
@@ -161,10 +198,16 @@ export class MachineDeployment {
   }
 }
 
-const hashOptions = (options: unknown): string =>
-  createHash('sha256')
-    .update(JSON.stringify(options ?? null))
-    .digest('base64');
+function hashOptions(options: unknown): { optionsHash: string; sortedOptionsHash: string } {
+  const hash = (text: string): string => createHash('sha256').update(text).digest('base64');
+  const sortKeys = (_key: string, value: unknown): unknown => {
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+    return Object.fromEntries(Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1)));
+  };
+  // The second hash is short because the handshake's block has a fixed size.
+  const sortedOptionsHash = hash(JSON.stringify(options ?? null, sortKeys)).slice(0, 16);
+  return { optionsHash: hash(JSON.stringify(options ?? null)), sortedOptionsHash };
+}
 
 /**
  * Returns the identity of the state machine that wrote the directory's data, or undefined if there is no data or its
@@ -188,14 +231,31 @@ function checkDirectory(
   );
 }
 
-/**
- * Returns the machine options needed to replay the log in `dataDir`, which is a data directory or one replica's folder
- * inside a data directory.
- */
-export function hostingOptionsOf(dataDir: string): HostingOptions {
-  const path = [dataDir, dirname(resolve(dataDir))].map((folder) => join(folder, MACHINE_FILE)).find(existsSync);
-  return path === undefined ? {} : readJson<MachineFile>(path);
+/** Returns the directory that has the `machine.json` of `dataDir`, which may be one replica's folder inside it. */
+function homeOf(dataDir: string): string | undefined {
+  return [dataDir, dirname(resolve(dataDir))].find((folder) => existsSync(join(folder, MACHINE_FILE)));
 }
+
+function recordedIn(dataDir: string): MachineFile | undefined {
+  const home = homeOf(dataDir);
+  return home === undefined ? undefined : readJson<MachineFile>(join(home, MACHINE_FILE));
+}
+
+export const timeZoneOf = (dataDir: string): string | undefined => recordedIn(dataDir)?.timeZone;
+
+/**
+ * Checks the machine `name` against a stopped member's directory as a start would, and returns the options with which
+ * it replays the log. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH.
+ */
+export async function hostingOptionsOf(dataDir: string, name: string): Promise<HostingOptions> {
+  const recorded = recordedIn(dataDir);
+  const machine = await describeMachine(name, recorded?.machineOptions);
+  const stored = checkDirectory(dataDir, recorded, machine);
+  return { beganAsKv: isAddedToKv(stored, machine), machineOptions: recorded?.machineOptions, code: machine.code };
+}
+
+const isAddedToKv = (stored: MachineFile | undefined, { identity }: MachineDescription): boolean =>
+  stored?.beganAsKv === true || (stored?.kind === 'kv' && identity.kind !== 'kv');
 
 function detect(directory: string): Detected {
   try {
@@ -223,10 +283,13 @@ function inferIdentity(found: Detected, machine: MachineDescription): MachineFil
  * Returns advice for the operator if the given machine must not open the data of the `stored` machine, and otherwise
  * undefined. Any machine may open kv data.
  */
-function conflict(stored: MachineIdentity, { kind, name, version }: MachineIdentity): string | undefined {
+function conflict(stored: MachineIdentity, code: MachineIdentity): string | undefined {
+  const { kind, name, version } = code;
   if (stored.kind === 'kv') return undefined;
   if (kind !== stored.kind || (stored.name !== undefined && name !== stored.name))
     return 'Set the machine option to the machine that wrote the data, or use another directory.';
+  const otherCodec = codecConflict(stored, code);
+  if (otherCodec !== undefined) return `The reason is that ${otherCodec}.`;
   return version < stored.version ? `Deploy version ${stored.version} or a later one.` : undefined;
 }
 

@@ -1,10 +1,13 @@
 /**
  * Makes `Date.now()`, `new Date()` and `Math.random()` equal on all replicas while a command is applied.
  *
- * The globals are replaced once per thread and behave as usual outside `apply`. The shared state is stored under a
- * global symbol, because a user's module may import another copy of this package than the worker does.
+ * A thread of Synod replaces these globals before it imports the user's module, because libraries keep references to
+ * them. The replacements behave as usual outside `apply`. In any other thread, as under `simulate`, they are in place
+ * only during `apply`. The shared state is stored under a global symbol, because a user's module may import another copy
+ * of this package than the worker does.
  */
 import type { Command } from '../api/state-machine.ts';
+import { processTimeZone, type Replace, TimeZone } from './time-zone.ts';
 
 interface Sources {
   /**
@@ -12,31 +15,81 @@ interface Sources {
    * used.
    */
   nowMs: number;
+  /** Set while a command is applied. */
   random: (() => number) | undefined;
+  uninstall?: () => void;
 }
 
 const SOURCES = Symbol.for('synod.deterministicSources');
+const globals = globalThis as typeof globalThis & { [SOURCES]?: Sources };
+
+/** Returns the object whose fields control `Date` and `Math.random` in this thread. */
+export const deterministicSources = (): Sources => globals[SOURCES] ?? new BorrowedSources();
 
 /**
- * Replaces `Date` and `Math.random` if this thread has not done so yet, and returns the object whose fields control the
- * replacements.
+ * Replaces the globals of this thread, which must belong to Synod, and returns a function that puts them back. Local
+ * times use `timeZone`, if it is given.
  */
-export function deterministicSources(): Sources {
-  const globals = globalThis as typeof globalThis & { [SOURCES]?: Sources };
-  const installed = globals[SOURCES];
-  if (installed !== undefined) return installed;
+export function installEnvironment(timeZone: string | undefined): () => void {
+  globals[SOURCES]?.uninstall?.();
   const sources: Sources = { nowMs: 0, random: undefined };
+  const isForeign = timeZone !== undefined && timeZone !== processTimeZone();
+  const restore = replaceGlobals(sources, isForeign ? new TimeZone(timeZone) : undefined);
   globals[SOURCES] = sources;
+  sources.uninstall = () => {
+    if (globals[SOURCES] !== sources) return;
+    delete globals[SOURCES];
+    restore();
+  };
+  return sources.uninstall;
+}
+
+/** The sources of an application's thread. Its globals are replaced only while `random` is set. */
+class BorrowedSources implements Sources {
+  nowMs = 0;
+  #random: Sources['random'];
+  #restore: (() => void) | undefined;
+
+  get random(): Sources['random'] {
+    return this.#random;
+  }
+
+  set random(random: Sources['random']) {
+    this.#random = random;
+    this.#restore?.();
+    this.#restore = random && replaceGlobals(this, undefined);
+  }
+}
+
+function replaceGlobals(sources: Sources, zone: TimeZone | undefined): () => void {
+  const originals: [object, string, unknown][] = [];
+  const replace: Replace = (target, name, value) => {
+    originals.push([target, name, Reflect.get(target, name)]);
+    Reflect.set(target, name, value);
+  };
   const [RealDate, realNow, realRandom] = [Date, Date.now, Math.random];
   const now = (): number => sources.nowMs || realNow();
-  Math.random = () => (sources.random ?? realRandom)();
-  RealDate.now = now;
-  globals.Date = new Proxy(RealDate, {
-    construct: (target, args, newTarget) => Reflect.construct(target, args.length === 0 ? [now()] : args, newTarget),
+  const argumentsOf = (args: unknown[]): unknown[] => {
+    if (args.length === 0) return [now()];
+    if (zone === undefined) return args;
+    if (args.length > 1) return [zone.fromWall(RealDate.UTC(...(args as [number, number])))];
+    return typeof args[0] === 'string' ? [zone.parse(args[0])] : args;
+  };
+  const date: DateConstructor = new Proxy(RealDate, {
+    // Constructing with the proxy as `new.target` is several times slower.
+    construct: (target, args, newTarget) =>
+      Reflect.construct(target, argumentsOf(args), newTarget === date ? target : newTarget),
     apply: () => new RealDate(now()).toString(),
   });
-  RealDate.prototype.constructor = globals.Date;
-  return sources;
+  zone?.install(replace);
+  if (zone !== undefined) replace(RealDate, 'parse', zone.parse);
+  replace(Math, 'random', () => (sources.random ?? realRandom)());
+  replace(RealDate, 'now', now);
+  replace(RealDate.prototype, 'constructor', date);
+  replace(globalThis, 'Date', date);
+  return () => {
+    for (const [target, name, value] of originals) Reflect.set(target, name, value);
+  };
 }
 
 /**

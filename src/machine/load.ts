@@ -5,6 +5,7 @@
 import { resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { types } from 'node:util';
+import type { Codec } from '../api/codecs.ts';
 import { MACHINE_NAME_LENGTH_MAX, type MachineIdentity } from '../api/machine-identity.ts';
 import {
   BUILTIN_MACHINES,
@@ -18,11 +19,13 @@ import type { CallerDefinition } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { loadNative } from '../platform/addon/binding.ts';
 import { moduleUrl } from '../platform/module-url.ts';
+import { codecFormat } from './codec-format.ts';
+import { type CodeFiles, changedFiles, codeChanged, type PinnedCode, readCode } from './pinned-code.ts';
 
 export type MachineFactory = MachineModule['createMachine'];
 
 /** A module that does not use `defineMachine` declares its identity by exporting `name` and `version`. */
-type Declared = { name?: unknown; version?: unknown; state?: unknown };
+type Declared = { name?: unknown; version?: unknown; state?: unknown; codec?: Codec<unknown> };
 type LoadedModule = Partial<MachineModule> &
   Declared & {
     default?: Partial<MachineModule> & {
@@ -36,6 +39,8 @@ export interface HostingOptions {
   /** True if the cluster originally ran only the built-in kv machine, and the user's machine was added later. */
   beganAsKv?: boolean | undefined;
   machineOptions?: unknown;
+  /** The code that the process opened. Any other code is refused. */
+  code?: PinnedCode | undefined;
 }
 
 /**
@@ -44,16 +49,21 @@ export interface HostingOptions {
  */
 function identityOf(path: string, module: LoadedModule): MachineIdentity {
   if (KV_MACHINES.includes(path)) return { kind: 'kv', version: 0 };
-  const { name, version } = module.default?.definition ?? module;
+  const { definition, codecName } = module.default ?? {};
+  const { name, version } = definition ?? module;
+  const codec = codecName === undefined ? undefined : codecFormat(definition?.codec, codecName);
   return {
-    kind: module.default?.definition?.state === 'store' ? 'store' : 'user',
+    kind: definition?.state === 'store' ? 'store' : 'user',
     ...(typeof name === 'string' && { name: name.slice(0, MACHINE_NAME_LENGTH_MAX) }),
     version: Number.isSafeInteger(version) ? Math.max(0, version as number) : 0,
+    ...(codec !== undefined && { codec }),
   };
 }
 
 export interface MachineDescription {
   identity: MachineIdentity;
+  /** Undefined for a built-in machine. */
+  code?: PinnedCode | undefined;
   /** The argument of `defineMachine`; undefined for other machines. */
   definition: CallerDefinition | undefined;
   codecName?: MachineStatus['codec'] | undefined;
@@ -65,18 +75,19 @@ export interface MachineDescription {
 
 /** Loads a machine and returns the facts about it that the engine checks before it opens a data directory. */
 export async function describeMachine(path: string, machineOptions?: unknown): Promise<MachineDescription> {
-  const create = await loadMachine(path);
-  const module = await importModule(path);
+  const { module, files } = await importCurrent(path);
+  const create = factoryOf(path, module);
   const identity = identityOf(path, module);
+  const code = files && { ...files, identity: JSON.stringify(identity) };
   if (module.default?.stateProblem === undefined)
-    return { identity, definition: undefined, isDistinctFromKv: false, stateProblem: undefined };
+    return { identity, code, definition: undefined, isDistinctFromKv: false, stateProblem: undefined };
   const definition = module.default.definition as CallerDefinition;
   try {
     const { isDistinctFromKv = false } = create({ groupId: 0, replicaIndex: 0, machineOptions }) as {
       isDistinctFromKv?: boolean;
     };
     const { codecName, stateProblem } = module.default;
-    return { identity, definition, codecName, isDistinctFromKv, stateProblem: stateProblem(machineOptions) };
+    return { identity, code, definition, codecName, isDistinctFromKv, stateProblem: stateProblem(machineOptions) };
   } catch (cause) {
     throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `init() of ${path} threw: ${String(cause)}`, { cause });
   }
@@ -100,7 +111,10 @@ const SCHEME = /^[a-z][a-z0-9+.-]+:/i;
  * code if an instance is invalid.
  */
 export async function loadMachine(name: string): Promise<MachineFactory> {
-  const module = await importModule(name);
+  return factoryOf(name, await importModule(name));
+}
+
+function factoryOf(name: string, module: LoadedModule): MachineFactory {
   const createMachine = module.createMachine ?? module.default?.createMachine;
   if (typeof createMachine !== 'function') {
     throw new SynodError(
@@ -121,14 +135,15 @@ export async function loadMachine(name: string): Promise<MachineFactory> {
  */
 export async function loadHostedMachine(
   name: string,
-  { beganAsKv = false, machineOptions }: HostingOptions = {},
+  { beganAsKv = false, machineOptions, code }: HostingOptions = {},
 ): Promise<MachineFactory> {
-  const create = await loadMachine(name);
+  const module = await importModule(name, code);
+  const create = factoryOf(name, module);
   if (KV_MACHINES.includes(name)) return create;
   // Import `KvSidecar` dynamically, as the built-in machines are imported, so that a worker does not load two copies of
   // the kv code.
   const { KvSidecar } = (await import(moduleUrl('src/machine/kv/sidecar').href)) as SidecarModule;
-  const declared = { ...identityOf(name, await importModule(name)), beganAsKv };
+  const declared = { ...identityOf(name, module), beganAsKv };
   return (options) =>
     new KvSidecar(create(machineOptions === undefined ? options : { ...options, machineOptions }), options, declared);
 }
@@ -137,28 +152,95 @@ export async function loadHostedMachine(
  * If the module's default export was created by `defineMachine`, returns the definition that was passed to it.
  * Otherwise returns undefined.
  */
-export async function definitionOf(name: string): Promise<unknown> {
-  return (await importModule(name)).default?.definition;
+export async function definitionOf(name: string, code?: PinnedCode): Promise<unknown> {
+  return (await importModule(name, code)).default?.definition;
 }
 
 interface SidecarModule {
   KvSidecar: new (own: StateMachine, options: MachineOptions, declared: MachineIdentity) => StateMachine;
 }
 
-async function importModule(name: string): Promise<LoadedModule> {
-  if (LIBRARY.test(name)) {
-    const path = name.startsWith('file:') ? fileURLToPath(name) : resolve(name);
-    const declared = loadNative('auto').binding?.machineIdentity(path);
-    return { ...declared, createMachine: (options) => openLibrary(path, options) };
-  }
+interface Imported {
+  module: LoadedModule;
+  files: CodeFiles | undefined;
+}
+
+/** What this thread has imported, by URL. The module cache of Node.js keeps it even if the files change. */
+const imported = new Map<string, Imported & { files: CodeFiles }>();
+
+/** Imports the code that the process has pinned, or else the code that is on disk now. */
+async function importModule(name: string, code?: PinnedCode): Promise<LoadedModule> {
+  if (code === undefined) return (await importCurrent(name)).module;
+  refuseChanges(code);
+  const { module } = await importCurrent(code.url);
+  refuseChanges(code);
+  // The identity also covers what the hashes miss, such as a version that comes from a package.
+  if (JSON.stringify(identityOf(name, module)) !== code.identity) throw codeChanged(name);
+  return module;
+}
+
+function refuseChanges(code: CodeFiles): void {
+  const [changed] = changedFiles(code);
+  if (changed !== undefined) throw codeChanged(changed);
+}
+
+/**
+ * Imports the code that is on disk now. An edited module is imported again under another URL, but the files that it
+ * imports cannot be. That matters only for `defineMachine`, whose schema and codec the application's thread runs.
+ */
+async function importCurrent(name: string): Promise<Imported> {
+  if (Object.hasOwn(BUILTIN_MACHINES, name))
+    return { module: await importUrl(name, moduleUrl(BUILTIN_MACHINES[name]).href), files: undefined };
+  const files = readCode(SCHEME.test(name) ? name : pathToFileURL(name).href);
+  if (LIBRARY.test(name)) return { module: describeLibrary(name), files };
+  const before = imported.get(files.url);
+  const changed = before === undefined ? [] : changedFiles(before.files);
+  if (before !== undefined && changed.length === 0) return { module: before.module, files };
+  const url = before === undefined ? files.url : withQuery(files.url, `synod=${++reloads}`);
+  const module = await importUrl(name, url);
+  // A CommonJS module is cached by its path, so it is not loaded again either.
+  const stale =
+    module.default === before?.module.default
+      ? changed
+      : changed.filter((path) => path !== Object.keys(files.hashes)[0]);
+  if (stale.length > 0 && module.default?.definition !== undefined) throw codeChanged(stale[0]);
+  imported.set(files.url, { module, files });
+  return { module, files };
+}
+
+let reloads = 0;
+
+function withQuery(href: string, query: string): string {
+  const url = new URL(href);
+  url.search += `${url.search === '' ? '' : '&'}${query}`;
+  return url.href;
+}
+
+async function importUrl(name: string, url: string): Promise<LoadedModule> {
   try {
-    return (await import(urlOf(name))) as LoadedModule;
+    return (await import(url)) as LoadedModule;
   } catch (cause) {
     if (cause instanceof SynodError) throw cause;
-    const isOutOfFiles = ['EMFILE', 'ENFILE'].includes((cause as NodeJS.ErrnoException | undefined)?.code ?? '');
-    const remedy = isOutOfFiles ? '. Too many files are open: raise the limit (ulimit -n, LimitNOFILE)' : '';
+    const remedy = remedyOf(name, cause);
     throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `${name} cannot be loaded: ${String(cause)}${remedy}`, { cause });
   }
+}
+
+function remedyOf(name: string, cause: unknown): string {
+  const code = (cause as NodeJS.ErrnoException | undefined)?.code ?? '';
+  if (['EMFILE', 'ENFILE'].includes(code)) return '. Too many files are open: raise the limit (ulimit -n, LimitNOFILE)';
+  const isLoaderError = cause instanceof SyntaxError || /FILE_EXTENSION|NOT_FOUND|TYPESCRIPT|TYPE_STRIPPING/.test(code);
+  if (!isLoaderError || !/\.[cm]?ts$/.test(name)) return '';
+  return (
+    '. Worker threads load a machine in TypeScript on Node.js 22.18 or later, under tsx or if its imports end in .ts. ' +
+    'Otherwise compile it and pass the result: npx esbuild machine.ts --bundle --packages=external --format=esm --outfile=machine.mjs'
+  );
+}
+
+function describeLibrary(name: string): LoadedModule {
+  const path = name.startsWith('file:') ? fileURLToPath(name) : resolve(name);
+  const declared = loadNative('auto').binding?.machineIdentity(path);
+  return { ...declared, createMachine: (options) => openLibrary(path, options) };
 }
 
 /** Opens the machine in a shared library (native/include/synod_machine.h). */
@@ -166,11 +248,6 @@ function openLibrary(path: string, { openNative }: MachineOptions): StateMachine
   const machine = openNative?.(path) ?? 'it needs the native addon';
   if (typeof machine !== 'string') return machine;
   throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `${path} cannot be used as a state machine: ${machine}.`);
-}
-
-function urlOf(name: string): string {
-  if (Object.hasOwn(BUILTIN_MACHINES, name)) return moduleUrl(BUILTIN_MACHINES[name]).href;
-  return SCHEME.test(name) ? name : pathToFileURL(name).href;
 }
 
 function checkMachine(name: string, machine: StateMachine | undefined): void {

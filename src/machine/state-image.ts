@@ -10,11 +10,16 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Codec, json } from '../api/codecs.ts';
 import { structured } from '../api/structured-codec.ts';
+import { readJsonState } from './state-json-reader.ts';
 import { readState } from './state-reader.ts';
 import { finishSteps, walkState } from './state-walk.ts';
 import { BinaryWriter, CHUNK_BYTES, JsonWriter } from './state-writers.ts';
 
 const MARK = new TextEncoder().encode('\0synod.state.1\0');
+/** An image is loaded into one `Buffer`, and Node.js 20 has none that is longer. */
+const IMAGE_BYTES_MAX = 2 ** 32 - 1;
+/** A longer JSON image is parsed in steps. */
+const JSON_PARSE_BYTES_MAX = 1 << 24;
 
 export interface StateImage {
   chunks: Uint8Array[];
@@ -30,9 +35,18 @@ export const isBuiltinCodec = (codec: Codec<unknown>): boolean => isJsonCodec(co
 
 /**
  * Encodes `state` for a snapshot, yielding periodically so that a large state does not block the thread. Throws if
- * neither the built-in binary format nor the machine's codec can encode it.
+ * neither the built-in binary format nor the machine's codec can encode it in a form that can be loaded again.
  */
 export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<void, StateImage> {
+  const image = yield* chooseImage(state, codec);
+  const bytes = image.chunks.reduce((sum, { length }) => sum + length, 0);
+  if (bytes <= IMAGE_BYTES_MAX) return image;
+  throw new Error(
+    `the state of one shard takes ${bytes} bytes, and the limit is 4 GiB. Use more shards, or state: 'store'`,
+  );
+}
+
+function* chooseImage(state: unknown, codec: Codec<unknown>): Generator<void, StateImage> {
   if (isJsonCodec(codec)) {
     const text = new JsonWriter();
     yield* walkState(state, text);
@@ -44,19 +58,29 @@ export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<v
     binary = new BinaryWriter(binary.sharedBuffers);
     yield* walkState(state, binary);
   }
-  if (binary.unstorable !== undefined) return yield* encodeUnstorable(state, codec, binary.unstorable);
+  if (binary.unstorable !== undefined) return yield* encodeUnstorable(state, codec, binary);
   if (codec === structured && !binary.isExtended) return { chunks: binary.chunks };
   const own = isBuiltinCodec(codec) || binary.hasReferences ? undefined : yield* encodeExactly(state, codec);
   return { chunks: own ?? [MARK, ...binary.chunks] };
 }
 
 /** Encodes `state` with the codec and returns the chunks, or undefined if they do not decode to an equal state. */
-function* encodeExactly(state: unknown, codec: Codec<unknown>): Generator<void, Uint8Array[] | undefined> {
+function* encodeExactly(
+  state: unknown,
+  codec: Codec<unknown>,
+  hasAccessor = false,
+): Generator<void, Uint8Array[] | undefined> {
   try {
     const image = codec.encode(state).slice();
     yield;
     const restored = codec.decode(image.slice());
     yield;
+    if (hasAccessor) {
+      // The comparison below would take a constant for the getter that returned it.
+      const again = new BinaryWriter();
+      yield* walkState(restored, again);
+      if (!again.hasAccessor) return undefined;
+    }
     return isDeepStrictEqual(restored, state) ? inChunks(image) : undefined;
   } catch {
     return undefined;
@@ -67,12 +91,18 @@ function* encodeExactly(state: unknown, codec: Codec<unknown>): Generator<void, 
  * Encodes a state that the binary format cannot store, using the machine's codec. A custom codec may preserve the
  * user's classes. JSON turns them into plain objects, as in earlier releases, and the result then reports the loss.
  */
-function* encodeUnstorable(state: unknown, codec: Codec<unknown>, what: string): Generator<void, StateImage> {
-  const exact = isBuiltinCodec(codec) ? undefined : yield* encodeExactly(state, codec);
+function* encodeUnstorable(
+  state: unknown,
+  codec: Codec<unknown>,
+  { unstorable: what, hasAccessor }: BinaryWriter,
+): Generator<void, StateImage> {
+  const exact = isBuiltinCodec(codec) ? undefined : yield* encodeExactly(state, codec, hasAccessor);
   if (exact !== undefined) return { chunks: exact };
-  const loss = `the state contains ${what}, which the machine's codec does not restore. Use plain objects, arrays, Map, Set, Date, bigint and typed arrays, or give the machine a codec that does`;
+  const loss = `the state contains ${what}, which the machine's codec does not restore. Use plain objects, arrays, Map, Set, Date, bigint and typed arrays. A machine that has no data yet can also have a codec that does`;
   try {
-    return { chunks: inChunks(codec.encode(state)), loss };
+    const image = codec.encode(state).slice();
+    if (!isBuiltinCodec(codec)) codec.decode(image.slice());
+    return { chunks: inChunks(image), loss };
   } catch (cause) {
     throw new Error(loss, { cause });
   }
@@ -103,7 +133,9 @@ export function* decodeState(image: Iterable<Uint8Array>, codec: Codec<unknown>)
     yield;
   }
   if (chunks.length > 1 && Buffer.compare(chunks[0], MARK) === 0)
-    return yield* readState(Buffer.concat(chunks.slice(1)));
-  if (codec === structured) return yield* readState(Buffer.concat(chunks));
-  return codec.decode(new Uint8Array(Buffer.concat(chunks)));
+    return yield* readState(Buffer.concat(chunks.splice(1)));
+  const bytes = Buffer.concat(chunks.splice(0));
+  if (codec === structured) return yield* readState(bytes);
+  if (isJsonCodec(codec) && bytes.length > JSON_PARSE_BYTES_MAX) return yield* readJsonState(bytes);
+  return codec.decode(new Uint8Array(bytes));
 }

@@ -2,10 +2,27 @@
  * Decodes a machine's state from the binary snapshot format that machine/state-writers produces, a superset of the
  * `structured` codec's format. It works in short steps, so that a large state does not block the thread.
  */
+import { StringDecoder } from 'node:string_decoder';
 import { ARRAY, MAP, OBJECT, SET, VALUES_PER_STEP } from './state-walk.ts';
 import { CONTAINER_TAGS, VIEW_TYPES } from './state-writers.ts';
 
 const HOLE = Symbol('hole');
+const TEXT_PIECE_BYTES = 1 << 26;
+
+/** Decodes a long text in pieces, because Node.js refuses 512 MiB of UTF-8 even if the string would be shorter. */
+export function decodeUtf8(bytes: Buffer, from: number, to: number): string {
+  if (to - from <= TEXT_PIECE_BYTES) return bytes.toString('utf8', from, to);
+  const decoder = new StringDecoder();
+  let text = '';
+  for (let at = from; at < to; at += TEXT_PIECE_BYTES)
+    text += decoder.write(bytes.subarray(at, Math.min(to, at + TEXT_PIECE_BYTES)));
+  return text + decoder.end();
+}
+
+export function addMember(object: object, key: string, value: unknown): void {
+  if (key !== '__proto__') (object as Record<string, unknown>)[key] = value;
+  else Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
+}
 
 interface OpenContainer {
   value: object;
@@ -55,7 +72,10 @@ class StateReader {
   }
 
   #text(encoding: BufferEncoding): string {
-    return this.#bytes.toString(encoding, this.#skip(this.#count()), this.#at);
+    const from = this.#skip(this.#count());
+    return encoding === 'utf8'
+      ? decodeUtf8(this.#bytes, from, this.#at)
+      : this.#bytes.toString(encoding, from, this.#at);
   }
 
   #content(): Uint8Array<ArrayBuffer> {
@@ -139,8 +159,7 @@ function add(container: OpenContainer, value: unknown): void {
   else if (kind === SET) (container.value as Set<unknown>).add(value);
   else if (container.left % 2 === 1) container.key = value;
   else if (kind === MAP) (container.value as Map<unknown, unknown>).set(key, value);
-  else if (key !== '__proto__') (container.value as Record<string, unknown>)[key as string] = value;
-  else Object.defineProperty(container.value, key, { value, writable: true, enumerable: true, configurable: true });
+  else addMember(container.value, key as string, value);
 }
 
 /**

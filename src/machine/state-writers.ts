@@ -159,6 +159,10 @@ export class JsonWriter extends ChunkWriter implements StateVisitor {
     this.isDone = true;
   }
 
+  accessor(): void {
+    this.isDone = true;
+  }
+
   open(value: object, kind: number): boolean {
     const isJson = kind === ARRAY || (kind === OBJECT && Object.getPrototypeOf(value) !== null);
     if (!isJson || this.#seen.add(value) >= 0) this.isDone = true;
@@ -188,6 +192,7 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
   /** True if the output uses features that the `structured` codec cannot read. */
   isExtended = false;
   hasReferences = false;
+  hasAccessor = false;
   readonly #seen = new SeenObjects();
   readonly #buffers = new Set<object>();
   /**
@@ -265,6 +270,11 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
     else if (typeof value === 'bigint') this.#string('b', String(value));
     else if (value === undefined || value === null) this.#tag(value === null ? '0' : 'u');
     else this.#refuse(`a ${typeof value}`);
+  }
+
+  accessor(key: string): void {
+    this.hasAccessor = true;
+    this.#refuse(`the getter or setter '${key}'`);
   }
 
   /** If the object was written before, writes a reference to it and returns true. */

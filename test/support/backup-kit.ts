@@ -2,8 +2,8 @@
 
 import { crc32c } from '../../src/base/crc32c.ts';
 import type { Slot } from '../../src/base/types.ts';
-import { encodeImage } from '../../src/engine/backup/format.ts';
 import { type BackupSource, takeBackup } from '../../src/engine/backup/take.ts';
+import { encodeImage } from '../../src/engine/capture/snapshot-file.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { kv } from '../../src/machine/kv/protocol/single-key.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';

@@ -59,6 +59,10 @@ export function detectMachine(directory: string): Detected {
   return STRONGEST_FIRST.find((shape) => found.has(shape)) ?? 'nothing';
 }
 
+/** True if a machine's first chunk has the form of the kv machine's. */
+export const isKvHead = (head: Uint8Array): boolean =>
+  head[1] === 0 && head[2] === 0 && head[3] === 0 && KV_HEAD_BYTES[head[0]] === head.length;
+
 function detectInSnapshot(folder: string): Detected {
   const newest = listSnapshots(folder).at(-1);
   if (newest === undefined) return 'nothing';
@@ -77,8 +81,7 @@ function detectInSnapshot(folder: string): Detected {
     for (let i = 0; i < table[1]; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) next();
     const head = next();
     chunks.return(undefined);
-    const isKv = head[1] === 0 && head[2] === 0 && head[3] === 0 && KV_HEAD_BYTES[head[0]] === head.length;
-    return isKv ? 'kv' : 'unknown';
+    return isKvHead(head) ? 'kv' : 'unknown';
   } catch {
     // A damaged snapshot reveals no machine. The damage itself is reported later, when the directory is opened and
     // recovered.

@@ -21,7 +21,7 @@ import {
 import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { NewDirectory, rewriteImageForRestore, takeBackMove } from './new-directory.ts';
-import { OfflineReplica, type ShardReach } from './offline-replica.ts';
+import { enterEnvironment, OfflineReplica, type ShardReach } from './offline-replica.ts';
 import type { BackupProgress } from './take.ts';
 
 const ANSWER_MS = 700;
@@ -69,12 +69,14 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
   takeBackMove(path);
   const dataDir = lockOfflineDirectory(path);
   const dataDirs = [dataDir];
+  let leaveEnvironment: (() => void) | undefined;
   try {
     for (const other of options.others ?? []) dataDirs.push(lockOfflineDirectory(other));
     const foreign = dataDirs.find(({ clusterId }) => clusterId !== dataDir.clusterId);
     if (foreign !== undefined)
       throw mismatch(`${foreign.directory} belongs to another cluster than ${dataDir.directory}. Nothing was changed.`);
     for (const one of dataDirs) await refuseQuorum(one, { ...one.addresses, ...options.addresses });
+    leaveEnvironment = enterEnvironment(dataDir);
     const replicas = await Promise.all(dataDirs.map((one) => OfflineReplica.open(one, options.machine)));
     const { directory, nodeId: node, voterIds: members, workedMs } = dataDir;
     const [{ machine }] = replicas;
@@ -87,6 +89,7 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
     if (options.isTrial !== true) await begin(replicas, recovery, options);
     return recovery;
   } finally {
+    leaveEnvironment?.();
     for (const one of dataDirs) one.release();
   }
 }

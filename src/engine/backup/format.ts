@@ -13,7 +13,6 @@ import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
-import { type Crc, SnapshotEncoder, type SnapshotName } from '../../storage/snapshot/format.ts';
 
 export const BACKUP_FORMAT = 1;
 export const LINE_BYTES_MAX = 4096;
@@ -91,28 +90,4 @@ export function noBackup(message: string, cause?: unknown): SynodError {
 
 export function cutShort(name: string): SynodError {
   return noBackup(`${name} is truncated: its end is missing. Use a complete backup. Nothing was changed.`);
-}
-
-/**
- * Encodes the chunks of a serialized state as the blocks of a snapshot file, without a worker thread. The generator
- * yields after each chunk. A block is valid only during the `append` call that receives it.
- */
-export function* encodeImage(
-  name: SnapshotName,
-  crc: Crc,
-  chunks: Iterable<Uint8Array>,
-  append: (block: Uint8Array) => void,
-): Generator<void> {
-  const encoder = new SnapshotEncoder(name, crc, append);
-  try {
-    for (const chunk of chunks) {
-      let from = 0;
-      do from = encoder.put(chunk, from);
-      while (from < chunk.length);
-      yield;
-    }
-    encoder.end();
-  } finally {
-    encoder.close();
-  }
 }

@@ -7,28 +7,18 @@
  * A forced recovery first moves the old data to `replaced-<time>/`, starting with `node.json`. If that move is
  * interrupted, the next attempt undoes it.
  */
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  renameSync,
-  rmdirSync,
-  rmSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { assert } from '../../base/assert.ts';
-import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import { bumpRevisions } from '../../machine/kv/bump-revisions.ts';
+import { machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
-import { mismatch, prepareDirectory, syncDirectory, unwritable, writeWhole } from '../../storage/datadir/files.ts';
+import { mismatch, prepareDirectory, syncDirectory } from '../../storage/datadir/files.ts';
 import { isRestored, type RestoredDirectory, writeRestored } from '../../storage/datadir/restored-directory.ts';
-import { snapshotFileName } from '../../storage/snapshot/file-store.ts';
-import type { Crc, SnapshotName } from '../../storage/snapshot/format.ts';
-import { encodeImage } from './format.ts';
+import type { Crc } from '../../storage/snapshot/format.ts';
+import { writeSnapshotFile } from '../capture/snapshot-file.ts';
+import { isKvHead } from './detect-machine.ts';
 
 const STAGE = 'restore.tmp';
 const SNAPSHOTS = 'snapshots';
@@ -91,35 +81,6 @@ export class NewDirectory {
   }
 }
 
-/**
- * Writes a snapshot file into a new `group-<g>` folder inside the staging folder `stage`, yielding after each chunk. At
- * the end it fsyncs the file and the folder.
- */
-export function* writeSnapshotFile(
-  stage: string,
-  name: SnapshotName,
-  crc: Crc,
-  chunks: Iterable<Uint8Array>,
-  onWritten?: (bytes: number) => void,
-): Generator<void> {
-  const folder = join(stage, `group-${name.group}`);
-  let file: number | undefined;
-  try {
-    mkdirSync(folder);
-    file = openSync(join(folder, snapshotFileName(name.watermark)), 'w');
-    yield* encodeImage(name, crc, chunks, (block) => {
-      writeWhole(file as number, block);
-      onWritten?.(block.length);
-    });
-    fsyncSync(file);
-    syncDirectory(folder);
-  } catch (error) {
-    throw error instanceof SynodError ? error : unwritable(stage, error);
-  } finally {
-    if (file !== undefined) closeSync(file);
-  }
-}
-
 function refuseUsed(directory: string): void {
   const used = readdirSync(directory).filter((name) => !NOTHING.has(name));
   if (used.length === 0) return;
@@ -170,7 +131,9 @@ export function* rewriteImageForRestore(
   machine: string,
   leastRevision: number,
 ): Generator<Uint8Array> {
-  yield nextOf(chunks);
+  const head = nextOf(chunks);
+  const isNamed = machineOfImage(head) !== undefined;
+  yield head;
   const table = new Float64Array(nextOf(chunks).slice().buffer);
   const [serial = 0, end = 0] = table;
   for (let i = 0; i < end; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) nextOf(chunks);
@@ -178,7 +141,14 @@ export function* rewriteImageForRestore(
   const none = new Float64Array(IMAGE_HEADER);
   none[0] = serial;
   yield new Uint8Array(none.buffer);
-  yield* bumpRevisions(machine, { [Symbol.iterator]: () => chunks }, leastRevision);
+  const first = chunks.next();
+  // While a user's machine is being added, a shard that has not switched to it yet has the image of the kv machine.
+  const isKvOnly = machine === '' && !isNamed && first.done !== true && isKvHead(first.value);
+  yield* bumpRevisions(isKvOnly ? 'kv' : machine, withFirst(first, chunks), leastRevision);
+}
+
+function* withFirst(first: IteratorResult<Uint8Array>, rest: Iterator<Uint8Array>): Generator<Uint8Array> {
+  for (let next = first; next.done !== true; next = rest.next()) yield next.value;
 }
 
 function nextOf(chunks: Iterator<Uint8Array>): Uint8Array {

@@ -13,22 +13,24 @@ import { NativeChecksum, softwareChecksum } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { makeReplyMemory } from '../../machine/command-batch.ts';
+import { installEnvironment } from '../../machine/determinism.ts';
 import { loadHostedMachine, type MachineFactory } from '../../machine/load.ts';
 import { nativeOpener } from '../../machine/native-machine.ts';
 import { Configuration } from '../../paxos/configuration.ts';
 import { recoverCommit } from '../../paxos/recovery.ts';
 import { ReplicaState } from '../../paxos/replica-state.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
-import { Applier } from '../../replica/apply/applier.ts';
+import { Applier, MachineFailure } from '../../replica/apply/applier.ts';
 import { SessionTable } from '../../replica/apply/session-table.ts';
 import { recoverLoss, recoverRecord } from '../../replica/group/recovery.ts';
 import { SlotIndex } from '../../replica/group/slot-index.ts';
+import { replayDiffers } from '../../replica/worker/replay-check.ts';
 import type { OfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { damageText, recoverWal } from '../../storage/wal/recovery.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
-import { hostingOptionsOf } from '../machine-deployment.ts';
+import { hostingOptionsOf, timeZoneOf } from '../machine-deployment.ts';
 import { machineInHead } from './format.ts';
 import { ValueReader } from './value-reader.ts';
 
@@ -45,6 +47,15 @@ const UNUSED_TUNING = {
   quiesceTicks: 0,
 };
 const SLOTS_PER_STEP = 256;
+const OTHER_CODE =
+  'Name the code that wrote the log with --machine, or first start the node once with acceptChangedReplies.';
+
+/**
+ * Gives this thread the environment of the member's workers, and returns a function that undoes this. Only commands of
+ * the CLI replay offline, so the thread is not an application's.
+ */
+export const enterEnvironment = ({ directory }: OfflineDirectory): (() => void) =>
+  installEnvironment(timeZoneOf(directory));
 
 /** The state of a shard, as recovered from its log records. */
 interface ShardRecords {
@@ -52,6 +63,7 @@ interface ShardRecords {
   readonly replica: { readonly state: ReplicaState };
   readonly index: SlotIndex;
   readonly log: FileSegmentReader;
+  readonly checkpoints: { watermark: Slot; digest: number }[];
   recoverIndex(slot: Slot, position: LogPosition): void;
 }
 
@@ -94,7 +106,7 @@ export class OfflineReplica {
       return new OfflineReplica(
         dataDir,
         machine,
-        await loadHostedMachine(machine, hostingOptionsOf(dataDir.directory)),
+        await loadHostedMachine(machine, await hostingOptionsOf(dataDir.directory, machine)),
       );
     const { directory } = dataDir;
     throw new SynodError('ERR_SYNOD_CONFIG', `${directory} does not record its state machine. Name it with --machine.`);
@@ -141,7 +153,14 @@ export class OfflineReplica {
       this.#shards.find(Boolean)?.replica.state.outbox,
     );
     const index = new SlotIndex();
-    return { groupId, replica: { state }, index, log, recoverIndex: (slot, position) => index.set(slot, position) };
+    return {
+      groupId,
+      replica: { state },
+      index,
+      log,
+      checkpoints: [],
+      recoverIndex: (slot, position) => index.set(slot, position),
+    };
   }
 
   #of(group: GroupId): ShardRecords {
@@ -167,7 +186,8 @@ export class OfflineReplica {
 
   /**
    * Rebuilds the state of a shard with all slots below `end` applied, yielding regularly. Throws ERR_SYNOD_LOG_DAMAGED
-   * if the stored snapshots and log are not sufficient to reach that slot.
+   * if the stored snapshots and log are not sufficient to reach that slot. Like a start, it throws
+   * ERR_SYNOD_REPLAY_DIFFERS if the machine's replies are not those that were acknowledged.
    */
   *replay(group: GroupId, end: Slot): Generator<void, Applier> {
     const shard = this.#of(group);
@@ -177,7 +197,18 @@ export class OfflineReplica {
       if (!shard.index.holds(from, Math.min(end, chosen) as Slot)) continue;
       const applier = this.#makeApplier(group);
       if (from > 0 && !(yield* this.#restore(applier, group, from))) continue;
-      yield* this.#applyAll(applier, shard, from, end);
+      try {
+        yield* this.#applyAll(applier, shard, from, end);
+      } catch (cause) {
+        if (!(cause instanceof MachineFailure)) throw cause;
+        throw new SynodError(
+          'ERR_SYNOD_MACHINE_FAILED',
+          `The machine threw while shard ${group} was replayed. ${OTHER_CODE} ${cause.details}`,
+          { cause },
+        );
+      } finally {
+        shard.log.close();
+      }
       return applier;
     }
     const first = listSnapshots(this.#snapshots(group))[0];
@@ -209,14 +240,23 @@ export class OfflineReplica {
     }
   }
 
-  *#applyAll(applier: Applier, { index, log }: ShardRecords, from: Slot, end: Slot): Generator<void> {
+  *#applyAll(
+    applier: Applier,
+    { groupId, index, log, checkpoints }: ShardRecords,
+    from: Slot,
+    end: Slot,
+  ): Generator<void> {
     const values = this.#values;
-    for (let slot = from; slot < end; slot++) {
+    const digests = new Map(checkpoints.map(({ watermark, digest }) => [watermark, digest | 0]));
+    for (let slot = from, verified = from; slot < end; slot++) {
       const position = index.get(slot);
       const length = position === 0 ? 0 : values.load(log, position);
       applier.applyValue(values.bytes, values.words, values.offset, length, slot);
+      if (digests.has(slot + 1)) {
+        if (digests.get(slot + 1) !== applier.digest) throw replayDiffers(groupId, verified, slot + 1, OTHER_CODE);
+        verified = slot + 1;
+      }
       if (slot % SLOTS_PER_STEP === 0) yield;
     }
-    log.close();
   }
 }

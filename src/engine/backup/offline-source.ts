@@ -7,8 +7,8 @@ import type { Slot } from '../../base/types.ts';
 import { lockOfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { type Crc, snapshotBytes, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
-import { encodeImage } from './format.ts';
-import { OfflineReplica } from './offline-replica.ts';
+import { encodeImage } from '../capture/snapshot-file.ts';
+import { enterEnvironment, OfflineReplica } from './offline-replica.ts';
 import { type BackupProgress, type BackupSource, takeBackup } from './take.ts';
 
 export interface StoppedBackupOptions {
@@ -24,17 +24,20 @@ export interface StoppedBackupOptions {
 
 /**
  * Yields the bytes of a backup of the stopped node whose data directory is `path`. Throws ERR_SYNOD_DIRECTORY_MISMATCH,
- * ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG or ERR_SYNOD_LOG_DAMAGED.
+ * ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG, ERR_SYNOD_LOG_DAMAGED or ERR_SYNOD_REPLAY_DIFFERS.
  */
 export async function* backupStopped(path: string, options: StoppedBackupOptions = {}): AsyncGenerator<Uint8Array> {
   const dataDir = lockOfflineDirectory(path);
+  let leaveEnvironment: (() => void) | undefined;
   try {
+    leaveEnvironment = enterEnvironment(dataDir);
     const member = await OfflineReplica.open(dataDir, options.machine);
     const [damage] = member.damages;
     if (damage !== undefined)
       throw new SynodError('ERR_SYNOD_LOG_DAMAGED', `${damage}. Use the directory of another node.`);
     yield* takeBackup(stoppedSource(member, options.until ?? new Map()), options);
   } finally {
+    leaveEnvironment?.();
     dataDir.release();
   }
 }

@@ -11,7 +11,7 @@ import { makeDirectory, mintId, syncDirectory, unwritable } from '../../storage/
 import { removeStages, shareStage, stageOf } from '../../storage/datadir/generation-switch.ts';
 import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { type Crc, readSnapshot } from '../../storage/snapshot/format.ts';
-import { writeSnapshotFile } from '../backup/new-directory.ts';
+import { writeSnapshotFile } from '../capture/snapshot-file.ts';
 import { checkDiskSpace } from './disk-space.ts';
 import type { ImageOwner } from './keyed-machine.ts';
 import type { ReshardProgress } from './progress.ts';

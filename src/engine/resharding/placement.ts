@@ -75,6 +75,8 @@ export class Placement {
     if (kind === RESERVED_PARKED && key.length > PARKED_PREFIX_BYTES)
       return this.ofStoredKey(source, bytes, from + PARKED_PREFIX_BYTES, to);
     const timer = readRoutedKey(key);
+    // A command that was sent as bytes has no routing key, and neither have its timers.
+    if (timer?.route.length === 0) return source % this.plan.to;
     if (timer !== undefined) return this.ofRoute(source, textOfKey(timer.route));
     if (kind >= 0) return UNROUTED;
     const route = routeOfStoredKey(key);

@@ -20,6 +20,14 @@ export function cannotReshard(reason: string, cause?: unknown): SynodError {
   return new SynodError('ERR_SYNOD_RESHARD', message, cause === undefined ? undefined : { cause });
 }
 
+/** Corrects the refusal of a start that also switched the data to the machine `label`. */
+export function afterSwitch(refusal: SynodError, label: string): SynodError {
+  const text = `The shard count is unchanged, but this start switched the data to ${label}, so keep that code.`;
+  return new SynodError(refusal.code, `${refusal.message.replace(' Nothing was changed.', '')} ${text}`, {
+    cause: refusal.cause,
+  });
+}
+
 export const showKey = (key: string): string => JSON.stringify(key.slice(0, EXAMPLE_LENGTH_MAX));
 
 export const megabytes = (bytes: number): string => `${Math.ceil(bytes / 1e6).toLocaleString('en-US')} MB`;

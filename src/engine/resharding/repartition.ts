@@ -7,7 +7,7 @@
  * Sessions are not carried over: a session belongs to a shard, not to a key, so its token is reported as expired.
  */
 import { freemem } from 'node:os';
-import { isSameMachine, type MachineIdentity, machineLabel } from '../../api/machine-identity.ts';
+import { codecConflict, isSameMachine, machineLabel } from '../../api/machine-identity.ts';
 import { sidecarPrefix } from '../../machine/kv/protocol/layout.ts';
 import { isMark } from '../../machine/kv/sidecar.ts';
 import { IMAGE_HEAD_BYTES, machineOfImage } from '../../replica/apply/machine-version.ts';
@@ -108,7 +108,7 @@ export class Repartition {
    * shards. `stored` is the machine named in the shard's snapshot. It is undefined if the snapshot holds only kv data
    * or was written by an earlier release.
    */
-  #checkMachine(stored: MachineIdentity | undefined): void {
+  #checkMachine(stored: ReturnType<typeof machineOfImage>): void {
     const { identity: code, kind } = this.#owner;
     const version = stored?.version ?? 0;
     // The code's version must equal the data's version only for a machine that exports its own state with
@@ -119,7 +119,10 @@ export class Repartition {
         `the data belongs to ${machineLabel(stored ?? { ...code, version })}, but the code is ${machineLabel(code)}. Use the machine that wrote it, at that version.`,
       );
     }
-    if (this.#states.add(`${version} ${stored?.beganAsKv === true}`).size === 1) return;
+    const otherCodec = code && stored && codecConflict(stored, code);
+    if (otherCodec !== undefined) throw cannotReshard(`${otherCodec}.`);
+    if (this.#states.add(`${version} ${stored?.convertedTo} ${stored?.rules} ${stored?.beganAsKv === true}`).size === 1)
+      return;
     throw cannotReshard(
       'the shards run different versions of the machine. Let the cluster finish its switch, and take a new backup.',
     );

@@ -8,6 +8,8 @@
  * were taken, and those writes would be lost.
  */
 import { resolve } from 'node:path';
+import { machineLabel } from '../../api/machine-identity.ts';
+import { SynodError } from '../../base/errors.ts';
 import type { Config } from '../../config/index.ts';
 import { storedShards } from '../../config/validate.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
@@ -21,7 +23,7 @@ import { workersAsked } from '../workers/topology.ts';
 import { loadImageOwner } from './keyed-machine.ts';
 import { changeGeneration } from './next-generation.ts';
 import { ReshardProgress } from './progress.ts';
-import { SINGLE_SHARD_WARNING } from './refusals.ts';
+import { afterSwitch, SINGLE_SHARD_WARNING } from './refusals.ts';
 import { SourceCluster } from './source-cluster.ts';
 
 /** Starts a cluster of the class `Handle` in a directory whose lock the caller keeps. */
@@ -60,6 +62,7 @@ async function reshard(
 ): Promise<void> {
   const { directory, shards, logger } = config;
   const machine = await prepareMachine(config, false);
+  const before = machine.announced;
   const owner = from === shards ? undefined : await loadImageOwner(config.machine, config.machineOptions);
   const progress = new ReshardProgress(logger, from, shards);
   progress.begin('recover');
@@ -78,7 +81,15 @@ async function reshard(
   const old = readStoredCluster(directory) as StoredCluster;
   const crc = snapshotChecksum(loadNative(config.native).binding);
   const next = { shards, logs: workersAsked(config) };
-  await changeGeneration({ directory, old, sources, ...next, owner, crc, progress, isLocked: held.isOurs });
+  await changeGeneration({ directory, old, sources, ...next, owner, crc, progress, isLocked: held.isOurs }).catch(
+    (error) => {
+      const { activeVersion, isInstalled } = machine.announced;
+      const hasSwitched = activeVersion !== before.activeVersion || isInstalled !== before.isInstalled;
+      throw hasSwitched && error instanceof SynodError
+        ? afterSwitch(error, machineLabel(machine.machine.identity))
+        : error;
+    },
+  );
   progress.begin('done');
   if (from === 1 && shards > 1) source.warn(SINGLE_SHARD_WARNING);
 }

@@ -7,7 +7,7 @@ import { keysOfShards, type Routing } from '../../api/routing.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../platform/memory/layout.ts';
 import type { StatusReader } from '../../platform/memory/status-block.ts';
-import { awaitApplied, type BarrierPort, snapshotFailure } from '../backup/live-source.ts';
+import { awaitApplied, type BarrierPort, snapshotFailure } from '../capture/barrier.ts';
 import { Cluster } from '../cluster.ts';
 
 const SHARDS_AT_ONCE = 16;

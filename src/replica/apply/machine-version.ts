@@ -122,7 +122,7 @@ export class MachineVersion {
     // so that the previous code can still load it after a rollback.
     const name = active === code.version ? code.name : this.#name;
     const text = JSON.stringify({
-      ...{ kind: code.kind, name, version: active, beganAsKv: this.#beganAsKv || undefined },
+      ...{ kind: code.kind, name, version: active, codec: code.codec, beganAsKv: this.#beganAsKv || undefined },
       ...(this.#convertedTo > active && { convertedTo: this.#convertedTo, rules: this.rules }),
       readsTime: this.#machine.readsTime || undefined,
     });

@@ -3,7 +3,9 @@
  * of the event loop. Recovery happens here, and no group votes before it has finished.
  */
 
+import { isMainThread } from 'node:worker_threads';
 import { crc32c } from '../../base/crc32c.ts';
+import { installEnvironment } from '../../machine/determinism.ts';
 import { loadHostedMachine } from '../../machine/load.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
 import { makeNativeBulk, NativeWaker } from '../../platform/addon/memory.ts';
@@ -48,6 +50,9 @@ export async function buildWorker(
   onLoaded = (): void => {},
   addon?: NativeBinding,
 ): Promise<BuiltWorker> {
+  // Tests and simulators build workers in the main thread, whose globals are not ours.
+  if (data.machineSetup?.environment !== undefined && !isMainThread)
+    installEnvironment(data.machineSetup.environment.timeZone);
   const createMachine = await loadHostedMachine(data.machine, data.machineSetup);
   const binding = addon ?? loadNative(data.native).binding;
   onLoaded();

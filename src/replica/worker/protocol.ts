@@ -4,6 +4,7 @@
  */
 
 import type { MessagePort } from 'node:worker_threads';
+import type { PinnedCode } from '../../machine/pinned-code.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import type { ImageMemory } from '../../platform/memory/volatile-memory.ts';
 import type { LockOwner } from '../../storage/datadir/lock-heartbeat.ts';
@@ -126,6 +127,8 @@ export interface EpochStatus {
 export interface Agreement {
   /** True if every member runs the same state machine, version and options as this process. */
   isAgreed: boolean;
+  /** The machine version that `isAgreed` refers to. A worker that has loaded another one does not switch. */
+  version?: number;
   /** The highest version of the kv machine that every member supports. */
   kvVersion: number;
 }
@@ -137,6 +140,9 @@ export interface MachineSetup {
   /** True if the user's state machine already declared a version when this data directory first ran it. */
   beganVersioned?: boolean | undefined;
   machineOptions?: unknown;
+  code?: PinnedCode | undefined;
+  /** Set for a machine from `defineMachine`, whose thread needs a deterministic clock and random numbers. */
+  environment?: { timeZone: string | undefined };
   agreement?: Agreement;
   /**
    * If true, the worker regularly writes a digest of the state machine's replies to the WAL. At startup it checks that

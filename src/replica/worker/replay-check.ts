@@ -65,11 +65,17 @@ export function verifyReplay(driver: GroupDriver, onStep: () => void): void {
       onStep();
     }
     if (driver.applier.digest !== (digest | 0)) {
-      throw new SynodError(
-        'ERR_SYNOD_REPLAY_DIFFERS',
-        `This code answers commands in slots ${verified} to ${watermark - 1} of shard ${driver.groupId} differently than the code that acknowledged them. Start the previous code once, with its machineOptions, and close it cleanly, or set acceptChangedReplies to keep the new outcome.`,
-      );
+      const remedy =
+        'Start the previous code once, with its machineOptions and time zone, and close it cleanly, or set acceptChangedReplies to keep the new outcome.';
+      throw replayDiffers(driver.groupId, verified, watermark, remedy);
     }
     verified = watermark;
   }
+}
+
+export function replayDiffers(shard: number, from: number, end: number, remedy: string): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_REPLAY_DIFFERS',
+    `This code answers commands in slots ${from} to ${end - 1} of shard ${shard} differently than the code that acknowledged them. ${remedy}`,
+  );
 }

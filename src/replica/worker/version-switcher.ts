@@ -58,7 +58,13 @@ export class VersionSwitcher {
   }
 
   get isDue(): boolean {
-    return this.agreement.isAgreed && this.#driver.applier.version.isBehind;
+    return this.#isAgreed && this.#driver.applier.version.isBehind;
+  }
+
+  /** True if all members have announced the very version that this worker has loaded. */
+  get #isAgreed(): boolean {
+    const loaded = this.#driver.applier.version.code.version;
+    return this.agreement.isAgreed && (this.agreement.version ?? loaded) === loaded;
   }
 
   /**
@@ -72,8 +78,7 @@ export class VersionSwitcher {
     // Not all members have announced the new machine version yet, so commands normally continue under the old one. The
     // exception is a new cluster whose machine had a version from the start: its first command must wait for the
     // switch, or it would run under version 0.
-    if (!this.agreement.isAgreed)
-      return !(this.#beganVersioned && isInstalled && active === 0 && applier.commands === 0);
+    if (!this.#isAgreed) return !(this.#beganVersioned && isInstalled && active === 0 && applier.commands === 0);
     // Wait until the slots of earlier leaders are applied, because one of them may already contain the version switch.
     return appliedWatermark >= replica.recoveryEnd && this.#propose();
   }

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { machineConflict } from '../../../src/api/machine-identity.ts';
 import { validateOptions } from '../../../src/config/index.ts';
 import { prepareMachine } from '../../../src/engine/machine-deployment.ts';
 import { MachineRollout } from '../../../src/engine/machine-rollout.ts';
@@ -84,11 +85,21 @@ test('a peer of the previous release is refused once kv version 4 is agreed', as
 test('members agree if they have the same code and options, and a removed member does not count', async () => {
   const { rollout, others, setup, announced } = await rolloutOf();
   rollout.onHandshake(1, 3, announced);
-  rollout.onHandshake(3, 3, { ...announced, optionsHash: 'other' });
+  rollout.onHandshake(3, 3, { ...announced, optionsHash: 'other', sortedOptionsHash: 'other' });
   assert.not(setup.agreement.isAgreed);
   others.pop();
   rollout.update();
   assert.ok(setup.agreement.isAgreed);
+});
+
+test('peers conflict if their codecs differ, or their time zones while one of them is new', async () => {
+  const { announced } = await rolloutOf();
+  const conflict = (one: object, other: object) =>
+    machineConflict({ ...announced, ...one }, { ...announced, ...other });
+  assert.match(conflict({ codec: 'json' }, { codec: 'structured' }) ?? '', 'codec cannot change');
+  assert.match(conflict({ timeZone: 'UTC' }, { timeZone: 'Asia/Tokyo', isZoneOpen: true }) ?? '', 'time zones');
+  assert.is(conflict({ timeZone: 'UTC' }, { timeZone: 'Asia/Tokyo' }), undefined);
+  assert.is(conflict({ codec: 'json', timeZone: 'UTC', isZoneOpen: true }, {}), undefined, 'release 0.3 sends neither');
 });
 
 test.run();

@@ -1,7 +1,7 @@
 /** Loading built-in machines by name and modules by path or URL, and the errors for invalid modules. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, relative } from 'node:path';
+import { basename, join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -10,7 +10,7 @@ import { SynodError } from '../../../src/base/errors.ts';
 import { KvMachine } from '../../../src/machine/kv/machine.ts';
 
 import { KvSidecar } from '../../../src/machine/kv/sidecar.ts';
-import { definitionOf, loadHostedMachine, loadMachine } from '../../../src/machine/load.ts';
+import { definitionOf, describeMachine, loadHostedMachine, loadMachine } from '../../../src/machine/load.ts';
 
 const OPTIONS = { groupId: 3, replicaIndex: 1 };
 const WHOLE = `
@@ -113,6 +113,32 @@ test('running out of file descriptors produces an error that names the limit', a
   const module = 'data:text/javascript,throw Object.assign(new Error("EMFILE"), { code: "EMFILE" })';
   const error = await loadMachine(module).catch((reason: Error) => reason);
   assert.match((error as Error).message, /cannot be loaded.*ulimit -n/);
+});
+
+test('a machine in TypeScript that cannot be loaded names a setup that works', async () => {
+  const error = await refusal(moduleOf('typed.ts', "import './missing.js';"));
+  assert.match(error.message, /Node\.js 22\.18 or later.*npx esbuild/);
+});
+
+test('pinned code follows relative imports and keeps its target when a link is switched', async () => {
+  for (const name of ['one', 'two', 'three']) moduleOf(`${name}.mjs`, 'export const a = 1;');
+  const imports =
+    "import {\n a } from './one.mjs'; export * from './two.mjs';\nimport './three.mjs';\nimport 'node:os';";
+  const [first, second] = ['first', 'second'].map((name) =>
+    moduleOf(`${name}.mjs`, `${imports}\nexport const name = '${name}';${WHOLE}`),
+  );
+  const link = join(directory, 'current.mjs');
+  symlinkSync(first, link);
+  const { code } = await describeMachine(link);
+  assert.equal(
+    Object.keys(code?.hashes ?? {}).map((path) => basename(path, '.mjs')),
+    ['first', 'one', 'two', 'three'],
+  );
+  rmSync(link);
+  symlinkSync(second, link);
+  assert.is((await loadHostedMachine(link, { code }))(OPTIONS).declared?.name, 'first');
+  moduleOf('two.mjs', 'export const b = 2;');
+  assert.match(await loadHostedMachine(link, { code }).then(String, String), /two\.mjs has changed/);
 });
 
 test.run();

@@ -7,6 +7,7 @@ import { type Codec, json } from '../../../src/api/codecs.ts';
 import { structured } from '../../../src/api/structured-codec.ts';
 import { fingerprintState } from '../../../src/machine/state-fingerprint.ts';
 import { decodeState, encodeState, stateProblem } from '../../../src/machine/state-image.ts';
+import { readJsonState } from '../../../src/machine/state-json-reader.ts';
 import { finishSteps, VALUES_PER_STEP } from '../../../src/machine/state-walk.ts';
 
 const test = suite('machine/state-image');
@@ -79,8 +80,8 @@ test('views of one buffer, holes in arrays and the position of a regular express
 
 test('no step of a large state visits more than VALUES_PER_STEP values', () => {
   let reads = 0;
-  const counted = { enumerable: true, get: () => ++reads };
-  const state = new Map(Array.from({ length: 30_000 }, (_, i) => [i, Object.defineProperty({}, 'balance', counted)]));
+  const counted = { get: () => ++reads };
+  const state = new Map(Array.from({ length: 30_000 }, (_, i) => [i, new Proxy({ balance: 0 }, counted)]));
   for (const steps of [encodeState(state, json), fingerprintState(state)]) {
     let total = 0;
     for (let isDone = false; !isDone; total += reads) {
@@ -116,6 +117,44 @@ test('a fingerprint depends on values and order, but not on sharing', () => {
   ];
   assert.is(new Set(different.map(hashOf)).size, different.length);
   assert.is(hashOf([new WeakMap()]), undefined);
+});
+
+test('a getter or setter is reported like a function, unless the codec restores it', () => {
+  const withTotal = (prices: number[]) => ({
+    prices,
+    get total() {
+      return this.prices.length;
+    },
+  });
+  const flat = { encode: (value: unknown) => json.encode(value), decode: (bytes: Uint8Array) => json.decode(bytes) };
+  for (const codec of [json, structured, flat])
+    assert.match(stateProblem([withTotal([])], codec) ?? '', "getter or setter 'total'");
+  assert.match(stateProblem({ set limit(_: number) {} }, json) ?? '', "'limit'");
+  const exact = {
+    ...flat,
+    decode: (bytes: Uint8Array) => withTotal((json.decode(bytes) as { prices: number[] }).prices),
+  };
+  assert.is(stateProblem(withTotal([1]), exact), undefined);
+});
+
+test('an image that the codec cannot decode is refused when it is written', () => {
+  const oneWay = { encode: () => new Uint8Array(1), decode: (): never => assert.unreachable() as never };
+  assert.throws(() => finishSteps(encodeState({ call() {} }, oneWay)), /a function/);
+});
+
+test('the stepwise JSON reader agrees with JSON.parse, and reads large images', () => {
+  const text = fc.oneof(fc.string({ unit: 'binary' }), fc.string({ unit: fc.constantFrom('\\', '"', ']', ',') }));
+  fc.assert(
+    fc.property(fc.jsonValue(), text, (value, key) => {
+      const written = `{"__proto__":${JSON.stringify([value, { [key]: key }, 1e21])}}`;
+      assert.is(JSON.stringify(finishSteps(readJsonState(Buffer.from(written)))), written);
+    }),
+  );
+  for (const cut of ['[1', '{"a', '']) assert.throws(() => finishSteps(readJsonState(Buffer.from(cut))), /truncated/);
+  const large = Array.from({ length: 17 }, () => 'x'.repeat(1 << 20));
+  const { chunks } = finishSteps(encodeState(large, json));
+  assert.ok([...decodeState(chunks, json)].length > chunks.length, 'it parses in steps');
+  deepStrictEqual(finishSteps(decodeState(chunks, json)), large);
 });
 
 test.run();

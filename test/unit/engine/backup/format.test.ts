@@ -4,7 +4,8 @@ import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../../../src/base/limits.ts';
 import type { Slot } from '../../../../src/base/types.ts';
-import { contentOf, encodeImage, endOf, LINE_BYTES_MAX, lineOf } from '../../../../src/engine/backup/format.ts';
+import { contentOf, endOf, LINE_BYTES_MAX, lineOf } from '../../../../src/engine/backup/format.ts';
+import { encodeImage } from '../../../../src/engine/capture/snapshot-file.ts';
 import { readSnapshot, snapshotBytes } from '../../../../src/storage/snapshot/format.ts';
 
 const test = suite('engine/backup/format');

@@ -1,0 +1,110 @@
+/**
+ * Gives one thread another time zone than its process. Node.js has one zone per process, so the methods of `Date` and
+ * `Intl.DateTimeFormat` that use it are replaced. A "wall" time is a local time counted as if it were UTC.
+ */
+
+const DAY_MS = 86_400_000;
+const TIME_MS_MAX = 8.64e15;
+const FIELDS = ['FullYear', 'Month', 'Date', 'Hours', 'Minutes', 'Seconds', 'Milliseconds'];
+const OFFSET = /GMT(?:([+-])(\d+):(\d+)(?::(\d+))?)?$/;
+/** ISO dates without a time are UTC. */
+const ISO_DATE = /^([+-]\d\d)?\d{4}(-\d\d){0,2}$/;
+const HAS_ZONE = /(\d|\s)(Z|UTC?|GMT|[ECMP][SD]T)\b|:\d\d(\.\d+)?\s*([AP]M\s*)?[+-]\d/i;
+
+type Method = (this: Date, ...args: unknown[]) => unknown;
+/** Replaces a property, in a way that the caller can undo. */
+export type Replace = (target: object, name: string, value: unknown) => void;
+
+/** The IANA name of the process's time zone, or undefined if it has none. */
+export function processTimeZone(): string | undefined {
+  const zone: string | undefined = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+  return zone === 'Etc/Unknown' ? undefined : zone;
+}
+
+export class TimeZone {
+  readonly #name: string;
+  readonly #offsets: Intl.DateTimeFormat;
+  readonly #names: Intl.DateTimeFormat;
+  readonly #Date = Date;
+  readonly #parse = Date.parse;
+
+  constructor(timeZone: string) {
+    this.#name = timeZone;
+    this.#offsets = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
+    this.#names = new Intl.DateTimeFormat(undefined, { timeZone, timeZoneName: 'long' });
+  }
+
+  /** The wall time minus the Unix time at the moment `ms`. */
+  #offsetAt(ms: number): number {
+    if (Number.isNaN(ms)) return ms;
+    const text = this.#offsets.format(Math.max(-TIME_MS_MAX, Math.min(TIME_MS_MAX, ms)));
+    const [, sign, hours = 0, minutes = 0, seconds = 0] = OFFSET.exec(text) as RegExpExecArray;
+    return (sign === '-' ? -1000 : 1000) * (3600 * Number(hours) + 60 * Number(minutes) + Number(seconds));
+  }
+
+  #wall(date: Date): Date {
+    return new this.#Date(date.getTime() + this.#offsetAt(date.getTime()));
+  }
+
+  /** As in ECMAScript, a wall time that is repeated or skipped has the offset from before that transition. */
+  fromWall(wallMs: number): number {
+    const [before, after] = [this.#offsetAt(wallMs - DAY_MS), this.#offsetAt(wallMs + DAY_MS)];
+    const isAfter = this.#offsetAt(wallMs - before) !== before && this.#offsetAt(wallMs - after) === after;
+    return wallMs - (isAfter ? after : before);
+  }
+
+  readonly parse = (value: unknown): number => {
+    const text = String(value);
+    const ms = this.#parse(text);
+    if (Number.isNaN(ms) || ISO_DATE.test(text) || HAS_ZONE.test(text)) return ms;
+    return this.fromWall(this.#parse(/\dT\d/i.test(text) ? `${text}Z` : `${text} UTC`));
+  };
+
+  #dateText(date: Date): string {
+    const [weekday, day, month, year] = this.#wall(date).toUTCString().split(/,? /);
+    return `${weekday} ${month} ${day} ${year}`;
+  }
+
+  #timeText(date: Date): string {
+    const minutes = Math.trunc(this.#offsetAt(date.getTime()) / 60_000);
+    const offset = String(100 * Math.trunc(Math.abs(minutes) / 60) + (Math.abs(minutes) % 60)).padStart(4, '0');
+    const name = this.#names.formatToParts(date).find(({ type }) => type === 'timeZoneName')?.value;
+    return `${this.#wall(date).toUTCString().slice(-12, -4)} GMT${minutes < 0 ? '-' : '+'}${offset} (${name})`;
+  }
+
+  /** Replaces every method that uses the local zone, except for the constructor of `Date` and `Date.parse`. */
+  install(replace: Replace): void {
+    const methods = this.#Date.prototype as unknown as Record<string, Method>;
+    const define = (name: string, body: (date: Date, args: unknown[]) => unknown): void =>
+      replace(methods, name, function (this: Date, ...args: unknown[]) {
+        return body(this, args);
+      });
+    for (const field of [...FIELDS, 'Day'])
+      define(`get${field}`, (date) => methods[`getUTC${field}`].call(this.#wall(date)));
+    for (const field of FIELDS) {
+      define(`set${field}`, (date, args) =>
+        date.setTime(this.fromWall(methods[`setUTC${field}`].apply(this.#wall(date), args) as number)),
+      );
+    }
+    define('getYear', (date) => date.getFullYear() - 1900);
+    define('getTimezoneOffset', (date) => Math.trunc(-this.#offsetAt(date.getTime()) / 60_000) + 0);
+    const defineText = (name: string, text: (date: Date) => string): void =>
+      define(name, (date) => (Number.isNaN(date.getTime()) ? 'Invalid Date' : text(date)));
+    defineText('toDateString', (date) => this.#dateText(date));
+    defineText('toTimeString', (date) => this.#timeText(date));
+    defineText('toString', (date) => `${this.#dateText(date)} ${this.#timeText(date)}`);
+    const zoned = ([locales, options]: unknown[]): unknown[] => {
+      const given = options as Intl.DateTimeFormatOptions | undefined;
+      return [locales, { ...given, timeZone: given?.timeZone ?? this.#name }];
+    };
+    for (const name of ['toLocaleString', 'toLocaleDateString', 'toLocaleTimeString']) {
+      const original = methods[name];
+      define(name, (date, args) => original.apply(date, zoned(args)));
+    }
+    const format = new Proxy(Intl.DateTimeFormat, {
+      construct: (target, args, newTarget) => Reflect.construct(target, zoned(args), newTarget),
+      apply: (target, _this, args) => Reflect.construct(target, zoned(args)),
+    });
+    replace(Intl, 'DateTimeFormat', format);
+  }
+}
