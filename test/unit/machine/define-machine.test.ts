@@ -3,7 +3,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json, type Schema, text } from '../../../src/api/codecs.ts';
 import { TYPED_OK, TYPED_REFUSED, typedProtocol } from '../../../src/api/typed-protocol.ts';
+import type { TypedCalls } from '../../../src/engine/calls/typed-handle.ts';
 import { defineMachine, type Machine } from '../../../src/machine/define-machine.ts';
+import { AppliedMachine } from '../../support/applied-machine.ts';
+import { codeOf } from '../../support/code-of.ts';
 import { MachineCalls } from '../../support/machine-calls.ts';
 import { runSteps } from '../../support/run-steps.ts';
 
@@ -81,6 +84,38 @@ test('a misspelled option is refused, and other properties are left to the machi
   defineMachine(definition);
   assert.throws(() => defineMachine({ ...definition, ...{ schema: { '~standard': {} } } }), /schema is not.*command/);
   assert.throws(() => defineMachine({ ...definition, ...{ verison: 2 } }), /verison is not.*version/);
+});
+
+test('a table of handlers answers by type, and the reply has the type that the handler returns', async () => {
+  const machine = defineMachine({
+    init: () => ({ names: [] as string[] }),
+    apply: {
+      add: (state, { name }: { name: string }, { key }) => state.names.push(`${key}:${name}`),
+      clear: (state) => state.names.splice(0),
+    },
+    query: { has: (state, { name }: { name: string }) => state.names.includes(name) },
+  });
+  const replica = new AppliedMachine(machine);
+  const call = async (key: string, command: unknown) => replica.propose(key, command);
+  const handle = { propose: call, read: async (key: string, query: unknown) => replica.read(key, query) };
+  const typed = handle as unknown as TypedCalls<typeof machine>;
+  const count: number = await typed.propose('é/{x}', { type: 'add', name: 'ann' });
+  const has: boolean = await typed.read('k', { type: 'has', name: 'é/{x}:ann' });
+  const names: string[] = await typed.propose('k', { type: 'clear' });
+  assert.equal([count, has, names], [1, true, ['é/{x}:ann']]);
+  // @ts-expect-error: the reply to `add` is a number
+  const wrong: string[] = await typed.propose('k', { type: 'add', name: 'bob' });
+  assert.is(wrong, 1);
+  // @ts-expect-error: there is no such type
+  assert.is(await codeOf(typed.propose('k', { type: 'toString' })), 'ERR_SYNOD_VALUE');
+  assert.throws(() => defineMachine({ init: () => ({}), apply: { async add() {} }, query() {} }), /apply.add is async/);
+});
+
+test('apply and query may have different reply types, and a store-backed machine gets the hash tag as its key', () => {
+  const machine = defineMachine({ state: 'store', apply: (_, _n: 0, { key }) => key, query: (_, _n: 0, { key }) => [key] });
+  const typed: Machine<0, 0, string, unknown, string[]> = machine;
+  const replica = new AppliedMachine(typed);
+  assert.equal([replica.propose('orders/{t}', 0), replica.read('u')], ['t', ['u']]);
 });
 
 test.run();

@@ -1,0 +1,104 @@
+/** One replica's applier with a `defineMachine` machine, fed with batches as a leader would write them. */
+import type { MachineModule } from '../../src/api/state-machine.ts';
+import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../src/api/typed-protocol.ts';
+import { makeReplyMemory } from '../../src/machine/command-batch.ts';
+import { KvSidecar } from '../../src/machine/kv/sidecar.ts';
+import { RECORD_HEADER_BYTES, RECORD_TYPE_SHIFT, TYPE_SWITCH } from '../../src/platform/memory/layout.ts';
+import { Applier } from '../../src/replica/apply/applier.ts';
+import { stampBatch } from '../../src/replica/apply/calendar-stamp.ts';
+import { SessionTable } from '../../src/replica/apply/session-table.ts';
+import { BatchWriter } from './batch-writer.ts';
+import { runSteps } from './run-steps.ts';
+
+type Defined = MachineModule & { definition: { version?: number } };
+
+/** The calendar time at log time 0. */
+export const START_MS = Date.UTC(2030, 0, 1);
+const MEMORY = makeReplyMemory();
+
+export class AppliedMachine {
+  applier: Applier;
+  readonly protocol: TypedProtocol;
+  logTimeMs = 0;
+  /** The time that has passed on the calendar but not in the log, as during an outage. */
+  downtimeMs = 0;
+  allowsRequests = true;
+  /** The replies to the last batch. */
+  replies: Uint8Array[] = [];
+  readonly #batch = new BatchWriter();
+  #sessions = new SessionTable();
+  #slot = 0;
+  #number = 0;
+
+  constructor(machine: Defined) {
+    this.protocol = typedProtocol(machine.definition as CallerDefinition, false, { isExtended: true });
+    this.applier = this.#create(machine);
+    this.#applyBatch(this.#batch.begin(0).openSession(1, 0));
+  }
+
+  #create(machine: Defined): Applier {
+    const options = { groupId: 0, replicaIndex: 0 };
+    const declared = { kind: 'user', version: machine.definition.version ?? 0 } as const;
+    const sidecar = new KvSidecar(machine.createMachine(options), options, declared);
+    const apply = sidecar.apply.bind(sidecar);
+    sidecar.apply = (command, reply) => {
+      apply(command, reply);
+      this.replies.push(reply.bytes.slice(reply.offset, reply.offset + Math.min(reply.length, reply.capacity)));
+    };
+    this.#sessions = new SessionTable();
+    return new Applier(sidecar, this.#sessions, MEMORY);
+  }
+
+  /** Replaces the machine with a new instance of `machine` that is restored from a snapshot. */
+  restart(machine: Defined): void {
+    const image = Array.from({ [Symbol.iterator]: () => this.applier.image() }, (chunk) => chunk.slice());
+    this.applier = this.#create(machine);
+    runSteps(this.applier.restore(image.values()));
+  }
+
+  /** Applies one batch, which may be empty. */
+  apply(...payloads: Uint8Array[]): Uint8Array[] {
+    const batch = this.#batch.begin(this.logTimeMs);
+    for (const payload of payloads) batch.command(this.#sessions.findByNonce(1, 0), ++this.#number, payload);
+    const { length } = batch;
+    batch.padding(RECORD_HEADER_BYTES);
+    stampBatch(batch.words, batch.offset, length, START_MS + this.logTimeMs + this.downtimeMs, this.allowsRequests);
+    this.replies = [];
+    this.#applyBatch(batch);
+    return this.replies;
+  }
+
+  propose(key: string, command: unknown): unknown {
+    return this.protocol.decodeReply(this.apply(this.protocol.encodeCommand(key, command))[0]);
+  }
+
+  read(key: string, query: unknown = 0): unknown {
+    const payload = this.protocol.encodeQuery(key, query);
+    const bytes = new Uint8Array((payload.length + 7) & ~7);
+    bytes.set(payload);
+    this.applier.query(bytes, new Int32Array(bytes.buffer), 0, payload.length, Number.MAX_SAFE_INTEGER);
+    return this.protocol.decodeReply(this.applier.queryBytes.slice(0, this.applier.queryLength));
+  }
+
+  /** Applies a switch to `version`, and calls `onPause` whenever the migration gives way to other work. */
+  switchTo(version: number, { isEarlierRelease = false, onPause = (): void => {} } = {}): void {
+    const calendarMs = isEarlierRelease ? undefined : START_MS + this.logTimeMs;
+    const text = Buffer.from(JSON.stringify({ kind: 'user', version, calendarMs }));
+    const batch = this.#batch.begin(this.logTimeMs);
+    const at = batch.offset + batch.length;
+    batch.padding(RECORD_HEADER_BYTES + text.length);
+    batch.words[(batch.offset >> 2) + 1] = 0;
+    batch.words[(at >> 2) + 1] = TYPE_SWITCH << RECORD_TYPE_SHIFT;
+    batch.bytes.set(text, at + RECORD_HEADER_BYTES);
+    this.#applyBatch(batch, onPause);
+  }
+
+  #applyBatch({ bytes, words, offset, length }: BatchWriter, onPause = (): void => {}): void {
+    for (;;) {
+      this.applier.applyValue(bytes, words, offset, length, this.#slot, true);
+      if (!this.applier.isMigrating) break;
+      onPause();
+    }
+    this.#slot += 1;
+  }
+}

@@ -1,0 +1,167 @@
+/** Migrations: each step runs once, in pauses, by the rules of the release that logged the switch. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { defineMachine, type StoreMachineDefinition } from '../../../../src/machine/define-machine.ts';
+import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
+import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { longCall } from '../../../../src/replica/apply/long-call.ts';
+import { AppliedMachine, START_MS } from '../../../support/applied-machine.ts';
+
+const test = suite('replica/apply/machine-version');
+
+type Command = { price: number; ttlMs?: number; count?: number };
+const shop = (version: number, rest: Partial<StoreMachineDefinition<Command, unknown, unknown>> = {}) =>
+  defineMachine<Command, unknown, unknown>({
+    state: 'store',
+    version,
+    apply(state, { price, ttlMs, count = 0 }, context) {
+      for (let i = 0; i < count; i++) state.put(`item/${i}`, price, { ttlMs });
+      state.put('price', price, { ttlMs });
+      return context.version;
+    },
+    query: (state) => [state.get('price'), state.ttlMs('price') ?? 'permanent'],
+    ...rest,
+  });
+
+/** Returns a replica that has stored the price 5 under version 1, and now runs `next`. */
+function upgraded(next: ReturnType<typeof shop>, ttlMs = 1000): AppliedMachine {
+  const replica = new AppliedMachine(shop(1));
+  replica.switchTo(1);
+  replica.propose('a', { price: 5, ttlMs });
+  replica.restart(next);
+  return replica;
+}
+
+const convert = (price: number, from: number, to: number): number =>
+  (from < 2 && to >= 2 ? price * 100 : price) + (from < 3 && to >= 3 ? 19 : 0);
+
+const STYLES = {
+  steps: shop(3, {
+    migrations: {
+      3: (state) => state.put('price', state.get('price') + 19),
+      2: (state) => state.put('price', state.get('price') * 100),
+    },
+  }),
+  'a migrate that reads the version': shop(3, {
+    migrate: (state, from, { version }) => state.put('price', convert(Number(state.get('price')), from, version)),
+  }),
+  'a migrate that ignores the version': shop(3, {
+    migrate: (state, from) => state.put('price', convert(Number(state.get('price')), from, 3)),
+  }),
+};
+
+for (const [style, third] of Object.entries(STYLES)) {
+  test(`with ${style}, each step runs once whichever switches were logged, and the expiry is kept`, () => {
+    for (const versions of [[3], [2, 3], [2, 2, 3, 3]]) {
+      const replica = upgraded(third);
+      for (const version of versions) {
+        replica.switchTo(version);
+        replica.restart(third);
+      }
+      assert.equal(replica.read('a'), [519, 1000]);
+    }
+  });
+}
+
+test('a state that is ahead of its shard is served by the matching rules, and refused by older code', () => {
+  const replica = upgraded(STYLES['a migrate that ignores the version']);
+  replica.switchTo(2);
+  assert.equal([replica.applier.version.active, replica.propose('b', { price: 1 })], [2, 3]);
+  assert.throws(() => replica.restart(shop(2)), /version 3/);
+});
+
+test('switches of an earlier release keep its results, and a later switch does not repeat their steps', () => {
+  for (const [isEarlierRelease, price] of [
+    [true, 538],
+    [false, 519],
+  ] as const) {
+    const replica = upgraded(STYLES['a migrate that ignores the version']);
+    const { digest } = replica.applier;
+    replica.switchTo(2, { isEarlierRelease: true });
+    replica.switchTo(3, { isEarlierRelease });
+    assert.equal([replica.read('a'), replica.applier.digest], [[price, 'permanent'], digest]);
+  }
+});
+
+test('plain state is converted by the steps that it has not had', () => {
+  const log = (version: number) =>
+    defineMachine({
+      version,
+      init: (): unknown[] => [],
+      migrations: Object.fromEntries(
+        [1, 2, 3, 4].slice(0, version).map((step) => [step, (state: unknown[]) => [...state, step]]),
+      ),
+      apply: (state) => state.length,
+      query: (state) => state,
+    });
+  const replica = new AppliedMachine(log(1));
+  replica.switchTo(1);
+  replica.propose('a', 0);
+  replica.restart(log(4));
+  replica.switchTo(3);
+  assert.equal(replica.read('a'), [2, 3]);
+  assert.throws(() => defineMachine({ ...log(2).definition, version: 1 }), /step for '2'.*from 1 to 1/);
+});
+
+test('a migration has a fixed clock and seeded random numbers, and other differences change the digest', () => {
+  const run = (extra: number) => {
+    const replica = upgraded(shop(2, { migrate: (state) => state.put('price', [Date.now(), Math.random(), extra]) }));
+    replica.switchTo(2);
+    return { price: (replica.read('a') as number[][])[0], digest: replica.applier.digest };
+  };
+  const [one, same, other] = [run(0), run(0), run(1)];
+  assert.equal(same, one);
+  assert.is(one.price[0], START_MS);
+  assert.is.not(other.digest, one.digest);
+});
+
+test('a long migration pauses between keys and at a yield, and hides its partial state meanwhile', () => {
+  const block = (): unknown => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6);
+  let isLong = false;
+  longCall.onChange = (isRunning) => {
+    isLong = isRunning;
+  };
+  const replica = upgraded(shop(1));
+  replica.propose('b', { price: 7 });
+  const migrations: StoreMachineDefinition<Command, unknown, unknown>['migrations'] = {
+    *2(state) {
+      block();
+      yield;
+      block();
+      state.put('price', isLong && state.get('price') * 100);
+    },
+  };
+  replica.restart(shop(2, { migrations }));
+  let pauses = 0;
+  const onPause = (): void => {
+    pauses += 1;
+    assert.equal([isLong, replica.applier.version.active], [false, 1]);
+    assert.throws(() => replica.read('a'));
+    assert.throws(() => replica.applier.image(), /during a migration/);
+  };
+  replica.switchTo(2, { onPause });
+  longCall.onChange = () => {};
+  assert.ok(pauses >= 4);
+  assert.equal(
+    ['a', 'b'].map((key) => replica.read(key)),
+    [
+      [500, 1000],
+      [700, 'permanent'],
+    ],
+  );
+});
+
+test('a restored replica issues the same revisions while many keys expire', () => {
+  const [steady, restored] = [true, false].map((isSteady) => {
+    const replica = new AppliedMachine(shop(0));
+    replica.propose('a', { price: 1, ttlMs: 5, count: 6000 });
+    if (!isSteady) replica.restart(shop(0));
+    replica.logTimeMs = 10;
+    const put = Uint8Array.of(...sidecarPrefix(), ...kv.put('note', 'x'));
+    return kv.decodeReply(replica.apply(replica.protocol.encodeCommand('b', { price: 1 }), put)[1]).revision;
+  });
+  assert.ok(steady < 6000, 'the command must come while keys are still expiring');
+  assert.is(restored, steady);
+});
+
+test.run();
