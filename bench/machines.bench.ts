@@ -3,6 +3,8 @@
  * build runs in the same process, and the measurements alternate.
  *
  *   ledger           4,096 callers transfer between 100,000 accounts, kept in a Map or in the kv store
+ *   timers           the ledger's time per command with 1,000,000 pending timers and with none; how late a timer fires
+ *   migration        the time to migrate 1,000,000 and 10,000,000 keys of a store-backed machine, and the elections caused
  *   raw              a state machine that works on bytes, called through promises and through the low-level lane API
  *   snapshot-store   the longest command latency during a snapshot of 1,000,000 keys in the kv store
  *   snapshot-plain   the same with the entries in a Map; also the longest stall of a worker, and the elections caused
@@ -11,7 +13,7 @@ import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { Histogram } from '../src/base/histogram.ts';
-import type { Machine, openCluster } from '../src/index.ts';
+import type { ClusterOptions, Machine, openCluster } from '../src/index.ts';
 import type { BenchCase, Context } from './harness.ts';
 import { PromiseLoad } from './promise-load.ts';
 import type { Figures } from './row.ts';
@@ -24,7 +26,22 @@ const OWN = new URL('../src/index.js', import.meta.url).href;
 const define = (fields: string) => (entry: string) =>
   `import { defineMachine, structured } from '${entry}'; export default defineMachine({ ${fields} });`;
 
+/** Each routing key of the migration case holds this many keys. */
+const KEYS_PER_OWNER = 100;
+const accounts = (version: number) =>
+  define(`name: 'accounts', version: ${version}, state: 'store', query: (s) => s.get('0'),
+    apply(s, count) { for (let i = 0; i < count; i++) s.put(String(i), 5); },
+    migrate(s) { for (const { key, value } of s.list()) s.put(key, value * 100); }`);
+
 const MACHINES = {
+  accounts1: accounts(1),
+  accounts2: accounts(2),
+  timed: define(`state: 'store', query: (s) => s.get('late') ?? null,
+    onTimer: (s, { value }) => s.put('late', Date.now() - value),
+    apply(s, { from, to, amount, timers, delayMs }, context) {
+      if (timers !== undefined) { s.delete('late'); for (let i = 0; i < timers; i++) context.setTimer(from + i, delayMs, Date.now() + delayMs); return; }
+      const left = (s.get(from) ?? 0) - amount; s.put(from, left); s.put(to, (s.get(to) ?? 0) + amount); return left;
+    }`),
   plain: define(`init: () => new Map(), query: (s, name) => s.get(name) ?? 0,
     apply(s, { from, to, amount }) { const left = (s.get(from) ?? 0) - amount; s.set(from, left); s.set(to, (s.get(to) ?? 0) + amount); return left; }`),
   store: define(`state: 'store', query: (s, name) => s.get(name) ?? 0,
@@ -48,6 +65,8 @@ type Window = (ms: number) => Promise<number>;
 export function machinesCases(): BenchCase[] {
   const runs = {
     ledger,
+    timers,
+    migration,
     raw,
     'snapshot-store': (context: Context) => snapshotWaits('largeStore', OWN, context),
     'snapshot-plain': plainSnapshot,
@@ -59,10 +78,20 @@ function baseOf({ settings }: Context): string | undefined {
   return settings.base === '' ? undefined : pathToFileURL(resolve(settings.base, 'dist/src/index.js')).href;
 }
 
-async function open(name: keyof typeof MACHINES, entry: string, { scratch }: Context): Promise<Opened> {
+async function open(
+  name: keyof typeof MACHINES,
+  entry: string,
+  { scratch }: Context,
+  options: ClusterOptions = {},
+): Promise<Opened> {
   const build = (await import(entry)) as { openCluster: typeof openCluster };
   const machine = `data:text/javascript,${encodeURIComponent(MACHINES[name](entry))}`;
-  return build.openCluster<Machine<unknown, unknown, unknown>>({ directory: scratch(), shards: 1, machine });
+  return build.openCluster<Machine<unknown, unknown, unknown>>({
+    directory: options.directory ?? scratch(),
+    shards: 1,
+    machine,
+    ...options,
+  });
 }
 
 function callers(call: () => Promise<unknown>): Window {
@@ -110,27 +139,85 @@ async function inTurns(windows: readonly Window[], { settings }: Context): Promi
   return rates.map((all) => all.sort((a, b) => a - b)[rounds >> 1]);
 }
 
+function transfers(cluster: Opened, { settings }: Context): Window {
+  const names = Array.from({ length: settings.keys }, (_, i) => `account-${i}`);
+  let turn = 0;
+  return callers(() => {
+    turn = (turn + 1) % names.length;
+    return cluster.propose('bank', { from: names[turn], to: names[(turn * 7919) % names.length], amount: 1 });
+  });
+}
+
 async function ledger(context: Context): Promise<Figures> {
-  const names = Array.from({ length: context.settings.keys }, (_, i) => `account-${i}`);
-  const transfers = (cluster: Opened): Window => {
-    let turn = 0;
-    return callers(() => {
-      turn = (turn + 1) % names.length;
-      return cluster.propose('bank', { from: names[turn], to: names[(turn * 7919) % names.length], amount: 1 });
-    });
-  };
   const base = baseOf(context);
   await using plain = await open('plain', OWN, context);
   await using store = await open('store', OWN, context);
-  await using earlier = base === undefined ? undefined : await open('plain', base, context);
-  const [rate, storeRate, baseRate] = await inTurns(
-    [plain, store, ...(earlier ? [earlier] : [])].map(transfers),
-    context,
-  );
+  await using basePlain = base === undefined ? undefined : await open('plain', base, context);
+  await using baseStore = base === undefined ? undefined : await open('store', base, context);
+  const windows = [plain, store, basePlain, baseStore].flatMap((one) => (one ? [transfers(one, context)] : []));
+  const [rate, storeRate, baseRate, baseStoreRate] = await inTurns(windows, context);
   return {
     ...{ operation: 'transfers', opsPerSecond: rate, storePerSecond: storeRate, storeOfPlain: storeRate / rate },
-    ...(earlier && { basePerSecond: baseRate, timesBase: rate / baseRate, storeTimesBase: storeRate / baseRate }),
+    ...(base !== undefined && {
+      ...{ basePerSecond: baseRate, timesBase: rate / baseRate },
+      ...{ baseStorePerSecond: baseStoreRate, storeTimesBase: storeRate / baseStoreRate },
+    }),
   };
+}
+
+async function timers(context: Context): Promise<Figures> {
+  const pending = 10 * context.settings.keys;
+  await using none = await open('timed', OWN, context);
+  await using many = await open('timed', OWN, context);
+  for (let from = 0; from < pending; from += FILL_BATCH)
+    await many.propose('bank', { from: `${from}/`, timers: FILL_BATCH, delayMs: 86_400_000 + from });
+  // The handler's `Date.now()` is the leader's time before replication, so lateness is measured by a polling reader.
+  const lateness: number[] = [];
+  for (let round = 0; round < (context.settings.smoke ? 1 : 10); round++) {
+    const delayMs = 50 + 37 * round;
+    const dueAt = performance.now() + delayMs;
+    await many.propose('alarm', { from: 'a', timers: 1, delayMs });
+    await delay(dueAt - performance.now());
+    while ((await many.read('alarm', 0, { consistency: 'stale' })) === null) await delay(1);
+    lateness.push(performance.now() - dueAt);
+  }
+  const [rate, manyRate] = await inTurns([transfers(none, context), transfers(many, context)], context);
+  return {
+    ...{ operation: 'transfers', opsPerSecond: manyRate, withoutTimersPerSecond: rate },
+    ...{ pendingTimers: pending, costOfNone: rate / manyRate, latestMs: Math.max(...lateness) },
+  };
+}
+
+async function migration(context: Context): Promise<Figures> {
+  const { keys, smoke } = context.settings;
+  const small = await migrate(smoke ? keys : 10 * keys, context);
+  const large = await migrate(smoke ? 2 * keys : 100 * keys, context);
+  return {
+    ...{ smallKeys: small.keys, smallMs: small.ms, largeKeys: large.keys, largeMs: large.ms },
+    ...{ timesSmall: large.ms / small.ms, elections: small.elections + large.elections },
+  };
+}
+
+/** Measures a start that migrates `keys` keys, less a start that only loads them. */
+async function migrate(keys: number, context: Context): Promise<{ keys: number; ms: number; elections: number }> {
+  const options = { directory: context.scratch(), timeoutMs: 0 };
+  {
+    await using cluster = await open('accounts1', OWN, context, options);
+    for (let owner = 0; owner < keys / KEYS_PER_OWNER; owner += FILL_BATCH) {
+      const length = Math.min(FILL_BATCH, Math.ceil(keys / KEYS_PER_OWNER) - owner);
+      await cluster.proposeMany(Array.from({ length }, (_, i) => [`owner-${owner + i}`, KEYS_PER_OWNER] as const));
+    }
+  }
+  const start = async (name: 'accounts1' | 'accounts2', expected: number) => {
+    const since = performance.now();
+    await using cluster = await open(name, OWN, context, options);
+    if ((await cluster.read('owner-0', 0)) !== expected) throw new Error('the migration gave a wrong value');
+    const ms = performance.now() - since;
+    return { ms, elections: cluster.status().shards[0].replicas.reduce((sum, one) => sum + one.elections, 0) };
+  };
+  const loaded = await start('accounts1', 5);
+  const migrated = await start('accounts2', 500);
+  return { keys, ms: migrated.ms - loaded.ms, elections: Math.max(0, migrated.elections - loaded.elections) };
 }
 
 async function raw(context: Context): Promise<Figures> {

@@ -26,28 +26,43 @@ test.after.each(() => rmSync(home, { recursive: true, force: true }));
 const blocksOf = (page: string): string[] =>
   [...readFileSync(join(ROOT, page), 'utf8').matchAll(/```js\n([\s\S]*?)```/g)].map((match) => match[1] as string);
 
-function run(program: string): string {
+function run(program: string, exitCode = 0): string {
   writeFileSync(join(home, 'program.mjs'), program);
   const { status, stdout, stderr } = spawnSync(process.execPath, ['program.mjs'], {
     cwd: home,
     encoding: 'utf8',
     timeout: RUN_MS,
   });
-  assert.is(status, 0, `${stdout}${stderr}`);
-  return stdout;
+  assert.is(status, exitCode, `${stdout}${stderr}`);
+  return exitCode === 0 ? stdout : stderr;
 }
 
 /** Returns the machine whose first comment names `file`, and the program that follows it. */
 function machineExample(file: string): [string, string] {
-  const blocks = blocksOf('src/docs/machines.md');
+  const blocks = blocksOf('src/docs/raw-machines.md');
   return blocks.slice(blocks.findIndex((block) => block.startsWith(`// ${file}`))) as [string, string];
 }
 
-test('the first machine of the manual is store-backed, and keeps its state across runs', () => {
+test('the seat booking of the manual pays once and frees an unpaid hold', () => {
   const [machine, program] = blocksOf('src/docs/machines.md') as [string, string];
-  writeFileSync(join(home, 'bank.mjs'), machine);
-  assert.is(run(program), '30\nERR_SYNOD_REJECTED insufficient funds\n30\n');
-  assert.is(run(program), '60\nERR_SYNOD_REJECTED insufficient funds\n60\n');
+  writeFileSync(join(home, 'seats.mjs'), machine);
+  const printed = [...program.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => `${line}\n`);
+  assert.equal([run(program), printed.length], [printed.join(''), 3]);
+});
+
+test('a migration is tried on a backup, and a step that throws fails only the trial', () => {
+  const [first, second, trial] = blocksOf('src/docs/changing-a-machine.md');
+  writeFileSync(join(home, 'till.mjs'), first);
+  run(`import { openCluster } from 'synod';
+    const cluster = await openCluster({ directory: './live', machine: './till.mjs', shards: 2, replicas: 1 });
+    await cluster.propose('till', { amount: 30 });
+    await cluster.backup('./till.backup');
+    await cluster.close();`);
+  writeFileSync(join(home, 'till.mjs'), second.replace('({ ...state, fees: 0 })', 'state.no.such'));
+  assert.match(run(trial, 1), /ERR_SYNOD_MACHINE_FAILED/);
+  rmSync(join(home, 'trial'), { recursive: true });
+  writeFileSync(join(home, 'till.mjs'), second);
+  assert.match(run(trial), /{ sum: 30, fees: 0 }/);
 });
 
 test('the raw machine of the manual keeps its counts across runs', () => {

@@ -112,7 +112,11 @@ test('a table of handlers answers by type, and the reply has the type that the h
 });
 
 test('apply and query may have different reply types, and a store-backed machine gets the hash tag as its key', () => {
-  const machine = defineMachine({ state: 'store', apply: (_, _n: 0, { key }) => key, query: (_, _n: 0, { key }) => [key] });
+  const machine = defineMachine({
+    state: 'store',
+    apply: (_, _n: 0, { key }) => key,
+    query: (_, _n: 0, { key }) => [key],
+  });
   const typed: Machine<0, 0, string, unknown, string[]> = machine;
   const replica = new AppliedMachine(typed);
   assert.equal([replica.propose('orders/{t}', 0), replica.read('u')], ['t', ['u']]);

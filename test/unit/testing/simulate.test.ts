@@ -4,6 +4,7 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { structured } from '../../../src/api/structured-codec.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import { simulate } from '../../../src/testing/simulate.ts';
 import ledger from '../../integration/examples/ledger.ts';
@@ -134,6 +135,28 @@ test('an unknown fault is refused, an invariant may return false, and rejections
   assert.match(await messageOf(simulate(machine, { ...options, invariant: () => false })), /returned false/);
   const { commands, rejected } = await simulate(machine, options);
   assert.is(rejected, commands);
+});
+
+test('the check of exportByKey passes the options to init', async () => {
+  const machine = defineMachine({
+    init: ({ options }) => ({ limit: options.limit as number, rows: new Map<string, number>() }),
+    apply: (state, key: string) => void state.rows.set(key, 1),
+    query: () => undefined,
+    exportByKey: (state) => state.rows.entries(),
+    importByKey: (state, key, value) => void state.rows.set(key, value),
+  });
+  assert.is((await simulate(machine, { seeds: 1, machineOptions: { limit: 3 }, command: () => 'a' })).seeds, 1);
+});
+
+test('a failure shows commands that JSON cannot', async () => {
+  const machine = defineMachine({
+    codec: structured,
+    init: () => ({ sum: 0n }),
+    apply: (state, amount: bigint) => (state.sum += amount),
+    query: () => 0n,
+  });
+  const run = simulate(machine, { seeds: 1, faults: [], command: () => 5n, invariant: (state) => state.sum < 5n });
+  assert.match(String(await run.catch((error) => error)), /returned false\nafter\n {2}5n\n.*seed: 1/);
 });
 
 test.run();
