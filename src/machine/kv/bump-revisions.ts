@@ -66,7 +66,7 @@ export function* bumpRevisions(machine: string, chunks: Iterable<Uint8Array>, le
 function raise(head: Int32Array, least: number): number {
   const [version, bytes = 0] = [head[0], head[HISTORY_BYTES]];
   assert(
-    version === DUMP_VERSION || version === IMAGE_VERSION || version === IMAGE_VERSION_LATEST,
+    version === DUMP_VERSION || (version >= IMAGE_VERSION && version <= IMAGE_VERSION_LATEST),
     'a kv image must have a known version',
   );
   const at = version === DUMP_VERSION ? DUMP_REVISION : REVISION;

@@ -156,7 +156,7 @@ test('a failure shows commands that JSON cannot', async () => {
     query: () => 0n,
   });
   const run = simulate(machine, { seeds: 1, faults: [], command: () => 5n, invariant: (state) => state.sum < 5n });
-  assert.match(String(await run.catch((error) => error)), /returned false\nafter\n {2}5n\n.*seed: 1/);
+  assert.match(String(await run.catch((error) => error)), /returned false.\nafter\n {2}5n\n.*seed: 1/);
 });
 
 test.run();

@@ -11,7 +11,7 @@ import { bumpRevisions } from '../../../../src/machine/kv/bump-revisions.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { readHistory } from '../../../../src/machine/kv/protocol/decode.ts';
 import { encodeHistory, encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
-import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
+import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { KV_NOT_FOUND, KV_OK, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { KvSidecar } from '../../../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
@@ -30,13 +30,14 @@ const MACHINES: [name: string, make: () => StateMachine, before: Uint8Array, bef
 const test = suite('machine/kv/bump-revisions');
 
 for (const [name, make, before, beforeQuery] of MACHINES) {
-  for (const isUpgraded of [false, true]) {
-    test(`${name}, ${isUpgraded ? 'upgraded' : 'not upgraded'}: a bump keeps the keys, raises the revision and drops the history`, () => {
+  for (let version = 1; version <= KV_VERSION_LATEST; version++) {
+    const isUpgraded = version > 1;
+    test(`${name}, kv version ${version}: a bump keeps the keys, raises the revision and drops the history`, () => {
       const old = make();
       const calls = new MachineCalls(old);
       const apply = (to: MachineCalls, command: Uint8Array) => to.apply(Uint8Array.of(...before, ...command));
       const query = (to: MachineCalls, asked: Uint8Array) => to.query(Uint8Array.of(...beforeQuery, ...asked));
-      if (isUpgraded) apply(calls, encodeUpgrade());
+      if (isUpgraded) apply(calls, encodeUpgrade(version));
       for (let n = 0; n < 300; n++) apply(calls, kv.put(`key-${n}`, new Uint8Array(1000).fill(n)));
       const restored = make();
       runSteps(restored.restore(Array.from(bumpRevisions(name, imageOf(old), CLOCK), (chunk) => chunk.slice())));

@@ -10,7 +10,8 @@ import { AppliedMachine, START_MS } from '../../../support/applied-machine.ts';
 const test = suite('replica/apply/machine-version');
 
 type Command = { price: number; ttlMs?: number; count?: number };
-const shop = (version: number, rest: Partial<StoreMachineDefinition<Command, unknown, unknown>> = {}) =>
+type Migrations = Pick<StoreMachineDefinition<Command, unknown, unknown>, 'migrate' | 'migrations'>;
+const shop = (version: number, rest: Migrations = {}) =>
   defineMachine<Command, unknown, unknown>({
     state: 'store',
     version,
@@ -123,7 +124,7 @@ test('a long migration pauses between keys and at a yield, and hides its partial
   };
   const replica = upgraded(shop(1));
   replica.propose('b', { price: 7 });
-  const migrations: StoreMachineDefinition<Command, unknown, unknown>['migrations'] = {
+  const migrations: Migrations['migrations'] = {
     *2(state) {
       block();
       yield;
