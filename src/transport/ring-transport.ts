@@ -8,7 +8,8 @@
  *
  * While a link is down, frames for it are dropped and counted, so that no stale frames are sent when it reconnects
  * (rule S24). Each direction has a bulk and a control stream, so that heartbeats never queue behind values. Receivers
- * are woken once per flush, not once per frame.
+ * are woken once per flush, not once per frame. Frames that may wait (replica/group/quorum-wakeup) go to another node
+ * together with its next urgent frame, or at the next tick.
  * @hot
  */
 
@@ -21,6 +22,8 @@ import { RingConsumer, RingProducer } from '../platform/memory/ring.ts';
 import type { FrameHandler, Transport, WakeKind } from './transport.ts';
 
 const FRAME_ALIGNMENT = 64;
+/** A member counts as having callers of its own for this many ticks after it last sent a value. */
+const URGENT_TICKS = 100;
 /**
  * A stand-in for the shared link status memory that always reads as "up". It is used for links whose status is not
  * tracked.
@@ -55,11 +58,18 @@ class LinkEnds {
   /**
    * True if the other end of the rings is a group worker in this process, and false if it is the transport worker. A
    * group worker polls its rings at every timer tick, so it need not be woken for frames that can wait. The transport
-   * worker must always be woken.
+   * worker sends whatever it sees, so such frames are hidden from it.
    */
   readonly isLocal: boolean;
   /** True if frames were published since the last flush, so the next flush must wake the receiving thread. */
   isRingDue = false;
+  /** True while frames that may wait are hidden in the outbound rings. */
+  hasHeld = false;
+  /**
+   * The ticks left during which no frame is held, because this member has sent values. It forwards commands, and its
+   * callers wait until it has learned them.
+   */
+  urgentTicks = 0;
   /** The number of inbound control frames delivered in the current poll. */
   controlCount = 0;
   private readonly status: Int32Array;
@@ -143,8 +153,14 @@ export class RingTransport implements Transport {
       this.claimedRing !== undefined && this.claimedLink !== undefined,
       'a frame must be claimed before it is published',
     );
-    this.claimedRing.publish();
-    if (!mayWait || !this.claimedLink.isLocal) this.claimedLink.isRingDue = true;
+    const link = this.claimedLink;
+    if (mayWait && !link.isLocal && link.urgentTicks === 0) {
+      this.claimedRing.hold();
+      link.hasHeld = true;
+    } else {
+      this.claimedRing.publish();
+      if (!mayWait || !link.isLocal) link.isRingDue = true;
+    }
     this.claimedRing = undefined;
   }
 
@@ -170,7 +186,9 @@ export class RingTransport implements Transport {
     }
     for (let index = 0; index < this.links.length; index += 1) {
       const link = this.links[index];
-      count += link.inBulk.poll(handler, limit - link.controlCount);
+      const values = link.inBulk.poll(handler, limit - link.controlCount);
+      if (values > 0) link.urgentTicks = URGENT_TICKS;
+      count += values;
     }
     return count;
   }
@@ -188,7 +206,20 @@ export class RingTransport implements Transport {
       const link = this.links[index];
       if (!link.isRingDue) continue;
       link.isRingDue = false;
+      if (link.hasHeld) {
+        link.hasHeld = false;
+        link.outBulk.release();
+        link.outControl.release();
+      }
       link.doorbell.ring();
+    }
+  }
+
+  tick(): void {
+    for (let index = 0; index < this.links.length; index += 1) {
+      const link = this.links[index];
+      if (link.hasHeld) link.isRingDue = true;
+      if (link.urgentTicks > 0) link.urgentTicks -= 1;
     }
   }
 

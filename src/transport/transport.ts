@@ -31,6 +31,8 @@ export interface Transport {
   hasInbound(): boolean;
   /** Wakes the threads that receive the frames that were published since the last call. */
   flush(): void;
+  /** Makes the next flush send the frames that have been waiting. */
+  tick?(): void;
 }
 
 /**

@@ -137,6 +137,16 @@ export class RingProducer {
     Atomics.store(this.words, RING_TAIL_WORD, this.tail);
   }
 
+  /** Keeps the claimed records, but leaves them invisible until a later record is published or `release` is called. */
+  hold(): void {
+    this.tail = this.cursor;
+  }
+
+  /** Makes the held records visible. */
+  release(): void {
+    Atomics.store(this.words, RING_TAIL_WORD, this.tail);
+  }
+
   /** Discards the records that were reserved with `claim` since the last `publish`. */
   abandon(): void {
     this.cursor = this.tail;

@@ -127,7 +127,9 @@ export class FrameSender {
     for (let field = 0; field < MESSAGE_FIELDS; field++) message[field] = words[at + field];
     if (kind === HEARTBEAT || kind === HEARTBEAT_REPLY) this.#addDigest(message);
     if (hasValue(kind) && !this.#locateValue(message)) return;
-    const spared = kind === ACCEPT ? this.#quorumWakeup.spare(message, this.#applied.replica.state) : 0;
+    const { state } = this.#applied.replica;
+    let spared = kind === ACCEPT ? this.#quorumWakeup.spare(message, state) : 0;
+    if (kind === HEARTBEAT) spared = this.#quorumWakeup.spareRound(message, state);
     for (let m = 0, to = words[at + M_TO]; to !== 0; m++, to >>>= 1)
       if ((to & 1) === 1) this.#sendFrame(m, message, (spared & (1 << m)) !== 0);
   }
@@ -195,6 +197,7 @@ export class FrameSender {
     if (kind !== ACCEPTED && kind !== HEARTBEAT_REPLY) return true;
     if (((this.#diverged >>> message[M_FROM]) & 1) === 1) return false;
     if (isLeader && kind === ACCEPTED) this.#quorumWakeup.recordVote(message, this.#applied.replica.state);
+    else if (isLeader) this.#quorumWakeup.recordReply(message, this.#applied.replica.state);
     return true;
   }
 

@@ -1,15 +1,15 @@
 /**
- * Wakes only a quorum when a single command is in flight. Replicas in one process share CPUs and a disk, so a vote that
- * is not needed delays those that are.
+ * Wakes only a quorum when a single command is in flight. A vote that is not needed costs a wake-up or a
+ * system call at the leader, and delays those that are needed if the replicas share CPUs or a disk.
  *
  * Every member still gets each ACCEPT, but only those that completed the last slot's quorum are woken. The others find
  * several ACCEPTs when they next wake, and write the votes together. All members are woken again at each tick and after
- * SPARED_SLOTS_MAX slots. If the chosen follower stalls, another one answers at its next tick and takes its place. This
- * affects only timing.
+ * SPARED_SLOTS_MAX slots. If the chosen follower stalls, another one answers at its next tick and takes its place. The
+ * heartbeat rounds that confirm reads are treated alike. This affects only timing.
  * @hot
  */
 import type { Tick } from '../../base/types.ts';
-import { ACCEPTED_END, bytesOfValue, M_FROM, M_SLOT, M_VALUE_LENGTH } from '../../paxos/message.ts';
+import { ACCEPTED_END, bytesOfValue, HEARTBEAT_ROUND, M_FROM, M_SLOT, M_VALUE_LENGTH } from '../../paxos/message.ts';
 import type { ReplicaState } from '../../paxos/replica-state.ts';
 
 /**
@@ -33,6 +33,31 @@ export class QuorumWakeup {
    */
   #tick: Tick = -1;
   #slots = 0;
+  /** The last heartbeat round that woke all members, its tick, and the first members that made it a quorum. */
+  #fullRound = -1;
+  #roundTick: Tick = -1;
+  #promptest = 0;
+
+  /** Notes the sender of a HEARTBEAT_REPLY if it was needed to confirm the last round that woke all members. */
+  recordReply(reply: Float64Array, state: QuorumWakeupState): void {
+    if (reply[HEARTBEAT_ROUND] === this.#fullRound && !this.#hasPromptQuorum(state))
+      this.#promptest |= 1 << reply[M_FROM];
+  }
+
+  /** Like `spare`, but for a HEARTBEAT. The first one of each tick wakes all members. */
+  spareRound(heartbeat: Float64Array, state: QuorumWakeupState): number {
+    const round = heartbeat[HEARTBEAT_ROUND];
+    const isRecent = state.tick === this.#roundTick && round - this.#fullRound <= SPARED_SLOTS_MAX;
+    if (isRecent && this.#hasPromptQuorum(state)) return state.configuration.peers & ~this.#promptest;
+    this.#fullRound = round;
+    this.#roundTick = state.tick;
+    this.#promptest = 0;
+    return 0;
+  }
+
+  #hasPromptQuorum({ configuration, selfBit }: QuorumWakeupState): boolean {
+    return configuration.quorums.isAcceptQuorum(this.#promptest | selfBit);
+  }
 
   /**
    * Notes the sender of an ACCEPTED message if its vote is for a slot that is not chosen yet. Call this before the

@@ -226,6 +226,7 @@ export class GroupScheduler implements Scheduler {
   /** Advances every group's logical time by one tick. */
   tick(): void {
     this.log.tick();
+    this.#transport.tick?.();
     this.#watch.tick();
     this.#truncator.tick();
     this.#coverIdleLog();

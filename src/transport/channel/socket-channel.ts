@@ -6,8 +6,8 @@
  *   data ─▶ BurstReader ─▶ onRecords; if it takes only a part: pause, keep the rest, continue on resume
  *
  * The socket sends directly from the outbound ring buffer, so the ring may reuse those bytes only after the write
- * callback. A PING is answered at once, and a half-open connection is detected by the time since the last received
- * byte.
+ * callback. A small burst is copied beside its header instead, because one plain write costs much less. A PING is
+ * answered at once, and a half-open connection is detected by the time since the last received byte.
  */
 import type { Duplex } from 'node:stream';
 import { REASONS, type Reason, reasonOf } from '../../api/link-reasons.ts';
@@ -39,6 +39,8 @@ const DATA_BURSTS_MAX = 112;
  */
 const LINGER_MS = 200;
 const PINGS_SKIPPED_MAX = 9;
+/** The largest burst that is copied. With its header it fits the pool of `Buffer.allocUnsafe`. */
+const COPIED_BYTES_MAX = 4000;
 
 export interface SocketEvents extends ChannelEvents {
   onNote(bytes: Uint8Array): void;
@@ -126,9 +128,22 @@ export class SocketChannel implements Channel {
     assert(size > 0 && size <= burstBytesMax(this.#lane), 'a burst must be within its size limits');
     assert(!this.#isClosed, 'a closed channel must not be used to send');
     this.#bytesInFlight += size;
+    if (size <= COPIED_BYTES_MAX && !this.#isCorked) {
+      this.#sendCopy(bytes, offset, size);
+      return;
+    }
     this.#writeHeader(BURST_DATA, size, this.#bulk.crc32c(bytes, offset, size), 0);
     this.#written.push(size);
     this.#stream.write(Buffer.from(bytes.buffer, bytes.byteOffset + offset, size), this.#onWritten);
+  }
+
+  #sendCopy(bytes: Uint8Array, offset: number, size: number): void {
+    const burst = Buffer.allocUnsafe(BURST_HEADER_BYTES + size);
+    const at = this.#headers.write(BURST_DATA, size, this.#bulk.crc32c(bytes, offset, size), 0);
+    for (let i = 0; i < BURST_HEADER_BYTES; i++) burst[i] = this.#headers.bytes[at + i];
+    burst.set(bytes.subarray(offset, offset + size), BURST_HEADER_BYTES);
+    this.#written.push(size);
+    this.#stream.write(burst, this.#onWritten);
   }
 
   flush(): void {

@@ -219,21 +219,43 @@ test('two links to one member are refused', () => {
   assert.throws(() => new RingTransport([...a.links, ...a.links], () => a.waker), /only one link/);
 });
 
-test('a non-urgent frame is visible at once, and wakes the transport worker but no replica', () => {
-  for (const [wakeKind, wakes] of [
-    ['thread', 0],
-    ['eventLoop', 1],
-  ] as const) {
-    const [a, b] = makeNodes(2);
-    const linkStatus = createLinkStatus();
-    new LinkStatusWriter(linkStatus, 1).setUp('tcp', 7);
-    const transport = new RingTransport([{ ...a.links[0], wakeKind, linkStatus }], () => b.waker);
+function linkedBy(wakeKind: 'thread' | 'eventLoop') {
+  const [a, b] = makeNodes(2);
+  const transport = new RingTransport([{ ...a.links[0], wakeKind }], () => b.waker);
+  /** Sends a frame, and returns the number of frames that the peer finds, and its wake-ups so far. */
+  const after = (action: () => void): number[] => {
     b.sleeper.prepare();
-    transport.claim(1, 64, true);
-    transport.publish(true);
+    action();
     transport.flush();
-    assert.equal([b.transport.hasInbound(), b.waker.wakes], [true, wakes]);
-  }
+    return [b.transport.poll(() => {}, 10), b.waker.wakes];
+  };
+  const send = (mayWait: boolean, bulk = true) =>
+    after(() => {
+      transport.claim(1, 64, bulk);
+      transport.publish(mayWait);
+    });
+  return { transport, peer: b.transport, after, send };
+}
+
+test('a frame that may wait does not wake a worker of this process', () => {
+  assert.equal(linkedBy('thread').send(true), [1, 0]);
+});
+
+test('frames that may wait go to another node with the next urgent frame, or at the next tick', () => {
+  const { transport, after, send } = linkedBy('eventLoop');
+  assert.equal([send(true), send(true), send(false, false), send(true, false)].flat(), [0, 0, 0, 0, 3, 1, 0, 1]);
+  assert.equal(
+    after(() => transport.tick()),
+    [1, 2],
+  );
+});
+
+test('no frame waits for a node that forwards commands', () => {
+  const { transport, peer, send } = linkedBy('eventLoop');
+  peer.claim(0, 64, true);
+  peer.publish();
+  transport.poll(() => {}, 10);
+  assert.equal(send(true), [1, 1]);
 });
 
 test.run();

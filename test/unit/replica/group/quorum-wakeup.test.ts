@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Configuration } from '../../../../src/paxos/configuration.ts';
-import { ACCEPT, ACCEPTED } from '../../../../src/paxos/message.ts';
+import { ACCEPT, ACCEPTED, HEARTBEAT, HEARTBEAT_REPLY } from '../../../../src/paxos/message.ts';
 import { QuorumWakeup, SPARED_BYTES_MAX, SPARED_SLOTS_MAX } from '../../../../src/replica/group/quorum-wakeup.ts';
 import { message } from '../../../support/core.ts';
 import { batchOf, DriverKit } from '../../../support/driver-kit.ts';
@@ -35,6 +35,25 @@ test('the slowest member is not woken, until it is the one that responds in time
   answer(1, 1);
   assert.is(send(), 0b010);
   assert.is(send(), 0, 'what is sent again wakes all');
+});
+
+test('further read rounds of a tick wake only those who answered its first round first', () => {
+  const wakeup = new QuorumWakeup();
+  const { state } = leaderOf();
+  let round = 0;
+  const send = (): number => wakeup.spareRound(message(HEARTBEAT, { aux: ++round }), state);
+  const answer = (from: number, aux = round): void =>
+    wakeup.recordReply(message(HEARTBEAT_REPLY, { from, aux }), state);
+  assert.equal([send(), send()], [0, 0], 'nobody has answered yet');
+  answer(1, round - 1);
+  answer(2);
+  answer(1);
+  const spared = Array.from({ length: SPARED_SLOTS_MAX + 1 }, send);
+  assert.equal(spared, [...Array.from({ length: SPARED_SLOTS_MAX }, () => 0b010), 0]);
+  answer(1);
+  assert.is(send(), 0b100);
+  state.tick += 1;
+  assert.is(send(), 0);
 });
 
 test('all members are woken for a large value, after an open slot, and in a new tick', () => {

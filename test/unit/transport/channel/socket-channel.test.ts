@@ -93,7 +93,7 @@ test('bytes are not released while the network takes nothing', async () => {
   await until(() => b.trips.length === 0);
   assert.is(a.released, 0);
   a.stream.letGo();
-  await until(() => a.released === 64);
+  await until(() => a.released === 64 && b.received.length > 0);
   assert.equal(b.received, [7]);
 });
 
