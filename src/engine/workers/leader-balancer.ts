@@ -2,7 +2,7 @@
  * Decides which member should lead each shard, and whether the local replica may lead it.
  *
  *   at worker startup and every second   canLead(shard, node), voting members ─ if changed ─▶ worker
- *   every second, at a node              moderate load ─▶ busy shards prefer the leader of shard 0
+ *   every second                         moderate load ─▶ busy shards prefer the leader of shard 0
  *   otherwise every ten seconds          command rate of each shard ─▶ planTransfer ─▶ at most one transfer
  */
 
@@ -113,8 +113,8 @@ export class LeaderBalancer {
    * changed.
    */
   #gather(): boolean {
-    const { isNode, preferredNodes, hosted } = this.#topology;
-    if (isNode !== true || preferredNodes !== undefined || this.#config.shards === 1) return false;
+    const { preferredNodes, hosted } = this.#topology;
+    if (preferredNodes !== undefined || this.#config.shards === 1) return false;
     const { shards } = this.#gathering;
     const [size, gatherer] = [shards.size, this.#gatherer];
     this.#sample();

@@ -1,8 +1,8 @@
 /**
- * Decides which shards should all be led by the same node ("gathered"). Shards with the same leader share network round
- * trips and WAL writes, whereas shards with different leaders each pay for their own. At moderate load, four shards
- * with spread leaders therefore reach only a quarter of the write rate of a single shard. Spreading leaders pays off
- * only once a leader is limited by the bytes that it can send.
+ * Decides which shards should all be led by the same member ("gathered"). Shards with the same leader share round trips
+ * and WAL writes, whereas shards with different leaders each pay for their own. At moderate load, four shards with
+ * spread leaders therefore reach half the write rate of a single shard in one process, and a quarter at nodes.
+ * Spreading leaders pays off only once a leader is limited by the bytes that it can copy and send.
  *
  *   idle or heavy ── moderate for ENTER_SAMPLES ──▶ gathered ── idle or heavy for LEAVE_SAMPLES ──▶ spread again
  *

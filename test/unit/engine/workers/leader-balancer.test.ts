@@ -123,6 +123,32 @@ test('under a lasting moderate load, busy shards follow the leader of shard 0 an
   ]);
 });
 
+test('the replicas of one process gather their leaders by the same rule, and keep what canLead says', () => {
+  const blocks = [0, 1, 2].map(() => Array.from({ length: SHARDS }, () => createStatusBlock()));
+  const writers = blocks[0].map((block) => new StatusWriter(block));
+  writers[0].setRole(ROLE_LEADER);
+  const topology = { logs: 1, workers: 1, nodeIds: [1, 2, 3], hosted: [0, 1, 2] };
+  const leading = new LeaderBalancer(
+    { shards: SHARDS, canLead: (shard, node) => shard !== 2 || node !== 1 },
+    topology,
+    blocks,
+  );
+  const posted: unknown[] = [];
+  for (const replica of topology.hosted) for (let shard = 0; shard < SHARDS; shard++) leading.placeOf(replica, shard);
+  leading.begin({ post: (replica, _group, message) => posted.push({ replica, ...message }), warn: () => {} });
+  leading.end();
+  for (let second = 1; second <= 4; second++) {
+    for (const shard of [0, 2]) writers[shard].setCommands(5000 * second);
+    writers[0].setLog(0, 1e6 * second);
+    leading.turn();
+  }
+  const gathered = { kind: 'leading', groupId: 2, preferredMember: 0, isUrgent: true };
+  assert.equal(
+    posted,
+    topology.hosted.map((replica) => ({ replica, ...gathered, mayLead: replica !== 0 })),
+  );
+});
+
 test('a heavy load or preferredNodes keeps leaders spread, and the padding of WAL writes is no load', () => {
   const rates = [5000, 5000, 5000];
   assert.equal(loaded([20, 30]).run(8, rates), []);
