@@ -6,6 +6,7 @@
 import { closing } from './calls/setup.ts';
 import { CALLERS, type CallsCase, get, increment, latency, put, putMany, singlePut } from './calls/store-cases.ts';
 import { httpPut, lanes, threeNodes } from './calls/system-cases.ts';
+import { fourShards, starts } from './everyday.ts';
 import type { Settings } from './flags.ts';
 import type { BenchCase } from './harness.ts';
 
@@ -24,10 +25,13 @@ const CASES: Readonly<Record<string, CallsCase>> = {
   'lanes-1k': lanes(1024),
   'three-nodes': threeNodes,
   latency,
+  'four-shards-8': fourShards(8),
+  'four-shards-64': fourShards(64),
+  starts,
 };
 
 /** The benchmark cases that a smoke run skips, because each differs little from another case. */
-const VARIANTS = ['put-ttl', 'increment', 'put-1k', 'put-16k', 'http-64', 'lanes-1k'];
+const VARIANTS = ['put-ttl', 'increment', 'put-1k', 'put-16k', 'http-64', 'lanes-1k', 'four-shards-64'];
 
 export function callsCases({ smoke }: Settings): BenchCase[] {
   return Object.entries(CASES)

@@ -10,6 +10,7 @@ import { kv, openClient } from '../src/client/index.ts';
 import { freePorts } from '../test/support/node-process.ts';
 import { startServedNodes } from '../test/support/served-nodes.ts';
 import { measureHttpPuts } from './client-http.ts';
+import { CommandNodes } from './command-nodes.ts';
 import type { BenchCase, Context } from './harness.ts';
 import { missingEtcd, startEtcd } from './peers/etcd.ts';
 import { missingRedis } from './peers/redis.ts';
@@ -94,7 +95,7 @@ async function startNodes(directory: string) {
 async function compare({ settings, scratch }: Context, callers: number, name: keyof typeof PEERS): Promise<Figures> {
   const missing = PEERS[name].missing();
   if (missing !== undefined && name === 'etcd') return { skipped: missing };
-  await using cluster = await startNodes(scratch());
+  await using cluster = await CommandNodes.start(scratch(), 1);
   await using peer = missing === undefined ? await PEERS[name].start(scratch()) : undefined;
   await using client = openClient({ url: cluster.urls });
   const store = kv(client);

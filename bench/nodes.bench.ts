@@ -11,6 +11,7 @@
  *   change      a member repeatedly loses and regains its vote
  *   replace     a new node replaces one that has `--state-mb` of state
  *   backup      `--state-mb` of state are backed up and restored
+ *   catch-up-*, rolling-restart   what a returning member costs the others (nodes-return.ts)
  *   idle        the CPU time of unused shards, and the latency of the first command to an idle shard
  */
 import { Histogram } from '../src/base/histogram.ts';
@@ -24,6 +25,7 @@ import { LoopbackEcho } from './loopback-echo.ts';
 import { changeCases } from './nodes-change.ts';
 import { failoverCase, restartCase } from './nodes-failover.ts';
 import { idleCase } from './nodes-idle.ts';
+import { returnCases } from './nodes-return.ts';
 import { type NodesPlan, NodesUnderLoad } from './nodes-under-load.ts';
 import { type Call, PromiseLoad } from './promise-load.ts';
 import { QueryMix, writeKeys } from './query-mix.ts';
@@ -78,6 +80,7 @@ export function nodesCases(): BenchCase[] {
     failoverCase(),
     ...changeCases(),
     restartCase(),
+    ...returnCases(),
     idleCase(),
   ];
 }

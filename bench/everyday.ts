@@ -1,0 +1,71 @@
+/**
+ * Benchmarks what an application meets first: an in-process cluster with the default four shards and few callers, and
+ * its start.
+ */
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import * as synod from '../src/index.ts';
+import { closedLoop } from './calls/load.ts';
+import { type Closers, keysOf, textOf } from './calls/setup.ts';
+import type { Context } from './harness.ts';
+import { median } from './repeat.ts';
+import type { Figures } from './row.ts';
+
+const ROUNDS = 5;
+/** The time in which the leaders gather and V8 optimizes. */
+const WARM_UP_MS = 5000;
+const SECTOR_BYTES = 512;
+
+const middle = (values: number[]): number => median(values.toSorted((left, right) => left - right));
+
+/** Compares the puts of four shards with those of one, in alternating rounds. */
+export function fourShards(callers: number) {
+  return async ({ settings, scratch }: Context, stack: Closers): Promise<Figures> => {
+    const [keys, value] = [keysOf(settings.keys), textOf(settings.payload)];
+    const measures: ((ms: number) => Promise<number>)[] = [];
+    for (const shards of [1, 4]) {
+      const cluster = await synod.openCluster({ directory: scratch(), shards });
+      stack.push(() => cluster.close());
+      const store = synod.kv(cluster);
+      measures.push((ms) => closedLoop((n) => store.put(keys.at(n), value), callers, ms));
+      if (!settings.smoke) await measures[measures.length - 1](WARM_UP_MS);
+    }
+    const rounds: number[][] = [];
+    const ms = (1000 * settings.seconds) / ROUNDS;
+    for (let round = 0; round < ROUNDS; round++) rounds.push([await measures[0](ms), await measures[1](ms)]);
+    return {
+      ...{ shards: 4, inFlight: callers, opsPerSecond: middle(rounds.map(([, four]) => four)) },
+      oneShardPerSecond: middle(rounds.map(([one]) => one)),
+      oneShardTimes: middle(rounds.map(([one, four]) => four / one)),
+    };
+  };
+}
+
+/** Times a first and a second start until their first put, and measures the directory that holds that one key. */
+export async function starts({ settings, scratch }: Context): Promise<Figures> {
+  const rounds: number[][] = [];
+  let directoryMb = 0;
+  for (let round = 0; round < (settings.smoke ? 1 : ROUNDS); round++) {
+    const directory = scratch();
+    const start = async (): Promise<number> => {
+      const began = performance.now();
+      await using cluster = await synod.openCluster({ directory });
+      await synod.kv(cluster).put('key', 'value');
+      directoryMb = Math.max(directoryMb, bytesIn(directory) / 1e6);
+      return performance.now() - began;
+    };
+    rounds.push([await start(), await start()]);
+  }
+  return {
+    firstStartMs: middle(rounds.map(([first]) => first)),
+    secondStartMs: middle(rounds.map(([, second]) => second)),
+    secondTimes: middle(rounds.map(([first, second]) => second / first)),
+    directoryMb,
+  };
+}
+
+function bytesIn(directory: string): number {
+  const names = readdirSync(directory, { recursive: true }) as string[];
+  const sectors = names.map((name) => statSync(join(directory, name), { throwIfNoEntry: false })?.blocks ?? 0);
+  return SECTOR_BYTES * sectors.reduce((sum, count) => sum + count, 0);
+}
