@@ -7,8 +7,14 @@ import { SynodError } from '../src/base/errors.ts';
 import { loadNative } from '../src/platform/addon/binding.ts';
 import { BindingScope } from '../src/platform/addon/scoped-binding.ts';
 import { AllocationMeter } from '../src/platform/allocation-meter.ts';
-import { logEndIndexOf, logErrorWordOf, WORKER_READY_WORD } from '../src/platform/memory/layout.ts';
+import {
+  logEndIndexOf,
+  logErrorWordOf,
+  WORKER_LONG_CALL_WORD,
+  WORKER_READY_WORD,
+} from '../src/platform/memory/layout.ts';
 import { beginTask, noteLoaded } from '../src/platform/memory/task-startup.ts';
+import { longCall } from '../src/replica/apply/long-call.ts';
 import { type BuiltWorker, buildWorker } from '../src/replica/worker/build.ts';
 import { ControlHandler } from '../src/replica/worker/control-handler.ts';
 import { WorkerLoop } from '../src/replica/worker/event-loop.ts';
@@ -24,6 +30,7 @@ export async function run(data: WorkerData): Promise<void> {
     new Float64Array(data.block)[logEndIndexOf(index)] = 0;
   }
   const post = (message: WorkerMessage): void => data.control.postMessage(message);
+  longCall.onChange = (isRunning) => void Atomics.store(words, WORKER_LONG_CALL_WORD, isRunning ? 1 : 0);
   let scope: BindingScope | undefined;
   let built: BuiltWorker | undefined;
   try {
@@ -32,6 +39,10 @@ export async function run(data: WorkerData): Promise<void> {
     const meter = new AllocationMeter();
     const worker = await buildWorker(data, post, () => noteLoaded(words, data.ownerEpoch), scope?.binding);
     built = worker;
+    // If all replicas are in this process, every earlier leader ended before it locked the directory. No lease that a
+    // replica granted before its first start here can still be held.
+    if (!data.forwards && data.ownerEpoch === 1)
+      for (const { driver } of worker.host.groups) driver.replica.leasePromise.release();
     const controlHandler = new ControlHandler(worker, meter, post, () => receiveMessageOnPort(data.control)?.message);
     const loop = new WorkerLoop(worker.host, { ...worker.ports, onControl: () => controlHandler.handleAll() });
     Atomics.store(words, WORKER_READY_WORD, 1);

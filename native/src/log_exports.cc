@@ -97,7 +97,17 @@ Napi::Value LogOpenSegment(const Napi::CallbackInfo& info) {
   if (!log || !info[2].IsTypedArray()) return number(info, -EINVAL);
   Napi::Uint8Array header = info[2].As<Napi::Uint8Array>();
   if (header.ByteLength() < static_cast<size_t>(kBlockBytes)) return number(info, -EINVAL);
-  return number(info, log->openSegment(static_cast<int64_t>(numberAt(info, 1)), header.Data()));
+  const auto base = static_cast<int64_t>(numberAt(info, 1));
+  if (!info[3].IsNumber()) return number(info, log->openSegment(base, header.Data()));
+  int64_t bytes = intAt(info, 3);
+  const int result = log->openSegment(base, header.Data(), &bytes);
+  return number(info, result < 0 ? result : static_cast<double>(bytes));
+}
+
+Napi::Value LogGrow(const Napi::CallbackInfo& info) {
+  auto log = LogRegistry::instance().find(intAt(info, 0));
+  if (!log) return number(info, -EINVAL);
+  return number(info, log->grow(static_cast<int64_t>(numberAt(info, 1)), intAt(info, 2)));
 }
 
 // Opens a log segment in the background. Returns 0 once the segment is open, -EAGAIN if the caller should call again
@@ -162,6 +172,7 @@ void exportLog(Napi::Env env, Napi::Object exports) {
   exports.Set("logBind", Napi::Function::New(env, LogBind));
   exports.Set("logOpenSegment", Napi::Function::New(env, LogOpenSegment));
   exports.Set("logOpenAhead", Napi::Function::New(env, LogOpenAhead));
+  exports.Set("logGrow", Napi::Function::New(env, LogGrow));
   exports.Set("logRetire", Napi::Function::New(env, LogRetire));
   exports.Set("logMeans", Napi::Function::New(env, LogMeans));
   exports.Set("logSubmit", Napi::Function::New(env, LogSubmit));

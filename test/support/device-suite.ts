@@ -215,6 +215,28 @@ function testWriting(test: DeviceTest, name: string): void {
 }
 
 function testSegments(test: DeviceTest): void {
+  test('a small segment grows to its full size, keeps its records, and can be read in blocks', ({ bench }) => {
+    const { device } = bench;
+    const bytes = device.openSmall?.(0, new Uint8Array(LOG_BLOCK_BYTES), 1 << 20) ?? 0;
+    assert.equal(
+      [bytes, statSync(bench.pathOf(0)).size],
+      Array(2).fill(device.name === 'dax' ? LOG_SEGMENT_BYTES : 1 << 20),
+    );
+    assert.ok(bench.submit(0, 1));
+    bench.waitDurable(1);
+    const block = new Uint8Array(2 << 20);
+    let size = -1;
+    bench.waitUntil(() => {
+      size = device.readBlock?.(0, block, 0, block.length, false) ?? 0;
+      return size >= 0;
+    });
+    assert.equal([size, block[LOG_BLOCK_BYTES]], [Math.min(bytes, block.length), byteOf(0, 1)]);
+    if (bytes < LOG_SEGMENT_BYTES) bench.waitUntil(() => device.grow?.(0, bytes) === true);
+    assert.is(statSync(bench.pathOf(0)).size, LOG_SEGMENT_BYTES);
+    bench.reads(0, 1);
+    bench.openAhead(1);
+  });
+
   test('a segment that is asked for ahead is open once the device says so, and takes submissions', ({ bench }) => {
     bench.open(0);
     bench.submit(0, 1);

@@ -27,6 +27,7 @@ constexpr int64_t kLoadedBytes = 1 << 16;
 // each write is synchronous, so four threads are needed to keep the disk busy.
 constexpr int kBufferedThreads = 2;
 constexpr int kDirectThreads = 4;
+constexpr int kNotStarted = 1;
 
 void publish(int32_t* word, int32_t value) {
   reinterpret_cast<std::atomic<int32_t>*>(word)->store(value, std::memory_order_seq_cst);
@@ -83,32 +84,54 @@ void Log::bind(int32_t* durable, int32_t* error, int32_t* doorbell) {
   publish(error, 0);
 }
 
-int Log::openSegment(int64_t base, const uint8_t* header) {
+int Log::openSegment(int64_t base, const uint8_t* header, int64_t* bytes) {
   {
     std::lock_guard<std::mutex> lock(mutex_);
     if (isClosing_) return -EBADF;
     if (error_ != 0) return -error_;
     unpin(base);
   }
-  return finishOpening(files_.create(base, header, false));
+  return finishOpening(files_.create(base, header, false, bytes));
 }
 
 int Log::openAhead(int64_t base, const uint8_t* header) {
   std::lock_guard<std::mutex> lock(mutex_);
-  if (isClosing_) return -EBADF;
-  if (error_ != 0) return -error_;
-  if (aheadBase_ == base && ahead_ == Ahead::working) return -EAGAIN;
-  if (aheadBase_ == base && ahead_ == Ahead::done) {
-    if (aheadError_ != 0) ahead_ = Ahead::none;
-    return -aheadError_;
-  }
-  ahead_ = Ahead::working;
-  aheadBase_ = base;
+  const int result = resultAhead(base);
+  if (result != kNotStarted) return result;
   memcpy(aheadHeader_.data(), header, kBlockBytes);
   const bool isLoaded = submitted_ - submittedAhead_ <= static_cast<uint32_t>(kSegmentBytes / kLoadedBytes);
   submittedAhead_ = submitted_;
-  files_.runAhead([this, base, isLoaded] {
-    const int error = finishOpening(files_.create(base, aheadHeader_.data(), isLoaded));
+  return runAhead(base, [this, base, isLoaded] { return files_.create(base, aheadHeader_.data(), isLoaded); });
+}
+
+// A segment that grows was opened by openSegment, so its base identifies no job of openAhead.
+int Log::grow(int64_t base, int64_t from) {
+  if (from <= 0 || from >= kSegmentBytes || from % kBlockBytes != 0) return -EINVAL;
+  std::lock_guard<std::mutex> lock(mutex_);
+  const int result = resultAhead(base);
+  if (result != kNotStarted) return result;
+  // The space is allocated at once, so that the caller knows of a full disk before it accepts more records.
+  const int error = files_.reserve(base, from);
+  if (isTransient(error)) return -error;
+  return runAhead(base, [this, base, from] { return files_.grow(base, from); });
+}
+
+// Returns the result of the background job for the segment at `base`, or kNotStarted. The caller holds the mutex.
+int Log::resultAhead(int64_t base) {
+  if (isClosing_) return -EBADF;
+  if (error_ != 0) return -error_;
+  if (aheadBase_ != base || ahead_ == Ahead::none) return kNotStarted;
+  if (ahead_ == Ahead::working) return -EAGAIN;
+  if (aheadError_ != 0) ahead_ = Ahead::none;
+  return -aheadError_;
+}
+
+// Starts `job`, which returns 0 or errno, in the background. The caller holds the mutex.
+int Log::runAhead(int64_t base, std::function<int()> job) {
+  ahead_ = Ahead::working;
+  aheadBase_ = base;
+  files_.runAhead([this, job = std::move(job)] {
+    const int error = finishOpening(job());
     {
       std::lock_guard<std::mutex> opened(mutex_);
       ahead_ = Ahead::done;

@@ -68,7 +68,11 @@ class Log {
   void bind(int32_t* durable, int32_t* error, int32_t* doorbell);
   // Turns a preallocated file into the segment that starts at log position `base`, and blocks until the segment's
   // header is durable. Returns 0 or -errno.
-  int openSegment(int64_t base, const uint8_t* header);
+  // If `bytes` is given, the file may get only that size. `*bytes` is then set to the size that it has got.
+  int openSegment(int64_t base, const uint8_t* header, int64_t* bytes = nullptr);
+  // Gives such a segment its full size in the background, by allocating it from the offset `from` on. The results are
+  // those of openAhead.
+  int grow(int64_t base, int64_t from);
   // The non-blocking form of openSegment. Returns 0 if the segment is open, or -errno. -EAGAIN means that the segment
   // is still being opened in the background. The worker is woken when that is done, and should then call again.
   int openAhead(int64_t base, const uint8_t* header);
@@ -104,6 +108,8 @@ class Log {
   void latch(int error);
   void ring() const;
   int finishOpening(int error);
+  int resultAhead(int64_t base);
+  int runAhead(int64_t base, std::function<int()> job);
 
   const LogMode mode_;
   SegmentFiles files_;

@@ -3,6 +3,7 @@
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
+#include <fcntl.h>
 #include <unistd.h>
 
 #include "persist.h"
@@ -18,11 +19,11 @@ constexpr size_t kOpenFilesMax = 8;
 SegmentFiles::SegmentFiles(std::string directory, LogMode mode)
     : directory_(std::move(directory)), mode_(mode), pool_(directory_, mode) {}
 
-int SegmentFiles::create(int64_t base, const uint8_t* header, bool isLoaded) {
+int SegmentFiles::create(int64_t base, const uint8_t* header, bool isLoaded, int64_t* bytes) {
   // Close any file left by an earlier attempt to create this segment, because the new file takes over its name.
   int error = forget(base);
   SegmentFile file;
-  if (error == 0) error = pool_.take(base, isLoaded, &file);
+  if (error == 0) error = pool_.take(base, isLoaded, &file, bytes);
   if (error != 0) return error;
   {
     std::lock_guard<std::mutex> lock(mutex_);
@@ -31,6 +32,15 @@ int SegmentFiles::create(int64_t base, const uint8_t* header, bool isLoaded) {
   }
   error = writeHeader(file, header);
   if (error == 0) error = syncDirectory(directory_);
+  release(base);
+  return error;
+}
+
+int SegmentFiles::reserve(int64_t base, int64_t from) {
+  SegmentFile file;
+  int error = acquire(base, false, &file);
+  if (error != 0) return error;
+  if (fallocate(file.fd, 0, from, kSegmentBytes - from) != 0) error = errno;
   release(base);
   return error;
 }

@@ -19,8 +19,11 @@ class SegmentFiles {
 
   // Creates the segment that starts at log position `base`. On return the file, its header and its name are durable.
   // `isLoaded` says that the log is under heavy load, so the next file is allocated without being zero-filled. Returns
-  // 0 or errno.
-  int create(int64_t base, const uint8_t* header, bool isLoaded);
+  // 0 or errno. For `bytes` and `grow`, see SegmentPool.
+  int create(int64_t base, const uint8_t* header, bool isLoaded, int64_t* bytes = nullptr);
+  // Allocates the rest of a segment without filling it. Returns 0 or errno.
+  int reserve(int64_t base, int64_t from);
+  int grow(int64_t base, int64_t from) { return pool_.grow(base, from); }
   // Opens a segment and keeps it open until `release`. In dax (persistent memory) mode, the file is also memory-mapped
   // if `isWritten` says that the caller will write to it. Returns 0 or errno.
   int acquire(int64_t base, bool isWritten, SegmentFile* file);

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
+#include <utility>
 
 namespace synod {
 namespace {
@@ -117,21 +118,36 @@ void SegmentPool::adoptSpares() {
   closedir(directory);
 }
 
-int SegmentPool::take(int64_t base, bool isLoaded, SegmentFile* file) {
+int SegmentPool::take(int64_t base, bool isLoaded, SegmentFile* file, int64_t* bytes) {
   std::unique_lock<std::mutex> lock(mutex_);
   prepared_.wait(lock, [this] { return !isWanted_ || isClosing_; });
   if (isClosing_) return EBADF;
+  // Persistent memory is mapped as a whole, so its files always have the full size.
+  const bool isSmall = bytes != nullptr && ready_.path.empty() && spares_.empty() && mode_ != LogMode::dax;
+  if (bytes != nullptr && !isSmall) *bytes = kSegmentBytes;
   if (ready_.path.empty()) {
-    const int error = prepare(&lock);
+    const int error = prepare(&lock, isSmall ? *bytes : kSegmentBytes);
     if (error != 0) return error;
   }
-  if (rename(ready_.path.c_str(), segmentPath(directory_, base).c_str()) != 0) return errno;
+  if (rename(ready_.path.c_str(), segmentPath(directory_, base).c_str()) != 0) {
+    const int error = errno;
+    if (isSmall) closeSegmentFile(std::exchange(ready_, Spare{}).file);
+    return error;
+  }
   *file = ready_.file;
   ready_ = Spare{};
-  isWanted_ = true;
+  isWanted_ = !isSmall;
   isLoaded_ = isLoaded;
   wanted_.notify_one();
   return 0;
+}
+
+int SegmentPool::grow(int64_t base, int64_t from) {
+  bool isWritten = true;
+  const int error = fill(segmentPath(directory_, base), from, kSegmentBytes, &isWritten);
+  std::lock_guard<std::mutex> lock(mutex_);
+  if (error == 0 && ready_.path.empty()) isWanted_ = true;
+  return error;
 }
 
 void SegmentPool::retire(int64_t base, const SegmentFile& file) {
@@ -169,7 +185,7 @@ void SegmentPool::threadMain() {
 }
 
 // Prepares the next segment file. The lock is released during the I/O.
-int SegmentPool::prepare(std::unique_lock<std::mutex>* lock) {
+int SegmentPool::prepare(std::unique_lock<std::mutex>* lock, int64_t bytes) {
   Spare next{pathOf(kFillName), SegmentFile{}};
   const bool isRecycled = !spares_.empty();
   if (isRecycled) {
@@ -178,7 +194,7 @@ int SegmentPool::prepare(std::unique_lock<std::mutex>* lock) {
   }
   next.isWritten = isRecycled || !isLoaded_ || mode_ == LogMode::dax;
   lock->unlock();
-  int error = isRecycled ? 0 : fill(next.path, &next.isWritten);
+  int error = isRecycled ? 0 : fill(next.path, 0, bytes, &next.isWritten);
   if (error == 0 && next.file.fd < 0) error = openSegmentFile(next.path, mode_, &next.file);
   if (error == 0 && mode_ == LogMode::dax && next.file.map == nullptr) error = mapSegmentFile(&next.file, true);
   if (error != 0) closeSegmentFile(next.file);
@@ -187,9 +203,9 @@ int SegmentPool::prepare(std::unique_lock<std::mutex>* lock) {
   return error;
 }
 
-// Allocates a segment file. It also fills the file with zeros if `*isWritten` is set or fallocate is unsupported. A
+// Allocates the range [from, end) of a file. It also fills it with zeros if `*isWritten` is set or fallocate is unsupported. A
 // retry after a failure starts again at the first byte.
-int SegmentPool::fill(const std::string& path, bool* isWritten) {
+int SegmentPool::fill(const std::string& path, int64_t from, int64_t end, bool* isWritten) {
   const int direct = mode_ == LogMode::direct ? O_DIRECT : 0;
   const int fd = open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC | direct, 0644);
   if (fd < 0) return errno;
@@ -198,11 +214,11 @@ int SegmentPool::fill(const std::string& path, bool* isWritten) {
   const std::unique_ptr<uint8_t, FreeBlock> zeros(static_cast<uint8_t*>(memory));
   if (error == 0) memset(zeros.get(), 0, kZeroBytes);
   // fallocate favors one contiguous extent, and detects a full disk before anything is written.
-  if (error == 0 && fallocate(fd, 0, 0, kSegmentBytes) != 0) {
+  if (error == 0 && fallocate(fd, 0, from, end - from) != 0) {
     *isWritten = true;
     if (errno != EOPNOTSUPP) error = errno;
   }
-  for (int64_t at = 0; *isWritten && at < kSegmentBytes && error == 0; at += kZeroBytes) {
+  for (int64_t at = from; *isWritten && at < end && error == 0; at += kZeroBytes) {
     error = isClosing_ ? ECANCELED : writeAll(fd, zeros.get(), kZeroBytes, at);
   }
   if (error == 0 && fdatasync(fd) != 0) error = errno;

@@ -54,7 +54,12 @@ class SegmentPool {
 
   // Renames a prepared file to the segment that starts at `base`. The name is durable after the next directory sync. If
   // `isLoaded` is set, the next file is allocated without being zero-filled. Returns 0 or errno.
-  int take(int64_t base, bool isLoaded, SegmentFile* file);
+  //
+  // If `bytes` is given and there is no spare file, the file gets only that size, and no further file is prepared yet.
+  // Otherwise `*bytes` is set to the full size.
+  int take(int64_t base, bool isLoaded, SegmentFile* file, int64_t* bytes);
+  // Zero-fills such a segment from the offset `from` to its full size, and then prepares the next file. Returns 0 or errno.
+  int grow(int64_t base, int64_t from);
   // Queues an obsolete segment for recycling, and keeps its file open for reuse. Segments are removed oldest first,
   // because recovery treats a gap in the sequence of segment files as damage.
   void retire(int64_t base, const SegmentFile& file);
@@ -80,8 +85,8 @@ class SegmentPool {
   void adoptSpares();
   void threadMain();
   bool hasRetired() const { return !retired_.empty() && !isStuck_; }
-  int prepare(std::unique_lock<std::mutex>* lock);
-  int fill(const std::string& path, bool* isWritten);
+  int prepare(std::unique_lock<std::mutex>* lock, int64_t bytes = kSegmentBytes);
+  int fill(const std::string& path, int64_t from, int64_t end, bool* isWritten);
   void recycleOldest(std::unique_lock<std::mutex>* lock);
 
   const std::string directory_;

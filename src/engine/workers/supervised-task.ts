@@ -18,6 +18,7 @@ import {
   WORKER_DOORBELL_WORD,
   WORKER_HEARTBEAT_WORD,
   WORKER_LOADED_WORD,
+  WORKER_LONG_CALL_WORD,
   WORKER_OWNER_WORD,
   WORKER_READY_WORD,
   WORKER_STOP_WORD,
@@ -150,13 +151,14 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     Atomics.store(this.words, WORKER_THREAD_ID_WORD, 0);
     Atomics.store(this.words, WORKER_LOADED_WORD, 0);
     Atomics.store(this.words, WORKER_READY_WORD, 0);
+    Atomics.store(this.words, WORKER_LONG_CALL_WORD, 0);
     const { entry, sharedThread, isGuest, startTimeoutMs } = this.#options;
     const launch = { ownerEpoch: this.epoch, control: port2, ...(sharedThread && { isThreadShared: true }) };
     const data = { ...this.#options.startupData(), ...launch };
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         // If this thread was blocked, the task's progress reports may still be queued.
-        if (!drain() && !(isGuest === true && this.epoch > 1)) reject(this.#lateStart());
+        if (!drain() && !this.#isInLongCall && !(isGuest === true && this.epoch > 1)) reject(this.#lateStart());
         else if (this.#failStart === settle) timer.refresh();
       }, startTimeoutMs);
       const drain = (): boolean => {
@@ -325,12 +327,17 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
   #checkHeartbeat(): void {
     const { name, silentBeatsMax, onWarning, watchMs = WATCH_MS } = this.#options;
     const heartbeat = Atomics.load(this.words, WORKER_HEARTBEAT_WORD);
-    this.#silentBeats = this.isUp && heartbeat === this.#heartbeat ? this.#silentBeats + 1 : 0;
+    this.#silentBeats = this.isUp && heartbeat === this.#heartbeat && !this.#isInLongCall ? this.#silentBeats + 1 : 0;
     this.#heartbeat = heartbeat;
     if (this.#silentBeats === SILENT_BEATS_WARN) {
       onWarning(`${name} has made no progress for ${(SILENT_BEATS_WARN * watchMs) / 1000} s`);
     }
     if (this.#silentBeats === silentBeatsMax) void this.terminate();
+  }
+
+  /** True while the task runs user code that may take any time, and would only begin again after a restart. */
+  get #isInLongCall(): boolean {
+    return Atomics.load(this.words, WORKER_LONG_CALL_WORD) === 1;
   }
 
   #lateStart(): SynodError {

@@ -334,7 +334,10 @@ export interface NativeBinding extends LinkBinding, MachineBinding {
   logMeans(log: number): string;
   logAttach(log: number, chunk: number, id: number): number;
   logBind(log: number, id: number, durableWord: number, errorWord: number, doorbellWord: number): number;
-  logOpenSegment(log: number, base: number, header: Uint8Array): number;
+  /** With `bytes`, the file may get only that size, and the result is the size that it has got. */
+  logOpenSegment(log: number, base: number, header: Uint8Array, bytes?: number): number;
+  /** Gives such a segment its full size in the background. The results are those of `logOpenAhead`. */
+  logGrow(log: number, base: number, from: number): number;
   /**
    * Opens a WAL segment in the background. Returns -EAGAIN while that is in progress, and 0 once the segment is open.
    * The addon wakes the worker when it has finished.

@@ -386,6 +386,7 @@ export const LOG_FAILED = 3;
  *            OWNER       worker: epoch of the task that owns the rings (an assertion, not a fence; S22)
  *            READY       worker: 1 once recovery is done and the event loop runs
  *            LOADED      worker: 1 once all modules and the addon are loaded; the thread must not be terminated earlier
+ *            LONG_CALL   worker: 1 while it runs a user's `migrate`, during which it is not watched
  *   line 3   DURABLE     flusher: length of the durable prefix of submissions since opening, wrapping (release store)
  *            LOG_ERROR   flusher: the errno that stopped the log, or 0
  *            LOG_END     Float64: the end of the log if the worker shut down cleanly, otherwise 0
@@ -403,6 +404,7 @@ export const WORKER_THREAD_ID_WORD = 2 * LINE_WORDS + 1;
 export const WORKER_OWNER_WORD = 2 * LINE_WORDS + 2;
 export const WORKER_READY_WORD = 2 * LINE_WORDS + 3;
 export const WORKER_LOADED_WORD = 2 * LINE_WORDS + 4;
+export const WORKER_LONG_CALL_WORD = 2 * LINE_WORDS + 5;
 export const WORKER_DURABLE_WORD = 3 * LINE_WORDS;
 export const WORKER_LOG_ERROR_WORD = 3 * LINE_WORDS + 1;
 export const WORKER_CLOCK_WORD = 4 * LINE_WORDS;

@@ -108,19 +108,36 @@ export class FsDevice implements WalDevice {
   }
 
   openSegment(base: LogPosition, header: Uint8Array): void {
+    this.openSmall(base, header, LOG_SEGMENT_BYTES);
+  }
+
+  openSmall(base: LogPosition, header: Uint8Array, bytes: number): number {
     assert(!this.#isClosed, 'cannot open a segment on a closed device');
     const what = 'open a segment of';
     if (this.#error !== 0) throw deviceError(this.#directory, what, this.#error);
     try {
       this.#forget(base);
-      if (!this.#spares.take(base)) this.#makeZeroed(base);
+      const isRecycled = this.#spares.take(base);
+      if (!isRecycled) this.#makeZeroed(base, bytes);
       this.#write(this.#file(base), header, 0, header.length, 0);
       syncDirectory(this.#directory, this.#fs);
+      return isRecycled ? LOG_SEGMENT_BYTES : bytes;
     } catch (error) {
       const errno = errnoOf(error);
       if (!isTransient(errno)) this.#error = errno;
       this.#forget(base);
       throw deviceError(this.#directory, what, errno, error);
+    }
+  }
+
+  grow(base: LogPosition, from: number): boolean {
+    try {
+      this.#zero(this.#pathOf(base), constants.O_WRONLY, from, LOG_SEGMENT_BYTES);
+      return true;
+    } catch (error) {
+      const errno = errnoOf(error);
+      if (!isTransient(errno)) this.#error = errno;
+      throw deviceError(this.#directory, 'grow a segment of', errno, error);
     }
   }
 
@@ -141,16 +158,20 @@ export class FsDevice implements WalDevice {
   }
 
   /** Creates a zeroed segment, overwriting anything that an earlier attempt left in the temporary file. */
-  #makeZeroed(base: LogPosition): void {
+  #makeZeroed(base: LogPosition, bytes: number): void {
     const path = join(this.#directory, FILL_NAME);
-    const file = this.#fs.openSync(path, constants.O_WRONLY | constants.O_CREAT, 0o644);
+    this.#zero(path, constants.O_WRONLY | constants.O_CREAT, 0, bytes);
+    this.#fs.renameSync(path, this.#pathOf(base));
+  }
+
+  #zero(path: string, flags: number, from: number, end: number): void {
+    const file = this.#fs.openSync(path, flags, 0o644);
     try {
-      for (let at = 0; at < LOG_SEGMENT_BYTES; at += ZEROS.length) this.#put(file, ZEROS, 0, ZEROS.length, at);
+      for (let at = from; at < end; at += ZEROS.length) this.#put(file, ZEROS, 0, ZEROS.length, at);
       this.#fs.fdatasyncSync(file);
     } finally {
       this.#fs.closeSync(file);
     }
-    this.#fs.renameSync(path, this.#pathOf(base));
   }
 
   #file(base: LogPosition): number {

@@ -94,6 +94,17 @@ export class NativeDevice implements WalDevice {
     this.#check(this.#binding.logOpenSegment(this.#log, base, header), 'open a segment of');
   }
 
+  openSmall(base: LogPosition, header: Uint8Array, bytes: number): number {
+    return this.#check(this.#binding.logOpenSegment(this.#log, base, header, bytes), 'open a segment of');
+  }
+
+  grow(base: LogPosition, from: number): boolean {
+    const result = this.#binding.logGrow(this.#log, base, from);
+    if (result === AGAIN) return false;
+    this.#check(result, 'grow a segment of');
+    return true;
+  }
+
   openAhead(base: LogPosition, header: Uint8Array): boolean {
     const result = this.#binding.logOpenAhead(this.#log, base, header);
     if (result === AGAIN) return false;

@@ -8,6 +8,9 @@
  *
  * If the disk is full, the remaining half of the current segment first stores the commands in flight, and after that
  * only Paxos hard state such as promises, so that elections still work (rule S14).
+ *
+ * The first segment of a run starts with FIRST_STEP_BYTES, so that a small log starts quickly and stays small. It grows
+ * to its full size in the same way: early, in the background, and with a reserve if the disk is full.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -50,7 +53,15 @@ const NUMBERS = 3;
 
 const NONE = -1;
 
+export const FIRST_STEP_BYTES = 1 << 22;
+/** The first segment starts to grow once it is filled to this offset. Any value that starts below it still fits. */
+export const GROW_OFFSET = 1 << 20;
+/** If it cannot grow, values must end below this offset. The rest is the reserve for hard state. */
+export const FIRST_VALUES_END = 5 << 19;
+
 export class SegmentOpener {
+  /** True until the first segment has its full size. No later segment is opened before that. */
+  isSmall = false;
   readonly #device: WalDevice;
   readonly #incarnation: Incarnation;
   readonly #numbers = new Float64Array(NUMBERS);
@@ -77,7 +88,8 @@ export class SegmentOpener {
   openFirst(base: LogPosition): void {
     assert(this.#numbers[OPENED] === NONE, 'a log must be opened only once');
     this.#request(base, this.#incarnation.hasLostState);
-    this.#device.openSegment(base, this.#block);
+    if (this.#device.openSmall === undefined) this.#device.openSegment(base, this.#block);
+    else this.isSmall = this.#device.openSmall(base, this.#block, FIRST_STEP_BYTES) < LOG_SEGMENT_BYTES;
     this.#finish(base);
   }
 
@@ -88,9 +100,9 @@ export class SegmentOpener {
   ensure(base: LogPosition): boolean {
     if (base <= this.#numbers[OPENED]) return true;
     assert(base === this.#numbers[OPENED] + LOG_SEGMENT_BYTES, 'segments must be opened in order');
-    if (this.#waitTicks > 0) return false;
+    if (this.#waitTicks > 0 || (this.isSmall && !this.grow())) return false;
     if (this.#numbers[REQUESTED] !== base) this.#request(base, false);
-    if (!this.#tryAhead(base)) return false;
+    if (!this.#attempt(base)) return false;
     this.#finish(base);
     return true;
   }
@@ -102,6 +114,15 @@ export class SegmentOpener {
   goOn(filling: LogPosition): void {
     const opened = this.#numbers[OPENED];
     if (opened <= filling) this.ensure(opened + LOG_SEGMENT_BYTES);
+  }
+
+  /** Starts or continues growing the first segment, and returns true once it has its full size. */
+  grow(): boolean {
+    assert(this.isSmall, 'only a small segment can grow');
+    if (this.#waitTicks > 0 || !this.#attempt(this.#numbers[OPENED])) return false;
+    this.isSmall = false;
+    this.#isFull = false;
+    return true;
   }
 
   /** The number of the newest open segment, or NONE if no segment has been opened yet. */
@@ -137,11 +158,12 @@ export class SegmentOpener {
   }
 
   /**
-   * Asks the device to open the segment at `base`, and returns true once it is open. A permanent failure is reported by
+   * Asks the device to open or grow the segment at `base`, and returns true once that is done. A permanent failure is reported by
    * the device's `error()`. Any other error is treated as a full disk and retried.
    */
-  #tryAhead(base: LogPosition): boolean {
+  #attempt(base: LogPosition): boolean {
     try {
+      if (this.isSmall) return this.#device.grow?.(base, FIRST_STEP_BYTES) === true;
       return this.#device.openAhead(base, this.#block);
     } catch (error) {
       if (!(error instanceof SynodError)) throw error;

@@ -62,6 +62,16 @@ export interface WalDevice {
    */
   openSegment(base: LogPosition, header: Uint8Array): void;
   /**
+   * Like `openSegment`, but may allocate only `bytes` of the file, until `grow` allocates the rest. Returns the number
+   * of allocated bytes.
+   */
+  openSmall?(base: LogPosition, header: Uint8Array, bytes: number): number;
+  /**
+   * Allocates and zeroes the segment at `base` from offset `from` on, where nothing may be written meanwhile. It is
+   * polled, and fails, like `openAhead`, except that the first call already reports a full disk.
+   */
+  grow?(base: LogPosition, from: number): boolean;
+  /**
    * Like `openSegment`, but for the next segment of a running WAL. Returns false while the device is still working;
    * poll with the same, unchanged arguments until it returns true. Throws ERR_SYNOD_DISK_FULL or another transient
    * error if the caller should retry later.

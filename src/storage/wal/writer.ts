@@ -39,7 +39,7 @@ import {
   writeSubmissionHeader,
 } from './headers.ts';
 import { RecordReader } from './record-reader.ts';
-import { type Incarnation, SegmentOpener } from './segment-opener.ts';
+import { FIRST_STEP_BYTES, FIRST_VALUES_END, GROW_OFFSET, type Incarnation, SegmentOpener } from './segment-opener.ts';
 import { SubmissionQueue } from './submission-queue.ts';
 import type { TailCache } from './tail-cache.ts';
 import { HEADER_FIELDS, type Wal, type WalDevice } from './wal.ts';
@@ -213,6 +213,10 @@ export class WalWriter implements Wal {
   stage(valueBytes: number): number {
     assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value must not exceed VALUE_BYTES_MAX');
     if (this.#opener.isFull && this.#offset > this.#aheadOffset * LAST_VALUES) return -1;
+    if (this.#opener.isSmall && this.#offset + valueBytes > FIRST_VALUES_END) {
+      // While the segment grows, the value waits in memory.
+      if (!this.#opener.grow() && this.#opener.isFull) return -1;
+    }
     this.#staged = this.#findRoom(align(ENTRY_HEADER_BYTES + valueBytes, ENTRY_ALIGNMENT), this.reserveBytes);
     if (this.#staged === NONE) return -1;
     this.#stagedRoom = valueBytes;
@@ -259,7 +263,8 @@ export class WalWriter implements Wal {
     this.#staged = NONE;
     if (this.device.error() !== 0) return 0;
     let submissions = 0;
-    const wantsNext = this.#offset > this.#aheadOffset || this.#opener.isFull;
+    if (this.#opener.isSmall && this.#offset > GROW_OFFSET) this.#opener.grow();
+    const wantsNext = this.#offset > this.#aheadOffset || (this.#opener.isFull && !this.#opener.isSmall);
     if (wantsNext && this.#opener.openedSegment <= this.#segment) this.#opener.goOn(this.#numbers[SEGMENT_BASE]);
     while (this.#queue.canAccept) {
       if (this.#queue.waiting === 0) {
@@ -399,6 +404,7 @@ export class WalWriter implements Wal {
     const chunk = this.#queue.chunkAt(entry);
     const offset = this.#queue.offsetAt(entry);
     const size = this.#queue.sizeAt(entry);
+    if (this.#opener.isSmall && offset + size > FIRST_STEP_BYTES) return false;
     const place = this.#place;
     place[PLACE_SERIAL] = this.#numbers[SERIAL] + 1;
     place[PLACE_POSITION] = segment * LOG_SEGMENT_BYTES + offset;
