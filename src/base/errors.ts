@@ -32,6 +32,8 @@ export const ERROR_CODES = {
   ERR_SYNOD_MACHINE_FAILED: { retryable: false },
   /** Replicas gave different replies to the same commands, so the state machine is not deterministic. */
   ERR_SYNOD_NONDETERMINISTIC: { retryable: false },
+  /** The replica's log differs from those of the other voters, so it has stopped. Another node may answer. */
+  ERR_SYNOD_FORKED: { retryable: true },
   /** The machine module cannot be loaded or does not implement StateMachine. */
   ERR_SYNOD_MACHINE_MODULE: { retryable: false },
   /** The data directory cannot be created, read or written. */

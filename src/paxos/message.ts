@@ -274,7 +274,15 @@ export const READ_INDEX_ANSWER = M_COMMIT;
  */
 export const CHANGE = 22;
 
-export const MESSAGE_KINDS = 23;
+/**
+ * Asks the receiver to compare its log with the hash that follows the header. It is not part of Paxos, and is sent only
+ * between replicas whose logs were found to differ (replica/group/history-guard.ts).
+ */
+export const HISTORY = 23;
+/** Set to 1 if the sender has compared the logs itself, and they differ. */
+export const HISTORY_DIFFERS = M_AUX;
+
+export const MESSAGE_KINDS = 24;
 
 /**
  * A flag that is added to a value's length to mark the value as a stop-sign. A stop-sign is the last value of an epoch
@@ -334,4 +342,5 @@ const KIND_NAMES: readonly string[] = [
   'READ_INDEX',
   'READ_INDEX_REPLY',
   'CHANGE',
+  'HISTORY',
 ];

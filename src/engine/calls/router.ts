@@ -15,6 +15,7 @@ import {
   CLIENT_CHANGE_COUNTER_WORD,
   CLIENT_CLOSING_WORD,
   DOORBELL_WORDS,
+  GROUP_ERROR_FORKED,
   GROUP_ERROR_INVARIANT,
   GROUP_ERROR_LOG,
   GROUP_ERROR_MACHINE,
@@ -365,6 +366,12 @@ export function describeError(group: GroupId, replica: MemberIndex, status: Stat
         `The replicas returned different replies (${culprit}). Remove clocks, randomness and I/O from apply.`,
       );
     }
+    case GROUP_ERROR_FORKED:
+      return new SynodError(
+        'ERR_SYNOD_FORKED',
+        `The histories differ: this replica's log is not that of the other voters (${where}), so it answers no ` +
+          'reads and casts no votes. Follow "The histories differ" in recovery.md.',
+      );
     case GROUP_ERROR_LOG:
       return new SynodError(
         'ERR_SYNOD_LOG_FAILED',

@@ -364,6 +364,7 @@ export const GROUP_ERROR_MACHINE = 1;
 export const GROUP_ERROR_NONDETERMINISTIC = 2;
 export const GROUP_ERROR_INVARIANT = 3;
 export const GROUP_ERROR_LOG = 4;
+export const GROUP_ERROR_FORKED = 5;
 export const LOG_HEALTHY = 0;
 /**
  * The WAL has no space for more commands. Small records that elections need, such as Paxos promises, can still be

@@ -48,6 +48,7 @@ import { recoverCommit } from '../../paxos/recovery.ts';
 import { Replica } from '../../paxos/replica.ts';
 import type { ReplicaOptions } from '../../paxos/replica-state.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
+import type { ChainTail } from '../../storage/snapshot/format.ts';
 import {
   ENTRY_HEADER_BYTES,
   ENTRY_VALUE_LENGTH_WORD,
@@ -63,6 +64,8 @@ import type { Applier } from '../apply/applier.ts';
 import type { StaleFloor } from '../requests/stale-floor.ts';
 import { EpochTransition, markKind } from './epoch-transition.ts';
 import { FrameSender } from './frame-sender.ts';
+import { HistoryGuard } from './history-guard.ts';
+import { LogChain } from './log-chain.ts';
 import { PendingSends } from './pending-sends.ts';
 import { PersistTracker } from './persist-tracker.ts';
 import { type DriverClock, type GroupObserver, isTimed, type SideFrameHandler, STILL_CLOCK } from './ports.ts';
@@ -95,6 +98,8 @@ export class GroupDriver {
   readonly #observer: GroupObserver;
   readonly #self: MemberIndex;
   readonly index = new SlotIndex();
+  readonly chain = new LogChain();
+  readonly history: HistoryGuard;
   /**
    * The checkpoints that recovery found in the WAL. Each holds the digest of all state machine replies below a slot.
    * They are kept until the replies of the replayed log have been checked against them (replica/worker/replay-check).
@@ -120,6 +125,9 @@ export class GroupDriver {
     this.#staged = new StagedValue(options.bulk);
     this.#clock = options.clock ?? STILL_CLOCK;
     this.replica = new Replica({ ...options, sameValue: (slot) => this.#staged.equalsRecord(this.index.get(slot)) });
+    const { groupId, transport, observer } = options;
+    const { replica, chain } = this;
+    this.history = new HistoryGuard({ groupId, replica, chain, transport, observer, clock: this.#clock });
     this.border = new EpochTransition(this, (set) => options.observer.onMembers?.(set));
   }
 
@@ -158,6 +166,8 @@ export class GroupDriver {
     state.leadershipSerial = leadershipSerial;
     this.#ledger = new PersistTracker(PENDING_RECORDS_MAX, state.lastSequence);
     this.readClock();
+    this.chain.restart(this.index.startOf(state.truncationPoint, state.commitWatermark));
+    this.chain.extend(state.commitWatermark);
     this.border.goOn(state.truncationPoint, undefined);
     this.replica.leasePromise.restart();
     this.#observer.onCommit(state.commitWatermark, state.promisedBallot);
@@ -170,6 +180,7 @@ export class GroupDriver {
   onFrame(words: Int32Array, bytes: Uint8Array, offset: number): void {
     const message = this.#inbound;
     decodeFrame(words, offset >> 2, this.#self, message);
+    if (!this.history.admits(message, words, offset >> 2)) return;
     const kind = message[M_KIND];
     if ((kind >= SNAPSHOT_OFFER && kind < READ_INDEX) || kind === CHANGE) {
       this.replica.quiescence.recordActivity();
@@ -345,7 +356,8 @@ export class GroupDriver {
    * in between may hold values that were never chosen. In that case only, slots below the snapshot are no longer sent
    * to peers.
    */
-  startFrom(watermark: Slot, bytes: number, members?: MemberSet): void {
+  startFrom(watermark: Slot, bytes: number, members?: MemberSet, tail?: ChainTail): void {
+    this.chain.continueFrom(watermark, tail);
     const { state, commitWatermark } = this.replica;
     const first = commitWatermark < watermark ? watermark : this.index.startOf(state.truncationPoint, watermark);
     state.lacksImage = false;
@@ -364,15 +376,16 @@ export class GroupDriver {
    * recovery must not take them as chosen. The new truncation point is therefore written to the WAL before any record
    * that carries the new commit watermark (rule S16).
    */
-  install(watermark: Slot, bytes: number, members?: MemberSet): void {
+  install(watermark: Slot, bytes: number, members?: MemberSet, tail?: ChainTail): void {
     if (watermark > this.replica.commitWatermark) {
+      this.chain.continueFrom(watermark, tail);
       this.replica.state.lacksImage = false;
       this.border.install(watermark, bytes, members);
       this.#held.clear();
       this.#drain();
       this.mark();
       this.replica.state.isRestoring = true;
-    } else this.startFrom(watermark, bytes, members);
+    } else this.startFrom(watermark, bytes, members, tail);
   }
 
   /** Reports that the state machine has been restored from the snapshot given to `startFrom` or `install`. */
@@ -409,6 +422,7 @@ export class GroupDriver {
    */
   oldestNeeded(): LogPosition {
     const { truncationPoint, window } = this.replica.state;
+    this.chain.forget(truncationPoint);
     return this.index.oldest(truncationPoint, window.nextSlot);
   }
 
@@ -444,6 +458,7 @@ export class GroupDriver {
         this.#send(words, at);
         break;
       case COMMIT:
+        this.chain.extend(words[at + M_COMMIT] as Slot);
         this.#observer.onCommit(words[at + M_COMMIT] as Slot, this.replica.state.promisedBallot);
         break;
       case ROLE:
@@ -468,7 +483,9 @@ export class GroupDriver {
     header[HEADER_GROUP] = this.groupId;
     const position = this.#log.append(header);
     this.#ledger.record(words[at + M_SEQUENCE], this.#log.appendedPosition);
-    if (kind === KIND_VOTE || kind === KIND_LEARNED) this.index.set(words[at + M_SLOT] as Slot, position);
+    if (kind !== KIND_VOTE && kind !== KIND_LEARNED) return;
+    this.index.set(words[at + M_SLOT] as Slot, position);
+    this.chain.note(words[at + M_SLOT] as Slot, words[at + M_VALUE_LENGTH], words[at + M_VALUE_CRC]);
   }
 
   /**

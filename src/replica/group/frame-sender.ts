@@ -34,6 +34,7 @@ import type { Wal } from '../../storage/wal/wal.ts';
 import { encodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { Applier } from '../apply/applier.ts';
+import type { HistoryGuard } from './history-guard.ts';
 import { PendingSends } from './pending-sends.ts';
 import type { GroupObserver } from './ports.ts';
 import { QuorumWakeup, type QuorumWakeupState } from './quorum-wakeup.ts';
@@ -46,6 +47,7 @@ import type { SlotIndex } from './slot-index.ts';
 export interface Applied {
   readonly appliedWatermark: Slot;
   readonly applier: Applier;
+  readonly history: Pick<HistoryGuard, 'trailerBytes' | 'stamp'>;
   readonly replica: { readonly state: QuorumWakeupState & Pick<ReplicaState, 'truncationPoint' | 'promisedBallot'> };
 }
 
@@ -157,9 +159,10 @@ export class FrameSender {
     const transport = this.#transport;
     const kind = message[M_KIND];
     const valueLength = hasValue(kind) ? bytesOfValue(message[M_VALUE_LENGTH]) : 0;
+    const { history } = this.#applied;
     const offset = transport.claim(
       member,
-      FRAME_HEADER_BYTES + valueLength,
+      FRAME_HEADER_BYTES + valueLength + history.trailerBytes(kind),
       kind === ACCEPT || kind === LEARNED || valueLength > 0,
     );
     if (offset < 0) {
@@ -167,6 +170,7 @@ export class FrameSender {
       return;
     }
     encodeFrame(transport.outWords, offset >> 2, this.#groupId, message);
+    history.stamp(transport.outWords, offset >> 2);
     if (valueLength > 0) {
       const log = this.#log;
       const target = offset + FRAME_HEADER_BYTES;

@@ -51,4 +51,6 @@ export interface GroupObserver {
    * of `member`.
    */
   onDigest(member: MemberIndex, watermark: Slot, isEqual: boolean): void;
+  /** Called when the log of node `nodeId` is found to differ from this replica's. The id is 0 if it is unknown. */
+  onFork?(nodeId: number): void;
 }

@@ -49,6 +49,7 @@ export interface Recovering {
    */
   readonly border?: { note(slot: Slot): void };
   readonly checkpoints?: { watermark: Slot; digest: number }[];
+  readonly chain?: { note(slot: Slot, length: number, crc: number): void };
   recoverIndex(slot: Slot, position: LogPosition): void;
 }
 
@@ -111,5 +112,6 @@ function recoverSlot(driver: Recovering, record: RecoveredRecord): void {
   const ballot = record.kind === KIND_LEARNED ? 0 : record.ballot;
   recoverValue(driver.replica.state, record.slot, ballot, record.sequence, record.valueLength, record.valueCrc);
   if (record.kind !== KIND_VOTE_AGAIN) driver.recoverIndex(record.slot, record.position);
+  driver.chain?.note(record.slot, record.valueLength, record.valueCrc);
   if (isStopSign(record.valueLength)) driver.border?.note(record.slot);
 }

@@ -10,7 +10,7 @@ import { SynodError } from '../../base/errors.ts';
 import { LOG_SEGMENT_BYTES, MEMBERS_MAX, SNAPSHOT_BLOCK_BYTES } from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { LogPosition, MemberIndex, Slot } from '../../base/types.ts';
-import type { MemberSet } from '../../paxos/member-set.ts';
+
 import {
   M_FROM,
   M_KIND,
@@ -43,7 +43,7 @@ import { SnapshotReceiver } from './receiver.ts';
 import { SnapshotSchedule } from './schedule.ts';
 import { FETCH_FROM, SnapshotSender } from './sender.ts';
 import type { SnapshotThrottle } from './throttle.ts';
-import { isDamage, restoreSnapshot, SnapshotWriter } from './writer.ts';
+import { isDamage, readContext, restoreSnapshot, SnapshotWriter } from './writer.ts';
 
 /**
  * A replica that is missing the snapshot for its truncated log asks a peer for a snapshot at this interval, in ticks.
@@ -198,16 +198,13 @@ export class SnapshotManager {
   #restore(watermark: Slot): void {
     const { driver, store, clusterId, crc, onRestoring } = this.#options;
     let size = 0;
-    let members: MemberSet | undefined;
+    const { members, tail } = readContext(store, watermark);
     const onBytes = (bytes: number, total: number): void => {
       size = total;
       onRestoring?.(bytes, total);
     };
-    const onMembers = (found: MemberSet | undefined): void => {
-      members = found;
-    };
-    for (const _step of restoreSnapshot(store, clusterId, watermark, driver, crc, onBytes, onMembers));
-    driver.startFrom(watermark, size, members);
+    for (const _step of restoreSnapshot(store, clusterId, watermark, driver, crc, onBytes));
+    driver.startFrom(watermark, size, members, tail);
     driver.restored(watermark);
     this.#describe();
   }

@@ -13,7 +13,6 @@
 import { CONTRACTS, ensures } from '../../base/assert.ts';
 import { RetryTimeout } from '../../base/retry-timeout.ts';
 import type { MemberIndex, Slot, Tick } from '../../base/types.ts';
-import type { MemberSet } from '../../paxos/member-set.ts';
 import {
   M_FROM,
   M_SLOT,
@@ -32,7 +31,7 @@ import {
 } from '../../storage/snapshot/store.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import { FETCH_DOUBTED, FETCH_FROM, FETCH_ON, OFFER_INSTEAD, SNAPSHOT_REPORT_PARTS } from './sender.ts';
-import { giveUp, isDamage, membersBehind, restoreSnapshot } from './writer.ts';
+import { giveUp, isDamage, readContext, restoreSnapshot, type SnapshotContext } from './writer.ts';
 
 /**
  * The bounds of the timeout after which snapshot parts are requested again. The timeout adapts to the round-trip time.
@@ -279,9 +278,9 @@ export class SnapshotReceiver {
   #watch(receiving: Receiving): number {
     const { driver, store } = this.#options;
     if (receiving.target.state() !== SNAPSHOT_PUBLISHED || !driver.canMark) return 0;
-    let members: MemberSet | undefined;
+    let context: SnapshotContext;
     try {
-      members = membersBehind(store, receiving.target.watermark);
+      context = readContext(store, receiving.target.watermark);
     } catch (error) {
       if (isLost(error)) {
         this.#receiving = undefined;
@@ -294,7 +293,7 @@ export class SnapshotReceiver {
       throw error;
     }
     this.#receiving = undefined;
-    this.#install(receiving.target, members);
+    this.#install(receiving.target, context);
     return 1;
   }
 
@@ -303,13 +302,13 @@ export class SnapshotReceiver {
    *
    * ensures  V3: a snapshot is restored only if it was verified after being written
    */
-  #install(target: SnapshotTarget, members: MemberSet | undefined): void {
+  #install(target: SnapshotTarget, { members, tail }: SnapshotContext): void {
     const { watermark, size } = target;
     if (CONTRACTS) ensures(target.state() === SNAPSHOT_PUBLISHED, 'V3: only a published snapshot may be installed');
     const { driver, onInstall } = this.#options;
     if (!this.#isUseful(watermark)) return;
     onInstall();
-    driver.install(watermark, size, members);
+    driver.install(watermark, size, members, tail);
     this.#restoring = { watermark, steps: undefined, refusedTick: -1 };
   }
 

@@ -6,7 +6,14 @@
 import { assert } from '../../base/assert.ts';
 import type { Slot } from '../../base/types.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
-import { type Crc, readSnapshot, readSnapshotMembers, SnapshotEncoder } from '../../storage/snapshot/format.ts';
+import {
+  type ChainTail,
+  type Crc,
+  readSnapshot,
+  readSnapshotChain,
+  readSnapshotMembers,
+  SnapshotEncoder,
+} from '../../storage/snapshot/format.ts';
 import {
   SNAPSHOT_FAILED,
   SNAPSHOT_PUBLISHED,
@@ -37,6 +44,7 @@ const IMAGE_BYTES_PER_LOG_BYTE = 2;
 interface Taking {
   target: SnapshotTarget;
   encoder: SnapshotEncoder;
+  tail: ChainTail | undefined;
   image: Iterator<Uint8Array>;
   chunk: Uint8Array | undefined;
   from: number;
@@ -103,7 +111,9 @@ export class SnapshotWriter {
       const append = target.append.bind(target);
       const name = { clusterId: this.#clusterId, group: this.#driver.groupId, watermark };
       const encoder = new SnapshotEncoder(name, this.#crc, append, this.#driver.border.applied);
-      this.#taking = { target, encoder, image: this.#driver.applier.image(), chunk: undefined, from: 0, blocks: 0 };
+      const tail = this.#driver.chain.tailAt(watermark);
+      const image = this.#driver.applier.image();
+      this.#taking = { target, encoder, tail, image, chunk: undefined, from: 0, blocks: 0 };
     } catch (error) {
       giveUp(target);
       this.#fail(error);
@@ -159,7 +169,7 @@ export class SnapshotWriter {
     if (taking.chunk === undefined) {
       const { value, done } = taking.image.next();
       if (done === true) {
-        taking.encoder.end();
+        taking.encoder.end(taking.tail);
         taking.target.publish();
         this.#publishing = taking.target;
         this.#taking = undefined;
@@ -252,14 +262,18 @@ export function isDamage(error: unknown): error is NodeJS.ErrnoException {
   return code === 'ERR_SYNOD_SNAPSHOT_DAMAGED' || code === 'EIO';
 }
 
-/**
- * Returns the group's members as recorded in the snapshot at `watermark`, or undefined if the membership had never
- * changed by then. Throws if the snapshot's header is damaged.
- */
-export function membersBehind(store: SnapshotStore, watermark: Slot): MemberSet | undefined {
+/** What a snapshot records about the log that it replaces. */
+export interface SnapshotContext {
+  /** Undefined if the membership had never changed. */
+  members: MemberSet | undefined;
+  tail: ChainTail | undefined;
+}
+
+/** Reads the members and the log hash of a snapshot. Throws if its header is damaged. */
+export function readContext(store: SnapshotStore, watermark: Slot): SnapshotContext {
   const source = store.open(watermark);
   try {
-    return readSnapshotMembers(source);
+    return { members: readSnapshotMembers(source), tail: readSnapshotChain(source) };
   } finally {
     source.close();
   }
@@ -267,7 +281,7 @@ export function membersBehind(store: SnapshotStore, watermark: Slot): MemberSet 
 
 /**
  * Replaces a group's state with a published snapshot. Each step restores one chunk of about 256 KiB, which takes about
- * half a millisecond. `onBytes` reports progress, and `onMembers` receives the members as of the snapshot.
+ * half a millisecond. `onBytes` reports progress.
  *
  * @throws {SynodError} `ERR_SYNOD_SNAPSHOT_DAMAGED` if the file is corrupt. The state is then unusable until another
  * restore.
@@ -279,11 +293,9 @@ export function* restoreSnapshot(
   driver: GroupDriver,
   crc: Crc,
   onBytes: (bytes: number, size: number) => void = () => {},
-  onMembers: (members: MemberSet | undefined) => void = () => {},
 ): Generator<void> {
   const source = store.open(watermark);
   try {
-    onMembers(readSnapshotMembers(source));
     const chunks = readSnapshot(source, { clusterId, group: driver.groupId, watermark }, crc);
     yield* driver.applier.restore(counted(chunks, source.size, onBytes));
   } finally {

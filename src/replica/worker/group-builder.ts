@@ -18,6 +18,7 @@ import type { MachineBinding } from '../../platform/addon/binding.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell } from '../../platform/memory/doorbell.ts';
 import {
+  GROUP_ERROR_FORKED,
   GROUP_ERROR_INVARIANT,
   GROUP_ERROR_LOG,
   GROUP_ERROR_MACHINE,
@@ -38,6 +39,7 @@ import type { Transport } from '../../transport/transport.ts';
 import { Applier, MachineFailure } from '../apply/applier.ts';
 import { SessionTable } from '../apply/session-table.ts';
 import { GroupDriver } from '../group/driver.ts';
+import { ForkError, forkWarning } from '../group/history-guard.ts';
 import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import { ReconfigurationRequest } from '../group/reconfiguration.ts';
 import { Forwarding } from '../requests/forwarding.ts';
@@ -218,6 +220,7 @@ export class GroupBuilder {
     const { timing, prngOf, outboxOf, observerOf } = this.#simulation;
     const status = this.#observer(groupId, group.status);
     status.measure = this.#meter(group, machine);
+    status.onFork = (nodeId) => this.#post({ kind: 'warning', message: forkWarning(groupId, nodeId) });
     const driver = new GroupDriver({
       groupId,
       configuration: firstConfiguration(data),
@@ -435,6 +438,7 @@ export class GroupBuilder {
     if (error instanceof MachineFailure) status.setFailureDetails(error.details);
     if (error instanceof MachineFailure) status.setError(GROUP_ERROR_MACHINE, slot, -1);
     else if (error instanceof LogFailure) status.setError(GROUP_ERROR_LOG, slot, -1);
+    else if (error instanceof ForkError) status.setError(GROUP_ERROR_FORKED, slot, -1);
     else if (error instanceof DivergenceError) {
       status.setError(GROUP_ERROR_NONDETERMINISTIC, error.slot, this.#data.memberIndex);
     } else status.setError(GROUP_ERROR_INVARIANT, slot, -1);

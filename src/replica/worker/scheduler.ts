@@ -17,6 +17,7 @@ import { reserveBytesFor, type Wal } from '../../storage/wal/wal.ts';
 import { FRAME_GROUP_WORD, isFrame } from '../../transport/frame.ts';
 import type { FrameHandler, Transport } from '../../transport/transport.ts';
 import { MachineFailure } from '../apply/applier.ts';
+import { ForkError } from '../group/history-guard.ts';
 import { ActiveGroups } from './active-groups.ts';
 import type { GroupRunner } from './group-runner.ts';
 import { type LogObserver, WalHealthMonitor } from './wal-health.ts';
@@ -288,7 +289,8 @@ export class GroupScheduler implements Scheduler {
     if (!group.isRunning) return;
     group.isRunning = false;
     group.snapshots?.stop();
-    this.#truncator.stop(group.driver, error instanceof MachineFailure || error instanceof DivergenceError);
+    const isWhole = error instanceof MachineFailure || error instanceof DivergenceError || error instanceof ForkError;
+    this.#truncator.stop(group.driver, isWhole);
     this.#onStopped(group, error);
   }
 

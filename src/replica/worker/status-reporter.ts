@@ -42,6 +42,7 @@ export class StatusObserver implements GroupObserver {
   #blamed = 0;
   #disputes = 0;
   #elections = 0;
+  onFork: (nodeId: number) => void = () => {};
 
   /**
    * `onDivergence` is called with the member whose state machine replies have diverged. If at least half of the voters

@@ -14,7 +14,8 @@
  *
  * The payload of HEADER is the version, the group and the cluster id (two 32-bit words). Version 3, used after the
  * first membership change, adds the membership as of the watermark (rule M13). The payload of END is the number of
- * preceding blocks (two 32-bit words).
+ * preceding blocks (two words) and two zero words. A replica adds the hashes of its log up to the watermark, followed by
+ * their origin (two words) and their number. Release 0.3 ignores those words.
  */
 import { assert } from '../../base/assert.ts';
 import { align, fromWords, highWord, lowWord } from '../../base/bits.ts';
@@ -38,6 +39,9 @@ const PAYLOAD_MAX = SNAPSHOT_BLOCK_BYTES - SNAPSHOT_BLOCK_HEADER_BYTES;
 const CRC_AT = 12;
 const CRC_END = 16;
 const SMALL_PAYLOAD_BYTES = 16;
+/** The most log hashes that a snapshot stores. */
+export const CHAIN_HASHES_MAX = 1024;
+const CHAIN_FOOTER_WORDS = 3;
 /** The size of one read from storage. */
 const READ_BYTES = 1 << 20;
 
@@ -45,6 +49,13 @@ export interface SnapshotName {
   clusterId: number;
   group: GroupId;
   watermark: Slot;
+}
+
+/** The hashes of the log that a snapshot replaces (replica/group/log-chain.ts). */
+export interface ChainTail {
+  origin: Slot;
+  /** The hashes at consecutive watermarks, of which the last is the snapshot's. */
+  hashes: Int32Array;
 }
 
 export type Crc = (bytes: Uint8Array, offset: number, length: number, seed: number) => number;
@@ -120,10 +131,24 @@ export class SnapshotEncoder {
     return end;
   }
 
-  end(): void {
+  end(tail?: ChainTail): void {
     const payload = this.#words.subarray(SNAPSHOT_BLOCK_HEADER_BYTES / 4);
     payload.set([lowWord(this.#blocks), highWord(this.#blocks), 0, 0]);
-    this.#finish(KIND_END, SMALL_PAYLOAD_BYTES);
+    let length = SMALL_PAYLOAD_BYTES;
+    if (tail !== undefined) {
+      const { origin, hashes } = tail;
+      // Any padding goes in front, so that the footer ends the file.
+      const words = [
+        ...(hashes.length % 2 === 0 ? [0] : []),
+        ...hashes,
+        lowWord(origin),
+        highWord(origin),
+        hashes.length,
+      ];
+      payload.set(words, SMALL_PAYLOAD_BYTES / 4);
+      length += 4 * words.length;
+    }
+    this.#finish(KIND_END, length);
     this.close();
   }
 
@@ -149,7 +174,7 @@ export class SnapshotEncoder {
   }
 }
 
-/** Returns the encoded size of a snapshot with these chunks, assuming that its header contains no member list. */
+/** Returns the encoded size of a snapshot with these chunks, assuming that it has no member list and no log hash. */
 export function snapshotBytes(chunks: Iterable<Uint8Array>): number {
   const blockOf = (length: number): number => align(SNAPSHOT_BLOCK_HEADER_BYTES + length, 8);
   let bytes = 2 * blockOf(SMALL_PAYLOAD_BYTES);
@@ -218,6 +243,20 @@ export function readSnapshotMembers(source: SnapshotSource): MemberSet | undefin
   if (words[SNAPSHOT_BLOCK_HEADER_BYTES / 4] !== VERSION_WITH_MEMBERS) return undefined;
   const bytes = new Uint8Array(words.buffer, SNAPSHOT_BLOCK_HEADER_BYTES + SMALL_PAYLOAD_BYTES);
   return decodeMembers(bytes.subarray(0, words[2] - SMALL_PAYLOAD_BYTES));
+}
+
+/** Returns the log hashes of a snapshot, or undefined if it stores none. They are valid only if it is intact. */
+export function readSnapshotChain(source: SnapshotSource): ChainTail | undefined {
+  const lastWords = (count: number): Int32Array => {
+    const words = new Int32Array(count);
+    source.read(source.size - words.byteLength, new Uint8Array(words.buffer), words.byteLength);
+    return words;
+  };
+  const end = lastWords((SNAPSHOT_BLOCK_HEADER_BYTES + SMALL_PAYLOAD_BYTES) / 4);
+  if (end[0] === MAGIC && end[1] === KIND_END && end[2] === SMALL_PAYLOAD_BYTES) return undefined;
+  const [low, high, count] = end.subarray(-CHAIN_FOOTER_WORDS);
+  if (count < 1 || count > CHAIN_HASHES_MAX || 4 * (count + CHAIN_FOOTER_WORDS) > source.size) return undefined;
+  return { origin: fromWords(low, high), hashes: lastWords(count + CHAIN_FOOTER_WORDS).subarray(0, count) };
 }
 
 /** Reads a snapshot's header block. Returns undefined if that block is invalid. */

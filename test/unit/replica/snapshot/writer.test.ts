@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { firstMembers } from '../../../../src/paxos/member-set.ts';
-import { membersBehind, restoreSnapshot, SnapshotWriter } from '../../../../src/replica/snapshot/writer.ts';
+import { readContext, restoreSnapshot, SnapshotWriter } from '../../../../src/replica/snapshot/writer.ts';
 import { readSnapshot } from '../../../../src/storage/snapshot/format.ts';
 import { SNAPSHOT_FAILED } from '../../../../src/storage/snapshot/store.ts';
 import { batchOf, DriverKit, GROUP } from '../../../support/driver-kit.ts';
@@ -50,7 +50,7 @@ test('M13: a snapshot records the members as of the applied slots, not the learn
   kit.driver.border.applied = set;
   apply(1);
   take();
-  assert.equal([membersBehind(medium, 1), membersBehind(medium, 2)], [undefined, set]);
+  assert.equal([readContext(medium, 1).members, readContext(medium, 2).members], [undefined, set]);
 });
 
 test('a snapshot holds the state at its start, whatever is applied meanwhile', () => {

@@ -8,6 +8,7 @@ import { firstMembers, type MemberSet } from '../../../../src/paxos/member-set.t
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import {
   readSnapshot,
+  readSnapshotChain,
   readSnapshotMembers,
   readSnapshotName,
   SnapshotEncoder,
@@ -46,6 +47,19 @@ test('chunks of every size round-trip', () => {
   const back = read(write(chunks));
   assert.is(back.length, chunks.length);
   back.forEach((chunk, i) => void assert.is(Buffer.compare(chunk, chunks[i] as Uint8Array), 0, `chunk ${i}`));
+});
+
+test('a snapshot may store log hashes, and is read like any other', () => {
+  for (const length of [1, 2, 1024]) {
+    const tail = { origin: 2 ** 34 + 1, hashes: Int32Array.from({ length }, (_, n) => -n) };
+    const blocks: Uint8Array[] = [];
+    const encoder = new SnapshotEncoder(NAME, crc32c, (block) => blocks.push(block.slice()));
+    encoder.put(Uint8Array.of(1), 0);
+    encoder.end(tail);
+    const bytes = new Uint8Array(Buffer.concat(blocks));
+    assert.equal([readSnapshotChain(sourceOf(bytes)), read(bytes)], [tail, [Uint8Array.of(1)]]);
+  }
+  assert.is(readSnapshotChain(sourceOf(write([Uint8Array.of(1)]))), undefined);
 });
 
 test('M13: from the second epoch on, a snapshot records the members and is read like any other', () => {
