@@ -17,7 +17,7 @@ export const REASONS = {
   /** After certificates are reloaded, every peer must authenticate again. */
   reloaded: { code: 5, text: 'the certificates were reloaded', isHostile: false },
   unreachable: { code: 6, text: 'the address could not be reached', isHostile: false },
-  /** Codes 10 to 26 are handshake failures. Codes from 30 are errors in the data that follows the handshake. */
+  /** Codes 10 to 29 are handshake failures. Codes from 30 are errors in the data that follows the handshake. */
   slow: { code: 10, text: 'the handshake timed out', isHostile: true },
   notSynod: { code: 11, text: 'a client that is not a Synod node connected to the peer port', isHostile: true },
   wireVersion: { code: 12, text: 'the nodes use different wire protocol versions', isHostile: false },
@@ -59,6 +59,11 @@ export const REASONS = {
   },
   givenUp: { code: 25, text: 'its data directory was excluded from the cluster by synod accept', isHostile: false },
   machine: { code: 26, text: 'the state machines differ', isHostile: false },
+  oldRelease: {
+    code: 29,
+    text: 'it runs a release older than Synod 0.3; upgrade every node to 0.3 first, and then to this release',
+    isHostile: false,
+  },
   malformed: { code: 30, text: 'received a malformed burst or frame', isHostile: true },
   tooLong: { code: 31, text: 'received a length that exceeds the limit', isHostile: true },
   checksum: { code: 32, text: 'a checksum does not match', isHostile: true },

@@ -22,12 +22,6 @@ export interface ExcludedMember {
   /** The node id. Incarnations are unique only among the directories of one node. */
   id: number;
   incarnation: number;
-  /**
-   * True if the restored member (on which the operator ran `synod accept`) may have forgotten votes that it had sent.
-   * The excluded peer is then always rejected. If false, that peer is rejected only if it reports a generation stamp
-   * that the restored member does not remember.
-   */
-  hasForgotten: boolean;
 }
 
 /**

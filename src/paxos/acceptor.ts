@@ -99,7 +99,7 @@ export class Acceptor {
     words[at + M_COMMIT] = state.commitWatermark;
     words[at + PROMISE_VOTES] = reported;
     words[at + PROMISE_TRUNCATION] = state.truncationPoint;
-    words[at + PROMISE_UNVERIFIED] = state.isUnverified ? UNVERIFIED_FLAG : 0;
+    words[at + PROMISE_UNVERIFIED] = state.isUnverified ? UNVERIFIED_FLAG | (state.waivedMembers << 1) : 0;
     words[at + PROMISE_PAYLOAD] = state.payload;
     if (CONTRACTS)
       ensures(state.promisedBallot === message[M_BALLOT], 'A6: the promise must equal the ballot of the PREPARE');

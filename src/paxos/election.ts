@@ -225,7 +225,7 @@ export class Election {
     this.campaignAt = 0;
     // A sole voter campaigns without a pre-vote. The exception is an unverified voter, whose data directory may be a
     // stale copy: it first queries the standbys, which may hold commands that it lacks.
-    if (state.isQuorumAlone && (!state.isUnverified || state.configuration.peers === 0)) {
+    if (state.isQuorumAlone && (!state.isUnverified || (state.configuration.peers & ~state.waivedMembers) === 0)) {
       this.#campaign(false);
       return;
     }
@@ -352,8 +352,9 @@ export class Election {
     const state = this.#state;
     assert(state.role !== LEADER, 'a leader must not start a campaign');
     this.campaignAt = 0;
-    this.#isDue = state.mayLead && !this.#lease.allowsCampaign(state.releasedBallot);
-    if (this.#isDue || !state.mayLead) return;
+    const mayLead = state.mayLead && !state.lagsNonVoters;
+    this.#isDue = mayLead && !this.#lease.allowsCampaign(state.releasedBallot);
+    if (this.#isDue || !mayLead) return;
     state.isAppointed = isAppointed;
     // If the previous campaign failed, double the timeouts, because its responses may simply have arrived too late.
     if (this.#isRetry && state.timeoutFactor < TIMEOUT_FACTOR_MAX) state.timeoutFactor *= 2;

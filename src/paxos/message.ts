@@ -74,7 +74,10 @@ export const PROMISE_ATTEMPT = M_SLOT;
 export const PROMISE_VOTES = M_AUX;
 /** The acceptor's truncation point: the first slot that it still stores in its log (rule S6). */
 export const PROMISE_TRUNCATION = M_AUX2;
-/** Set to UNVERIFIED_FLAG if the acceptor's directory may be an old copy that lacks some votes. */
+/**
+ * UNVERIFIED_FLAG is set if the acceptor's directory may be an old copy that lacks some votes. The bits above it are
+ * the mask of the voters that need not promise for this promise to count (rule T16).
+ */
 export const PROMISE_UNVERIFIED = M_VALUE_LENGTH;
 
 /**
@@ -166,6 +169,8 @@ export const STATUS_QUERY_NONCE = M_AUX;
  * the leader to campaign again with a ballot above those promises (rule S12).
  */
 export const STATUS_QUERY_ELECTS = M_AUX2;
+/** Set to 1 if the sender has lost its state, and therefore answers no STATUS_QUERY itself. */
+export const STATUS_QUERY_LOST = M_VALUE_LENGTH;
 
 /** Answers STATUS_QUERY. BALLOT is the sender's promise. */
 export const STATUS_REPLY = 10;

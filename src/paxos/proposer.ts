@@ -8,6 +8,7 @@
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
+import { MEMBERS_MAX } from '../base/limits.ts';
 import type { Ballot, MemberIndex, Slot } from '../base/types.ts';
 import type { Acceptor } from './acceptor.ts';
 import { nextBallot } from './ballot.ts';
@@ -60,6 +61,8 @@ export class Proposer {
    * votes.
    */
   #unverifiedMembers = 0;
+  /** For each of those members, the mask of the voters that need not promise for its promise to count (rule T16). */
+  readonly #waivedBy: number[] = new Array<number>(MEMBERS_MAX).fill(0);
   /**
    * One past the last slot that phase 1 recovered. New values are proposed only from this slot on, and a read index is
    * never below it (rule S20).
@@ -174,7 +177,8 @@ export class Proposer {
     );
     this.promisedMembers |= 1 << from;
     state.payloads[from] = message[PROMISE_PAYLOAD];
-    if (message[PROMISE_UNVERIFIED] === UNVERIFIED_FLAG) this.#unverifiedMembers |= 1 << from;
+    if ((message[PROMISE_UNVERIFIED] & UNVERIFIED_FLAG) !== 0) this.#unverifiedMembers |= 1 << from;
+    this.#waivedBy[from] = message[PROMISE_UNVERIFIED] >> 1;
     this.#maybeLead();
     return -1;
   }
@@ -182,7 +186,7 @@ export class Proposer {
   /**
    * Becomes leader once a prepare quorum has promised, and proposes the recovered values again.
    *
-   * ensures P18: unverified members count only if all voters have promised (I24)
+   * ensures P18: unverified members count only if all voters have promised, except those that they waive (I24, T16)
    * ensures P6: each open slot gets the reported value with the highest ballot, or a no-op if none was reported (I7)
    * ensures P19: recovery ends at the first stop-sign, because later slots are void (M2)
    *
@@ -217,8 +221,11 @@ export class Proposer {
 
   #isElected(): boolean {
     const { quorums } = this.#state.configuration;
-    const verified = this.promisedMembers & ~this.#unverifiedMembers;
-    return quorums.isPrepareQuorum(verified) || (this.promisedMembers & quorums.voters) === quorums.voters;
+    const missing = quorums.voters & ~this.promisedMembers;
+    let counted = this.promisedMembers & ~this.#unverifiedMembers;
+    for (let m = 0; m < MEMBERS_MAX; m++)
+      if ((missing & ~this.#waivedBy[m]) === 0) counted |= this.promisedMembers & (1 << m);
+    return quorums.isPrepareQuorum(counted);
   }
 
   /**
@@ -383,6 +390,7 @@ export class Proposer {
       this.#ledger.reportOwn();
       this.promisedMembers |= state.selfBit;
       if (state.isUnverified) this.#unverifiedMembers |= state.selfBit;
+      this.#waivedBy[state.configuration.self] = state.waivedMembers;
       this.#maybeLead();
     }
     if (state.role !== LEADER) return;

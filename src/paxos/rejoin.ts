@@ -26,10 +26,12 @@ import {
   M_BALLOT,
   M_COMMIT,
   M_FROM,
+  M_KIND,
   PREPARE_FROM_UNVERIFIED,
   PREPARE_UNVERIFIED,
   STATUS_QUERY,
   STATUS_QUERY_ELECTS,
+  STATUS_QUERY_LOST,
   STATUS_QUERY_NONCE,
   STATUS_REPLY_END,
   STATUS_REPLY_LEADER,
@@ -67,12 +69,24 @@ export class Rejoin {
   }
 
   /**
-   * The mask of members that must report their promise: all other voters. Standbys need not be asked, because every
-   * ballot was first promised by its candidate, which is a voter.
+   * The mask of members that must report their promise: all other voters that the operator has not given up.
+   * Standbys need not, because every ballot was first promised by its candidate, which is a voter.
    */
   get #asked(): number {
     const { peers, quorums } = this.#state.configuration;
-    return peers & quorums.voters;
+    return peers & quorums.voters & ~this.#state.waivedMembers;
+  }
+
+  /**
+   * Notes what a STATUS_QUERY or STATUS_REPLY shows about its sender. A member that lost its state answers no query, so
+   * its own queries are the only sign of it.
+   */
+  noteStatus(message: Float64Array): void {
+    const state = this.#state;
+    if (!state.isUnverified) return;
+    const from = message[M_FROM] as MemberIndex;
+    if (message[M_COMMIT] > state.reportedCommits[from]) state.reportedCommits[from] = message[M_COMMIT];
+    if (message[M_KIND] === STATUS_QUERY && message[STATUS_QUERY_LOST] === 1) state.lostMembers |= 1 << from;
   }
 
   /** True once every other voter has reported its promise. */
@@ -109,14 +123,16 @@ export class Rejoin {
   }
 
   /**
-   * Returns true if a PREPARE must be ignored, which is the case in three situations. (1) This replica is still
+   * Returns true if a PREPARE must be ignored, which is the case in four situations. (1) This replica is still
    * rejoining after losing its state. (2) Its data may be a stale copy, and the candidate's software is too old to
    * understand the PROMISE_UNVERIFIED flag that says so. (3) Its data is known to be rolled back and the candidate's
-   * may be stale too, so both may lack the same acknowledged command (rule T10).
+   * may be stale too, so both may lack the same acknowledged command (rule T10). (4) It has yet to catch up with
+   * a standby (rule T21).
    */
   isSilent(prepare: Float64Array): boolean {
     const state = this.#state;
     if (state.isRejoining || !state.isUnverified) return state.isRejoining;
+    if (state.lagsNonVoters) return true;
     return (
       prepare[PREPARE_UNVERIFIED] !== UNVERIFIED_FLAG ||
       (state.voting === 'pairProvisional' && prepare[PREPARE_FROM_UNVERIFIED] !== 0)
@@ -143,21 +159,21 @@ export class Rejoin {
     const state = this.#state;
     if (state.voting === 'trusted' || !state.configuration.isMember) return;
     if (recoveryEnd >= 0 && state.commitWatermark >= recoveryEnd) state.onVotingEvent('verified');
-    if (this.#asked === 0) {
-      // There is no other voter to ask. A replica whose data merely may be stale (unverified) resumes voting at once. A
-      // replica that is known to have lost state still does not vote: it is replaying a past epoch in which it was the
-      // only voter, and only fetches that epoch's chosen values.
-      if (state.isUnverified) this.#resumeVoting('floor');
-      return;
-    }
+    // The floor is complete without any response if there is no other voter, or once the silent ones are waived. A
+    // replica that is known to have lost state still does not vote: it may be replaying a past epoch in which it was
+    // the only voter.
+    if (state.isUnverified && this.#hasFloor) this.#resumeVoting('floor');
+    const receivers = this.#asked | (state.lagsNonVoters ? state.awaitedStandbys & state.configuration.peers : 0);
+    if (receivers === 0) return;
     if (recoveryEnd >= 0 || (this.#askTick >= 0 && state.tick - this.#askTick < this.#pauseTicks)) return;
     this.#askTick = state.tick;
-    const at = state.send(STATUS_QUERY, this.#asked, 0);
+    const at = state.send(STATUS_QUERY, receivers, 0);
     const words = state.outbox.words;
     words[at + M_BALLOT] = this.#floor;
     words[at + M_COMMIT] = state.commitWatermark;
     words[at + STATUS_QUERY_NONCE] = this.#nonce;
     words[at + STATUS_QUERY_ELECTS] = this.#hasFloor ? 1 : 0;
+    words[at + STATUS_QUERY_LOST] = state.voting === 'lost' ? 1 : 0;
   }
 
   /**

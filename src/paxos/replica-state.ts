@@ -113,6 +113,18 @@ export class ReplicaState {
   /** True while this replica must not lead, because its node's data may be outdated (rule T19). The worker sets it. */
   isHeld = false;
   /**
+   * True after `synod accept`, until the directory is verified. `excludedMembers` is then the mask of the members that
+   * the node has excluded (rule T16). The worker sets both.
+   */
+  isAccepted = false;
+  excludedMembers = 0;
+  /** The mask of the standbys that an unverified replica must catch up with (rule T21). The worker sets it. */
+  awaitedStandbys = 0;
+  /** The mask of the members that have reported in this epoch that they lost their state. [rejoin] */
+  lostMembers = 0;
+  /** The commit watermark that each member reported in this epoch while this replica was unverified, or -1. [rejoin] */
+  readonly reportedCommits: number[] = new Array<number>(MEMBERS_MAX).fill(-1);
+  /**
    * True if the snapshot that covers the truncated part of the log is missing, so the state machine cannot be rebuilt.
    * This replica then votes but does not lead. [recovery]
    */
@@ -221,6 +233,25 @@ export class ReplicaState {
     return voting !== 'trusted' && voting !== 'lost' && voting !== 'rolledBack';
   }
 
+  /** The mask of the members whose promises an accepted replica does without, because their votes are gone anyway. */
+  get waivedMembers(): number {
+    return this.isAccepted ? this.excludedMembers | this.lostMembers : 0;
+  }
+
+  /**
+   * True if this unverified replica may lack chosen values that only a member without a vote holds. Phase 1 would not
+   * find them, so the replica neither promises nor campaigns until it has fetched them (rule T21).
+   */
+  get lagsNonVoters(): boolean {
+    if (!this.isUnverified) return false;
+    const awaited = (this.awaitedStandbys | (this.isAccepted ? this.lostMembers : 0)) & this.configuration.peers;
+    for (let m = 0; m < MEMBERS_MAX; m++) {
+      const commit = this.reportedCommits[m];
+      if (((awaited >>> m) & 1) === 1 && (commit < 0 || commit > this.commitWatermark)) return true;
+    }
+    return false;
+  }
+
   /** Tells the voting state whether this replica is one of two voters, which matters after a rollback (rule T10). */
   reviewVoters(): void {
     this.onVotingEvent(this.#isOneOfTwoVoters ? 'twoVoters' : 'otherVoters');
@@ -279,6 +310,8 @@ export class ReplicaState {
   beginEpoch(configuration: Configuration): void {
     this.window.clear();
     this.onVotingEvent('epoch');
+    this.lostMembers = 0;
+    this.reportedCommits.fill(-1);
     this.adopt(configuration);
     this.firstSlot = this.window.base;
     this.nextEpochSlot = 0;

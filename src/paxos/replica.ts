@@ -174,10 +174,12 @@ export class Replica {
     switch (message[M_KIND]) {
       case STATUS_QUERY:
         this.#noteCommit(message);
+        this.#rejoin.noteStatus(message);
         if (this.#rejoin.shouldAnswer(message)) this.#election.onStatusQuery(message);
         break;
       case STATUS_REPLY:
         this.#noteCommit(message);
+        this.#rejoin.noteStatus(message);
         if (this.#rejoin.isAnswer(message)) this.#rejoin.onStatusReply(message);
         else this.#election.onStatusReply(message);
         break;
@@ -321,7 +323,7 @@ export class Replica {
     // If a campaign is waiting for this replica to catch up, advance the commit watermark over slots that WAL recovery
     // restored as chosen. Nothing else would: such slots are not fetched again, and there is no leader whose messages
     // would move the watermark.
-    if (this.#election.campaignAt > 0) this.#learner.maybeAdvance();
+    if (this.#election.campaignAt > 0 || this.state.lagsNonVoters) this.#learner.maybeAdvance();
     this.catchUp.onTick();
     this.reads.onTick();
     const successor = this.isLeader ? this.preferredLeader.onTick() : -1;

@@ -6,6 +6,7 @@ import { type Mutation, m } from './mutation.ts';
  * change alters what each seed does.
  */
 const SIM = ['sim/nodes/nodes.long.test', 'sim/nodes/cases.test'];
+const FORKS = ['sim/nodes/forks.test'];
 
 export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   m(
@@ -17,15 +18,15 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'engine/identity/stamp-exchange',
-    '?.merge(reported ?? []);',
-    '?.merge([]); reported = undefined;',
+    '?.merge(reported);',
+    '?.merge([]);',
     'outdated: only the node that ran `synod accept` knows which members it excluded (T16)',
     SIM,
   ),
   m(
     'paxos/rejoin',
-    'if (this.#asked === 0) {',
-    "if (this.#asked === 0) { assert(!state.isRejoining || state.isUnverified, 'alone');",
+    'if (receivers === 0)',
+    "assert(this.#asked !== 0 || !state.isRejoining, 'alone'); if (receivers === 0)",
     'outdated: a former sole voter cannot rejoin',
     SIM,
   ),
@@ -45,7 +46,7 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/election',
-    '(!state.isUnverified || state.configuration.peers === 0)',
+    '(!state.isUnverified || (state.configuration.peers & ~state.waivedMembers) === 0)',
     'state.configuration.peers === 0',
     'outdated: a sole voter cannot be elected without its standby',
     SIM,
@@ -58,11 +59,25 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     SIM,
   ),
   m(
-    'storage/datadir/stamp-file',
-    ' || (isCopy && !isClosed)',
+    'replica/group/driver',
+    'if (!this.history.admits(message, words, offset >> 2))',
+    'if (false)',
+    'outdated: members with different logs serve side by side (T20)',
+    FORKS,
+  ),
+  m(
+    'paxos/election',
+    ' && !state.lagsNonVoters',
     '',
-    'outdated: accepting a copy taken from a running member lifts an exclusion (T16)',
-    ['unit/storage/datadir/stamp-file'],
+    'outdated: a sole voter on an old copy leads after the first answer of a standby (T21)',
+    FORKS,
+  ),
+  m(
+    'engine/membership/peer-watch',
+    'lastMs - firstMs >= ABSENT_MS',
+    'true',
+    'outdated: accept excludes a member that connects a moment after the majority (T16)',
+    FORKS,
   ),
   m(
     'transport/worker/event-loop',

@@ -10,40 +10,50 @@ import { EXIT_OK } from '../args/exit-codes.ts';
 import { describeFlags, type FlagSetting, parseCall } from '../args/flags.ts';
 
 const FLAGS: readonly FlagSetting[] = [
+  {
+    name: 'without',
+    default: undefined,
+    allowed: 'node ids, such as 4,5',
+    doc: 'the members that are gone; by default, those that stay unreachable',
+    parse: (text) => (/^[1-9]\d{0,8}(,[1-9]\d{0,8})*$/.test(text) ? text : undefined),
+  },
   { name: 'json', default: false, allowed: '', doc: 'print one line of JSON' },
   { name: 'help', default: false, allowed: '', doc: 'show this help' },
 ];
 
 const ABOUT = [
-  'synod accept <directory>',
+  'synod accept <directory> [--without <ids>]',
   '',
-  'Lets a member with a copied or new directory vote without waiting for absent peers. Writes that were ' +
-    'acknowledged without it may be lost.',
+  'Lets a member with a copied or new directory vote without the members that are gone. They are excluded ' +
+    'permanently, and writes that only they hold are lost.',
 ];
 
 export async function runAccept(args: readonly string[]): Promise<number> {
   const { values, words } = parseCall(FLAGS, args, ['directory']);
   if (values['help'] === true) {
-    console.log([...ABOUT, '', ...exampleLines(['synod accept node-3']), '', describeFlags(FLAGS)].join('\n'));
+    console.log(
+      [...ABOUT, '', ...exampleLines(['synod accept node-1 --without 5']), '', describeFlags(FLAGS)].join('\n'),
+    );
     return EXIT_OK;
   }
-  const accepted = acceptDirectory(words[0] as string);
+  const without = (values['without'] as string | undefined)?.split(',').map(Number);
+  const accepted = acceptDirectory(words[0] as string, { without });
   if (values['json'] === true) console.log(JSON.stringify({ ok: true, accepted }));
-  else for (const one of accepted) console.log(describe(one));
+  else for (const one of accepted) console.log(describe(one, without));
   return EXIT_OK;
 }
 
-function describe({ home, wasInDoubt, needsAll, madeMs }: Accepted): string {
-  if (!wasInDoubt) return `${home} is already verified. Nothing was changed.`;
+function describe({ home, wasInDoubt, needsAll, madeMs }: Accepted, without: readonly number[] | undefined): string {
+  if (!wasInDoubt) return `${home} is already verified or accepted. Nothing was changed.`;
   if (needsAll)
     return (
       `${home} will vote once every member is up, after catching up from the member with newer data. If a member ` +
-      'is permanently gone, run this command again.'
+      'is permanently gone, run this command again with --without and its id.'
     );
+  const gone = without === undefined ? 'members that stay unreachable for 5 s' : `node ${without.join(', ')}`;
   return (
-    `${home} was last written at ${timeOf({ madeMs })}. It will vote from its next start, and writes that were ` +
-    'acknowledged after this copy was made may be lost. If a member has seen a later state of it, the node says so ' +
-    'instead, and this command must be repeated. Start the remaining members first: once this node has reached a majority, ' +
-    'absent members are excluded even if they have newer data.'
+    `${home} was last written at ${timeOf({ madeMs })}. It will vote from its next start, once it has caught up from ` +
+    `the other members. It excludes ${gone}, so writes that no remaining member holds may be lost. Start the ` +
+    'remaining members first.'
   );
 }

@@ -5,6 +5,7 @@
  */
 
 import type { LinkStatus, NodeShardStatus } from '../../api/status.ts';
+import type { ExcludedMembers } from '../../storage/datadir/excluded-members.ts';
 import { FIRST_START, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 
 const NOTICE_MS = 10_000;
@@ -23,6 +24,8 @@ export interface Noticed {
 
 type VerificationState = Pick<OpenedNodeDirectory, 'isUnverified' | 'isRolledBack' | 'unverifiedReason'>;
 
+type Acceptance = Pick<ExcludedMembers, 'awaitedIds' | 'excludedIds'>;
+
 /**
  * Starts the periodic warnings and returns a function that stops them. `path` is the data directory, or undefined if
  * the logs are kept in memory.
@@ -32,13 +35,14 @@ export function warnWhileRejoining(
   directory: VerificationState,
   path: string | undefined,
   everyMs = NOTICE_MS,
+  acceptance?: Acceptance,
 ): () => void {
   let notices = 0;
   const timer = setInterval(() => {
     notices += 1;
     const isEarly = directory.unverifiedReason === FIRST_START && notices < FIRST_START_NOTICES;
     const text = directory.isUnverified
-      ? unverifiedWarning(node, directory, isEarly ? undefined : path)
+      ? unverifiedWarning(node, directory, isEarly ? undefined : path, acceptance)
       : lostLogWarning(node);
     if (text !== '') node.warn(text);
   }, everyMs);
@@ -50,8 +54,12 @@ function unverifiedWarning(
   node: Noticed,
   { unverifiedReason, isRolledBack }: VerificationState,
   path: string | undefined,
+  { awaitedIds, excludedIds }: Acceptance = { awaitedIds: [], excludedIds: [] },
 ): string {
-  const away = node.links.filter(({ state }) => state !== 'up');
+  // While an accepted node awaits members, none of its links is up.
+  const away = node.links.filter(({ node: id, state }) =>
+    awaitedIds.length > 0 ? awaitedIds.includes(id) : state !== 'up' && !excludedIds.includes(id),
+  );
   const isStalled = isRolledBack && node.status().shards.some(({ leader }) => leader === 0);
   if (away.length === 0 && !isStalled) return '';
   const why = `This node does not vote yet: ${unverifiedReason}.`;
@@ -61,8 +69,11 @@ function unverifiedWarning(
       `${why} This node was known to ${namesOf(knowing)} with another directory. Restore that directory, or ` +
       "start with an empty one and lostReplicas: 'rejoin'."
     );
+  const without = away.length === 0 ? '' : ` --without ${away.map(({ node: id }) => id).join()}`;
   const accept =
-    path === undefined ? '' : ` If that is not possible, stop this node, run synod accept ${path}, and start it again.`;
+    path === undefined
+      ? ''
+      : ` If that is not possible, stop this node, run synod accept ${path}${without}, and start it again.`;
   if (away.length === 0)
     return `${why} Too few members have disks that were not rolled back. Restore newer disks.${accept}`;
   return `${why} It is waiting for ${namesOf(away)} to start.${accept}`;

@@ -37,9 +37,9 @@ export class StampExchange {
   readonly #described = new Set<number>();
   /**
    * After `synod accept`, the directory's own member list may be outdated, so a handshake counts only once its peer has
-   * reported the members. Until then, this map holds the peer's incarnation (the id of its data directory) by node id.
+   * reported the members. Until then, this set holds the peer's id.
    */
-  readonly #deferredHandshakes = new Map<number, number>();
+  readonly #deferredHandshakes = new Set<number>();
   #isShutOut = false;
 
   /**
@@ -59,7 +59,7 @@ export class StampExchange {
     this.#node = node;
     const { dataDir, incarnation } = directory;
     this.#excludedMembers = dataDir === undefined ? undefined : new ExcludedMembers(dataDir, incarnation);
-    this.#endNotice = warnWhileRejoining(node, directory, dataDir);
+    this.#endNotice = warnWhileRejoining(node, directory, dataDir, undefined, this.#excludedMembers);
     this.#renewal = new StampRenewal({
       workers,
       renew: async (worked) => {
@@ -100,19 +100,36 @@ export class StampExchange {
     return this.#excludedMembers?.shared ?? [];
   }
 
+  get excludedIds(): readonly number[] {
+    return this.#excludedMembers?.excludedIds ?? [];
+  }
+
+  /** True after `synod accept` until a majority has connected. */
+  get awaitsMajority(): boolean {
+    return this.#excludedMembers?.awaitsMajority === true;
+  }
+
+  /** After `synod accept`, excludes the absent members once that is due. See `ExcludedMembers.excludeAbsent`. */
+  excludeAbsent(memberIds: readonly number[], isAbsent: (id: number) => boolean): void {
+    const ids = this.#excludedMembers?.awaitedIds.join(', ');
+    this.#keep('the exclusion of the absent members', () => {
+      if (this.#excludedMembers?.excludeAbsent(memberIds, isAbsent) !== true) return;
+      this.#node.warn(`After synod accept, the cluster continues without node ${ids}.`);
+      this.publish();
+    });
+  }
+
   /**
-   * Stores the list of excluded members that node `id` has reported. `reported` is undefined if that node runs a
-   * version of Synod that cannot exclude members. `known` holds the newest member set that either node knows, and for
-   * each member the incarnation (the identity of its data directory) that node `id` has seen.
+   * Stores the list of excluded members that node `id` has reported. `known` holds the newest member set that either
+   * node knows, and for each member the incarnation that node `id` has seen.
    */
-  onExclusions(id: number, reported: readonly Exclusion[] | undefined, known?: KnownMembers): void {
+  onExclusions(id: number, reported: readonly Exclusion[], known?: KnownMembers): void {
     const before = JSON.stringify(this.own);
-    if (reported === undefined) this.#noteEarlierRelease(id);
     this.#keep(`the exclusions of node ${id}`, () => {
-      this.#excludedMembers?.merge(reported ?? []);
+      this.#excludedMembers?.merge(reported);
       if (known !== undefined) this.#excludedMembers?.review(known);
       this.#described.add(id);
-      if (this.#deferredHandshakes.has(id)) this.#countDeferredHandshakes();
+      if (this.#deferredHandshakes.delete(id)) this.#meet(id);
       if (known?.voters.includes(id) !== false) this.#excludedMembers?.confirm(id, reported);
     });
     if (JSON.stringify(this.own) !== before) this.publish();
@@ -146,19 +163,15 @@ export class StampExchange {
   }
 
   /** Handles a successful handshake with a member, by updating this node's records of excluded members. */
-  onHello({ memberIndex, level, incarnation = 0 }: TransportMessageOf<'told'>): void {
+  onHello({ memberIndex }: TransportMessageOf<'told'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
-    if (level > 0 && this.#excludedMembers?.isPending === true && !this.#described.has(id)) {
-      this.#deferredHandshakes.set(id, incarnation);
+    if (this.#excludedMembers?.isPending === true && !this.#described.has(id)) {
+      this.#deferredHandshakes.add(id);
       return;
     }
-    if (level === 0) this.#noteEarlierRelease(id);
-    const before = this.#excludedMembers?.givenUp;
-    this.#keep(`that node ${id} has connected`, () => this.#excludedMembers?.meet(id, incarnation));
-    if (this.#excludedMembers?.givenUp !== before) this.publish();
-    // A peer with protocol version 0 runs Synod's first release, which answers no probes and so can never confirm that
-    // it has excluded a member. Record that this peer does not support exclusions.
-    if (level === 0) this.onExclusions(id, undefined);
+    const before = JSON.stringify(this.own);
+    this.#keep(`that node ${id} has connected`, () => this.#meet(id));
+    if (JSON.stringify(this.own) !== before) this.publish();
   }
 
   /**
@@ -179,21 +192,11 @@ export class StampExchange {
     return this.#isShutOut;
   }
 
-  #noteEarlierRelease(id: number): void {
+  #meet(id: number): void {
     const excluded = this.#excludedMembers;
-    if (excluded?.isPending !== true || excluded.hasEarlierRelease) return;
-    excluded.hasEarlierRelease = true;
-    this.#node.warn(
-      `Node ${id} runs an earlier release, and cannot store which members synod accept excludes. It would link with ` +
-        'an excluded member that returns, so keep the absent members stopped.',
-    );
-  }
-
-  #countDeferredHandshakes(): void {
-    for (const [id, incarnation] of this.#deferredHandshakes) {
-      this.#deferredHandshakes.delete(id);
-      this.#excludedMembers?.meet(id, incarnation);
-    }
+    if (excluded?.namedIds.includes(id) === true && excluded.awaitedIds.includes(id))
+      this.#node.warn(`Node ${id} was named in synod accept --without, but it is running, so it remains a member.`);
+    excluded?.meet(id);
   }
 
   onGivenUp({ memberIndex }: TransportMessageOf<'givenUp'>): void {

@@ -51,6 +51,8 @@ export interface AnnouncementPorts {
   onDescription(by: number, about: AboutCluster): void;
   /** Called when a probe of node `by` has finished. `text` is '' if the node did not answer. */
   onAnswer(by: number, text: string): void;
+  /** Called in every probe interval. */
+  onRound?(): void;
   /** Sends `epochStatus` to the workers after it has changed. */
   publish(): void;
 }
@@ -71,13 +73,12 @@ export function initialEpochStatus(
 export class Announcements {
   readonly #ports: AnnouncementPorts;
   readonly #probing = new Set<number>();
-  /**
-   * A fingerprint of the member exclusions that each peer last reported, by node id. The value is undefined if the
-   * peer's version does not support exclusions.
-   */
-  readonly #knownTo = new Map<number, string | undefined>();
+  /** A fingerprint of the member exclusions that each peer last reported, by node id. */
+  readonly #knownTo = new Map<number, string>();
   #timer: NodeJS.Timeout | undefined;
   #rounds = 0;
+  /** True from the end of the startup wait until all members have been connected at once. */
+  #isUnconfirmed = false;
   #isClosed = false;
 
   constructor(ports: AnnouncementPorts) {
@@ -112,7 +113,7 @@ export class Announcements {
       return undefined;
     if (isFromAbandoned(about, this.#ports.exclusions())) return undefined;
     this.#ports.onDescription(by, about);
-    this.#knownTo.set(by, Array.isArray(about.exclusions) ? fingerprint(about.exclusions) : undefined);
+    this.#knownTo.set(by, fingerprint(Array.isArray(about.exclusions) ? about.exclusions : []));
     const { epoch, members, removed } = about.set;
     const isKept = ({ id, place }: MemberEntry): boolean =>
       removed.includes(id) || members.some((member) => member.id === id && member.place === place);
@@ -125,14 +126,14 @@ export class Announcements {
     const { members, epoch, removed } = set();
     const unlinked = members.filter((member) => member.id !== id && !isUp(member.place));
     this.#rounds += 1;
+    this.#ports.onRound?.();
     this.#review(unlinked.length);
     const own = fingerprint(this.#ports.exclusions());
     const announces = epoch > 1 || own !== '';
     if (removed.includes(id) || (!announces && this.#rounds % QUIET_ROUNDS !== 0)) return;
     // A member that is already connected is also probed, until it reports the same list of excluded members as this
     // node has.
-    const differs = (other: number): boolean =>
-      own !== '' && (!this.#knownTo.has(other) || (this.#knownTo.get(other) ?? own) !== own);
+    const differs = (other: number): boolean => own !== '' && this.#knownTo.get(other) !== own;
     for (const member of members) {
       const isDue = member.id !== id && (unlinked.includes(member) || differs(member.id));
       if (isDue && !this.#probing.has(member.id)) void this.#probe(member, announces);
@@ -148,9 +149,11 @@ export class Announcements {
     const isConfirmed = !directory.isUnverified && unlinked === 0;
     const isLate = this.#rounds >= (directory.boots > 1 ? RESTART_ROUNDS : FIRST_START_ROUNDS);
     const isReleased = epochStatus.isHeld && (isConfirmed || isLate);
+    this.#isUnconfirmed = !isConfirmed && (this.#isUnconfirmed || isReleased);
     try {
       if (isConfirmed && set().members.length > 1) directory.hasLedUnconfirmed = false;
-      else if (isReleased && !directory.isUnverified) directory.hasLedUnconfirmed = true;
+      // A copy is still unverified when the wait ends, and becomes verified by leading.
+      else if (this.#isUnconfirmed && !directory.isUnverified) directory.hasLedUnconfirmed = true;
     } catch {
       // reason: a full disk must not keep the node from serving. The flag `hasLedUnconfirmed` changes in memory, and
       // is saved with the next write of the node's metadata file.

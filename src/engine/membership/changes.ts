@@ -26,12 +26,11 @@ import { ANSWER_MS, Announcements } from './announcements.ts';
 import { type AboutCluster, hasTrustedSet } from './description.ts';
 import type { FeatureNegotiation } from './feature-negotiation.ts';
 import type { MemberTable } from './member-table.ts';
+import { PeerWatch, type PeerWatchPorts } from './peer-watch.ts';
 import { ChangeProgress, type ReportedProgress } from './progress.ts';
 import { MembershipTracker } from './tracker.ts';
 
 const ASK_AGAIN_MS = 150;
-/** The lowest protocol version (LEVEL in the handshake) that supports membership changes. */
-const CHANGES_LEVEL = 2;
 
 /**
  * The members that the cluster should have after a change. Entries of `status().members` can be passed as they are, and
@@ -67,7 +66,7 @@ export interface NodeMembersParts {
   directory: OpenedNodeDirectory;
   present: MemberSet;
   memberTable: MemberTable;
-  features: Pick<FeatureNegotiation, 'follow' | 'before'>;
+  features: Pick<FeatureNegotiation, 'follow'>;
   memory: Pick<SharedMemory, 'linkTo'>;
   workers: number;
   probe: ReturnType<typeof createProber>;
@@ -76,7 +75,10 @@ export interface NodeMembersParts {
    * start later receive their startup values from this same object.
    */
   epochStatus?: EpochStatus;
-  exclusions?: Pick<StampExchange, 'exclusions' | 'onExclusions' | 'leaveIfAbandoned' | 'isExcluded'> | undefined;
+  exclusions?:
+    | (Pick<StampExchange, 'exclusions' | 'onExclusions' | 'leaveIfAbandoned' | 'isExcluded'> &
+        PeerWatchPorts['exclusions'])
+    | undefined;
   /**
    * Called when node `by` reveals that this node's directory is outdated, after this node has already led alone from
    * that directory.
@@ -114,6 +116,9 @@ export class MembershipChanges {
   readonly #progress: ChangeProgress;
   readonly #epochStatus: EpochStatus;
   readonly #announcements: Announcements;
+  readonly #peers: PeerWatch;
+  /** The number of valid descriptions received. */
+  #descriptions = 0;
   #isReleased = false;
 
   constructor(parts: NodeMembersParts, host: MembersHost) {
@@ -132,6 +137,12 @@ export class MembershipChanges {
       onMembers: (set) => this.#adopt(set),
     });
     this.#epochStatus = parts.epochStatus ?? { announcedEpoch: 0, isHeld: false };
+    this.#peers = new PeerWatch({
+      ...{ directory: parts.directory, epochStatus: this.#epochStatus, exclusions: parts.exclusions },
+      members: () => this.entries,
+      isUp: (memberIndex) => host.isUp(memberIndex),
+      publish: () => this.#publishEpochStatus(),
+    });
     this.#announcements = new Announcements({
       ...{ id, directory: parts.directory, epochStatus: this.#epochStatus },
       set: () => this.#membership.set,
@@ -143,7 +154,10 @@ export class MembershipChanges {
       },
       exclusions: () => parts.exclusions?.exclusions ?? [],
       onDescription: (by, about) => this.#onDescription(by, about),
-      onAnswer: (by, text) => this.onAnnouncement(by, text),
+      onAnswer: (by, text) => {
+        if (!this.onAnnouncement(by, text)) this.#peers.onSilence(by);
+      },
+      onRound: () => this.#peers.review(),
       publish: () => this.#publishEpochStatus(),
     });
     this.#progress = new ChangeProgress({
@@ -169,9 +183,22 @@ export class MembershipChanges {
     this.#announcements.start();
   }
 
-  /** Handles the cluster description that node `by` sent with a probe or in response to a probe. */
-  onAnnouncement(by: number, text: string): void {
-    const about = this.#announcements.receive(by, text);
+  /**
+   * Handles the cluster description that node `by` sent with a probe or in response to a probe. Returns false if the
+   * text does not describe this cluster.
+   */
+  onAnnouncement(by: number, text: string): boolean {
+    const before = this.#descriptions;
+    this.#onLaterSet(by, this.#announcements.receive(by, text));
+    return this.#descriptions > before;
+  }
+
+  /** Notes a completed handshake, which precedes the link's first frame. */
+  onHello(memberIndex: MemberIndex): void {
+    this.#peers.onAnswer(this.entries.find(({ place }) => place === memberIndex)?.id ?? 0);
+  }
+
+  #onLaterSet(by: number, about: AboutCluster | undefined): void {
     // Closing the links does not stop an excluded node that is the only voter of its own member set.
     if (this.#parts.exclusions?.isExcluded === true) this.stopLeading();
     if (about === undefined) return;
@@ -275,9 +302,6 @@ export class MembershipChanges {
     if (nonMember !== undefined)
       throw impossible(`Node ${nonMember} is listed as a standby but not as a member. Add it to the members.`);
     const present = this.#membership.set;
-    const [old] = this.#parts.features.before(CHANGES_LEVEL);
-    if (old !== undefined)
-      throw impossible(`Node ${old} runs a version that does not support this change. Upgrade every node first.`);
     const looked = await Promise.all(
       wanted.map((member) => this.#verifyMember(member, !standbys.includes(member.id), present)),
     );
@@ -391,6 +415,8 @@ export class MembershipChanges {
 
   #onDescription(by: number, about: AboutCluster): void {
     const { exclusions, set, seen = {} } = about;
+    this.#descriptions += 1;
+    this.#peers.onAnswer(by);
     const { id: ownId, exclusions: stored } = this.#parts;
     // Later exclusions do not list a removed node either, but such a node must be told that it was removed.
     const isRemoved = set.removed.includes(ownId);
@@ -398,7 +424,7 @@ export class MembershipChanges {
     const isNewer = set.epoch > this.epoch && hasTrustedSet(about, stored?.exclusions ?? []);
     const { members } = isNewer ? set : this.#membership.set;
     const others = members.filter(({ id }) => id !== this.#parts.id);
-    this.#parts.exclusions?.onExclusions(by, Array.isArray(exclusions) ? exclusions : undefined, {
+    this.#parts.exclusions?.onExclusions(by, Array.isArray(exclusions) ? exclusions : [], {
       voters: members.filter(({ isVoter }) => isVoter).map(({ id }) => id),
       others: others.map(({ id, incarnation }) => ({ id, incarnation: seen[id]?.incarnation || incarnation })),
     });

@@ -17,9 +17,9 @@ import { directoryState } from '../../storage/datadir/directory-state.ts';
 import { ExcludedMembers } from '../../storage/datadir/excluded-members.ts';
 import type { Exclusion } from '../../storage/datadir/exclusion.ts';
 import { readJson } from '../../storage/datadir/files.ts';
-import { clusterIdOf } from '../../storage/datadir/node-directory.ts';
 import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
 import { MEMBERS_TO_REJOIN, type NodeFile, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
+import { isRestored } from '../../storage/datadir/restored-directory.ts';
 import { createProber, serveProbes } from '../../transport/connection/probe.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import { type AboutCluster, hasTrustedSet } from './description.ts';
@@ -84,19 +84,26 @@ export function storedExclusions({ dataDir, incarnation }: OpenedNodeDirectory):
 }
 
 /**
- * Gets the cluster's identity for a node with an empty directory. Returns undefined if the node neither joins nor
+ * Gets the cluster's identity for a node that has no `node.json`. Returns undefined if the node neither joins nor
  * rejoins.
  */
 async function findCluster(
   config: NodeConfig,
   material: TlsCertificates | undefined,
 ): Promise<(AboutCluster & JoinedCluster) | undefined> {
+  // A restored or recovered directory is not empty, so the settings for an empty one do not apply.
+  if (config.directory !== undefined && isRestored(config.directory)) return undefined;
   if (config.join) return (await awaitMembers(config, material))[0];
-  if (config.bootstrap || config.lostReplicas === 'refuse') return undefined;
+  if (config.lostReplicas === 'refuse') return undefined;
   // If this node is the only configured member, there is no peer from which it could rejoin. The caller reports that
   // error when it opens the empty directory.
   if (config.members.length === 1) return undefined;
-  const answers = await awaitMembers(config, material);
+  const answers = await (config.bootstrap
+    ? probeMembers(config, material, NO_IDENTITY)
+    : awaitMembers(config, material));
+  const lastIncarnation = Math.max(0, ...answers.map(({ seen }) => seen?.[config.id]?.incarnation ?? 0));
+  // With both settings, this is a first start unless a member knows this node with another directory.
+  if (config.bootstrap && lastIncarnation === 0) return undefined;
   const [about] = answers;
   const { members, removed, epoch } = about.set;
   if (removed.includes(config.id)) throw usedBefore(config.id);
@@ -110,7 +117,6 @@ async function findCluster(
       'ERR_SYNOD_MEMBERS',
       `Node ${config.id} is not a member of this cluster, so it cannot rejoin. Start it with join: true, then add it.`,
     );
-  const lastIncarnation = Math.max(...answers.map(({ seen }) => seen?.[config.id]?.incarnation ?? 0));
   return { ...about, lastIncarnation, exclusions: exclusionsIn(answers), isBack: epoch > 1 ? 'member' : 'founder' };
 }
 
@@ -215,24 +221,15 @@ function usedBefore(id: number): SynodError {
 
 /** Probes the other members and returns their answers, newest epoch first. */
 async function probeMembers(
-  { id, shards, members, insecure, cluster, join: isJoining }: NodeConfig,
+  { id, shards, members, insecure }: NodeConfig,
   material: TlsCertificates | undefined,
   self: { clusterId: number; incarnation: number },
 ): Promise<AboutCluster[]> {
   const probe = createProber(material, insecure, { ...self, nodeId: id, bootCounter: 0, shards });
   const others = members.filter((member) => member.id !== id).map((member) => ({ ...member, nodeId: member.id }));
   const answers = await Promise.allSettled(others.map((member) => probe(member, ANSWER_MS)));
-  const memberIds = members.map((member) => member.id);
-  const reports = answers.flatMap((answer): AboutCluster[] => {
-    if (answer.status !== 'fulfilled') return [];
-    const { hello, about } = answer.value;
-    if (about !== '') return [JSON.parse(about) as AboutCluster];
-    // A node of Synod's first release sends no cluster description. Its handshake confirms the cluster id, and that
-    // release cannot change members, so the configured members are correct.
-    const isFirstRelease = !isJoining && hello.level === 0 && hello.clusterId === clusterIdOf(cluster, memberIds);
-    return isFirstRelease
-      ? [{ clusterId: hello.clusterId, memberIds, shards: hello.shards, set: firstMembers(members) }]
-      : [];
-  });
+  const reports = answers.flatMap((answer): AboutCluster[] =>
+    answer.status === 'fulfilled' && answer.value.about !== '' ? [JSON.parse(answer.value.about) as AboutCluster] : [],
+  );
   return reports.sort((a, b) => b.set.epoch - a.set.epoch);
 }

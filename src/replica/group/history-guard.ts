@@ -67,8 +67,17 @@ const TRAILER_BYTES = 24;
 
 /** The mask of the kinds whose frames have the trailer. */
 const TRAILER_KINDS = [
-  ...[PREPARE, PROMISE, HEARTBEAT, HEARTBEAT_REPLY, STATUS_QUERY, STATUS_REPLY],
-  ...[FETCH, READ_INDEX, READ_INDEX_REPLY, TRANSFER, HISTORY],
+  PREPARE,
+  PROMISE,
+  HEARTBEAT,
+  HEARTBEAT_REPLY,
+  STATUS_QUERY,
+  STATUS_REPLY,
+  FETCH,
+  READ_INDEX,
+  READ_INDEX_REPLY,
+  TRANSFER,
+  HISTORY,
 ].reduce((mask, kind) => mask | (1 << kind), 0);
 
 /** A mismatch is forgotten after this long unless it is found again, because the peer may have been rebuilt. */

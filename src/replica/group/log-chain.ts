@@ -90,7 +90,7 @@ export class LogChain {
     this.#first = Math.max(this.#first, Math.min(truncationPoint, this.end - KEPT_SLOTS));
     const kept = Math.floor(this.#first / CHUNK_SLOTS);
     if (this.#chunks.size <= Math.floor(this.end / CHUNK_SLOTS) - kept + 2) return;
-    for (const number of this.#chunks.keys()) if (number < kept) this.#chunks.delete(number);
+    for (const number of this.#chunks.keys()) if (number < kept) this.#chunks.delete(number); // reason: after a truncation
   }
 
   #read(cell: Slot): number {

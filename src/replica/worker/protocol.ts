@@ -121,6 +121,9 @@ export interface GroupData {
 export interface EpochStatus {
   announcedEpoch: number;
   isHeld: boolean;
+  isAccepted?: boolean;
+  excludedMembers?: number;
+  awaitedStandbys?: number;
 }
 
 /** The machine versions that all members have announced support for (engine/machine-rollout). */

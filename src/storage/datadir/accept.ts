@@ -1,23 +1,30 @@
 /**
- * The result of `synod accept` for one data directory. The command declares a possibly stale directory to be valid, so
- * its member votes again without first catching up from its peers (rule T16).
+ * `synod accept` lets a member with a possibly stale directory vote without the members that are gone (rule T16). A
+ * voter's directory stays unverified: the node still catches up from every member that is not excluded.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { SynodError } from '../../base/errors.ts';
 import { ExcludedMembers } from './excluded-members.ts';
 import { mismatch, readJson } from './files.ts';
 import { lockDirectory } from './lock.ts';
-import type { NodeFile } from './node-metadata.ts';
+import { type NodeFile, voterIdsOf } from './node-metadata.ts';
 import { appendAuditLine } from './offline-directory.ts';
 import { checkArrived } from './restored-directory.ts';
-import { acceptStamp, hasStamp } from './stamp-file.ts';
+import { acceptStamp, hasStamp, readDoubt } from './stamp-file.ts';
+
+export interface AcceptOptions {
+  /** The ids of the members to exclude. By default, the node excludes the members that stay unreachable. */
+  without?: readonly number[] | undefined;
+}
 
 export interface Accepted {
   home: string;
+  /** False if nothing was changed, because the directory is verified or was just accepted in the same way. */
   wasInDoubt: boolean;
   /**
-   * True if a peer has seen a later state of this member than the directory holds. The member then still cannot vote,
-   * except in an election in which all members respond.
+   * True if no member was named although a peer has seen a later state of this directory. No member is then excluded,
+   * unless the command is repeated.
    */
   needsAll: boolean;
   /** The wall-clock time in milliseconds at which the member last wrote `stamp.json`, or 0 if unknown. */
@@ -25,10 +32,10 @@ export interface Accepted {
 }
 
 /**
- * Implements `synod accept`: marks a node's directory, or every replica directory of an in-process cluster, as
- * verified. Throws ERR_SYNOD_DIRECTORY_MISMATCH or ERR_SYNOD_DIRECTORY_LOCKED.
+ * Accepts a node's directory, or every replica directory of an in-process cluster. Throws ERR_SYNOD_DIRECTORY_MISMATCH,
+ * ERR_SYNOD_DIRECTORY_LOCKED, or ERR_SYNOD_CONFIG if the named members cannot be excluded.
  */
-export function acceptDirectory(path: string): Accepted[] {
+export function acceptDirectory(path: string, { without }: AcceptOptions = {}): Accepted[] {
   const directory = resolve(path);
   const dataDirs = findDataDirectories(directory);
   if (dataDirs.length === 0)
@@ -38,25 +45,42 @@ export function acceptDirectory(path: string): Accepted[] {
   const { release } = lockDirectory(directory);
   try {
     checkArrived(directory);
-    return dataDirs.map((dataDir) => {
-      const accepted = { home: dataDir, ...acceptStamp(dataDir, (hasLostState) => awaitPeers(dataDir, hasLostState)) };
-      if (accepted.wasInDoubt) appendAuditLine(dataDir, 'accepted', 'accepted');
-      return accepted;
-    });
+    return dataDirs.map((dataDir) => accept(dataDir, without && [...new Set(without)].sort((a, b) => a - b)));
   } finally {
     release();
   }
 }
 
-/**
- * Records that the accepted node must wait for its peers, and exclude those that stay absent. It does nothing for a
- * replica of an in-process cluster, which has no `node.json` and whose peers are never absent.
- */
-function awaitPeers(dataDir: string, hasLostState: boolean): void {
-  const path = join(dataDir, 'node.json');
-  if (!existsSync(path)) return;
-  const node = readJson<NodeFile>(path);
-  new ExcludedMembers(dataDir, node.incarnation).awaitPeers(node, hasLostState);
+function accept(home: string, without: readonly number[] | undefined): Accepted {
+  const path = join(home, 'node.json');
+  const node = existsSync(path) ? readJson<NodeFile>(path) : undefined;
+  // A standby excludes no member, and the replicas of an in-process cluster are never absent.
+  const voter = node !== undefined && voterIdsOf(node).includes(node.nodeId) ? node : undefined;
+  if (without !== undefined) checkNames(home, voter, without);
+  const { isUnverified, isRolledBack, isAccepted, madeMs } = readDoubt(home);
+  const excluded = voter && new ExcludedMembers(home, voter.incarnation);
+  const isRepeated = isAccepted && voter !== undefined && excluded?.wasAskedFor(voter, without) === true;
+  if (!isUnverified || isRepeated) return { home, wasInDoubt: false, needsAll: false, madeMs };
+  const needsAll = isRolledBack && without === undefined;
+  if (voter !== undefined) excluded?.awaitPeers(voter, needsAll ? [] : without);
+  acceptStamp(home, voter !== undefined || needsAll);
+  appendAuditLine(home, 'accepted', without === undefined ? 'accepted' : `accepted without ${without.join(', ')}`);
+  return { home, wasInDoubt: true, needsAll, madeMs };
+}
+
+function checkNames(home: string, voter: NodeFile | undefined, without: readonly number[]): void {
+  const invalid = (text: string): SynodError =>
+    new SynodError('ERR_SYNOD_CONFIG', `Cannot accept without ${without.join(', ')}: ${text} Nothing was changed.`);
+  if (voter === undefined)
+    throw invalid(`${home} does not belong to a voting node. Omit --without, or name the directory of a voter.`);
+  const others = (voter.members?.members.map(({ id }) => id) ?? voter.memberIds).filter((id) => id !== voter.nodeId);
+  const unknown = without.find((id) => !others.includes(id));
+  const outdated = 'If the members have changed, start this node once beside another member, and try again.';
+  if (unknown !== undefined)
+    throw invalid(`node ${unknown} is not among the other members (${others.join(', ') || 'none'}). ${outdated}`);
+  const voters = voterIdsOf(voter);
+  if (2 * voters.filter((id) => !without.includes(id)).length <= voters.length)
+    throw invalid(`the rest of the voters ${voters.join(', ')} are no majority. Use synod recover. ${outdated}`);
 }
 
 function findDataDirectories(directory: string): string[] {

@@ -3,13 +3,12 @@
  * directory vote without waiting for absent members (rule T16). An absent member may hold commands in slots that the
  * others then decide again, so no member may connect to it while it uses that directory.
  *
- *   accept ─▶ `absent.json` lists all peers as awaited ─▶ a majority connects; the absent members are excluded
- *   ─▶ a majority stores the exclusions ─▶ the accepted node takes part in consensus
+ *   accept ─▶ `absent.json` lists all peers as awaited ─▶ a majority connects ─▶ each of the others connects, or is
+ *   absent and excluded ─▶ a majority stores the exclusions ─▶ the accepted node takes part in consensus
  *
  * Exclusions spread in probe messages, also to members that join later. An excluded node writes `given-up.json` when it
- * learns of its exclusion, and its directory no longer opens. There is one exception: the accepted directory may be a
- * copy that was made after a clean shutdown. A member that has seen no later start of the accepted node then holds no
- * additional commands, and the accepted node lifts that member's exclusion.
+ * learns of its exclusion, and its directory no longer opens. An exclusion is permanent, because chosen values also
+ * travel through third members, so nothing shows that a member holds no abandoned commands.
  *
  * The absent members may have added nodes that no remaining member has heard of. An exclusion therefore also lists the
  * members that were known. Nodes that join afterwards receive it before their first link, so a directory that is not
@@ -27,6 +26,8 @@ const GIVEN_UP = 'given-up.json';
 
 interface Absentee extends ExcludedMember {
   isVoter: boolean;
+  /** Keeps release 0.3 from lifting the exclusion. */
+  hasForgotten: boolean;
   /** A random id of the `synod accept` invocation that created this entry. Absent in files of earlier versions. */
   decision?: number;
   /** See `Exclusion.known`. It is set when the member is excluded. */
@@ -48,10 +49,7 @@ interface AbsentFile {
    * file.
    */
   incarnation: number;
-  /**
-   * The number of additional voters that must connect to form a majority with this node. Once they have, all members
-   * that are still absent are excluded.
-   */
+  /** The number of additional voters that must connect to form a majority with this node. */
   needed: number;
   awaited: Absentee[];
   givenUp: Absentee[];
@@ -61,18 +59,27 @@ interface AbsentFile {
   confirmations?: number;
   /** The ids of the voters that have stored the exclusions. */
   confirmed?: number[];
-  /**
-   * Describes the last invocation of `synod accept`: its random id, whether the accepted directory may have lost votes,
-   * and the ids of the members that have connected since. Absent in files of earlier versions.
-   */
-  last?: { decision: number; hasForgotten: boolean; met: number[]; acceptedId?: number };
+  /** Absent in files of earlier versions. */
+  last?: Invocation;
+}
+
+/** The last invocation of `synod accept`. */
+interface Invocation {
+  /** A random id. */
+  decision: number;
+  hasForgotten: boolean;
+  /** The ids of the members that have connected since. */
+  met: number[];
+  acceptedId?: number;
+  /** The node's start count at that time. */
+  boots?: number;
+  /** The members that the operator named. If absent, any member may be excluded. */
+  without?: readonly number[];
 }
 
 export class ExcludedMembers {
   readonly #dataDir: string;
   #file: AbsentFile;
-  /** Set if a peer runs a release that cannot store exclusions, and thus cannot hand them to nodes that join. */
-  hasEarlierRelease = false;
 
   constructor(dataDir: string, incarnation: number) {
     this.#dataDir = dataDir;
@@ -93,16 +100,29 @@ export class ExcludedMembers {
     return this.#file.shared ?? [];
   }
 
-  /**
-   * The data directories of excluded members, whose connections are rejected outright. A member that
-   * this node excluded itself and may still readmit is not listed.
-   */
+  /** The data directories of excluded members, whose connections are rejected. */
   get refused(): MemberDirectory[] {
-    const mayLift = (one: Exclusion): boolean =>
-      one.isFinal !== true && this.#file.givenUp.some((own) => isSame(one, toExclusion(own)));
-    return this.shared
-      .filter((one) => !one.isLifted && !mayLift(one))
-      .map(({ id, incarnation }) => ({ id, incarnation }));
+    return this.shared.filter(({ isLifted }) => !isLifted).map(({ id, incarnation }) => ({ id, incarnation }));
+  }
+
+  /** The ids of the members that the last `synod accept` has excluded. */
+  get excludedIds(): number[] {
+    const { givenUp, last } = this.#file;
+    return [...new Set(givenUp.filter(({ decision }) => decision === last?.decision).map(({ id }) => id))];
+  }
+
+  /** The ids of the members that have neither connected nor been excluded since `synod accept`. */
+  get awaitedIds(): number[] {
+    return [...new Set(this.#file.awaited.map(({ id }) => id))];
+  }
+
+  /** The ids that the operator named in the last `synod accept`. */
+  get namedIds(): readonly number[] {
+    return this.#file.last?.without ?? [];
+  }
+
+  get awaitsMajority(): boolean {
+    return this.#file.needed > 0;
   }
 
   /** True if this directory, which belongs to node `ownId`, has been excluded permanently. */
@@ -116,47 +136,48 @@ export class ExcludedMembers {
    * decision.
    */
   get isPending(): boolean {
-    const { needed, confirmations = 0, confirmed = [] } = this.#file;
-    return needed > 0 || confirmed.length < confirmations;
+    const { needed, awaited, confirmations = 0, confirmed = [] } = this.#file;
+    return needed > 0 || awaited.length > 0 || confirmed.length < confirmations;
   }
 
   /** Merges the exclusions that another member reported into the stored ones. Returns true if anything changed. */
   merge(reported: readonly Exclusion[]): boolean {
     const shared = merged(this.shared, reported);
     if (JSON.stringify(shared) === JSON.stringify(this.shared)) return false;
-    // Write the file before updating the in-memory list, because peers assume that every exclusion that this node
-    // reports is already on its disk.
-    const file = { ...this.#file, shared };
-    writeDurably(this.#dataDir, join(this.#dataDir, ABSENT), file);
-    this.#file = file;
+    this.#keep({ ...this.#file, shared });
     return true;
   }
 
   /**
    * Records that voter `id` has stored this node's exclusions of absent members, provided that the voter's own list
-   * (`reported`) contains all of them. `reported` is undefined if the voter's version of Synod cannot store exclusions,
-   * which also counts as a confirmation.
+   * (`reported`) contains all of them.
    */
-  confirm(id: number, reported: readonly Exclusion[] | undefined): void {
-    const { needed, confirmed = [], last } = this.#file;
-    if (needed > 0 || !this.isPending || confirmed.includes(id) || last?.met.includes(id) === false) return;
-    const hasAll = reported === undefined || this.shared.every((own) => reported.some((one) => isSame(one, own)));
+  confirm(id: number, reported: readonly Exclusion[]): void {
+    const { needed, awaited, confirmed = [], last } = this.#file;
+    const isDecided = needed === 0 && awaited.length === 0;
+    if (!isDecided || !this.isPending || confirmed.includes(id) || last?.met.includes(id) === false) return;
+    const hasAll = this.shared.every((own) => reported.some((one) => isSame(one, own)));
     if (hasAll) this.#keep({ ...this.#file, confirmed: [...confirmed, id] });
   }
 
+  /** True if `synod accept` has been run with these names since the node last started. */
+  wasAskedFor({ boots }: NodeFile, without?: readonly number[]): boolean {
+    const { last } = this.#file;
+    return last?.boots === boots && last.without?.join() === without?.join();
+  }
+
   /**
-   * After `synod accept`, records all other members as awaited. Those that are still absent once a majority has
-   * connected will be excluded. Earlier exclusions remain in force.
+   * After `synod accept` on a voter, records all other members as awaited. If `without` is given, only those members
+   * may be excluded. Earlier exclusions remain in force.
    */
-  awaitPeers(node: NodeFile, hasLostState: boolean): void {
+  awaitPeers(node: NodeFile, without?: readonly number[]): void {
     const voters = voterIdsOf(node);
-    // A standby does not vote, so running `synod accept` on a standby excludes no member.
-    if (!voters.includes(node.nodeId)) return;
     const others = (node.members?.members ?? node.memberIds.map((id) => ({ id, incarnation: 0 })))
       .filter(({ id }) => id !== node.nodeId)
       .map(({ id, incarnation }) => ({ id, incarnation: node.peers[id]?.incarnation ?? incarnation }));
-    const last = { decision: mintId(), hasForgotten: hasLostState, met: [], acceptedId: node.nodeId };
-    this.#file = { ...this.#file, awaited: [], last };
+    const last = { decision: mintId(), hasForgotten: true, met: [], acceptedId: node.nodeId, boots: node.boots };
+    // `confirmations` differs from every majority, so that the file is written even if there is no other member.
+    this.#file = { ...this.#file, awaited: [], confirmations: -1, last: { ...last, ...(without && { without }) } };
     this.#await({ voters, others });
   }
 
@@ -171,10 +192,10 @@ export class ExcludedMembers {
 
   #await({ voters, others }: KnownMembers): void {
     const { awaited, givenUp, confirmations, last } = this.#file;
-    const { decision, hasForgotten: hasLostState, met } = last as NonNullable<AbsentFile['last']>;
+    const { decision, met } = last as Invocation;
     const absent = others.filter(({ id }) => !met.includes(id));
     const added = absent
-      .map((one) => ({ ...one, isVoter: voters.includes(one.id), hasForgotten: hasLostState, decision }))
+      .map((one) => ({ ...one, isVoter: voters.includes(one.id), hasForgotten: true, decision }))
       .filter((one) => ![...awaited, ...givenUp].some((other) => isSame(toExclusion(one), toExclusion(other))));
     const majority = voters.length >> 1;
     const hasSameRoles = awaited.every(({ id, isVoter }) => isVoter === voters.includes(id));
@@ -190,31 +211,41 @@ export class ExcludedMembers {
 
   /**
    * Records a successful handshake with a member, so that the member no longer counts as absent. Throws if
-   * `absent.json` cannot be written; the in-memory list `givenUp` is updated even then.
+   * `absent.json` cannot be written.
    */
-  meet(id: number, incarnation: number): void {
+  meet(id: number): void {
     const { needed, awaited, givenUp, last } = this.#file;
-    // A standby (non-voting member) takes no part in the election, so it may keep commands that the new leader
-    // replaces. Connecting therefore saves a standby from exclusion only if this node, on which `synod accept` ran, has
-    // not lost votes.
-    const isArrived = (one: Absentee): boolean => one.id === id && (one.isVoter || !one.hasForgotten);
-    // An exclusion is lifted if the member's directory id was unknown, or if the member connects with the excluded
-    // directory and this node has not lost votes. An exclusion of an earlier directory of that member remains.
-    const isLifted = (one: Absentee): boolean =>
-      one.id === id && (one.incarnation === 0 || (one.incarnation === incarnation && !one.hasForgotten));
-    const [arrived, lifted] = [awaited.filter(isArrived), givenUp.filter(isLifted)];
-    if (arrived.length === 0 && lifted.length === 0) return;
+    // A member whose directory nobody has seen never took part, so it may still come.
+    const isUnseen = (one: Absentee): boolean => one.id === id && one.incarnation === 0;
+    const arrived = awaited.filter((one) => one.id === id);
+    if (arrived.length === 0 && !givenUp.some(isUnseen)) return;
     this.#keep({
       ...this.#file,
       ...(last && { last: { ...last, met: [...last.met, id] } }),
-      shared: merged(
-        this.shared,
-        lifted.map((one) => ({ ...toExclusion(one), isLifted: true })),
-      ),
-      needed: needed - Number(arrived.some(({ isVoter }) => isVoter)),
-      awaited: awaited.filter((one) => !isArrived(one)),
-      givenUp: givenUp.filter((one) => !isLifted(one)),
+      needed: Math.max(0, needed - Number(arrived.some(({ isVoter }) => isVoter))),
+      awaited: awaited.filter((one) => one.id !== id),
+      givenUp: givenUp.filter((one) => !isUnseen(one)),
     });
+  }
+
+  /**
+   * Excludes the awaited members, provided that a majority has connected and every one of them may be excluded: it is
+   * absent and, if the operator named members, among them. Directories that are already excluded, and nodes that are
+   * no longer among `memberIds`, need neither. Returns true if members were excluded.
+   */
+  excludeAbsent(memberIds: readonly number[], isAbsent: (id: number) => boolean): boolean {
+    const { needed, awaited, givenUp, last } = this.#file;
+    if (needed > 0 || awaited.length === 0) return false;
+    const isGone = ({ id, incarnation }: Absentee): boolean =>
+      !memberIds.includes(id) ||
+      this.refused.some((one) => one.id === id && one.incarnation === incarnation) ||
+      (isAbsent(id) && last?.without?.includes(id) !== false);
+    if (!awaited.every(isGone)) return false;
+    const known = knownDirectories(this.#file);
+    const excluded = [...givenUp, ...awaited.map((one) => ({ ...one, ...(known && { known }) }))];
+    const shared = merged(this.shared, excluded.map(toExclusion));
+    this.#keep({ ...this.#file, awaited: [], givenUp: excluded, shared, confirmed: [] });
+    return true;
   }
 
   /** Durably records that node `by` has excluded this data directory, so that the directory cannot be opened again. */
@@ -222,12 +253,10 @@ export class ExcludedMembers {
     writeDurably(this.#dataDir, join(this.#dataDir, GIVEN_UP), { incarnation: this.#file.incarnation, by });
   }
 
+  /** Writes the file first, because peers assume that every exclusion that this node reports is on its disk. */
   #keep(file: AbsentFile): void {
-    const known = this.hasEarlierRelease ? undefined : knownDirectories(file);
-    const excluded = file.awaited.map((one) => ({ ...one, ...(known && { known }) }));
-    this.#file = file.needed > 0 ? file : { ...file, awaited: [], givenUp: [...file.givenUp, ...excluded] };
-    this.#file.shared = merged(this.shared, this.#file.givenUp.map(toExclusion));
-    writeDurably(this.#dataDir, join(this.#dataDir, ABSENT), this.#file);
+    writeDurably(this.#dataDir, join(this.#dataDir, ABSENT), file);
+    this.#file = file;
   }
 }
 
@@ -237,13 +266,13 @@ function knownDirectories({ last, awaited }: AbsentFile): MemberDirectory[] | un
   return [...present, ...awaited.map(({ id, incarnation }) => ({ id, incarnation }))];
 }
 
-function toExclusion({ id, incarnation, decision = 0, hasForgotten: hasLostState, known }: Absentee): Exclusion {
+function toExclusion({ id, incarnation, decision = 0, known }: Absentee): Exclusion {
   return {
     id,
     incarnation,
     decision,
     isLifted: false,
-    ...(hasLostState && { isFinal: true }),
+    isFinal: true,
     ...(known && { known }),
   };
 }

@@ -13,8 +13,8 @@ export interface Exclusion {
   id: number;
   incarnation: number;
   decision: number;
+  /** Only release 0.3 lifts exclusions, and only those that are not final. */
   isLifted: boolean;
-  /** True if the exclusion can never be lifted. */
   isFinal?: boolean;
   /** All members that the accepted node knew of. It is omitted if one of them could not pass on exclusions. */
   known?: readonly MemberDirectory[];

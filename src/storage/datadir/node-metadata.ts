@@ -138,6 +138,10 @@ export interface OpenedNodeDirectory {
    * S12).
    */
   readonly isRolledBack: boolean;
+  /** True from `synod accept` until the directory is verified. */
+  readonly isAccepted?: boolean;
+  /** The ids of the members that have proven a rollback since the directory was last verified. */
+  readonly witnesses?: readonly number[];
   /**
    * A phrase for messages that explains why the directory is not trusted to be up to date; '' if there is no such
    * reason.
@@ -309,6 +313,14 @@ export class NodeMetadata implements OpenedNodeDirectory {
     return this.#stamp.isRolledBack;
   }
 
+  get isAccepted(): boolean {
+    return this.#stamp.isAccepted;
+  }
+
+  get witnesses(): readonly number[] {
+    return this.#stamp.witnesses;
+  }
+
   get unverifiedReason(): string {
     return this.#unverifiedReason;
   }
@@ -443,7 +455,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
     // A node with a proven rollback may not vote until another member has become leader. A sole voter is exempt,
     // because no other member could ever become leader.
     const isFinal = isVerified && voterIdsOf(this.#file).length > 1;
-    this.#stamp.markRolledBack(isFinal);
+    this.#stamp.markRolledBack(isFinal, by);
     this.#file.boots = Math.max(this.#file.boots, reported.start) + 1;
     this.#store.write(this.#file);
     this.#stamp.learn(reported, this.#file.boots);

@@ -134,8 +134,8 @@ function deleteState(directory: string): void {
 
 /**
  * Resets a restored directory to its state before the first start, if it was first started with other members, never
- * reached any of them, and is now started alone. Such a node had no quorum, so its WALs hold nothing. `node.json` is
- * deleted last, so the next start repeats an interrupted reset.
+ * took part in a quorum, and is now started alone. Its WALs then hold nothing. `node.json` is deleted last,
+ * so the next start repeats an interrupted reset.
  */
 export function undoMistakenStart(identity: NodeIdentity): void {
   const { directory } = identity;
@@ -143,12 +143,11 @@ export function undoMistakenStart(identity: NodeIdentity): void {
   const origin = join(directory, ORIGIN);
   if (!existsSync(path) || !(existsSync(origin) || isRestored(directory))) return;
   const file = readJson<NodeFile>(path);
-  const isUnused = file.memberIds.length > 1 && file.members === undefined && Object.keys(file.peers).length === 0;
   const hasState = hasSpareState(directory) || hasEverySnapshot(directory, file.shards);
   const isSameNode = file.nodeId === identity.id && file.shards === identity.shards;
   // Reset only if the node is now started as the sole member. That is the only safe case, because the node then needs
   // nothing but the state in its own directory.
-  if (!isUnused || !hasState || !isSameNode || identity.memberIds.length > 1) return;
+  if (!isUnused(directory, file) || !hasState || !isSameNode || identity.memberIds.length > 1) return;
   putStateBack(directory);
   for (const name of readdirSync(directory))
     if (/^(log-\d+|stamp\.json|absent\.json)$/.test(name)) rmSync(join(directory, name), { recursive: true });
@@ -159,17 +158,29 @@ export function undoMistakenStart(identity: NodeIdentity): void {
 }
 
 /**
+ * True if the node of a restored cluster cannot have voted. Its first vote needs an answer from every member, or else
+ * `synod accept`, which needs the restored state of every shard.
+ */
+function isUnused(directory: string, { memberIds, members, peers, nodeId, shards }: NodeFile): boolean {
+  if (memberIds.length === 1 || members !== undefined) return false;
+  const missesMember = memberIds.some((id) => id !== nodeId && peers[id] === undefined);
+  return Object.keys(peers).length === 0 || (missesMember && !hasEverySnapshot(directory, shards));
+}
+
+/**
  * Throws ERR_SYNOD_DIRECTORY_MISMATCH if this node of a restored cluster has not yet received the restored state from
  * its peer. An offline tool that used such a directory would produce an empty cluster.
  */
 export function checkArrived(directory: string): void {
   const path = join(directory, 'node.json');
   if (!existsSync(join(directory, ORIGIN)) || !existsSync(path)) return;
-  const { shards, memberIds } = readJson<NodeFile>(path);
+  const file = readJson<NodeFile>(path);
+  const { shards, memberIds } = file;
   if (hasEverySnapshot(directory, shards)) return;
-  const remedy = hasSpareState(directory)
-    ? 'start this node with only itself in --members, and it uses its own restored state'
-    : 'restore the backup into new directories, and start them without it in --members';
+  const remedy =
+    hasSpareState(directory) && isUnused(directory, file)
+      ? 'start this node with only itself in --members, and it uses its own restored state'
+      : 'restore the backup into new directories, and start them without it in --members';
   throw mismatch(
     `${directory} has not received the restored state from node ${Math.min(...memberIds)} yet: run both nodes ` +
       `together first. If that node is gone, ${remedy}. Nothing was changed.`,

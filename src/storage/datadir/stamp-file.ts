@@ -40,12 +40,12 @@ interface StampFile {
    * respond (rule T10).
    */
   isRefuted?: boolean;
-  /**
-   * True if this directory may lack votes that the member cast, even if no peer can prove that the directory is
-   * outdated. If the operator then runs `synod accept`, the members that are absent are excluded from the cluster
-   * permanently.
-   */
+  /** True if the directory is unverified because it is old, and false if it is merely new. */
   hasForgotten?: boolean;
+  /** True from `synod accept` until the directory is verified (rule T16). */
+  isAccepted?: boolean;
+  /** The ids of the members that have proven the rollback. The member catches up with them before it votes. */
+  witnesses?: readonly number[];
   /** The inode and birth time of this file; empty if the file system does not keep them stable. */
   file: string;
   writtenMs: number;
@@ -97,7 +97,9 @@ export class StampStore {
       ...newStart(start, before?.starts ?? []),
       isInDoubt: isCopy || origin === 'empty' || before?.isInDoubt === true,
       isRefuted: before?.isRefuted === true,
-      hasForgotten: before !== undefined && mayLackUnseenVotes(before, isCopy),
+      hasForgotten: isCopy || (before?.isInDoubt === true && before.hasForgotten === true),
+      isAccepted: before?.isAccepted === true && !isCopy,
+      witnesses: before?.witnesses ?? [],
       file: '',
       writtenMs: 0,
       isClosed: false,
@@ -121,6 +123,14 @@ export class StampStore {
 
   get isRolledBack(): boolean {
     return this.#file.isRefuted === true;
+  }
+
+  get isAccepted(): boolean {
+    return this.#file.isAccepted === true;
+  }
+
+  get witnesses(): readonly number[] {
+    return this.#file.witnesses ?? [];
   }
 
   /**
@@ -148,15 +158,19 @@ export class StampStore {
 
   /** Marks the directory as verified. Call it once every group has durably caught up with the other members. */
   settle(): void {
-    if (this.#file.isInDoubt) this.#change({ isInDoubt: false, isRefuted: false, ends: [] });
+    if (this.#file.isInDoubt)
+      this.#change({ isInDoubt: false, isRefuted: false, isAccepted: false, witnesses: [], ends: [] });
   }
 
   /**
    * Records that the disk was rolled back. `isFinal` is true if the rollback is proven, because the peer that reported
-   * it is known not to be running on a stale directory itself (rule T11).
+   * it is known not to be running on a stale directory itself (rule T11). `by` is that peer. After `synod accept`,
+   * the operator already knows that the directory is old, so the proof does not undo that decision.
    */
-  markRolledBack(isFinal: boolean): void {
-    this.#change({ isInDoubt: true, hasForgotten: true, isRefuted: isFinal || this.isRolledBack });
+  markRolledBack(isFinal: boolean, by?: number): void {
+    const isRefuted = (isFinal && !this.isAccepted) || this.isRolledBack;
+    const witnesses = [...new Set(by === undefined ? this.witnesses : [...this.witnesses, by])];
+    this.#change({ isInDoubt: true, hasForgotten: true, isRefuted, witnesses });
   }
 
   /**
@@ -208,15 +222,6 @@ export class StampStore {
   }
 }
 
-/**
- * Returns true if the directory may lack votes without any peer being able to detect that. This is the case for a copy
- * that was made while the member was running: the original went on voting under the same generation stamp, by which
- * peers recognize outdated directories.
- */
-function mayLackUnseenVotes({ isInDoubt, hasForgotten: hasLostState, isClosed }: StampFile, isCopy: boolean): boolean {
-  return (isInDoubt && hasLostState === true) || (isCopy && !isClosed);
-}
-
 function newStart(start: number, before: readonly StoredStart[]): Pick<StampFile, 'start' | 'mark' | 'starts'> {
   const mark = mintMark();
   return { start, mark, starts: [...before, [start, mark, 0] as StoredStart].slice(-STARTS_MAX) };
@@ -231,33 +236,38 @@ export function hasStamp(dataDir: string): boolean {
   return existsSync(join(dataDir, STAMP));
 }
 
-/**
- * Marks the directory of a stopped member as verified on the operator's authority (`synod accept`), so that the member
- * may vote again. `beforeVoting` is called just before that.
- *
- * The exception is a member that a peer has proved to be rolled back. It stays unverified like an ordinary copy, and
- * the result has `needsAll` set. Otherwise two rolled-back members could elect each other and overwrite commands that
- * the peer has applied.
- */
-export function acceptStamp(
-  dataDir: string,
-  beforeVoting?: (hasLostState: boolean) => void,
-): { wasInDoubt: boolean; needsAll: boolean; madeMs: number } {
-  const before = readStamp(dataDir) as StampFile;
-  const wasInDoubt = before.isInDoubt || !isOriginalFile(dataDir, before.file);
-  const needsAll = before.isRefuted === true;
-  const hasLostState = mayLackUnseenVotes(before, !isOriginalFile(dataDir, before.file));
-  const accepted = {
-    ...before,
-    hasForgotten: hasLostState,
-    isInDoubt: needsAll,
-    isRefuted: false,
-    ends: [],
-    writtenMs: Date.now(),
+/** What the stamp of a stopped member says about its directory. */
+export interface Doubt {
+  isUnverified: boolean;
+  isRolledBack: boolean;
+  isAccepted: boolean;
+  /** The wall-clock time in milliseconds at which the member last wrote `stamp.json`, or 0 if unknown. */
+  madeMs: number;
+}
+
+export function readDoubt(dataDir: string): Doubt {
+  const { isInDoubt, isRefuted, isAccepted, file, writtenMs } = readStamp(dataDir) as StampFile;
+  const isCopy = !isOriginalFile(dataDir, file);
+  return {
+    isUnverified: isInDoubt || isCopy,
+    isRolledBack: isRefuted === true,
+    isAccepted: isAccepted === true && !isCopy,
+    madeMs: writtenMs,
   };
-  if (wasInDoubt && !needsAll) beforeVoting?.(hasLostState);
-  if (wasInDoubt) writeDurably(dataDir, join(dataDir, STAMP), (file) => ({ ...accepted, file: nameOf(dataDir, file) }));
-  return { wasInDoubt, needsAll, madeMs: before.writtenMs };
+}
+
+/**
+ * Records `synod accept` in the stamp of a stopped member. If `staysUnverified` is false, the member votes at once.
+ * Otherwise it continues as an ordinary copy, even if it was proven to be rolled back.
+ */
+export function acceptStamp(dataDir: string, staysUnverified: boolean): void {
+  const before = readStamp(dataDir) as StampFile;
+  const accepted: StampFile = {
+    ...before,
+    ...{ isInDoubt: staysUnverified, isAccepted: staysUnverified, isRefuted: false, witnesses: [], ends: [] },
+    hasForgotten: before.hasForgotten === true || !isOriginalFile(dataDir, before.file),
+  };
+  writeDurably(dataDir, join(dataDir, STAMP), (file) => ({ ...accepted, file: nameOf(dataDir, file) }));
 }
 
 /** Returns the wall-clock time in milliseconds at which the member last wrote `stamp.json`, or 0 if unknown. */

@@ -143,7 +143,8 @@ export class Handshake {
   #onHello(): void {
     this.#filled = 0;
     const hello = decodeHello(this.#bytes);
-    if (typeof hello === 'string') this.#refuse(hello, 'the hello is invalid at this point');
+    if (typeof hello === 'string')
+      this.#refuse(hello, hello === 'oldRelease' ? '' : 'the hello is invalid at this point');
     else if (hello.step !== this.#step) this.#refuse('malformed', 'a hello arrived out of order');
     else if (hello.refusal !== undefined) this.#refusedByPeer(hello);
     else if (this.#step === 3) this.#finishAccepting(hello);
@@ -260,7 +261,9 @@ export class Handshake {
     const lane = peer?.lane ?? this.#dialled?.lane ?? 0;
     const link = peer?.linkNumber ?? this.#dialled?.linkNumber ?? 0;
     this.#fail(reason, detail, false);
-    if (stream.writable) stream.end(this.#hello(step, peer?.nodeId ?? 0, lane, link, reason));
+    // An old release would not log a reason that it does not know.
+    const sent = reason === 'oldRelease' ? 'wireVersion' : reason;
+    if (stream.writable) stream.end(this.#hello(step, peer?.nodeId ?? 0, lane, link, sent));
     const timer = setTimeout(() => stream.destroy(), LINGER_MS);
     stream.once('close', () => clearTimeout(timer));
     stream.once('finish', () => stream.destroy());

@@ -289,10 +289,7 @@ async function accept(operator: Operator): Promise<void> {
   await operator.rejoin(absent);
 }
 
-/**
- * Runs `synod accept` and waits until the node serves. If a peer knows a later generation stamp of the directory, the
- * command must be run two more times.
- */
+/** Runs `synod accept` and waits until the node serves. */
 export async function acceptUntilItVotes(operator: Operator, accepted: Host, others: readonly Host[]): Promise<void> {
   const run = (): unknown => acceptDirectory(DIRECTORY);
   await runTool(operator, accepted, run);
@@ -303,12 +300,7 @@ export async function acceptUntilItVotes(operator: Operator, accepted: Host, oth
     const namesNoPeer = accepted.commandLine.members.every((id) => id === accepted.id);
     if (accepted.failure !== undefined && namesNoPeer) accepted.commandLine = { members: idsOf(operator.members) };
     if (accepted.process === undefined) accepted.start();
-    if (shards.some(({ role }) => role === 'rejoining')) {
-      operator.count('accept repeated');
-      await operator.stop([accepted]);
-      await accepted.tool(() => [run(), run()]);
-    }
-    return shards.some(({ leader }) => leader > 0) && accepted.node !== undefined;
+    return shards.some(({ leader }) => leader > 0) && accepted.node?.status().withoutVote?.length === 0;
   });
   await operator.expectService(accepted);
 }

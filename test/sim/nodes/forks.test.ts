@@ -8,12 +8,17 @@ import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { kv } from '../../../src/client/store/open.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
+import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts';
+import { restore } from '../../../src/engine/backup/restore.ts';
 import type { Node } from '../../../src/engine/node.ts';
+import { acceptDirectory } from '../../../src/storage/datadir/accept.ts';
 import { effort } from '../../support/effort.ts';
+import { ROOT } from './disk.ts';
 import { expectToPass } from './expect.ts';
 import { DIRECTORY, type Host } from './host.ts';
 import type { Operator } from './operator.ts';
 import { type Script, seedsFrom } from './simulate.ts';
+import type { Process } from './world.ts';
 
 const test = suite('sim node forks');
 
@@ -136,6 +141,233 @@ scripted('a fork that no stamp reveals is found across snapshots, and the majori
   await operator.rejoin(two);
   await operator.ready();
   await expectValue(operator, [one, two, three], 'second');
+});
+
+const accept = (host: Host, without?: number[]) => host.tool(() => acceptDirectory(DIRECTORY, { without }));
+const isExcluded = ({ disk }: Host): boolean => disk.find(`${DIRECTORY}/given-up.json`) !== undefined;
+
+scripted('the runbook for differing histories restores service', async (operator) => {
+  const [one, two, three] = await fork(operator, 3, 3);
+  two.start();
+  await expectForked(operator, two);
+  await close(one, two);
+  await accept(one, [2]);
+  one.start();
+  await operator.rejoin(two);
+  await operator.ready();
+  await expectValue(operator, [one, two, three], 'second');
+});
+
+scripted('a standby that learned abandoned writes from a third member stays excluded', async (operator) => {
+  const [one, two, three, standby] = await prepare(operator, 3, 1);
+  const copy = one.copy();
+  start(one, two);
+  await write(operator, one, 'first');
+  await expectValue(operator, [two], 'first');
+  one.kill();
+  standby.start();
+  await operator.until('the standby has the write', async () => (await read(standby, 'stale')) === 'first');
+  await close(two, standby);
+  one.putBack(copy, false);
+  await accept(one);
+  start(three, one);
+  await write(operator, one, 'second');
+  standby.start();
+  await operator.until('the standby is excluded', () => isExcluded(standby));
+  assert.match(await read(standby), /^ERR_/);
+});
+
+for (const without of [undefined, [2]])
+  scripted(`accept catches up from a running standby instead of excluding it (names: ${without})`, async (operator) => {
+    const [one, two, three, standby] = await prepare(operator, 3, 1);
+    const copy = one.copy();
+    start(one, two, standby);
+    for (const _write of [1, 2, 3]) await write(operator, one, 'first');
+    await expectValue(operator, [standby], 'first');
+    await close(one, two);
+    one.putBack(copy, false);
+    await accept(one, without);
+    start(three, one);
+    await expectValue(operator, [one, three, standby], 'first');
+    assert.not(isExcluded(standby));
+  });
+
+/** Standby 2 misses the writes of the only voter, whose directory is then replaced by a copy from before them. */
+async function rollBackSoleVoter(operator: Operator): Promise<Host[]> {
+  const [voter, behind, ahead] = await prepare(operator, 1, 2);
+  const copy = voter.copy();
+  start(voter, ahead);
+  for (let n = 0; n < 100; n++) await write(operator, voter, 'early');
+  await write(operator, voter, 'first');
+  await expectValue(operator, [ahead], 'first');
+  await takeSnapshot(operator, ahead);
+  await close(voter, ahead);
+  voter.putBack(copy, false);
+  return [voter, behind, ahead];
+}
+
+function awaitProof(operator: Operator, voter: Host): Promise<void> {
+  const stamp = (): { witnesses: number[] } => JSON.parse(readFileSync(`${DIRECTORY}/stamp.json`, 'utf8'));
+  return operator.until(
+    'the rollback is proven',
+    () => voter.node !== undefined && voter.execute(() => stamp().witnesses.includes(3)),
+  );
+}
+
+scripted(
+  'a sole voter on an old copy waits for the standby that is ahead, however slow that one is',
+  async (operator) => {
+    const hosts = await rollBackSoleVoter(operator);
+    const [voter, , ahead] = hosts;
+    const { world } = operator.around;
+    start(...hosts);
+    await awaitProof(operator, voter);
+    world.pause(ahead.process as Process);
+    await world.sleep(8000);
+    world.resume(ahead.process as Process);
+    await expectValue(operator, hosts, 'first');
+  },
+);
+
+scripted(
+  'a sole voter keeps waiting for the standby that proved its rollback, also after a restart',
+  async (operator) => {
+    const [voter, behind, ahead] = await rollBackSoleVoter(operator);
+    start(voter, ahead);
+    await awaitProof(operator, voter);
+    for (const host of [voter, ahead]) host.kill();
+    start(voter, behind);
+    await operator.around.world.sleep(8000);
+    assert.match(await read(voter), /^ERR_/);
+    ahead.start();
+    await expectValue(operator, [voter, behind], 'first');
+  },
+);
+
+scripted(
+  'a sole voter that served from a copy stops if a standby proves that during a later start',
+  async (operator) => {
+    const [voter, behind, ahead] = await rollBackSoleVoter(operator);
+    start(voter, behind);
+    await write(operator, voter, 'second');
+    await operator.around.world.sleep(1000);
+    await close(voter);
+    start(voter, ahead);
+    await operator.until('the voter has stopped', () => isExcluded(voter));
+    assert.match(await read(voter), /^ERR_/);
+  },
+);
+
+for (const without of [undefined, [5], [4, 5]])
+  scripted(
+    `accept excludes only the voter that is gone, although another is late (names: ${without})`,
+    async (operator) => {
+      const [one, two, three, four, five] = await prepare(operator, 5);
+      one.putBack(one.copy(), false);
+      start(two, three);
+      for (const _run of [1, 2]) await accept(one, without);
+      one.start();
+      await operator.around.world.sleep(without?.length === 1 ? 12_000 : 3000);
+      four.start();
+      await operator.ready([one, two, three, four]);
+      await close(two);
+      await write(operator, four, 'first');
+      five.start();
+      await operator.until('node 5 is excluded', () => isExcluded(five));
+      assert.not([two, three, four].some(isExcluded));
+    },
+  );
+
+for (const runs of [1, 2])
+  scripted(`two rolled-back voters continue from the third after ${runs} runs of accept`, async (operator) => {
+    const hosts = await prepare(operator, 3);
+    const [one, two, three] = hosts;
+    const volumes = [one.copy(), two.copy()];
+    start(...hosts);
+    await write(operator, one, 'first');
+    await expectValue(operator, hosts, 'first');
+    await close(one, two);
+    for (const [at, host] of [one, two].entries()) host.putBack(volumes[at], true);
+    start(one, two);
+    await operator.around.world.sleep(3000);
+    await close(...hosts);
+    for (const host of [one, two]) assert.ok((await accept(host))[0].needsAll);
+    if (runs === 2) for (const host of [one, two]) await accept(host);
+    start(one, two);
+    await operator.around.world.sleep(1500);
+    three.start();
+    await expectValue(operator, hosts, 'first');
+  });
+
+scripted(
+  'an accepted copy and a voter serve while the third member rejoins with an empty directory',
+  async (operator) => {
+    const hosts = await prepare(operator, 3);
+    const [one, two, three] = hosts;
+    one.putBack(one.copy(), false);
+    await accept(one);
+    two.start();
+    three.wipe();
+    three.start({ members: [1, 2, 3], lostReplicas: 'rejoin' });
+    await operator.until('node 3 is open', () => three.node !== undefined);
+    one.start();
+    await operator.ready();
+    await expectValue(operator, hosts, 'nobody');
+  },
+);
+
+/** Restores a backup of a single node at three new nodes. */
+async function restoreThree(operator: Operator): Promise<Host[]> {
+  const [source] = await prepare(operator, 1);
+  const backup = `${ROOT}/backup`;
+  source.start();
+  await operator.ready();
+  await source.execute(() => (source.node as Node).backup(backup));
+  await close(source);
+  const hosts = [2, 3, 4].map((id) => operator.newHost({ members: [2, 3, 4], lostReplicas: 'rejoin' }, id));
+  for (const host of hosts) {
+    host.hasClient = false;
+    host.disk.put(backup, source.disk.get(backup));
+    await host.tool(() => restore(backup, DIRECTORY));
+  }
+  return hosts;
+}
+
+scripted("a restored cluster starts with lostReplicas: 'rejoin', and a recovered node with join", async (operator) => {
+  const hosts = await restoreThree(operator);
+  start(...hosts);
+  await expectValue(operator, hosts, 'nobody');
+  await close(...hosts);
+  const [survivor] = hosts;
+  await survivor.tool(() => forceNewCluster(DIRECTORY));
+  survivor.start({ members: [survivor.id], join: true });
+  await expectValue(operator, [survivor], 'nobody');
+});
+
+scripted('a restored node starts alone if it met another, but the one with the state never came', async (operator) => {
+  const [, three, four] = await restoreThree(operator);
+  start(three, four);
+  await operator.until('they are linked', () => three.node?.links.some(({ state }) => state === 'up') === true);
+  await close(three, four);
+  assert.match(await accept(three).then(String, String), /only itself in --members/);
+  three.start({ members: [three.id] });
+  await expectValue(operator, [three], 'nobody');
+});
+
+scripted("with bootstrap and lostReplicas: 'rejoin', a cluster starts and a wiped node rejoins", async (operator) => {
+  const commandLine = { members: [1, 2, 3], bootstrap: true, lostReplicas: 'rejoin' } as const;
+  const hosts = commandLine.members.map((id) => operator.newHost(commandLine, id));
+  operator.voters = hosts;
+  for (const host of hosts) {
+    host.start();
+    await operator.around.world.sleep(1500);
+  }
+  await write(operator, hosts[0], 'first');
+  await operator.ready();
+  await close(hosts[0]);
+  hosts[0].wipe();
+  await operator.ready();
+  await expectValue(operator, hosts, 'first');
 });
 
 test.run();

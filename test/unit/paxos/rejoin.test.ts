@@ -21,6 +21,7 @@ import {
   TRANSFER,
   UNVERIFIED_FLAG,
 } from '../../../src/paxos/message.ts';
+import { Quorums } from '../../../src/paxos/quorum.ts';
 import { recoverLostState, recoverPromise, recoverUnverified, recoverValue } from '../../../src/paxos/recovery.ts';
 import { Rejoin } from '../../../src/paxos/rejoin.ts';
 import { Replica } from '../../../src/paxos/replica.ts';
@@ -353,6 +354,58 @@ test('I9: promises made to an earlier run elect no one, even if a copy reaches t
   for (const from of [1, 2])
     replica.step(message(PROMISE, { from, ballot: again?.ballot ?? 0, slot: again?.aux2 ?? 0 }));
   assert.ok(replica.isLeader);
+});
+
+/** Runs the copy, member 0, beside peers that hear no leader. Returns true if it campaigns. */
+function campaigns(replica: Replica, commits: Record<number, number>): boolean {
+  for (let n = 0; n < 4 * TIMING.electionTimeoutTicks && replica.state.role !== CANDIDATE; n++) {
+    replica.tick();
+    for (const { aux } of drain(replica.outbox).filter(({ kind }) => kind === 'STATUS_QUERY'))
+      for (const [from, commit] of Object.entries(commits)) {
+        replica.step(message(STATUS_REPLY, { from: Number(from), commit, crc: aux }));
+        drain(replica.outbox);
+      }
+  }
+  return replica.state.role === CANDIDATE;
+}
+
+function copyOf(members: number, voters: number, conditions: object): Replica {
+  const quorums = new Quorums(members, undefined, undefined, voters);
+  const configuration = new Configuration(1, [1, 2, 3, 4, 5].slice(0, members), 0, quorums);
+  const replica = new Replica({ configuration, timing: TIMING, prng: new Prng(1), sameValue: () => true });
+  recoverUnverified(replica.state);
+  Object.assign(replica.state, conditions);
+  return replica;
+}
+
+test('T21: an unverified sole voter campaigns only once it has reached every awaited standby', () => {
+  const replica = copyOf(3, 0b001, { awaitedStandbys: 0b110 });
+  assert.not(campaigns(replica, { 1: 0 }), 'standby 2 has not answered');
+  assert.not(campaigns(replica, { 1: 0, 2: 1 }), 'standby 2 is ahead');
+  replica.step(message(LEARNED, { from: 2, slot: 0, length: 8 }));
+  drain(replica.outbox);
+  assert.ok(campaigns(replica, { 1: 0 }));
+});
+
+test('T16: an accepted copy does without the excluded voters, and without no other', () => {
+  const replica = copyOf(5, 0b11111, { isAccepted: true, excludedMembers: 0b11000 });
+  assert.not(campaigns(replica, { 1: 0 }));
+  assert.ok(campaigns(replica, { 1: 0, 2: 0 }));
+  assert.not(campaigns(copyOf(5, 0b11111, { excludedMembers: 0b11000 }), { 1: 0, 2: 0 }), 'it was not accepted');
+});
+
+test('T16: the promise of an accepted copy counts once all voters but the excluded ones have promised', () => {
+  const replica = copyOf(5, 0b11111, {});
+  replica.state.onVotingEvent('verified');
+  assert.ok(campaigns(replica, { 1: 0, 2: 0 }));
+  replica.persisted(replica.state.lastSequence);
+  const { promisedBallot: ballot, lastAttempt: slot } = replica.state;
+  const leads = [1, 2, 3].map((from) => {
+    drain(replica.outbox);
+    replica.step(message(PROMISE, { from, ballot, slot, length: UNVERIFIED_FLAG | (0b10000 << 1) }));
+    return replica.isLeader;
+  });
+  assert.equal(leads, [false, false, true]);
 });
 
 test('J1: a member that lost nothing does not rejoin', () => {

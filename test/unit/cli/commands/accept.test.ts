@@ -15,6 +15,8 @@ test('accept reports what it did and what may be lost, and a second run changes 
     openNodeDirectory({ ...identity, directory, lostReplicas: 'refuse' }).release();
     assert.match((await runCli(['accept', directory])).stdout, /will vote from its next start, .* may be lost/);
     assert.match((await runCli(['accept', directory])).stdout, /Nothing was changed/);
+    assert.match((await runCli(['accept', directory, '--without', '3'])).stdout, /It excludes node 3,/);
+    assert.match((await runCli(['accept', directory, '--without', 'three'])).stderr, /--without.*node ids/);
     assert.is(JSON.parse((await runCli(['accept', directory, '--json'])).stdout).ok, true);
     assert.match((await runCli(['accept', '--help'])).stdout, /synod accept <directory>/);
   } finally {

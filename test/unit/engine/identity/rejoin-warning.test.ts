@@ -41,7 +41,7 @@ test('the warning names the absent members and synod accept', async () => {
     './data',
   );
   assert.match(text, /does not vote yet: its directory is a copy. It is waiting for node 3 to start./);
-  assert.match(text, /run synod accept .\/data/);
+  assert.match(text, /run synod accept .\/data --without 3,/);
 });
 
 test('members that know this node with another directory get a different remedy', async () => {

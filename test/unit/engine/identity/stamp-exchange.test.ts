@@ -94,24 +94,24 @@ test('an excluded node logs that, and no later transport worker connects it', ()
   assert.ok(stamps.own.isShutOut);
 });
 
-for (const isEarlier of [false, true])
-  test(`after accept, a handshake counts once the peer has described the members (earlier release: ${isEarlier})`, async () => {
-    const dataDir = mkdtempSync(join(tmpdir(), 'synod-stamps-'));
-    const node = { nodeId: 1, memberIds: [1, 2, 3], peers: { 3: { incarnation: 33 } } } as unknown as NodeFile;
-    new ExcludedMembers(dataDir, 11).awaitPeers(node, true);
-    const { stamps, calls } = setUp('', dataDir);
-    try {
-      stamps.onHello({ kind: 'told', memberIndex: 1, level: 1, incarnation: 22 } as never);
-      assert.equal(stamps.exclusions, []);
-      const others = [2, 3].map((id) => ({ id, incarnation: 11 * id }));
-      stamps.onExclusions(2, isEarlier ? undefined : [], { voters: [1, 2, 3], others });
-      const excluded = stamps.exclusions.map(({ id, known }) => [id, known?.map((one) => one.id)]);
-      assert.equal(excluded, [[3, isEarlier ? undefined : [1, 2, 3]]]);
-      assert.is(/Node 2 runs an earlier release/.test(calls.join()), isEarlier);
-    } finally {
-      await stamps.close().catch(() => {});
-      rmSync(dataDir, { recursive: true });
-    }
-  });
+test('after accept, a handshake counts once the peer has described the members', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'synod-stamps-'));
+  const node = { nodeId: 1, memberIds: [1, 2, 3], peers: { 3: { incarnation: 33 } } } as unknown as NodeFile;
+  new ExcludedMembers(dataDir, 11).awaitPeers(node, [2, 3]);
+  const { stamps, calls } = setUp('', dataDir);
+  try {
+    stamps.onHello({ kind: 'told', memberIndex: 1, level: 3, incarnation: 22 } as never);
+    stamps.excludeAbsent([1, 2, 3], () => true);
+    assert.equal(stamps.exclusions, []);
+    stamps.onExclusions(2, [], { voters: [1, 2, 3], others: [2, 3].map((id) => ({ id, incarnation: 11 * id })) });
+    stamps.excludeAbsent([1, 2, 3], () => true);
+    const excluded = stamps.exclusions.map(({ id, known }) => [id, known?.map((one) => one.id)]);
+    assert.equal(excluded, [[3, [1, 2, 3]]]);
+    assert.match(calls.join(), /Node 2 was named .* remains a member.*continues without node 3/);
+  } finally {
+    await stamps.close().catch(() => {});
+    rmSync(dataDir, { recursive: true });
+  }
+});
 
 test.run();

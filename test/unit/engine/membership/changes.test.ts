@@ -21,7 +21,6 @@ function make(there: Record<number, { nodeId: number; clusterId: number; incarna
   const noted: number[] = [];
   const warnings: string[] = [];
   const down = new Set<number>();
-  const old: number[] = [];
   const directory = {
     clusterId: CLUSTER,
     memberIds: [1, 2, 3],
@@ -36,7 +35,7 @@ function make(there: Record<number, { nodeId: number; clusterId: number; incarna
       ...{ id: 1, shards: 1, timeoutMs: 60_000, present: FIRST, workers: 1 },
       directory: directory as unknown as OpenedNodeDirectory,
       memberTable: new MemberTable(FIRST, 1, 0, { logs: 1, workers: 1 }),
-      features: { follow: () => {}, before: () => old },
+      features: { follow: () => {} },
       memory: { linkTo: () => ({ peer: link, transport: link }) },
       probe: async ({ nodeId }) => {
         const hello = there[nodeId];
@@ -53,7 +52,7 @@ function make(there: Record<number, { nodeId: number; clusterId: number; incarna
       warn: (text) => void warnings.push(text),
     },
   );
-  return { members, posted, told, noted, warnings, down, old };
+  return { members, posted, told, noted, warnings, down };
 }
 
 const whyNot = async (change: Promise<void>): Promise<string> => {
@@ -138,12 +137,6 @@ test('of two changes at once the second is refused, though the first ends while 
   const set: MemberSet = { epoch: 2, members: FIRST.members.slice(0, 2), removed: [3] };
   members.onGroup({ kind: 'members', groupId: 0, set, isFounded: true });
   assert.match(await whyNot(change), /changed since this request/);
-});
-
-test('no change is requested while a node runs a version that does not support it', async () => {
-  const { members, old } = make();
-  old.push(2);
-  assert.match(await whyNot(members.change('1@:7001,3@:7003')), /Node 2 runs a version that does not support/);
 });
 
 test('a removed node is notified once its data is no longer needed', () => {

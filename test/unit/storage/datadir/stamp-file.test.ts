@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { acceptStamp, hasStamp, StampStore, timeOf } from '../../../../src/storage/datadir/stamp-file.ts';
+import { acceptStamp, hasStamp, readDoubt, StampStore, timeOf } from '../../../../src/storage/datadir/stamp-file.ts';
 
 const test = suite('storage/datadir/stamp-file');
 let home = '';
@@ -42,23 +42,6 @@ test('an empty directory is unverified, and one from an earlier version is trust
 });
 
 if (isSteady) {
-  test('the copy of a running member may lack votes that no stamp shows, and that of a closed one may not', () => {
-    const mayLackVotes = (isClosed: boolean, isStarted: boolean): boolean | undefined => {
-      const stamp = new StampStore(home, 1, 'new');
-      if (isClosed) stamp.close();
-      copyHome();
-      if (isStarted) new StampStore(home, 2, 'known').close();
-      let told: boolean | undefined;
-      acceptStamp(home, (value) => {
-        told = value;
-      });
-      rmSync(join(home, 'stamp.json'));
-      return told;
-    };
-    for (const isStarted of [false, true])
-      assert.equal([mayLackVotes(false, isStarted), mayLackVotes(true, isStarted)], [true, false]);
-  });
-
   test('a copy stays unverified across restarts until it is verified', () => {
     new StampStore(home, 1, 'new').close();
     copyHome();
@@ -71,12 +54,18 @@ if (isSteady) {
     assert.not(new StampStore(home, 4, 'known').isUnverified);
   });
 
-  test('a copy that an operator accepts votes from its next start on', () => {
+  test('an accepted copy stays accepted across restarts, but a copy of it is not', () => {
     new StampStore(home, 1, 'new');
-    assert.not(acceptStamp(home).wasInDoubt);
+    assert.not(readDoubt(home).isUnverified);
     copyHome();
-    assert.ok(acceptStamp(home).wasInDoubt);
-    assert.not(new StampStore(home, 2, 'known').isUnverified);
+    assert.ok(readDoubt(home).isUnverified);
+    acceptStamp(home, true);
+    const { isUnverified, isAccepted } = new StampStore(home, 2, 'known');
+    assert.equal([isUnverified, isAccepted, readDoubt(home).isAccepted], [true, true, true]);
+    copyHome();
+    assert.equal([readDoubt(home).isAccepted, new StampStore(home, 3, 'known').isAccepted], [false, false]);
+    acceptStamp(home, false);
+    assert.not(new StampStore(home, 4, 'known').isUnverified);
   });
 }
 
@@ -101,16 +90,18 @@ test('the shutdown of a process is recorded once', () => {
   assert.ok(hasStamp(home) && existsSync(home));
 });
 
-test('a rolled-back member becomes a copy after one accept, and verified only after a second', () => {
-  new StampStore(home, 1, 'new').markRolledBack(true);
-  const proofs: boolean[] = [];
-  const accept = () => acceptStamp(home, (hasForgotten) => proofs.push(hasForgotten));
-  assert.ok(accept().needsAll);
-  const { isUnverified, isRolledBack } = new StampStore(home, 2, 'known');
-  assert.equal([isUnverified, isRolledBack], [true, false]);
-  assert.not(accept().needsAll);
-  assert.equal(proofs, [true], 'the second consent gives members up, and knows that answers were forgotten');
-  assert.not(new StampStore(home, 3, 'known').isUnverified);
+test('a proof of a rollback is kept until accept, and does not undo it before the directory is verified', () => {
+  new StampStore(home, 1, 'new').markRolledBack(true, 3);
+  const restarted = new StampStore(home, 2, 'known');
+  assert.equal([restarted.isRolledBack, restarted.witnesses], [true, [3]]);
+  acceptStamp(home, true);
+  const stamp = new StampStore(home, 3, 'known');
+  assert.equal([stamp.isUnverified, stamp.isRolledBack, stamp.witnesses], [true, false, []]);
+  stamp.markRolledBack(true, 2);
+  assert.not(stamp.isRolledBack);
+  stamp.settle();
+  stamp.markRolledBack(true, 2);
+  assert.equal([stamp.isRolledBack, stamp.isAccepted], [true, false]);
 });
 
 test.run();

@@ -71,6 +71,7 @@ test('any flipped bit is found', () => {
 
 test('a hello of another version is reported as such, and not parsed further', () => {
   assert.is(decodeHello(altered(1, (9 << 16) | 0x101)), 'wireVersion');
+  assert.is(decodeHello(altered(21, 2 << 8)), 'oldRelease');
 });
 
 test('a hello with a field out of range is invalid', () => {
@@ -163,17 +164,13 @@ test('an older stamp than the one seen last is refused, and so is a copy beside 
   assert.is(helloViolation(SELF, { ...doubtful, stamp: { mark: 8, beat: 0, isVerified: true } }, known), undefined);
 });
 
-test('an excluded directory is rejected only if it may have newer data', () => {
-  const judge = (hasForgotten: boolean, beat: number, incarnation = SHOWN.incarnation) => {
-    const self = {
-      ...SELF,
-      starts: [{ start: 7, mark: 70, beat: 1 }],
-      givenUp: [{ id: SHOWN.nodeId, incarnation, hasForgotten }],
-    };
+test('an excluded directory is rejected, whatever it has seen of this node', () => {
+  const judge = (beat: number, incarnation = SHOWN.incarnation) => {
+    const self = { ...SELF, starts: [{ start: 7, mark: 70, beat: 1 }], givenUp: [{ id: SHOWN.nodeId, incarnation }] };
     return helloViolation(self, decodeHello(encodeHello({ ...SHOWN, ...told(7, 70, beat) })) as Hello, EXPECTED);
   };
-  assert.equal([judge(false, 1), judge(false, 2), judge(true, 1)], [undefined, 'givenUp', 'givenUp']);
-  assert.is(judge(true, 1, SHOWN.incarnation - 1), undefined, 'its successor is welcome');
+  assert.equal([judge(1), judge(2)], ['givenUp', 'givenUp']);
+  assert.is(judge(1, SHOWN.incarnation - 1), undefined, 'its successor is welcome');
 });
 
 test.run();
