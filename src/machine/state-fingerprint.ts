@@ -24,7 +24,7 @@ function mix(hash: number, word: number): number {
 
 class Hasher implements StateVisitor {
   /**
-   * Set when a class instance or a function is found. Its contents cannot be hashed, so the state cannot be compared.
+   * Set when a class instance, a function or a getter is found. Its contents cannot be hashed, so the state cannot be compared.
    */
   isDone = false;
   hash = 0;
@@ -78,6 +78,10 @@ class Hasher implements StateVisitor {
     else this.#text(String(value));
   }
 
+  accessor(): void {
+    this.isDone = true;
+  }
+
   hole(): void {
     this.primitive(undefined);
   }
@@ -124,7 +128,7 @@ class Hasher implements StateVisitor {
 
 /**
  * Hashes `state`, yielding periodically so that a large state does not block the thread. The hash is undefined if the
- * state holds a class instance or a function.
+ * state holds a class instance, a function or a getter.
  */
 export function* fingerprintState(state: unknown): Generator<void, Fingerprint> {
   const hasher = new Hasher();

@@ -21,8 +21,8 @@ export interface StateVisitor {
   /** Set by the visitor to end the walk early. */
   readonly isDone: boolean;
   primitive(value: unknown): void;
-  /** Called for a property with a getter or setter. A visitor without this method is given the property's value. */
-  accessor?(key: string): void;
+  /** Called for a property with a getter or setter. It is not run. */
+  accessor(key: string): void;
   leaf(value: object): void;
   /** Called for a missing element of a sparse array. */
   hole(): void;
@@ -120,7 +120,7 @@ class Walk {
       this.values += 1;
       const key = kind === OBJECT ? (items[at] as string) : undefined;
       visitor.member(at, key);
-      if (key !== undefined && visitor.accessor !== undefined && isAccessor(frame.value, key)) visitor.accessor(key);
+      if (key !== undefined && isAccessor(frame.value, key)) visitor.accessor(key);
       else if (key !== undefined) this.visit((frame.value as Record<string, unknown>)[key]);
       else if (kind === MAP) this.visit((at & 1) === 0 ? items[at >> 1] : frame.mapValues[at >> 1]);
       else if (items[at] === undefined && !(at in items)) visitor.hole();

@@ -168,6 +168,21 @@ test('a restarted worker reports a changed file instead of running it, and recov
   await until(async () => (await cluster.read('k', 0).catch(() => {})) === 10);
 });
 
+test('a getter that a command adds is reported before any snapshot, and still works after a restart', async () => {
+  const machine = define(`version: 1, init: () => ({ cart: undefined }), query: (s) => s.cart.total,
+    apply(s, price) { (s.cart ??= { prices: [], get total() { return this.prices.length; } }).prices.push(price); }`);
+  const said: unknown[] = [];
+  const say = (...parts: unknown[]): void => void said.push(...parts);
+  {
+    await using cluster = await open(machine, { logger: { debug() {}, info() {}, warn: say, error: say } });
+    await cluster.propose('k', 5);
+    await until(() => /state of shard 0 contains a function, a getter/.test(said.join()));
+  }
+  await using cluster = await open(machine);
+  await cluster.propose('k', 7);
+  assert.is(await cluster.read('k', 0), 2);
+});
+
 test('another codec is refused by the directory, and the same bytes from a wrapped codec are not', async () => {
   {
     await using cluster = await open(define(`version: 1, ${HOURS}`));

@@ -39,6 +39,8 @@ export class StateScanner {
   readonly #idle = Float64Array.of(0, 0, Number.NEGATIVE_INFINITY);
   /** The latest hash of the state. It is cleared once the worker has reported it. */
   result: StateHash | undefined;
+  /** False if the last scan found a value that it cannot hash, such as a function. */
+  isHashable = true;
 
   constructor(state: PlainState) {
     this.#state = state;
@@ -99,10 +101,11 @@ export class StateScanner {
     try {
       const { hash, cost } = yield* this.#state.fingerprint();
       this.#periodMs = 2 ** Math.ceil(Math.log2(Math.max(PERIOD_MS_MIN, cost * PERIOD_MS_PER_VALUE)));
+      this.isHashable = hash !== undefined;
       // reason: this allocation happens at most a few times per second
       if (hash !== undefined) this.result = { watermark, hash };
     } catch {
-      // reason: a getter in the machine's state threw. The next snapshot will hit and report the same error, so this
+      // reason: a proxy in the machine's state threw. The next snapshot will hit and report the same error, so this
       // hash is simply skipped.
     }
   }

@@ -6,6 +6,9 @@ import type { GroupDriver } from '../group/driver.ts';
 import type { SnapshotManager } from '../snapshot/manager.ts';
 import type { WorkerMessage } from './protocol.ts';
 
+const UNSTORABLE =
+  'contains a function, a getter or a class instance. Until a command removes it, snapshots and backups fail and the log grows.';
+
 export class MachineReporter {
   readonly #driver: GroupDriver;
   readonly #snapshots: SnapshotManager | undefined;
@@ -15,6 +18,7 @@ export class MachineReporter {
    * that was added to existing kv data.
    */
   #version: number;
+  #wasHashable = true;
 
   constructor(driver: GroupDriver, snapshots: SnapshotManager | undefined, post: (message: WorkerMessage) => void) {
     this.#driver = driver;
@@ -39,6 +43,10 @@ export class MachineReporter {
       plainState.loss = undefined;
     }
     if (applier.isComparable && scanner.hasFallenIdle(appliedWatermark, clockMs)) scanner.hash(appliedWatermark);
+    // What cannot be hashed cannot be stored by a built-in codec either, and the next snapshot may be hours away.
+    if (this.#wasHashable && !scanner.isHashable && plainState.mustBeExact)
+      this.#post({ kind: 'warning', message: `The state of shard ${groupId} ${UNSTORABLE}` });
+    this.#wasHashable = scanner.isHashable;
     if (scanner.result !== undefined) this.#post({ kind: 'stateHash', groupId, ...scanner.result });
     scanner.result = undefined;
   }
