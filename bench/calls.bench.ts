@@ -14,7 +14,8 @@ const CASES: Readonly<Record<string, CallsCase>> = {
   'put-small': put(CALLERS),
   'put-ttl': put(CALLERS, undefined, { ttlMs: 3_600_000 }),
   increment,
-  'put-many': putMany,
+  'put-many': putMany(),
+  'put-many-64': putMany(64),
   'put-1k': put(2048, 1024),
   'put-16k': put(128, 16_384),
   get,
@@ -31,7 +32,7 @@ const CASES: Readonly<Record<string, CallsCase>> = {
 };
 
 /** The benchmark cases that a smoke run skips, because each differs little from another case. */
-const VARIANTS = ['put-ttl', 'increment', 'put-1k', 'put-16k', 'http-64', 'lanes-1k', 'four-shards-64'];
+const VARIANTS = ['put-many-64', 'put-ttl', 'increment', 'put-1k', 'put-16k', 'http-64', 'lanes-1k', 'four-shards-64'];
 
 export function callsCases({ smoke }: Settings): BenchCase[] {
   return Object.entries(CASES)

@@ -4,12 +4,15 @@
  *   put, get        `store.put` and `store.get`, compared with sending the same commands by `propose` and `read`
  *   range-1000      a listing of 1,000 keys of one shard
  *   watch-10000     the time from a put until 10,000 watches of one process have received it
+ *   idle-watches    sequential puts beside 10,000 watches of other keys, compared with the same puts alone
+ *   watch-start     callers that each open a watch and then write: 3,000 compared with 1,000
+ *   list-shards     a listing of twice `--keys` (200,000) with 64 shards, compared with 4
  *   memory          the bytes that a kv machine uses per key, including the ordered index
  */
 import { assert } from '../src/base/assert.ts';
 import { Histogram } from '../src/base/histogram.ts';
 import { REPLY_BYTES_MAX } from '../src/base/limits.ts';
-import { type Cluster, kv, openCluster } from '../src/index.ts';
+import { type Cluster, kv, openCluster, type Store } from '../src/index.ts';
 import { KvMachine } from '../src/machine/kv/machine.ts';
 import { encodeUpgrade } from '../src/machine/kv/protocol/encode.ts';
 import type { Settings } from './flags.ts';
@@ -21,6 +24,7 @@ const WINDOW_MS = 200;
 const IN_FLIGHT = 1000;
 const RANGE_KEYS = 1000;
 const WATCHERS = 10_000;
+const SEQUENTIAL_PUTS = 200;
 const VALUE_BYTES = 64;
 const COMMAND_BYTES_MAX = 1024;
 /**
@@ -36,6 +40,9 @@ export function storeCases(): BenchCase[] {
     windowed('store', 'get', ({ settings }) => besideRaw(settings, getCalls)),
     windowed('store', 'range-1000', ({ settings }) => ranges(settings)),
     windowed('store', 'watch-10000', ({ settings }) => watches(settings)),
+    windowed('store', 'idle-watches', ({ settings }) => idleWatches(settings)),
+    windowed('store', 'watch-start', ({ settings }) => watchStarts(settings)),
+    windowed('store', 'list-shards', ({ settings }) => listShards(settings)),
     { suite: 'store', name: 'memory', run: async ({ settings }) => memoryPerKey(settings) },
   ];
 }
@@ -196,6 +203,90 @@ async function watches(settings: Settings): Promise<Subject> {
       await cluster.close();
     },
   };
+}
+
+/**
+ * Alternates `work` with `reference`, and reports under the name `figure` how many times as long `work` takes. That is
+ * the median over all pairs, because the machine's speed drifts.
+ */
+function comparison(
+  { operation, figure, clusters }: { operation: string; figure: string; clusters: Cluster[] },
+  reference: () => Promise<unknown>,
+  work: () => Promise<number>,
+): Subject {
+  const ratios: number[] = [];
+  let referenceMs = 0;
+  return {
+    operation,
+    isAsync: true,
+    async prepare() {
+      const start = performance.now();
+      await reference();
+      referenceMs = performance.now() - start;
+    },
+    async window() {
+      const start = performance.now();
+      const count = await work();
+      ratios.push((performance.now() - start) / referenceMs);
+      return count;
+    },
+    figures: () => ({ [figure]: ratios.toSorted((a, b) => a - b)[ratios.length >> 1] }),
+    close: async () => void (await Promise.all(clusters.map((cluster) => cluster.close()))),
+  };
+}
+
+async function idleWatches(settings: Settings): Promise<Subject> {
+  const clusters = [await open(settings), await open(settings)];
+  const [alone, watched] = clusters.map((cluster) => kv(cluster));
+  // The watched keys lie between the written ones, so that the shards cannot filter the writes out.
+  for (let index = 0; index < WATCHERS; index++)
+    watched
+      .watch({ key: keyOf(2 * index) })
+      [Symbol.asyncIterator]()
+      .next()
+      .catch(() => {});
+  const putAll = async (store: Store): Promise<number> => {
+    for (let index = 0; index < SEQUENTIAL_PUTS; index++) await store.put(keyOf(2 * index + 1), 'x');
+    return SEQUENTIAL_PUTS;
+  };
+  return comparison(
+    { operation: 'calls', figure: 'timesAlone', clusters },
+    () => putAll(alone),
+    () => putAll(watched),
+  );
+}
+
+async function watchStarts(settings: Settings): Promise<Subject> {
+  const cluster = await open(settings);
+  const store = kv(cluster);
+  const caller = async (_: unknown, index: number): Promise<void> => {
+    await using watch = store.watch({ key: keyOf(index) });
+    const revision = await store.put(keyOf(index), 'x');
+    const { value } = await watch[Symbol.asyncIterator]().next();
+    assert(value.revision === revision, 'a watch must deliver the write that follows its start');
+  };
+  const callers = async (length: number): Promise<number> => (await Promise.all(Array.from({ length }, caller))).length;
+  return comparison(
+    { operation: 'calls', figure: 'timesOfThousand', clusters: [cluster] },
+    () => callers(1000),
+    () => callers(3000),
+  );
+}
+
+async function listShards(settings: Settings): Promise<Subject> {
+  const clusters = [await open({ ...settings, shards: 4 }), await open({ ...settings, shards: 64 })];
+  const entries = Array.from({ length: 2 * settings.keys }, (_, index) => [keyOf(index), 'value'] as const);
+  for (const cluster of clusters) await kv(cluster).putMany(entries);
+  const list = async (cluster: Cluster): Promise<number> => {
+    const { length } = await kv(cluster).list('').toArray();
+    assert(length === entries.length, 'the listing must return every key');
+    return length;
+  };
+  return comparison(
+    { operation: 'keys', figure: 'timesFourShards', clusters },
+    () => list(clusters[0]),
+    () => list(clusters[1]),
+  );
 }
 
 /**

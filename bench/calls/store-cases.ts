@@ -72,18 +72,24 @@ export const increment: CallsCase = async (context, stack) => {
   return { inFlight: CALLERS, ...(await inRounds(context.settings, loops, floorP(context))) };
 };
 
-export const putMany: CallsCase = async (context, stack) => {
-  const { settings } = context;
-  const store = await openStore(context, stack, (await buildsOf(settings))[0]);
-  const [{ at }, value] = [keysOf(settings.keys), textOf(settings.payload)];
-  const batches = Array.from({ length: Math.ceil(settings.keys / BATCH) }, (_, batch) =>
-    Array.from({ length: BATCH }, (_, n) => [at(batch * BATCH + n), value] as const),
-  );
-  const own: Measure = async (ms) =>
-    BATCH * (await closedLoop((n) => store.putMany(batches[n % batches.length]), CALLERS / BATCH, ms));
-  const peers = peersOf(context, { payloadBytes: settings.payload, inFlight: CALLERS }, 'opsPerSecond');
-  return { inFlight: CALLERS, ...(await inRounds(settings, [own], { ...floorP(context), ...peers })) };
-};
+export const putMany =
+  (callers = CALLERS / BATCH): CallsCase =>
+  async (context, stack) => {
+    const { settings } = context;
+    const stores = await storesOf(context, stack);
+    const [{ at }, value] = [keysOf(settings.keys), textOf(settings.payload)];
+    const batches = Array.from({ length: Math.ceil(settings.keys / BATCH) }, (_, batch) =>
+      Array.from({ length: BATCH }, (_, n) => [at(batch * BATCH + n), value] as const),
+    );
+    const loops = stores.map(
+      (store): Measure =>
+        async (ms) =>
+          BATCH * (await closedLoop((n) => store.putMany(batches[n % batches.length]), callers, ms)),
+    );
+    const inFlight = callers * BATCH;
+    const peers = peersOf(context, { payloadBytes: settings.payload, inFlight }, 'opsPerSecond');
+    return { inFlight, ...(await inRounds(settings, loops, { ...floorP(context), ...peers })) };
+  };
 
 export const get: CallsCase = async (context, stack) => {
   const { settings, scratch } = context;

@@ -1,8 +1,10 @@
 /** Batch calls, and single calls that share a signal, on a real cluster. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { getEventListeners } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { BATCH_WINDOW } from '../../src/api/batch.ts';
+import { BATCH_WINDOW, proposeMany } from '../../src/api/batch.ts';
+import type { Sender } from '../../src/api/calls.ts';
 import { json } from '../../src/api/codecs.ts';
 import { lock } from '../../src/client/recipes/index.ts';
 import { BatchError, kv, SynodError } from '../../src/index.ts';
@@ -134,6 +136,57 @@ test('every kind of write is in its lane before the next command is, so writes t
     [...revisions].sort((a, b) => a - b),
   );
   assert.is((await store.get('é'))?.value, `${kinds.length - 1}`);
+});
+
+test('collected puts keep their place before raw commands and close, and fit a small payloadBytesMax', async () => {
+  const small = await openTestCluster({ replicas: 1, shards: 1, payloadBytesMax: 1024 });
+  const store = kv(small);
+  await store.put('k', 'first');
+  const puts = (count: number) => Array.from({ length: count }, (_, n) => store.put('k', `${n}`.repeat(20)));
+  const revisionOf = async (reply: Promise<Uint8Array> | undefined) =>
+    kv.decodeReply((await reply) as Uint8Array).revision;
+  const before = small.inFlight;
+  const calls = [
+    ...puts(100),
+    revisionOf(small.propose('k', kv.put('k', 'proposed'))),
+    ...puts(5),
+    revisionOf(small.tryPropose('k', kv.put('k', 'tried'))),
+    ...puts(5),
+  ];
+  assert.ok(small.inFlight - before < 30);
+  const closed = small.close();
+  const late = store.put('k', 'late').catch(({ code }) => code);
+  const revisions = await Promise.all(calls);
+  assert.equal(
+    revisions,
+    revisions.map((_, n) => revisions[0] + n),
+  );
+  assert.is(await late, 'ERR_SYNOD_CLOSED');
+  await closed;
+});
+
+test('while calls are traced, each put has its own trace', async () => {
+  const store = kv(cluster, { prefix: '{traced}' });
+  await store.put('k', '');
+  const operations: string[] = [];
+  const onStart = (trace: unknown) => operations.push((trace as { operation: string }).operation);
+  subscribe('tracing:synod:propose:start', onStart);
+  await store.putMany(['a', 'b', 'c', 'd'].map((key) => [key, '']));
+  unsubscribe('tracing:synod:propose:start', onStart);
+  assert.equal(operations, ['put', 'put', 'put', 'put']);
+});
+
+test('a batch of several parts passes a timeout of 0 on, because it means no limit to a client', async () => {
+  const timeouts = new Set<unknown>();
+  const sender: Pick<Sender, 'sendCommand'> = {
+    sendCommand(_key, command, receiver, context, options) {
+      timeouts.add(options?.timeout);
+      queueMicrotask(() => receiver.reply(context, command, 0, 0));
+    },
+  };
+  const entries = Array.from({ length: BATCH_WINDOW + 1 }, () => ['k', new Uint8Array()] as const);
+  assert.is((await proposeMany(sender, entries, { timeout: 0 })).length, entries.length);
+  assert.equal([...timeouts], [0]);
 });
 
 test.run();

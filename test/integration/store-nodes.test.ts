@@ -1,12 +1,15 @@
 /** Tests the store and a lock on three node processes, one of which is killed. Each process uses its own node. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { lock } from '../../src/client/recipes/index.ts';
 import type { ByteHost } from '../../src/client/store/kv-calls.ts';
-import { kv } from '../../src/index.ts';
+import { kv, openNode } from '../../src/index.ts';
 import { kv as commands } from '../../src/machine/kv/protocol/single-key.ts';
 import { NodeCluster } from '../support/node-cluster.ts';
-import type { NodeProcess } from '../support/node-process.ts';
+import { freePorts, type NodeProcess } from '../support/node-process.ts';
 
 const OPTIONS = { shards: 2, workers: 1, machine: 'kv' };
 
@@ -52,6 +55,29 @@ test("changes made at one node are visible at the others, and a killed node's lo
     await second.release();
   } finally {
     await cluster.close();
+  }
+});
+
+test('a node that stays down after a restart disables no feature', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-minority-'));
+  const members = (await freePorts(3)).map((port, index) => ({ id: index + 1, host: '127.0.0.1', port }));
+  const open = (ids: number[]) =>
+    Promise.all(
+      ids.map((id) => openNode({ id, members, directory: join(directory, `${id}`), bootstrap: true, shards: 1 })),
+    );
+  let nodes = await open([1, 2, 3]);
+  try {
+    await Promise.all(nodes.map((node) => node.ready()));
+    await nodes[0].propose('k', commands.put('k', 'before any upgrade'));
+    await Promise.all(nodes.map((node) => node.close()));
+    nodes = await open([1, 2]);
+    const store = kv(nodes[0]);
+    await using held = await lock(nodes[0], 'k');
+    await store.put('k', 'v', { expiresAt: Date.now() + 3_600_000, held, id: 'one' });
+    assert.is(Math.round(((await store.ttl('k')) ?? 0) / 3_600_000), 1);
+  } finally {
+    await Promise.all(nodes.map((node) => node.close()));
+    rmSync(directory, { recursive: true, force: true });
   }
 });
 

@@ -10,7 +10,7 @@ import type { ByteHost } from '../../src/client/store/kv-calls.ts';
 import { CounterMachine } from '../../src/machine/counter.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { encodeUpgrade } from '../../src/machine/kv/protocol/encode.ts';
-import { KV_VERSION_LATEST } from '../../src/machine/kv/protocol/layout.ts';
+import { KV_VERSION_LATEST, sidecarPrefix } from '../../src/machine/kv/protocol/layout.ts';
 import { KvSidecar } from '../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from './machine-calls.ts';
 
@@ -35,7 +35,11 @@ export class KvCluster {
 
   /** Brings every shard to the latest kv version. Without this call, shards stop at version 3, as in a rolling upgrade. */
   upgrade(): this {
-    for (const calls of this.#calls) calls.apply(encodeUpgrade(KV_VERSION_LATEST), this.logTimeMs);
+    const upgrade = Uint8Array.of(
+      ...(this.routing.isKvBeside ? sidecarPrefix() : []),
+      ...encodeUpgrade(KV_VERSION_LATEST),
+    );
+    for (const calls of this.#calls) calls.apply(upgrade, this.logTimeMs);
     return this;
   }
 

@@ -18,8 +18,34 @@ const HOLD = { ttlMs: 500 * HOUR_MS };
 const KEYS = ['a', 'ab', 'b', 'c'];
 const WRITES = ['put', 'put', 'delete', 'increment', 'touch', 'update', 'atomic', 'transaction', 'clear'] as const;
 
+const BURST_CALLS = [
+  'put',
+  'put',
+  'put',
+  'date',
+  'lease',
+  'swap',
+  'atomic',
+  'many',
+  'increment',
+  'delete',
+  'clear',
+  'watch',
+] as const;
+
+const burstCall = fc.record({
+  call: fc.constantFrom(...BURST_CALLS),
+  key: fc.constantFrom(...KEYS),
+  number: fc.nat(3),
+});
+type BurstCall = typeof burstCall extends fc.Arbitrary<infer Value> ? Value : never;
+
 const step = fc.record({
-  call: fc.constantFrom(...WRITES, ...(['batch', 'advance', 'release', 'failover', 'resume'] as const)),
+  burst: fc.array(burstCall, { minLength: 4, maxLength: 12 }),
+  call: fc.constantFrom(
+    ...WRITES,
+    ...(['batch', 'burst', 'burst', 'advance', 'release', 'failover', 'resume'] as const),
+  ),
   keys: fc.shuffledSubarray(KEYS, { minLength: 2, maxLength: 2 }),
   number: fc.nat(3),
   condition: fc.constantFrom('none', 'none', 'absent', 'present', 'value', 'revision', 'stale revision'),
@@ -121,7 +147,60 @@ export class StoreModel {
         { ttlMs: TTL_MS },
       );
       for (const key of keys) this.#set(key, number, this.#nowMs + TTL_MS);
-    } else await this.#write(step);
+    } else if (call === 'burst') await this.#burst(step.burst);
+    else await this.#write(step);
+  }
+
+  /** Makes calls without awaiting them. They share one buffer for keys and one for values, which are overwritten at once. */
+  async #burst(calls: readonly BurstCall[]): Promise<void> {
+    const [keyBuffer, valueBuffer] = [Buffer.alloc(2), Buffer.alloc(1)];
+    const codec = {
+      encode: (value: number) => valueBuffer.fill(`${value}`),
+      decode: (bytes: Uint8Array) => Number(Buffer.from(bytes)),
+    };
+    const options = { prefix: this.#prefix, codec };
+    const stores = [kv(this.#cluster.host, options), kv(this.#cluster.host, { ...options, keys: 'bytes' })];
+    const watches: Watch<unknown>[] = [];
+    const expected: unknown[] = [];
+    const results = calls.map((one, i) => {
+      const isBytes = (i + one.number) % 3 === 0;
+      const key = isBytes ? keyBuffer.subarray(0, keyBuffer.write(one.key)) : one.key;
+      const store = stores[isBytes ? 1 : 0] as unknown as Store<{ [key: string]: number }>;
+      if (one.call === 'watch') watches.push(store.watch({ key: key as string }));
+      const [result, predicted] = one.call === 'watch' ? [] : this.#startCall(store, key as string, one);
+      keyBuffer.fill('?');
+      valueBuffer.fill('9');
+      expected.push(predicted);
+      return result;
+    });
+    assert.equal(await Promise.all(results), expected);
+    for (const watch of watches) await watch[Symbol.asyncDispose]();
+  }
+
+  /** Starts a call with `given` as its key, applies it to the model, and returns its promise and its expected result. */
+  #startCall(store: Store<{ [key: string]: number }>, given: string, { call, key, number }: BurstCall): unknown[] {
+    const old = this.#entries.get(key);
+    const isWritten = (write: Promise<unknown>) => write.then((result) => result !== undefined);
+    const setting = (write: Promise<unknown>, expiry: Expiry): unknown[] => {
+      this.#set(key, number, expiry);
+      return [isWritten(write), true];
+    };
+    const drop = (): number => this.#drop(false, (name) => name === key);
+    if (call === 'put') return setting(store.put(given, number), Infinity);
+    if (call === 'many') return setting(store.putMany([[given, number]]), Infinity);
+    if (call === 'atomic') return setting(store.atomic().put(given, number).commit(), Infinity);
+    if (call === 'lease') return setting(store.put(given, number, { lease: this.#lease }), 'lease');
+    if (call === 'date')
+      return setting(store.put(given, number, { expiresAt: Date.now() + DATE_MS }), this.#nowMs + DATE_MS);
+    if (call === 'delete') return [store.delete(given), drop() > 0];
+    if (call === 'clear') return [store.clear({ key: given }), drop()];
+    if (call === 'swap') {
+      const swap = store.put(given, number, { if: { value: 1 } });
+      return old?.value === '1' ? setting(swap, Infinity) : [isWritten(swap), false];
+    }
+    const sum = Number(old?.value ?? 0) + number;
+    this.#set(key, sum, old?.expiry ?? Infinity);
+    return [store.increment(given, number), sum];
   }
 
   /** The `if` option of a step, and whether it holds. */

@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert';
 import { KeyvSynod } from '../../src/adapters/keyv.ts';
 import { expressSessionStore, fastifySessionStore } from '../../src/adapters/session.ts';
 import { synodDriver } from '../../src/adapters/unstorage.ts';
+import { KvCluster } from '../support/kv-cluster.ts';
 
 const test = suite('adapters');
 
@@ -32,6 +33,35 @@ test('a session expires with its cookie, and touch extends it without overwritin
   await cluster.advance(3_600_000);
   assert.equal([await get('default'), (await get('touched')).user], [null, 'ann']);
   assert.is(await get('x'.repeat(2000)), null);
+});
+
+test('a session that is destroyed right after its first write stays destroyed', async () => {
+  const sessions = fastifySessionStore(new KvCluster().process());
+  await Promise.all([promisify(sessions.set)('id', {}), promisify(sessions.destroy)('id')]);
+  assert.is(await promisify(sessions.get)('id'), null);
+});
+
+test('a session whose cookie ends with the browser is kept', async () => {
+  const sessions = fastifySessionStore(new KvCluster().process());
+  const session = { cookie: { expires: false as const } };
+  await promisify(sessions.set)('id', session);
+  await promisify(sessions.touch)('id', session);
+  assert.equal(await promisify(sessions.get)('id'), session);
+});
+
+test('unstorage reads a raw item as a Buffer', async () => {
+  const driver = synodDriver(new KvCluster().process());
+  await driver.setItemRaw('k', Buffer.from('hi'));
+  assert.equal([String(await driver.getItemRaw('k')), await driver.getItemRaw('absent')], ['hi', null]);
+});
+
+test('in Keyv, a key that is too long is a miss of its own, and a value that is too large evicts the old one', async () => {
+  await using cluster = await openTestCluster();
+  const cache = new KeyvSynod(cluster);
+  await cache.set('k', 'old');
+  assert.equal(await cache.getMany(['k', 'x'.repeat(2000)]), ['old', undefined]);
+  assert.is(await cache.set('k', 'x'.repeat(2 ** 21)).catch(({ code }) => code), 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
+  assert.is(await cache.get('k'), undefined);
 });
 
 test.run();

@@ -97,4 +97,9 @@ test('a lock guards keys of its own shard only', async () => {
   assert.ok(await kv(host).put('{job}other', 'x', { held }));
 });
 
+test('null counts as no options', async () => {
+  await using held = await lock(new KvCluster().process(), 'job', null as never);
+  assert.is(held.name, 'job');
+});
+
 test.run();

@@ -47,4 +47,11 @@ test('after perMs is shortened, an exhausted bucket refills at the new rate', as
   assert.equal([(await relaxed.take('ann')).ok, (await relaxed.take('ann')).ok], [true, false]);
 });
 
+test('a limiter needs a name', () => {
+  assert.throws(
+    () => rateLimiter(new KvCluster().process(), undefined as never, { limit: 1, perMs: 1 }),
+    /Invalid name/,
+  );
+});
+
 test.run();

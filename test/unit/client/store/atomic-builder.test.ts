@@ -1,7 +1,9 @@
 /** Tests `store.atomic()`, which sends several operations as one command. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
+import { SynodError } from '../../../../src/base/errors.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
@@ -39,6 +41,38 @@ test('an invalid command is rejected before anything is written', async () => {
   await store.put('a', 'text');
   assert.is(await codeOf(store.atomic().increment('a').commit()), 'ERR_SYNOD_VALUE');
   assert.is(await store.count(''), 1);
+});
+
+test('a value that cannot be decoded rejects the command only if nothing was written', async () => {
+  const host = new KvCluster().process();
+  await kv(host).put('note', 'not JSON');
+  const store = kv(host, { codec: json });
+  assert.is(await codeOf(store.atomic().get('note').commit()), 'ERR_SYNOD_VALUE');
+  const { ok, results } = await store.atomic().increment('sold').get('note').commit();
+  assert.equal([ok, results[0], results[1]?.revision], [true, 1, 1]);
+  assert.throws(() => results[1]?.value, /Cannot decode the value of 'note'/);
+});
+
+test('increments of one key that overflow together change nothing', async () => {
+  const store = kv<number>(new KvCluster().process(), { codec: json });
+  const twice = (by: number) => store.atomic().put('other', by).increment('n', by).increment('n', by).commit();
+  assert.is(await codeOf(twice(2 ** 52)), 'ERR_SYNOD_VALUE');
+  assert.equal((await twice(2 ** 51)).results, [2 ** 51, 2 ** 52]);
+  assert.is(await codeOf(twice(2 ** 51 + 1)), 'ERR_SYNOD_VALUE');
+  assert.equal(
+    (await store.getMany(['n', 'other'])).map((entry) => entry?.value),
+    [2 ** 52, 2 ** 51],
+  );
+});
+
+test('a client that may not write runs a command that only reads as a query', async () => {
+  const cluster = new KvCluster();
+  await kv(cluster.process()).put('a', 'x');
+  const host = cluster.process();
+  host.propose = () => Promise.reject(new SynodError('ERR_SYNOD_ACCESS', 'The role read may not write.'));
+  const { results } = await kv(host).atomic().check('a', 'present').get('a').get('b').commit();
+  assert.equal(results, [{ value: 'x', revision: 1 }, undefined]);
+  assert.is(await codeOf(kv(host).atomic().get('a').delete('a').commit()), 'ERR_SYNOD_ACCESS');
 });
 
 test.run();

@@ -1,7 +1,9 @@
 /** Tests list, count and clear across shards and pages. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv } from '../../../../src/client/store/open.ts';
+import { RangePage } from '../../../../src/machine/kv/protocol/decode.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 
 const COUNT = 400;
@@ -68,6 +70,35 @@ test('byte keys of any content are listed, including keys of the maximum length'
   );
   assert.is(await store.count({ key: keys[3] as Uint8Array }), 1);
   assert.is(await store.clear(new Uint8Array()), 4);
+});
+
+test('a listing of many shards is in byte order, at a logarithmic number of comparisons per key', async () => {
+  const store = kv(new KvCluster(37).process());
+  const keys = Array.from(
+    { length: 1000 },
+    (_, i) => `${['', 'é', '\uffff', '😀', 'long/'][i % 5]}${i % 200}${'\0'.repeat(i / 200)}`,
+  );
+  await store.putMany(keys.map((key) => [key, '']));
+  keys.sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
+  const { compare } = RangePage.prototype;
+  let comparisons = 0;
+  RangePage.prototype.compare = function (other) {
+    comparisons += 1;
+    return compare.call(this, other);
+  };
+  try {
+    assert.equal(
+      (await store.list('').toArray()).map(({ key }) => key),
+      keys,
+    );
+  } finally {
+    RangePage.prototype.compare = compare;
+  }
+  assert.ok(comparisons <= 7 * keys.length);
+  assert.equal(
+    (await store.list('', { reverse: true }).toArray()).map(({ key }) => key),
+    keys.reverse(),
+  );
 });
 
 test.run();

@@ -172,4 +172,49 @@ test("the store's consistency is the default for its reads", async () => {
   assert.is(store.shardOf('a'), 0);
 });
 
+test('ttl reports the remaining lifetime of a key, whatever its kind of expiry', async () => {
+  const cluster = new KvCluster();
+  const store = kv(cluster.process());
+  const hourMs = 3_600_000;
+  await using lease = await store.lease({ ttlMs: 5 * hourMs });
+  await Promise.all([
+    store.put('permanent', ''),
+    store.put('ttl', '', { ttlMs: 3 * hourMs }),
+    store.put('leased', '', { lease }),
+  ]);
+  cluster.advance(hourMs);
+  const lifetimes = await Promise.all(['permanent', 'ttl', 'leased', 'absent'].map((key) => store.ttl(key)));
+  assert.equal(
+    lifetimes.map((ms) => ms && Math.round(ms / hourMs)),
+    [Infinity, 2, 4, undefined],
+  );
+});
+
+test('errors of a codec, a detached buffer and bad arguments reject with a SynodError', async () => {
+  const host = new KvCluster().process();
+  await kv(host).put('k', 'v');
+  const fail = (): never => {
+    throw new TypeError('broken');
+  };
+  const broken = kv<string>(host, { codec: { encode: fail, decode: fail } });
+  const detached = new Uint8Array(8);
+  structuredClone(detached, { transfer: [detached.buffer] });
+  const calls = [
+    broken.put('k', 'v'),
+    broken.put('k', 'v', { expiresAt: new Date() }),
+    broken.get('k'),
+    broken.update('k', () => 'v'),
+    kv(host, { keys: 'bytes' }).put(Uint8Array.of(1), detached),
+  ];
+  assert.equal(await Promise.all(calls.map(codeOf)), Array(5).fill('ERR_SYNOD_VALUE'));
+  assert.is(await codeOf(kv(host).transaction(5 as never)), 'ERR_SYNOD_CONFIG');
+});
+
+test('list starts at the beginning if `after` is null or empty', async () => {
+  const store = kv(new KvCluster().process());
+  await store.put('k', 'v');
+  for (const after of [null, ''])
+    for (const reverse of [false, true]) assert.is((await store.list('', { after, reverse }).toArray()).length, 1);
+});
+
 test.run();
