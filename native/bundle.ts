@@ -15,6 +15,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { inlineConstants } from './constants.ts';
 import { COMMAND, ENTRIES, MACHINES } from './entries.ts';
+import { shipLua } from './lua-package.ts';
 
 const dist = join(dirname(fileURLToPath(import.meta.url)), '..');
 const joined = join(dist, 'joined');
@@ -39,7 +40,7 @@ async function bundle(entries: readonly string[]): Promise<void> {
     legalComments: 'none',
     inject: ['src/platform/real-timers.js'],
     define: { 'process.nextTick': 'nextTick' },
-    plugins: [constants],
+    plugins: [shipLua(joined), constants],
     logLevel: 'warning',
   });
 }

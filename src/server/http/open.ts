@@ -2,7 +2,7 @@
  * Opens a node's HTTP and Redis listeners, if its settings enable them. The listeners use the node's TLS certificates.
  * The certificates and the file of client roles are reloaded when they change.
  */
-import { isLoopback, type NodeConfig, readAccessFile } from '../../config/index.ts';
+import { isLoopback, type NodeConfig, readAccessFile, replyBudgetBytes } from '../../config/index.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
 import { versionOf } from '../../transport/tls/certificates.ts';
 import { renderMetrics } from '../metrics/prometheus.ts';
@@ -45,7 +45,11 @@ export async function openNodeEndpoint(
   const keyOfCommand = config.machine === 'kv' ? keyOfKvCommand : undefined;
   const file = client.access === undefined ? undefined : await AccessFile.read(client.access, config.cluster);
   const options = { target, payloadBytesMax, timeoutMs, insecure, keyOfCommand, warn, access: file?.access };
-  const resp = new RespServer({ ...options, limits: { connectionsMax: config.resp.connectionsMax } });
+  const limits = {
+    connectionsMax: config.resp.connectionsMax,
+    serverBytesMax: replyBudgetBytes(config.memoryBytesMax),
+  };
+  const resp = new RespServer({ ...options, limits });
   const endpoint =
     listen && (await HttpServer.open({ ...options, listen, tls: tlsAt(listen), upgrade: resp, streamsMax }));
   const redis =
@@ -54,6 +58,11 @@ export async function openNodeEndpoint(
       await endpoint?.close();
       throw error;
     }));
+  if (redis !== undefined && config.shards > 1)
+    warn(
+      `Redis clients: with ${config.shards} shards, a transaction, script or MSET fails with CROSSSLOT unless its keys ` +
+        'have a common {tag}. To replace a single Redis server, create the cluster with shards: 1.',
+    );
   const reload = async (): Promise<void> => {
     if (material === undefined) return;
     await material.reload();

@@ -4,8 +4,10 @@
  */
 import { AccessDenied } from '../http/rejections.ts';
 import { type Client, type Command, command, int64, MANY, word } from './command.ts';
+import { checkDatabase } from './databases.ts';
 import { KEY_COMMANDS } from './key-commands.ts';
 import { array, bulk, integer, latin1, OK, reject } from './replies.ts';
+import { SCRIPT_COMMANDS } from './scripts/commands.ts';
 import { STRING_COMMANDS } from './string-commands.ts';
 
 /** The Redis version that the server reports. Client libraries use it to decide which commands they may send. */
@@ -89,21 +91,45 @@ function describeCommands([action]: Buffer[]): string {
  */
 const control = (least: number, most: number): Command => command('read', least, most, () => OK);
 
+function select([index]: Buffer[], client: Client): string {
+  client.database = checkDatabase(int64(index));
+  return OK;
+}
+
+/** The TIME command. It reports this node's clock, with the resolution of a millisecond. */
+function time(): string {
+  const now = Date.now();
+  return array([bulk(`${Math.floor(now / 1000)}`), bulk(`${(now % 1000) * 1000}`)]);
+}
+
+const alsoInScripts = (commands: Record<string, Command>): Record<string, Command> =>
+  Object.fromEntries(
+    Object.entries(commands).map(([name, one]) => [name, one.notInMulti ? one : { ...one, inScript: true }]),
+  );
+
+/** True for a command that reads or writes keys, and so needs a selected database. */
+export const usesKeys = (name: string): boolean =>
+  name in STRING_COMMANDS || name in KEY_COMMANDS || name === 'watch' || name.startsWith('eval');
+
 export const COMMANDS: ReadonlyMap<string, Command> = new Map(
   Object.entries({
-    ...STRING_COMMANDS,
-    ...KEY_COMMANDS,
+    ...alsoInScripts({
+      ...STRING_COMMANDS,
+      ...KEY_COMMANDS,
+      ping: command('read', 0, 1, ([message]) => (message === undefined ? '+PONG\r\n' : bulk(latin1(message)))),
+      echo: command('read', 1, 1, ([message]) => bulk(latin1(message))),
+      time: command('read', 0, 0, time),
+    }),
+    ...SCRIPT_COMMANDS,
     auth: { ...command(undefined, 1, 2, auth), notInMulti: true },
     hello: { ...command(undefined, 0, MANY, hello), notInMulti: true },
     quit: command(undefined, 0, MANY, () => OK),
-    ping: command('read', 0, 1, ([message]) => (message === undefined ? '+PONG\r\n' : bulk(latin1(message)))),
-    echo: command('read', 1, 1, ([message]) => bulk(latin1(message))),
-    select: command('read', 1, 1, ([index]) => (int64(index) === 0n ? OK : reject('ERR DB index is out of range'))),
+    select: command('read', 1, 1, select),
     info: command('read', 0, MANY, info),
     client: command('read', 1, MANY, clientCommand),
     command: command('read', 0, MANY, describeCommands),
     function: command('read', 1, MANY, ([action]) =>
-      word(action) === 'flush' ? OK : reject('ERR Synod has no functions or scripts'),
+      word(action) === 'flush' ? OK : reject('ERR Synod has no functions; use EVAL'),
     ),
     multi: control(0, 0),
     exec: control(0, 0),

@@ -2,9 +2,11 @@
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import type { Role } from '../../config/index.ts';
 import type { ItemResult } from '../../machine/kv/protocol/decode.ts';
-import type { Item } from '../../machine/kv/protocol/encode.ts';
-import type { Keyspace } from './keyspace.ts';
-import { NOT_AN_INTEGER, reject } from './replies.ts';
+import { calendar, type Item } from '../../machine/kv/protocol/encode.ts';
+import type { Glob } from './glob.ts';
+import { latin1, NOT_AN_INTEGER, type Reply, reject } from './replies.ts';
+import type { ScriptCache } from './scripts/cache.ts';
+import type { Call } from './scripts/protocol.ts';
 
 /**
  * A Redis command translated for the key-value state machine: the operations to run, and a function that turns their
@@ -25,19 +27,29 @@ export interface Plan {
    * timestamp. A read that bypasses the log would see only the time of the last applied write.
    */
   needsClock?: boolean;
-  decode(results: ItemResult[], hasPassedChecks: boolean): string;
+  decode(results: ItemResult[], hasPassedChecks: boolean): Reply;
 }
 
 /**
  * A Redis command that needs several calls to the engine, such as SCAN. It starts after the connection's earlier
  * commands have finished, and later commands wait for it.
  */
-export type Steps = (keyspace: Keyspace) => Promise<string>;
+export type Steps = (keyspace: KeyspaceCalls) => Promise<Reply>;
+
+/** The calls that visit every shard. Keys are the client's keys in `database`. */
+export interface KeyspaceCalls {
+  scan(database: number, cursor: string, glob: Glob, count: number): Promise<Reply>;
+  keys(database: number, glob: Glob): Promise<Reply>;
+  count(database: number): Promise<number>;
+  clear(databases: readonly number[]): Promise<void>;
+}
 
 /** The part of a client's connection that the implementation of a Redis command may use. */
 export interface Client {
   protocol: 2 | 3;
   name: string;
+  database: number;
+  readonly scripts: ScriptCache;
   readonly id: number;
   readonly nil: string;
   readonly payloadBytesMax: number;
@@ -45,6 +57,7 @@ export interface Client {
   /** True until a new node has first connected to its peers and so knows how keys map to shards. */
   readonly isLoading: boolean;
   authenticate(token: string): void;
+  authorize(command: string, role: Role): void;
 }
 
 export interface Command {
@@ -53,16 +66,16 @@ export interface Command {
   /** The role that a client needs for the command; undefined if the command is allowed before authentication. */
   role: Role | undefined;
   notInMulti?: true;
+  inScript?: true;
   /**
    * Translates the command's arguments into either the finished reply (a string) or work to execute. In the second case
    * it must have no side effects, because it is called again if the request has to wait.
    */
-  compile(args: Buffer[], client: Client): string | Plan | Steps;
+  compile(args: Buffer[], client: Client): string | Plan | Steps | Call;
 }
 
 export const MANY = Number.POSITIVE_INFINITY;
-export const RESERVED = Buffer.from('\xffsynod\0', 'latin1');
-export const RESERVED_END = Buffer.from('\xffsynod\x01', 'latin1');
+const RESERVED = Buffer.from('\xffsynod\0', 'latin1');
 const INT64_LIMIT = 2n ** 63n;
 /**
  * The longest time to live of a key, about 4,000 years. Longer times are clamped to this value, so that every expiry
@@ -79,32 +92,39 @@ export const command = (role: Role | undefined, least: number, most: number, com
 /** Returns a command argument as a lower-case string, cut to 128 characters so that it can be quoted in an error. */
 export const word = (bytes: Buffer): string => bytes.toString('latin1', 0, 128).toLowerCase();
 
-export function checkKey(bytes: Buffer, from = 0, to = bytes.length): void {
-  if (to === from || to - from > KEY_BYTES_MAX)
-    reject(`ERR a key must have 1 to ${KEY_BYTES_MAX} bytes; this one has ${to - from}`);
+export function checkKey(bytes: Buffer, from: number, to: number, bytesMax = KEY_BYTES_MAX): void {
+  if (to === from || to - from > bytesMax)
+    reject(`ERR a key must have 1 to ${bytesMax} bytes; this one has ${to - from}`);
   if (bytes[from] === 0xff && RESERVED.compare(bytes, from, Math.min(to, from + RESERVED.length)) === 0)
     reject('ERR keys that begin with "\\xffsynod\\x00" are reserved');
 }
 
-export function int64(bytes: Buffer): bigint {
-  const text = word(bytes);
-  const value = /^(?:0|-?[1-9]\d{0,18})$/.test(text) ? BigInt(text) : INT64_LIMIT;
-  return value >= -INT64_LIMIT && value < INT64_LIMIT ? value : reject(NOT_AN_INTEGER);
+export const isInt64 = (value: bigint): boolean => value >= -INT64_LIMIT && value < INT64_LIMIT;
+
+export function parseInt64(bytes: Uint8Array): bigint | undefined {
+  const text = latin1(bytes.subarray(0, 32));
+  return /^(?:0|-?[1-9]\d{0,18})$/.test(text) && isInt64(BigInt(text)) ? BigInt(text) : undefined;
 }
+
+export const int64 = (bytes: Buffer): bigint => parseInt64(bytes) ?? reject(NOT_AN_INTEGER);
 
 export type TimeUnit = 'ex' | 'px' | 'exat' | 'pxat';
 
 export const isTimeUnit = (option: string): option is TimeUnit => /^[ep]x(?:at)?$/.test(option);
 
-/**
- * Parses an expiry argument, and returns the milliseconds from now until that time. The result is zero or negative for
- * a time in the past.
- */
-export function durationMs(bytes: Buffer, unit: TimeUnit, name: string, mustBePositive: boolean): number {
+export interface Expiry {
+  /** The milliseconds until the key expires. It is zero or negative for a time in the past. */
+  ms: number;
+  /** The operand for a write, if `ms` is positive: that time to live, or the date for an absolute time. */
+  ttl: number;
+}
+
+export function parseExpiry(bytes: Buffer, unit: TimeUnit, name: string, mustBePositive: boolean): Expiry {
   const ms = int64(bytes) * (unit[0] === 'e' ? 1000n : 1n);
   const now = BigInt(Date.now());
   const end = unit.endsWith('at') ? ms : now + ms;
   if ((mustBePositive && ms <= 0n) || end >= INT64_LIMIT || ms < -INT64_LIMIT)
     reject(`ERR invalid expire time in '${name}' command`);
-  return Math.max(-TTL_MS_MAX, Math.min(Number(end - now), TTL_MS_MAX));
+  const left = Math.max(-TTL_MS_MAX, Math.min(Number(end - now), TTL_MS_MAX));
+  return { ms: left, ttl: unit.endsWith('at') ? calendar(Number(now) + left) : left };
 }

@@ -1,7 +1,8 @@
 /**
  * The base class of connections that speak RESP, the Redis wire protocol. It handles parsing, backpressure, deadlines,
  * authentication and shutdown, and subclasses execute the commands. There is no request queue. A request that must wait
- * stays in the parser, and the socket is paused.
+ * stays in the parser, and the socket is paused. The exception is a request that waits for the client to read: the
+ * client may still be writing its pipeline, so both sides would block.
  *
  *   socket ─▶ parser ─▶ (setImmediate) execute ─▶ engine ─▶ wake ─▶ (process.nextTick) writeReady ─▶ socket
  */
@@ -12,18 +13,19 @@ import type { Role } from '../../config/index.ts';
 import { type Identity, requireRole } from '../http/auth.ts';
 import { AccessDenied } from '../http/rejections.ts';
 import type { DisconnectReason, RespContext } from './context.ts';
+import { OutputQueue } from './output-queue.ts';
 import { ProtocolError, RequestParser } from './parser.ts';
+import { type Holder, SHARE_BYTES } from './reply-budget.ts';
 
 const UNAUTHENTICATED_BYTES_MAX = 4096;
 /**
- * A connection executes no further requests while more than this many bytes of replies are waiting to be sent to its
- * client.
+ * A connection executes no further requests while more than this many bytes of replies wait for its client, which keeps
+ * a slow reader cheap. If as many bytes of requests arrive meanwhile, the client is taken to write before it reads, and
+ * its replies may grow to `connectionBytesMax`.
  */
 const OUTPUT_BYTES_MAX = 1 << 20;
-/** The bytes that each connection may buffer even when all connections together exceed the server's memory limit. */
-const SHARE_BYTES = 1 << 17;
 /**
- * When memory is short, large replies are replaced with an error. Replies up to this size are always kept, because the
+ * A reply beyond the connection's limit is replaced with an error. Replies up to this size are always kept, because the
  * error message would be no shorter.
  */
 const SMALL_REPLY_BYTES = 256;
@@ -47,7 +49,7 @@ function executeInput(): void {
   for (const execute of due) execute();
 }
 
-export abstract class Connection {
+export abstract class Connection implements Holder {
   readonly context: RespContext;
   readonly socket: Socket;
   /** The client's name and role; undefined until the client has authenticated. */
@@ -58,10 +60,15 @@ export abstract class Connection {
    */
   protected requestBytes = 0;
   protected replyBytes = 0;
+  protected readonly output: OutputQueue;
   readonly #parser = new RequestParser();
   #token: string | undefined;
-  #accountedBytes = 0;
+  /** The bytes that the budget knows of. */
+  #heldBytes = 0;
+  #reservedBytes = 0;
   #isBlocked = false;
+  #isAwaitingReader = false;
+  #isWritingFirst = false;
   #isFlushDue = false;
   #isInputDue = false;
   #isInputEnded = false;
@@ -85,6 +92,7 @@ export abstract class Connection {
     this.socket = socket;
     this.#token = token;
     this.identity = this.#identify();
+    this.output = new OutputQueue(socket, () => this.#onWritten());
     socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS).setTimeout(0);
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.on('end', () => {
@@ -93,9 +101,21 @@ export abstract class Connection {
     });
     socket.on('close', () => {
       clearTimeout(this.#lingerTimer);
-      this.end();
-      this.onClose();
+      this.#release();
     });
+  }
+
+  evict(): void {
+    if (!this.socket.destroyed) this.context.countDisconnect('limit');
+    this.socket.destroy();
+    this.#release();
+  }
+
+  #release(): void {
+    this.output.clear();
+    this.end();
+    this.onClose();
+    this.#account();
   }
 
   /**
@@ -146,20 +166,24 @@ export abstract class Connection {
   }
 
   /**
-   * Returns whether there is memory to buffer a reply of this size. If not, the client has left too many replies
-   * unread, and the caller must send an error instead of the reply.
+   * Makes room in the budget for a reply of this size, before it is copied. Returns false if the client has left too
+   * many replies unread or has been disconnected, and the caller must then send an error instead of the reply.
    */
   canHoldReply(bytes: number): boolean {
     if (bytes <= SMALL_REPLY_BYTES) return true;
-    if (this.socket.destroyed) return false;
-    const held = this.replyBytes + this.socket.writableLength;
-    if (held < SHARE_BYTES) return true;
-    this.#account();
-    return held + bytes <= this.context.limits.connectionBytesMax && !this.isServerFull;
+    const unread = this.#unreadBytes;
+    if (unread >= SHARE_BYTES && unread + bytes > this.context.limits.connectionBytesMax) return false;
+    this.#account(bytes);
+    return !this.socket.destroyed;
   }
 
-  protected get isServerFull(): boolean {
-    return this.context.heldBytes > this.context.limits.serverBytesMax;
+  get #unreadBytes(): number {
+    return this.replyBytes + this.output.bytes;
+  }
+
+  /** True if requests have arrived that were not executed yet. */
+  protected get hasInput(): boolean {
+    return this.#parser.hasInput;
   }
 
   // --- identity -----------------------------------------------------------------------------------------------------
@@ -171,6 +195,8 @@ export abstract class Connection {
    */
   authenticate(token: string): void {
     const { access } = this.context;
+    if (access === undefined)
+      this.context.warnOnce('a Redis client sent a password, but without client.access every client has all roles');
     this.identity = this.#audited('AUTH', () => access?.identify(this.socket, token) ?? ANYONE);
     this.#token = token;
   }
@@ -241,20 +267,18 @@ export abstract class Connection {
   #executeInput(): void {
     this.#advance();
     this.#account();
-    if (this.#isBlocked || !this.isServerFull || this.#parser.bytes.length <= 2 * SHARE_BYTES) return;
-    this.#fail('limit', new ProtocolError('the node has no memory for another large request; try again later'));
   }
 
   #advance(): void {
-    const wasBlocked = this.#isBlocked;
+    this.#isAwaitingReader = false;
     try {
       this.#isBlocked = this.#executeAvailable();
     } catch (error) {
       this.#fail('protocol', error instanceof ProtocolError ? error : new ProtocolError(String(error)));
     }
     this.onExecuted();
-    if (this.#isBlocked) this.socket.pause();
-    else if (wasBlocked) this.socket.resume();
+    if (this.#isBlocked && !this.#isAwaitingReader) this.socket.pause();
+    else if (this.socket.isPaused()) this.socket.resume();
   }
 
   /**
@@ -264,11 +288,20 @@ export abstract class Connection {
   #executeAvailable(): boolean {
     const parser = this.#parser;
     const bytesMax = this.context.payloadBytesMax + REQUEST_SLACK_BYTES;
-    const space = (this.isServerFull ? SHARE_BYTES : OUTPUT_BYTES_MAX) - this.socket.writableLength;
+    const { budget, limits } = this.context;
+    const outputBytes = this.output.bytes;
+    if (outputBytes === 0) this.#isWritingFirst = false;
     while (parser.next(this.identity === undefined ? UNAUTHENTICATED_BYTES_MAX : bytesMax)) {
       this.#inputStallMs = 0;
-      if (this.replyBytes > space || (this.requestBytes > 0 && this.isServerFull)) return true;
+      const unread = outputBytes + this.replyBytes;
+      if (unread > OUTPUT_BYTES_MAX) {
+        this.#isWritingFirst ||= outputBytes > 0 && parser.backlog > OUTPUT_BYTES_MAX;
+        this.#isAwaitingReader = parser.backlog <= OUTPUT_BYTES_MAX && !this.#isWritingFirst;
+        if (!this.#isWritingFirst || unread + this.expectedBytes > limits.connectionBytesMax) return true;
+      }
+      if (budget.isCrowded && this.requestBytes + this.expectedBytes > SHARE_BYTES) return true;
       if (!this.execute(parser)) return true;
+      this.#outputStallMs = 0;
       this.context.requests += 1;
       parser.consume();
     }
@@ -281,18 +314,29 @@ export abstract class Connection {
     if (this.#isBlocked) this.#advance();
     this.#account();
     const isDone = this.#isEnding || (this.#isInputEnded && !this.#isBlocked && !this.#isInputDue);
-    if (!isDone || !this.isIdle || !this.socket.writable) return;
+    if (!isDone || !this.isIdle || !this.output.isEmpty || !this.socket.writable) return;
     this.#isEnding = true;
     this.socket.end(() => {
       if (!this.socket.destroyed) this.#lingerTimer = setTimeout(() => this.socket.destroy(), LINGER_MS);
     });
   };
 
-  #account(): void {
-    const output = this.socket.destroyed ? 0 : this.socket.writableLength;
-    const bytes = this.#parser.bytes.length + this.requestBytes + this.replyBytes + this.stateBytes + output;
-    this.context.heldBytes += bytes - this.#accountedBytes;
-    this.#accountedBytes = bytes;
+  /** Reports this connection's memory to the budget, including `arriving` bytes that it is about to hold. */
+  #account(arriving = 0): void {
+    const { budget } = this.context;
+    const reserved = this.requestBytes + this.expectedBytes;
+    budget.reserved += reserved - this.#reservedBytes;
+    this.#reservedBytes = reserved;
+    const before = this.#heldBytes;
+    this.#heldBytes = this.socket.destroyed
+      ? 0
+      : this.#parser.heldBytes + this.#unreadBytes + this.stateBytes + arriving;
+    budget.hold(this, before, this.#heldBytes);
+  }
+
+  /** An estimate of the replies to the requests that are being executed. */
+  protected get expectedBytes(): number {
+    return 0;
   }
 
   /** The bytes held by connection state that outlives a request, such as an open transaction. */
@@ -308,7 +352,7 @@ export abstract class Connection {
     const { sweepMs, authMs, stallMs } = this.context.limits;
     this.#ageMs += sweepMs;
     this.#inputStallMs = this.#parser.hasInput && !this.#isBlocked ? this.#inputStallMs + sweepMs : 0;
-    this.#outputStallMs = this.socket.writableLength > 0 ? this.#outputStallMs + sweepMs : 0;
+    this.#outputStallMs = this.output.bytes > 0 ? this.#outputStallMs + sweepMs : 0;
     this.#account();
     if (this.#outputStallMs > stallMs) {
       this.context.countDisconnect('stalled');
@@ -324,10 +368,10 @@ export abstract class Connection {
    * Called when a socket write completes. This shows that the client is still reading, so the timeout for stalled
    * output restarts even if more output is waiting.
    */
-  protected readonly onWritten = (): void => {
+  #onWritten(): void {
     this.#outputStallMs = 0;
-    if (this.#isBlocked) this.wake();
-  };
+    if (this.#isBlocked || this.#isEnding || this.#isInputEnded || this.#heldBytes > SHARE_BYTES) this.wake();
+  }
 
   #fail(reason: DisconnectReason, error: ProtocolError | AccessDenied): void {
     if (this.#isEnding) return;

@@ -7,6 +7,7 @@ import type { ByteHost } from '../../client/store/kv-calls.ts';
 import type { Authorizer } from '../http/auth.ts';
 import type { ClientTarget } from '../http/context.ts';
 import type { AccessRejections } from '../http/rejections.ts';
+import type { ReplyBudget } from './reply-budget.ts';
 
 /** The part of a cluster or node that the server needs. */
 export type RespTarget = ByteHost & Pick<ClientTarget, 'status' | 'rollout'>;
@@ -22,12 +23,12 @@ export interface RespLimits {
   stallMs: number;
   /** The interval at which the `authMs` and `stallMs` deadlines are checked. */
   sweepMs: number;
-  /** If a connection's unsent replies would exceed this many bytes, further large replies are replaced with errors. */
+  /** The most bytes of replies that one client may leave unread. It is at most half of `serverBytesMax`. */
   connectionBytesMax: number;
-  /**
-   * If all connections together buffer more than this many bytes, each connection is limited to a small fixed amount.
-   */
+  /** The size of the `ReplyBudget`. */
   serverBytesMax: number;
+  /** The time after which a script is ended. */
+  scriptMs: number;
 }
 
 export const DEFAULT_LIMITS: RespLimits = {
@@ -37,6 +38,7 @@ export const DEFAULT_LIMITS: RespLimits = {
   sweepMs: 1000,
   connectionBytesMax: 1 << 26,
   serverBytesMax: 1 << 28,
+  scriptMs: 1000,
 };
 
 /** Why the server closed a connection, as counted in `synod_resp_disconnects_total`. */
@@ -55,12 +57,10 @@ export interface RespContext {
    * server knows.
    */
   readonly keyOfCommand: ((command: Uint8Array) => string | undefined) | undefined;
-  /**
-   * The total bytes that all connections buffer for requests and replies. Each connection updates this total when its
-   * own usage changes.
-   */
-  heldBytes: number;
+  readonly budget: ReplyBudget;
   requests: number;
   hello(): NodeHello;
+  /** Logs a message, once per server. */
+  warnOnce(text: string): void;
   countDisconnect(reason: DisconnectReason): void;
 }

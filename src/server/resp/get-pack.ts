@@ -1,6 +1,6 @@
 /**
  * Combines consecutive pipelined Redis GET commands into one read-only transaction, called a pack. The engine then
- * handles one call instead of many, and the replies are written as one string.
+ * handles one call instead of many, and the replies are written in one piece.
  */
 import { wordAt } from '../../base/bits.ts';
 import {
@@ -11,6 +11,7 @@ import {
   KV_ATOMIC,
 } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK, KV_REPLY_BYTES } from '../../machine/kv/protocol/single-key.ts';
+import { type Reply, TEXT_BYTES_MAX } from './replies.ts';
 
 const KEYS_MAX = 256;
 const QUERY_BYTES_MAX = 1 << 14;
@@ -93,10 +94,10 @@ export class GetPack {
 }
 
 /**
- * Converts the kv state machine's reply to a batch of GETs into one Redis reply per key, concatenated as latin1 text.
+ * Converts the kv state machine's reply to a batch of GETs into one Redis reply per key, concatenated.
  * `nil` is the Redis reply for a missing key.
  */
-export function formatValues(bytes: Uint8Array, offset: number, length: number, nil: string): string {
+export function formatValues(bytes: Uint8Array, offset: number, length: number, nil: string): Reply {
   // The output cannot be longer than the input (`length` bytes), because the Redis protocol adds fewer bytes around
   // each value than the kv state machine's reply format does.
   if (length > output.length) {
@@ -122,7 +123,7 @@ export function formatValues(bytes: Uint8Array, offset: number, length: number, 
     target[at++] = CR;
     target[at++] = LF;
   }
-  return target.toString('latin1', 0, at);
+  return at > TEXT_BYTES_MAX ? Buffer.from(target.subarray(0, at)) : target.toString('latin1', 0, at);
 }
 
 /** Writes the `$<length>\r\n` header of a Redis bulk string, and returns the offset after it. */

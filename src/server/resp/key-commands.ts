@@ -2,16 +2,18 @@
 import { readInspection } from '../../machine/kv/protocol/decode.ts';
 import { type Item, item } from '../../machine/kv/protocol/encode.ts';
 import {
+  type Client,
   type Command,
   command,
-  durationMs,
   int64,
   MANY,
   type Plan,
+  parseExpiry,
   type Steps,
   type TimeUnit,
   word,
 } from './command.ts';
+import { checkDatabase, DATABASES } from './databases.ts';
 import { Glob } from './glob.ts';
 import { array, bulk, errorLine, integer, OK, reject, SYNTAX } from './replies.ts';
 import { absent, expireIn, guarded, isOk, lastSucceeded, onKey } from './string-commands.ts';
@@ -35,21 +37,24 @@ const expire = (name: string, unit: TimeUnit): Command =>
     if (options.has('nx') && options.size > 1)
       reject('ERR NX and XX, GT or LT options at the same time are not compatible');
     if (options.has('gt') && options.has('lt')) reject('ERR GT and LT options at the same time are not compatible');
-    const ms = durationMs(time, unit, name, false);
+    const expiry = parseExpiry(time, unit, name, false);
+    const { ms, ttl } = expiry;
     const checks: Item[] = [];
     if (options.has('nx')) checks.push(item.expiryIs(key, 0));
     if (options.has('xx')) checks.push(item.not(item.expiryIs(key, 0)));
     if (options.has('gt')) checks.push(item.expiresWithin(key, Math.max(ms, 0)));
     if (options.has('lt')) checks.push(item.not(item.expiresWithin(key, Math.max(ms + 1, 0))));
-    return onKey(key, guarded(checks, [expireIn(key, ms)]), lastSucceeded);
+    // The same date is neither later nor earlier, even if the clocks of this node and the leader differ.
+    if (ms > 0 && ttl < 0 && (options.has('gt') || options.has('lt'))) checks.push(item.not(item.expiryIs(key, ttl)));
+    return onKey(key, guarded(checks, [expireIn(key, expiry)]), lastSucceeded);
   });
 
 const timeToLive = (unitMs: number, isAbsolute: boolean): Command =>
   command('read', 1, 1, ([key]) => ({
     ...onKey(key, [item.inspect(key)], ([result]) => {
       if (!isOk(result)) return integer(-2);
-      const { remainingMs } = readInspection(result);
-      return integer(remainingMs < 0 ? -1 : Math.round((remainingMs + (isAbsolute ? Date.now() : 0)) / unitMs));
+      const { remainingMs, expiresAt = Date.now() + remainingMs } = readInspection(result);
+      return integer(remainingMs < 0 ? -1 : Math.round((isAbsolute ? expiresAt : remainingMs) / unitMs));
     }),
     needsClock: true,
   }));
@@ -63,19 +68,19 @@ function rename([from, to]: Buffer[], isOnlyIfNew: boolean): Plan {
   };
 }
 
-function copy([from, to, ...options]: Buffer[]): Plan {
+function copy([from, to, ...options]: Buffer[], { database }: Client): Plan {
   let isReplace = false;
   for (let i = 0; i < options.length; i++) {
     if (word(options[i]) === 'replace') isReplace = true;
     else if (word(options[i]) !== 'db' || i + 1 === options.length) reject(SYNTAX);
-    else if (int64(options[++i]) !== 0n) reject('ERR DB index is out of range');
+    else if (checkDatabase(int64(options[++i])) !== database) reject('ERR COPY cannot copy to another database');
   }
   if (from.equals(to)) reject('ERR source and destination objects are the same');
   const operations = guarded(isReplace ? [] : [absent(to)], [item.copy(from, to)]);
   return { keys: [from, to], operations, decode: lastSucceeded };
 }
 
-function scan([cursor, ...options]: Buffer[]): Steps {
+function scan([cursor, ...options]: Buffer[], { database }: Client): Steps {
   let [pattern, count, type]: [Buffer, number, string] = [ALL, 10, 'string'];
   for (let i = 0; i < options.length; i += 2) {
     const option = i + 1 < options.length ? word(options[i]) : '';
@@ -86,10 +91,8 @@ function scan([cursor, ...options]: Buffer[]): Steps {
     if (count < 1) reject(SYNTAX);
   }
   const glob = new Glob(pattern);
-  return async (keyspace) => {
-    const page = type === 'string' ? await keyspace.scan(word(cursor), glob, count) : { cursor: '0', keys: [] };
-    return array([bulk(page.cursor), array(page.keys.map(bulk))]);
-  };
+  return async (keyspace) =>
+    type === 'string' ? keyspace.scan(database, word(cursor), glob, count) : array([bulk('0'), array([])]);
 }
 
 const spanningShards = (...definition: Parameters<typeof command>): Command => ({
@@ -97,10 +100,12 @@ const spanningShards = (...definition: Parameters<typeof command>): Command => (
   notInMulti: true,
 });
 
-const flush = spanningShards('operate', 0, 1, ([mode]) => {
-  if (mode !== undefined && !/^a?sync$/.test(word(mode))) reject(SYNTAX);
-  return (keyspace) => keyspace.clear().then(() => OK);
-});
+const flush = (isAll: boolean): Command =>
+  spanningShards('operate', 0, 1, ([mode], { database }) => {
+    if (mode !== undefined && !/^a?sync$/.test(word(mode))) reject(SYNTAX);
+    const databases = isAll ? Array.from({ length: DATABASES }, (_, i) => i) : [database];
+    return (keyspace) => keyspace.clear(databases).then(() => OK);
+  });
 
 export const KEY_COMMANDS: Record<string, Command> = {
   exists: countKeys('read', item.inspect),
@@ -125,11 +130,18 @@ export const KEY_COMMANDS: Record<string, Command> = {
   renamenx: command('write', 2, 2, (args) => rename(args, true)),
   copy: command('write', 2, MANY, copy),
   scan: spanningShards('read', 1, MANY, scan),
-  keys: spanningShards('read', 1, 1, ([pattern]) => {
+  keys: spanningShards('read', 1, 1, ([pattern], { database }) => {
     const glob = new Glob(pattern);
-    return async (keyspace) => array((await keyspace.keys(glob)).map(bulk));
+    return (keyspace) => keyspace.keys(database, glob);
   }),
-  dbsize: spanningShards('read', 0, 0, () => async (keyspace) => integer(await keyspace.count())),
-  flushdb: flush,
-  flushall: flush,
+  dbsize: spanningShards(
+    'read',
+    0,
+    0,
+    (_, { database }) =>
+      async (keyspace) =>
+        integer(await keyspace.count(database)),
+  ),
+  flushdb: flush(false),
+  flushall: flush(true),
 };

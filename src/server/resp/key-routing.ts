@@ -4,7 +4,10 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { type Routing, shardOf } from '../../api/routing.ts';
-import { byteKeys } from '../../client/store/keyspace.ts';
+import { byteKeys, routeOfStoredKey } from '../../client/store/keyspace.ts';
+
+export const CROSS_SHARD =
+  "CROSSSLOT Keys in request don't hash to the same slot. Give them a common {tag}, or create the cluster with shards: 1";
 
 const BYTE_KEYS = byteKeys('');
 const REPLACEMENT_CHARACTER = '\ufffd';
@@ -15,4 +18,9 @@ export function shardOfBytes(bytes: Buffer, from: number, to: number, routing: R
   const text = bytes.toString('utf8', from, to);
   const isText = !text.includes(REPLACEMENT_CHARACTER) || isUtf8(bytes.subarray(from, to));
   return shardOf(isText ? text : BYTE_KEYS.route(bytes.subarray(from, to)), routing);
+}
+
+/** Like `shardOfBytes`, but also for the hidden keys of the databases above 0. */
+export function shardOfStored(key: Buffer, routing: Routing): number {
+  return key[0] === 0xff ? shardOf(routeOfStoredKey(key), routing) : shardOfBytes(key, 0, key.length, routing);
 }

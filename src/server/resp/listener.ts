@@ -10,6 +10,7 @@ import { type Address, formatAddress } from '../../config/index.ts';
 import { CertifiedSockets } from '../certified-sockets.ts';
 import { RedisBackend } from './redis-backend.ts';
 import { RedisConnection } from './redis-connection.ts';
+import { ScriptQueue } from './scripts/queue.ts';
 import type { RespServer } from './server.ts';
 
 /**
@@ -22,6 +23,7 @@ const BACKLOG = 4096;
 export class RedisListener {
   readonly #resp: RespServer;
   readonly #backend: RedisBackend;
+  readonly #scripts: ScriptQueue;
   readonly #server: Server;
   /** Tracks the TLS connections so that those with revoked certificates can be closed. Undefined without TLS. */
   readonly #certified: CertifiedSockets | undefined;
@@ -44,6 +46,7 @@ export class RedisListener {
   private constructor(resp: RespServer, tls: SecureContextOptions | undefined) {
     this.#resp = resp;
     this.#backend = new RedisBackend(resp);
+    this.#scripts = new ScriptQueue(resp, this.#backend);
     const accept = (socket: Socket): void => this.#accept(socket);
     // A client certificate is mandatory only if there are no access rules. With access rules, a client may authenticate
     // with a token instead.
@@ -84,6 +87,7 @@ export class RedisListener {
     this.#server.close();
     await this.#resp.close(withinMs);
     for (const socket of this.#sockets) socket.destroy();
+    await this.#scripts.close();
   }
 
   #accept(socket: Socket): void {
@@ -91,7 +95,8 @@ export class RedisListener {
     // Allow a half-open socket, so that a client that has closed its sending side still gets its replies.
     socket.allowHalfOpen = true;
     if (this.#resp.isClosing) socket.destroy();
-    else if (this.#resp.hasCapacity()) this.#resp.add(new RedisConnection(this.#resp, socket, this.#backend));
+    else if (this.#resp.hasCapacity())
+      this.#resp.add(new RedisConnection(this.#resp, socket, this.#backend, this.#scripts));
     else socket.resume().end('-ERR max number of clients reached\r\n', () => socket.destroy());
   }
 }

@@ -11,13 +11,17 @@
 /** The input is not RESP or exceeds a limit. The connection cannot continue. */
 export class ProtocolError extends Error {}
 
-export const ARGUMENTS_MAX = 4096;
+const ARGUMENTS_MAX = 1 << 16;
+/** Requests with more arguments than this are rare, and the memory for them is not kept or granted freely. */
+export const USUAL_ARGUMENTS_MAX = 4096;
+const OFFSET_BYTES = 16;
 const INLINE_BYTES_MAX = 64;
 const LENGTH_DIGITS_MAX = 10;
 const CR = 13;
 const LF = 10;
 const STAR = 42;
 const DOLLAR = 36;
+const MINUS = 45;
 const ZERO = 48;
 const EMPTY = Buffer.alloc(0);
 
@@ -45,6 +49,15 @@ export class RequestParser {
   /** True if input has been received that is not consumed yet. */
   get hasInput(): boolean {
     return this.#from < this.#end;
+  }
+
+  /** The bytes that have been received and not consumed. */
+  get backlog(): number {
+    return this.#end - this.#from;
+  }
+
+  get heldBytes(): number {
+    return this.bytes.length + OFFSET_BYTES * this.count;
   }
 
   /** The size of the current request, once `next` has returned true. */
@@ -107,8 +120,7 @@ export class RequestParser {
 
   consume(): void {
     this.#from = this.#at;
-    this.#declared = -1;
-    this.count = 0;
+    this.#forgetArguments();
     if (!this.hasInput) this.clear();
   }
 
@@ -118,6 +130,11 @@ export class RequestParser {
     this.#from = 0;
     this.#at = 0;
     this.#end = 0;
+    this.#forgetArguments();
+  }
+
+  #forgetArguments(): void {
+    if (this.count > USUAL_ARGUMENTS_MAX) this.starts.length = this.ends.length = 0;
     this.#declared = -1;
     this.count = 0;
   }
@@ -129,8 +146,11 @@ export class RequestParser {
 
   #parseHeader(): boolean {
     if (this.bytes[this.#at] !== STAR) return this.#parseInline();
-    const next = this.#parseLength(this.#at + 1, 'invalid multibulk length');
+    // Like Redis, treat a negative length as an empty array.
+    const isNegative = this.#at + 1 < this.#end && this.bytes[this.#at + 1] === MINUS;
+    const next = this.#parseLength(this.#at + (isNegative ? 2 : 1), 'invalid multibulk length');
     if (next < 0) return false;
+    if (isNegative) this.#length = 0;
     if (this.#length > ARGUMENTS_MAX) throw new ProtocolError(`a request has at most ${ARGUMENTS_MAX} arguments`);
     this.#declared = this.#length;
     this.#at = next;

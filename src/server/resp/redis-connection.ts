@@ -2,7 +2,7 @@
  * A connection of a Redis client. Replies are written in request order, and commands take effect in that order within
  * each shard. Reads normally bypass the replicated log, so two rules keep them in order with writes. A read that
  * follows an unanswered write is sent through the log too. A write waits until the earlier reads that bypassed the log
- * are answered.
+ * are answered. A script runs between the commands before and after it, together with its neighbors that are scripts.
  */
 import type { Socket } from 'node:net';
 import type { Receiver } from '../../api/calls.ts';
@@ -10,6 +10,7 @@ import { REQUEST_SLACK_BYTES } from '../../api/resp-runs.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { type ItemResult, readAtomic } from '../../machine/kv/protocol/decode.ts';
 import { isReadOnly } from '../../machine/kv/protocol/encode.ts';
+import { ITEM_GET } from '../../machine/kv/protocol/layout.ts';
 import {
   KV_CONFLICT,
   KV_GET,
@@ -20,27 +21,48 @@ import {
 } from '../../machine/kv/protocol/single-key.ts';
 import { AccessDenied } from '../http/rejections.ts';
 import { type Client, type Command, checkKey, type Plan, type Steps, word } from './command.ts';
-import { COMMANDS } from './command-table.ts';
+import { COMMANDS, usesKeys } from './command-table.ts';
 import { Connection, replyDropped } from './connection.ts';
 import type { RespContext } from './context.ts';
+import { inDatabase, storedKey } from './databases.ts';
 import { formatValues, type GetPack } from './get-pack.ts';
 import { shardOfBytes } from './key-routing.ts';
-import type { RequestParser } from './parser.ts';
-import type { Part, RedisBackend } from './redis-backend.ts';
-import { CommandError, errorLine, errorReply, LOADING, OK, reject } from './replies.ts';
+import { type RequestParser, USUAL_ARGUMENTS_MAX } from './parser.ts';
+import { type Part, REJECTED, type RedisBackend } from './redis-backend.ts';
+import {
+  bulks,
+  CommandError,
+  errorLine,
+  errorReply,
+  LOADING,
+  latin1,
+  nilOf,
+  OK,
+  type Reply,
+  reject,
+  TEXT_BYTES_MAX,
+} from './replies.ts';
+import type { Request } from './scripts/batch.ts';
+import type { ScriptCache } from './scripts/cache.ts';
+import type { Job } from './scripts/protocol.ts';
+import type { ScriptQueue } from './scripts/queue.ts';
 import { Transaction } from './transaction.ts';
 
-/**
- * The maximum number of unanswered commands per connection. With the default `payloadBytesMax`, this many replies fit
- * within a connection's memory limit (`connectionBytesMax`).
- */
+/** The most unanswered commands of a connection, and the most bytes of their requests and of their expected replies. */
 const WINDOW = 1000;
-const REQUEST_BYTES_MAX = 1 << 22;
+const WINDOW_BYTES = 1 << 22;
+/** An estimate of the memory that one argument needs while its command runs. */
+const ARGUMENT_BYTES = 256;
+/** The size that is expected of a value until the connection has read some. Each smaller one lowers it by this factor. */
+const FIRST_VALUE_BYTES = 1 << 16;
+const VALUE_BYTES_DECAY = 7 / 8;
+/** The database of a connection whose SELECT was refused. */
+const NO_DATABASE = -1;
 /** The command names GET and SET, each as three upper-case ASCII bytes packed into a little-endian number. */
 const GET = 0x544547;
 const SET = 0x544553;
-const REJECTED = errorLine('ERR the kv machine rejected the command');
 const CONTROL = new Set(['multi', 'exec', 'discard', 'watch', 'quit']);
+const SCRIPTED = new Set(['eval', 'evalsha', 'eval_ro', 'evalsha_ro', 'incrbyfloat']);
 
 let lastId = 0;
 let lastBytes: Uint8Array | undefined;
@@ -49,14 +71,15 @@ let lastView: Buffer;
 export class RedisConnection extends Connection implements Client {
   protocol: 2 | 3 = 2;
   name = '';
+  database = 0;
   readonly id = ++lastId;
   readonly #backend: RedisBackend;
+  readonly #scriptQueue: ScriptQueue;
   /**
    * The replies that have not been written to the socket yet, in request order. Index 0 belongs to request number
-   * `#first`. A string is a finished reply. A number is a placeholder for an unanswered command, and is the size of its
-   * request in bytes.
+   * `#first`. A number is a placeholder for an unanswered command, and is the size of its request in bytes.
    */
-  readonly #replies: (string | number)[] = [];
+  readonly #replies: (Reply | number)[] = [];
   #first = 0;
   /**
    * `#logged` counts the unanswered calls that go through the replicated log, and `#queries` counts those that bypass
@@ -77,19 +100,33 @@ export class RedisConnection extends Connection implements Client {
    * then key by key.
    */
   #mayPack = true;
+  /** The number of values that unanswered commands will return, and the size that is expected of each. */
+  #values = 0;
+  #valueBytes = FIRST_VALUE_BYTES;
+  /** The consecutive scripts that have been accepted, by shard. Those of one shard will be committed together. */
+  readonly #scriptPack = new Map<number | undefined, Request[]>();
+  #runningScripts = 0;
+  /** The large reservation of the command that is running. No other command runs beside it. */
+  #largeBytes = 0;
+  readonly #retry = (): void => this.wake();
   #isHeld = false;
   #transaction = new Transaction();
   readonly #onSet = this.#shortReceiver(true, true);
   readonly #onLoggedGet = this.#shortReceiver(false, true);
   readonly #onGet = this.#shortReceiver(false, false);
 
-  constructor(context: RespContext, socket: Socket, backend: RedisBackend) {
+  constructor(context: RespContext, socket: Socket, backend: RedisBackend, scripts: ScriptQueue) {
     super(context, socket, undefined);
     this.#backend = backend;
+    this.#scriptQueue = scripts;
+  }
+
+  get scripts(): ScriptCache {
+    return this.#scriptQueue.cache;
   }
 
   get nil(): string {
-    return this.protocol === 3 ? '_\r\n' : '$-1\r\n';
+    return nilOf(this.protocol);
   }
 
   get payloadBytesMax(): number {
@@ -109,16 +146,22 @@ export class RedisConnection extends Connection implements Client {
   }
 
   protected override get stateBytes(): number {
-    return this.socket.destroyed ? 0 : this.#transaction.bytes;
+    return this.#transaction.bytes;
+  }
+
+  protected override get expectedBytes(): number {
+    return this.#values * this.#valueBytes;
   }
 
   protected execute(request: RequestParser): boolean {
-    if (this.#isHeld || this.#replies.length + this.#packed >= WINDOW || this.requestBytes >= REQUEST_BYTES_MAX)
+    if (this.#isHeld || this.#runningScripts > 0 || (this.#largeBytes > 0 && !this.isIdle)) return false;
+    if (this.#replies.length + this.#packed >= WINDOW || this.requestBytes + this.expectedBytes >= WINDOW_BYTES)
       return false;
     const { bytes, count } = request;
     const at = request.starts[0];
     const code = request.ends[0] - at === 3 ? (bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16)) & 0xdfdfdf : 0;
-    const role = this.#transaction.queued === undefined ? this.identity?.role : undefined;
+    const isPlain = this.#transaction.queued === undefined && this.database === 0 && this.#scriptPack.size === 0;
+    const role = isPlain ? this.identity?.role : undefined;
     try {
       if (code === GET && count === 2 && role !== undefined) return this.#get(request);
       this.#sendPack();
@@ -148,11 +191,13 @@ export class RedisConnection extends Connection implements Client {
     checkKey(bytes, from, to);
     const shard = shardOfBytes(bytes, from, to, backend.routing);
     if (this.#pack?.shard === shard && this.#pack.add(from, to, size)) {
+      this.#values += 1;
       this.#packed += 1;
       return true;
     }
     this.#sendPack();
     const payload = backend.encodeShort(KV_GET, bytes, from, to, 0, 0);
+    this.#values += 1;
     const isLogged = this.#logged > 0;
     if (isLogged || !this.#mayPack) {
       this.#send(shard, payload, isLogged, isLogged ? this.#onLoggedGet : this.#onGet, this.#reserve(size));
@@ -165,6 +210,7 @@ export class RedisConnection extends Connection implements Client {
 
   protected override onExecuted(): void {
     this.#sendPack();
+    this.#submitScripts();
   }
 
   #sendPack(): void {
@@ -203,21 +249,23 @@ export class RedisConnection extends Connection implements Client {
    */
   #unpack(pack: GetPack, slot: number): void {
     this.#mayPack = false;
-    const replies = new Array<string>(pack.count);
+    const replies = new Array<Buffer>(pack.count);
     let [left, held] = [pack.count, 0];
     const receiver = this.#shortReceiver(false, false, (index, reply) => {
-      replies[index] = this.#affordable(reply, false);
+      const kept = this.#affordable(reply, false);
+      replies[index] = typeof kept === 'string' ? Buffer.from(kept, 'latin1') : kept;
       held += replies[index].length;
       this.replyBytes += replies[index].length;
       if (--left > 0) return;
       this.replyBytes -= held;
-      this.#fillPack(pack, slot, replies.join(''));
+      this.#fillPack(pack, slot, Buffer.concat(replies));
     });
     for (let index = 0; index < pack.count; index++) this.#sendKey(pack, index, receiver, index);
   }
 
-  #fillPack(pack: GetPack, slot: number, replies: string): void {
+  #fillPack(pack: GetPack, slot: number, replies: Reply): void {
     this.#countAnswer(false);
+    this.#countValues(pack.count, replies.length);
     this.#packed -= pack.count - 1;
     this.#store(slot, replies);
   }
@@ -225,16 +273,21 @@ export class RedisConnection extends Connection implements Client {
   #shortReceiver(
     isSet: boolean,
     isLogged: boolean,
-    take = (slot: number, reply: string): void => this.#fill(slot, reply, isSet),
+    take = (slot: number, reply: Reply): void => {
+      if (!isSet) this.#countValues(1, reply.length);
+      this.#fill(slot, reply, isSet);
+    },
   ): Receiver<number> {
-    const done = (slot: number, reply: string): void => {
+    const done = (slot: number, reply: Reply): void => {
       this.#countAnswer(isLogged);
       take(slot, reply);
     };
     return {
       reply: (slot, bytes, offset, length) => {
-        if (bytes[offset] !== KV_OK) return done(slot, bytes[offset] === KV_NOT_FOUND ? this.nil : REJECTED);
+        if (bytes[offset] !== KV_OK) return done(slot, bytes[offset] === KV_NOT_FOUND ? this.nil : errorLine(REJECTED));
         if (isSet) return done(slot, OK);
+        if (length > TEXT_BYTES_MAX)
+          return done(slot, bulks('', [bytes.subarray(offset + KV_REPLY_BYTES, offset + length)]));
         if (bytes !== lastBytes) lastView = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
         lastBytes = bytes;
         const value = lastView.toString('latin1', offset + KV_REPLY_BYTES, offset + length);
@@ -246,38 +299,105 @@ export class RedisConnection extends Connection implements Client {
 
   #dispatch(request: RequestParser): boolean {
     const name = word(request.argument(0));
+    if (this.#scriptPack.size > 0 && !SCRIPTED.has(name)) return false;
+    if (name === 'keys' && !this.#reserveLarge(this.#backend.keysBytesMax)) return false;
+    if (request.count > USUAL_ARGUMENTS_MAX && !this.#reserveLarge(ARGUMENT_BYTES * request.count)) return false;
+    const transaction = this.#transaction;
+    const isOpen = transaction.queued !== undefined;
+    try {
+      return this.#run(name, request);
+    } catch (error) {
+      // Clients carry on after these errors, so the commands that follow must not act as if all had gone well.
+      if (name === 'select') this.database = NO_DATABASE;
+      if (name === 'watch' && !isOpen) this.#countWatch(this.#first + this.#replies.length);
+      throw error;
+    }
+  }
+
+  #run(name: string, request: RequestParser): boolean {
     const args = Array.from({ length: request.count - 1 }, (_, i) => request.argument(i + 1));
     const command = COMMANDS.get(name);
-    if (command === undefined) reject(`ERR unknown command '${name}'; Synod supports only strings, and no scripts`);
+    if (command === undefined)
+      reject(`ERR unknown command '${name}'; Synod does not implement it, and COMMAND LIST names those that it does`);
     if (args.length < command.arity[0] || args.length > command.arity[1])
       reject(`ERR wrong number of arguments for '${name}' command`);
     if (command.role !== undefined) this.authorize(name, command.role);
+    if (this.database === NO_DATABASE && usesKeys(name))
+      reject('ERR no database is selected, because the last SELECT was refused; SELECT one from 0 to 15');
     const { queued } = this.#transaction;
-    if (CONTROL.has(name) || (name === 'unwatch' && queued === undefined)) return this.#control(name, args, request);
+    const size = request.size + ARGUMENT_BYTES * args.length;
+    if (CONTROL.has(name) || (name === 'unwatch' && queued === undefined)) return this.#control(name, args, size);
     if (queued !== undefined) return this.#queue(name, command, args);
     // HELLO can change the protocol version, so it waits for earlier commands, whose replies must use the old version.
-    if (name === 'hello' && this.#logged + this.#queries > 0) return false;
+    if ((name === 'hello' || SCRIPTED.has(name)) && this.#logged + this.#queries > 0) return false;
     const work = command.compile(args, this);
     if (typeof work === 'string') return this.#reply(work);
-    if (typeof work === 'function') return this.#runSteps(work, command.role === 'operate', request.size);
-    return this.#runPlan(work, request.size);
+    if (typeof work === 'function') return this.#runSteps(work, command.role === 'operate', size);
+    if ('kind' in work) return this.#runJob({ calls: [work], watched: undefined }, size);
+    return this.#runPlan(inDatabase(this.database, work), size);
+  }
+
+  #reserveLarge(bytes: number): boolean {
+    if (this.#largeBytes > 0) return true;
+    if (!this.isIdle || !this.context.budget.reserveLarge(bytes, this.#retry)) return false;
+    this.#largeBytes = bytes;
+    return true;
+  }
+
+  // --- scripts ------------------------------------------------------------------------------------------------------
+
+  #runJob({ calls, watched }: Pick<Job, 'calls' | 'watched'>, requestBytes: number): boolean {
+    if (this.#logged + this.#queries > 0) return false;
+    if (this.isLoading) reject(LOADING);
+    const { database, protocol } = this;
+    const stored = (watched ?? []).map(([key]): Buffer => Buffer.from(key, 'latin1'));
+    let size = requestBytes;
+    for (const call of calls) {
+      if (typeof call === 'string') continue;
+      for (const key of call.keys) stored.push(storedKey(database, Buffer.from(key, 'latin1')));
+      if (call.kind !== 'command') size += call.source.length;
+    }
+    // A script that names no key may use any shard, so it runs alone.
+    const shard = stored.length === 0 ? undefined : this.#backend.shardOfAll(stored);
+    if (shard === undefined && this.#scriptPack.size > 0) return false;
+    const slot = this.#reserve(size);
+    const answer = (reply: string): void => {
+      this.#runningScripts -= 1;
+      this.#fill(slot, reply, true);
+    };
+    const job = { calls, watched, database, protocol, role: this.identity?.role ?? 'read' };
+    const pack = this.#scriptPack.get(shard) ?? [];
+    pack.push({ job, keys: stored.map(latin1), answer });
+    this.#scriptPack.set(shard, pack);
+    if (shard === undefined) this.#submitScripts();
+    return true;
+  }
+
+  #submitScripts(): void {
+    if (this.#scriptPack.size === 0) return;
+    for (const [shard, requests] of this.#scriptPack) {
+      this.#runningScripts += requests.length;
+      this.#scriptQueue.submit(shard, requests);
+    }
+    this.#scriptPack.clear();
   }
 
   // --- transactions -------------------------------------------------------------------------------------------------
 
   #queue(name: string, command: Command, args: Buffer[]): boolean {
-    if (command.notInMulti) reject(`ERR '${name}' is not allowed inside MULTI`);
+    const isSwitch = name === 'select' && latin1(args[0]) !== `${this.database}`;
+    if (command.notInMulti || isSwitch) reject(`ERR '${name}' is not allowed inside MULTI`);
     this.#transaction.queued?.push({ name, command, args: this.#retain(args) });
     return this.#reply('+QUEUED\r\n');
   }
 
   #retain(args: Buffer[]): Buffer[] {
-    const max = this.isServerFull ? 0 : this.payloadBytesMax + REQUEST_SLACK_BYTES;
+    const max = this.payloadBytesMax + REQUEST_SLACK_BYTES;
     if (this.#transaction.bytes > max) reject(`ERR the transaction holds more than ${max} bytes`);
     return this.#transaction.retain(args);
   }
 
-  #control(name: string, args: Buffer[], { size }: RequestParser): boolean {
+  #control(name: string, args: Buffer[], size: number): boolean {
     const transaction = this.#transaction;
     const isOpen = transaction.queued !== undefined;
     if (name === 'quit') this.end();
@@ -295,11 +415,17 @@ export class RedisConnection extends Connection implements Client {
   #watch(keys: Buffer[], size: number): boolean {
     const transaction = this.#transaction;
     const { bytes } = transaction;
-    transaction.unconfirmedWatches += 1;
-    if (this.#runPlan(transaction.watch(this.#retain(keys)), size)) return true;
-    transaction.unconfirmedWatches -= 1;
-    transaction.bytes = bytes;
-    return false;
+    const slot = this.#first + this.#replies.length;
+    const stored = this.#retain(keys).map((key) => storedKey(this.database, key));
+    const isSent = this.#runPlan(transaction.watch(stored), size);
+    if (isSent) this.#countWatch(slot);
+    else transaction.bytes = bytes;
+    return isSent;
+  }
+
+  #countWatch(slot: number): void {
+    this.#transaction.unconfirmedWatches += 1;
+    this.#transaction.lastWatch = slot;
   }
 
   #exec(size: number): boolean {
@@ -307,10 +433,13 @@ export class RedisConnection extends Connection implements Client {
     if (transaction.unconfirmedWatches > 0 && this.#logged + this.#queries > 0) return false;
     this.#transaction = new Transaction();
     if (transaction.isAborted) reject('EXECABORT Transaction discarded because of previous errors.');
+    if (transaction.unconfirmedWatches > 0) reject('EXECABORT Transaction discarded because its WATCH failed.');
     // Authorize the queued commands again, because the client's role may have been lowered since they were queued.
     for (const { name, command } of transaction.queued ?? []) this.authorize(name, command.role ?? 'read');
-    const plan = transaction.compile(this);
-    if (typeof plan === 'string' ? this.#reply(plan) : this.#runPlan(plan, size)) return true;
+    const work = transaction.compile(this);
+    if (typeof work === 'string') return this.#reply(work);
+    const bytes = size + transaction.bytes;
+    if ('calls' in work ? this.#runJob(work, bytes) : this.#runPlan(work, bytes)) return true;
     this.#transaction = transaction;
     return false;
   }
@@ -342,16 +471,30 @@ export class RedisConnection extends Connection implements Client {
 
   #runPlan(plan: Plan, size: number): boolean {
     const isWrite = !isReadOnly(plan.operations);
+    const values = plan.operations.reduce((sum, { kind }) => sum + Number(kind === ITEM_GET), 0);
+    // A part of MGET may have to be read again in halves. In the log, a later write could get in between.
+    if (plan.maySplit && values > 1 && this.#logged > 0) return false;
     const isLogged = isWrite || plan.needsClock === true || this.#logged > 0;
     if (isLogged && this.#queries > 0) return false;
     const parts = this.#backend.split(plan);
     if (!parts.every(({ shard }) => this.#isUpgraded(shard))) return false;
-    const receiver = this.#planReceiver(plan, parts.length, isWrite, isLogged, this.#reserve(size));
+    const slot = this.#reserve(size);
+    this.#values += values;
+    const receiver = this.#planReceiver(plan, parts.length, isWrite, isLogged, (reply) => {
+      if (values > 0) this.#countValues(values, reply.length);
+      this.#fill(slot, reply, isWrite);
+    });
     for (const part of parts) this.#send(part.shard, part.payload, isLogged, receiver, part);
     return true;
   }
 
-  #planReceiver(plan: Plan, count: number, isWrite: boolean, isLogged: boolean, slot: number): Receiver<Part> {
+  #planReceiver(
+    plan: Plan,
+    count: number,
+    isWrite: boolean,
+    isLogged: boolean,
+    finish: (reply: Reply) => void,
+  ): Receiver<Part> {
     const results: ItemResult[] = [];
     let [left, held, hasPassedChecks] = [count, 0, true];
     let failure: unknown;
@@ -359,26 +502,33 @@ export class RedisConnection extends Connection implements Client {
       this.#countAnswer(isLogged);
       if (--left > 0) return;
       this.replyBytes -= held;
-      if (failure === undefined) this.#fill(slot, plan.decode(results, hasPassedChecks), isWrite);
-      else if (isWrite && count > 1) this.#fill(slot, errorLine('UNKNOWN only some keys may have been deleted'), true);
-      else this.#fill(slot, errorReply(failure, isWrite), isWrite);
+      if (failure === undefined) finish(plan.decode(results, hasPassedChecks));
+      else if (isWrite && count > 1) finish(errorLine('UNKNOWN only some keys may have been deleted'));
+      else finish(errorReply(failure, isWrite));
     };
-    const fail = (_part: Part, error: unknown): void => {
-      failure ??= error;
+    const fail = ({ shard, indexes = [] }: Part, error: unknown): void => {
+      const isTooLarge = (error as SynodError).code === 'ERR_SYNOD_REPLY_EVICTED' && !isLogged && indexes.length > 1;
+      if (isTooLarge && failure === undefined) {
+        left += 2;
+        for (const half of [indexes.slice(0, indexes.length >> 1), indexes.slice(indexes.length >> 1)]) {
+          const part = this.#backend.partOf(plan, shard, half);
+          this.#send(shard, part.payload, false, receiver, part);
+        }
+      } else failure ??= error;
       done();
     };
     const reply: Receiver<Part>['reply'] = (part, bytes, offset, length) => {
       if (!this.canHoldReply(length)) return fail(part, replyDropped(isWrite));
-      const answer = readAtomic(new Uint8Array(bytes.subarray(offset, offset + length)));
-      if (answer.status !== KV_OK && answer.status !== KV_CONFLICT)
-        return fail(part, new CommandError('ERR the kv machine rejected the command'));
+      if (bytes[offset] !== KV_OK && bytes[offset] !== KV_CONFLICT) return fail(part, new CommandError(REJECTED));
+      const answer = readAtomic(bytes, offset, length);
       hasPassedChecks = answer.status === KV_OK;
       for (const [i, result] of answer.results.entries()) results[part.indexes?.[i] ?? i] = result;
       held += length;
       this.replyBytes += length;
       done();
     };
-    return { reply, fail };
+    const receiver = { reply, fail };
+    return receiver;
   }
 
   #send<C>(shard: number, payload: Uint8Array, isLogged: boolean, receiver: Receiver<C>, context: C): void {
@@ -397,6 +547,11 @@ export class RedisConnection extends Connection implements Client {
     else this.#queries -= 1;
   }
 
+  #countValues(count: number, bytes: number): void {
+    this.#values -= count;
+    this.#valueBytes = Math.floor(Math.max(bytes / count, this.#valueBytes * VALUE_BYTES_DECAY ** count));
+  }
+
   // --- replies ------------------------------------------------------------------------------------------------------
 
   #reserve(size: number): number {
@@ -404,38 +559,63 @@ export class RedisConnection extends Connection implements Client {
     return this.#first + this.#replies.push(size) - 1;
   }
 
-  #affordable(reply: string, isWrite: boolean): string {
+  #affordable(reply: Reply, isWrite: boolean): Reply {
     return this.canHoldReply(reply.length) || reply[0] === '-' ? reply : errorReply(replyDropped(isWrite), isWrite);
   }
 
-  #fill(slot: number, reply: string, isWrite: boolean): void {
+  #fill(slot: number, reply: Reply, isWrite: boolean): void {
     this.#store(slot, this.#affordable(reply, isWrite));
   }
 
-  #store(slot: number, reply: string): void {
-    this.requestBytes -= this.#replies[slot - this.#first] as unknown as number;
-    this.#replies[slot - this.#first] = reply;
-    this.replyBytes += reply.length;
+  #store(slot: number, reply: Reply): void {
+    this.requestBytes -= Number(this.#replies[slot - this.#first]);
+    const isLongText = typeof reply === 'string' && reply.length > TEXT_BYTES_MAX;
+    const kept = this.socket.destroyed ? '' : isLongText ? Buffer.from(reply, 'latin1') : reply;
+    this.#replies[slot - this.#first] = kept;
+    this.replyBytes += kept.length;
     this.wake();
   }
 
   #reply(reply: string): true {
     this.#sendPack();
-    this.#replies.push(reply);
-    this.replyBytes += reply.length;
-    this.wake();
+    this.#store(this.#reserve(0), reply);
     return true;
+  }
+
+  protected override onClose(): void {
+    for (const [i, reply] of this.#replies.entries()) {
+      if (typeof reply === 'number') continue;
+      this.replyBytes -= reply.length;
+      this.#replies[i] = '';
+    }
   }
 
   protected writeReady(): void {
     const replies = this.#replies;
-    let [output, ready] = ['', 0];
-    while (ready < replies.length && typeof replies[ready] === 'string') output += replies[ready++];
-    if (ready === 0) return;
+    const parts: Reply[] = [];
+    let [text, bytes, ready] = ['', 0, 0];
+    for (let reply = replies[0]; reply !== undefined && typeof reply !== 'number'; reply = replies[++ready]) {
+      bytes += reply.length;
+      if (typeof reply === 'string') text += reply;
+      else {
+        if (text !== '') parts.push(text);
+        parts.push(reply);
+        text = '';
+      }
+    }
+    if (text !== '') parts.push(text);
     replies.splice(0, ready);
     this.#first += ready;
-    this.replyBytes -= output.length;
-    if (this.socket.writable) this.socket.write(output, 'latin1', this.onWritten);
+    this.replyBytes -= bytes;
+    if (bytes > 0) this.output.write(parts, bytes);
+    if (this.#largeBytes > 0 && this.isIdle) {
+      this.context.budget.releaseLarge(this.#largeBytes);
+      this.#largeBytes = 0;
+    }
+    // The error of a failed WATCH is on its way, and no MULTI has arrived, so the client has yet to decide.
+    const transaction = this.#transaction;
+    if (this.#first > transaction.lastWatch && transaction.queued === undefined && !this.hasInput)
+      transaction.unconfirmedWatches = 0;
   }
 
   protected sendFatal(error: Error): void {

@@ -1,10 +1,15 @@
 /**
- * Formats replies to Redis clients. Replies are built as latin1 strings, in which each character stands for one byte.
+ * Formats replies to Redis clients. Short replies are built as latin1 strings, in which each character stands for one
+ * byte. Long ones are buffers, which do not count toward the heap limit.
  */
 import { SynodError } from '../../base/errors.ts';
 import { AccessDenied } from '../http/rejections.ts';
 import { ProtocolError } from './parser.ts';
 
+export type Reply = string | Buffer;
+
+/** The longest reply that is kept as a string while it waits. */
+export const TEXT_BYTES_MAX = 512;
 export const OK = '+OK\r\n';
 export const LOADING = 'LOADING this new node has not connected to its peers yet';
 export const SYNTAX = 'ERR syntax error';
@@ -12,9 +17,28 @@ export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range';
 
 export const latin1 = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
+export const textOf = (reply: Reply): string => (typeof reply === 'string' ? reply : reply.toString('latin1'));
+export const nilOf = (protocol: 2 | 3): string => (protocol === 3 ? '_\r\n' : '$-1\r\n');
 export const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 export const integer = (value: number | string): string => `:${value}\r\n`;
 export const array = (replies: readonly string[]): string => `*${replies.length}\r\n${replies.join('')}`;
+
+/** Formats `head` followed by one bulk string for each value, or `nil` for a missing one. */
+export function bulks(head: string, values: readonly (Uint8Array | undefined)[], nil = ''): Buffer {
+  const frameBytes = (value: Uint8Array): number => `${value.length}`.length + value.length + 5;
+  const reply = Buffer.allocUnsafe(
+    values.reduce((sum, one) => sum + (one ? frameBytes(one) : nil.length), head.length),
+  );
+  let at = reply.write(head, 'latin1');
+  for (const value of values) {
+    at += reply.write(value === undefined ? nil : `$${value.length}\r\n`, at, 'latin1');
+    if (value === undefined) continue;
+    reply.set(value, at);
+    at = reply.writeUInt16BE(0x0d0a, at + value.length);
+  }
+  return reply;
+}
+
 /**
  * Formats an error reply. Line breaks and other unprintable characters become spaces, so that text from the client
  * cannot inject another reply.
@@ -25,6 +49,9 @@ export const errorLine = (message: string): string => `-${message.replace(/[^ -~
  * An error whose message is sent to the Redis client as it is. The message includes the error prefix, such as `ERR`.
  */
 export class CommandError extends Error {}
+
+/** A command was not sent, or not answered, because of its size. A smaller one may succeed. */
+export class TooLarge extends CommandError {}
 
 export function reject(message: string): never {
   throw new CommandError(message);

@@ -185,7 +185,7 @@ export class RunConnection extends Connection {
     const shard = wholeArgument(request, 2, 'shard', routing.shards - 1);
     const after = wholeArgument(request, 3, 'revision', Number.MAX_SAFE_INTEGER);
     this.#unwatch(tag);
-    if (this.#watches.size >= WATCHES_MAX || this.isServerFull)
+    if (this.#watches.size >= WATCHES_MAX)
       throw new SynodError('ERR_SYNOD_FULL', 'This node has no capacity for another watch. Try another node.');
     const poll = nextRevision(this.context.target, keysOfShards(routing)[shard], after);
     const watch: Watch = { shard, leaderlessSweeps: 0, cancel: poll.leave };
@@ -235,12 +235,7 @@ export class RunConnection extends Connection {
   }
 
   protected writeReady(): void {
-    const output = this.#output;
-    if (output.length > 0 && this.socket.writable) {
-      this.socket.cork();
-      for (const push of output) this.socket.write(push, this.onWritten);
-      this.socket.uncork();
-    }
+    if (this.#output.length > 0) this.output.write(this.#output, this.#outputBytes);
     this.replyBytes -= this.#outputBytes;
     this.#output = [];
     this.#outputBytes = 0;

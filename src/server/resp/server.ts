@@ -16,6 +16,7 @@ import {
   type RespLimits,
   type RespTarget,
 } from './context.ts';
+import { ReplyBudget } from './reply-budget.ts';
 
 export interface RespServerOptions {
   target: RespTarget;
@@ -24,7 +25,7 @@ export interface RespServerOptions {
   timeoutMs: number;
   /** The access rules. If undefined, every client has all roles. */
   access?: Authorizer | undefined;
-  /** Receives a log message whenever a client is denied access. */
+  /** Receives log messages, such as that a client was denied access. */
   warn?: (text: string) => void;
   keyOfCommand?: RespContext['keyOfCommand'];
   limits?: Partial<RespLimits>;
@@ -44,8 +45,10 @@ export class RespServer implements RespContext {
   readonly rejections: AccessRejections;
   readonly keyOfCommand: RespContext['keyOfCommand'];
   access: Authorizer | undefined;
-  heldBytes = 0;
+  readonly budget: ReplyBudget;
   requests = 0;
+  readonly #warn: (text: string) => void;
+  readonly #warnings = new Set<string>();
   readonly #connections = new Set<Connection>();
   readonly #disconnects = new Map<DisconnectReason, number>();
   #sweeper: NodeJS.Timeout | undefined;
@@ -57,10 +60,17 @@ export class RespServer implements RespContext {
     this.target = options.target;
     this.payloadBytesMax = options.payloadBytesMax;
     this.timeoutMs = options.timeoutMs;
-    this.limits = { ...DEFAULT_LIMITS, ...options.limits };
-    this.rejections = new AccessRejections(options.warn ?? (() => {}));
+    const limits = { ...DEFAULT_LIMITS, ...options.limits };
+    this.limits = { ...limits, connectionBytesMax: Math.min(limits.connectionBytesMax, limits.serverBytesMax >> 1) };
+    this.budget = new ReplyBudget(limits.serverBytesMax);
+    this.#warn = options.warn ?? ((): void => {});
+    this.rejections = new AccessRejections(this.#warn);
     this.keyOfCommand = options.keyOfCommand;
     this.access = options.access;
+  }
+
+  get heldBytes(): number {
+    return this.budget.held + this.budget.reserved;
   }
 
   get isClosing(): boolean {
@@ -115,6 +125,11 @@ export class RespServer implements RespContext {
       full: shards.filter(({ refusal }) => refusal !== undefined).map(({ shard }) => shard),
     };
     return this.#hello;
+  }
+
+  warnOnce(text: string): void {
+    if (!this.#warnings.has(text)) this.#warn(text);
+    this.#warnings.add(text);
   }
 
   countDisconnect(reason: DisconnectReason): void {

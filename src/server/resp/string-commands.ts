@@ -7,14 +7,25 @@ import { type ItemResult, readInspection, readLength } from '../../machine/kv/pr
 import { type Item, item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OVERFLOW, TTL_KEPT } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import { type Client, type Command, command, durationMs, int64, isTimeUnit, MANY, type Plan, word } from './command.ts';
-import { array, bulk, errorLine, errorReply, integer, latin1, NOT_AN_INTEGER, OK, reject, SYNTAX } from './replies.ts';
+import {
+  type Client,
+  type Command,
+  command,
+  type Expiry,
+  int64,
+  isTimeUnit,
+  MANY,
+  type Plan,
+  parseExpiry,
+  word,
+} from './command.ts';
+import { bulk, bulks, errorLine, errorReply, integer, latin1, NOT_AN_INTEGER, OK, reject, SYNTAX } from './replies.ts';
 
 export const isOk = ({ status }: ItemResult): boolean => status === KV_OK;
 /** Builds the Redis integer reply for a conditional command: 1 if its last operation took effect, and otherwise 0. */
 export const lastSucceeded = (results: ItemResult[]): string => integer(Number(isOk(results[results.length - 1])));
-export const absent = (key: Buffer): Item => item.not(item.present(key));
-export const expireIn = (key: Buffer, ms: number): Item => (ms > 0 ? item.touch(key, ms) : item.delete(key));
+export const absent = (key: Uint8Array): Item => item.not(item.present(key));
+export const expireIn = (key: Buffer, { ms, ttl }: Expiry): Item => (ms > 0 ? item.touch(key, ttl) : item.delete(key));
 export const onKey = (key: Buffer, operations: Item[], decode: Plan['decode']): Plan => ({
   keys: [key],
   operations,
@@ -58,8 +69,8 @@ function set([key, value, ...options]: Buffer[], client: Client): Plan {
   }
   let write = item.put(key, value, expiry === 'keepttl' ? TTL_KEPT : 0);
   if (expiry !== undefined && isTimeUnit(expiry)) {
-    const ms = durationMs(time as Buffer, expiry, 'set', true);
-    write = ms > 0 ? item.put(key, value, ms) : item.delete(key);
+    const { ms, ttl } = parseExpiry(time as Buffer, expiry, 'set', true);
+    write = ms > 0 ? item.put(key, value, ttl) : item.delete(key);
   }
   if (isGet) return getThen(client, key, ...guarded(checks, [write]));
   return onKey(key, guarded(checks, [write]), ([first]) => (checks.length === 0 || isOk(first) ? OK : client.nil));
@@ -71,7 +82,7 @@ function getex([key, ...options]: Buffer[], client: Client): Plan {
   if (option === 'persist' && options.length === 1) return getThen(client, key, item.touch(key, 0));
   if (!isTimeUnit(option) || options.length !== 2) reject(SYNTAX);
   try {
-    return getThen(client, key, expireIn(key, durationMs(options[1], option, 'getex', true)));
+    return getThen(client, key, expireIn(key, parseExpiry(options[1], option, 'getex', true)));
   } catch (error) {
     // As in Redis, an invalid expiry time is reported only if the key exists.
     return onKey(key, [item.inspect(key)], ([result]) => (isOk(result) ? errorReply(error, false) : client.nil));
@@ -119,7 +130,7 @@ function mset(args: Buffer[], name: 'mset' | 'msetnx'): Plan {
 
 const setex = (name: string, unit: 'ex' | 'px'): Command =>
   command('write', 3, 3, ([key, time, value]) =>
-    onKey(key, [item.put(key, value, durationMs(time, unit, name, true))], () => OK),
+    onKey(key, [item.put(key, value, parseExpiry(time, unit, name, true).ttl)], () => OK),
   );
 
 const deleteIf = (key: Buffer, checks: Item[]): Plan => onKey(key, guarded(checks, [item.delete(key)]), lastSucceeded);
@@ -130,7 +141,12 @@ export const STRING_COMMANDS: Record<string, Command> = {
     keys,
     operations: keys.map((key) => item.get(key)),
     maySplit: true,
-    decode: (results) => array(results.map((result) => valueOrNil(client, result))),
+    decode: (results) =>
+      bulks(
+        `*${results.length}\r\n`,
+        results.map((one) => (isOk(one) ? one.value : undefined)),
+        client.nil,
+      ),
   })),
   strlen: command('read', 1, 1, ([key]) => length(key)),
   getrange: command('read', 3, 3, getrange),
@@ -152,6 +168,12 @@ export const STRING_COMMANDS: Record<string, Command> = {
   decr: command('write', 1, 1, ([key]) => add(key, -1n)),
   incrby: command('write', 2, 2, ([key, delta]) => add(key, int64(delta))),
   decrby: command('write', 2, 2, ([key, delta]) => add(key, -int64(delta))),
+  // The kv machine has no decimal fractions, so this command reads, adds and writes like a script.
+  incrbyfloat: command('write', 2, 2, (args) => ({
+    kind: 'command',
+    keys: [latin1(args[0])],
+    args: ['incrbyfloat', ...args.map(latin1)],
+  })),
   append: command('write', 2, 2, ([key, value], client) => splice(key, -1, value, client)),
   setrange: command('write', 3, 3, setrange),
 };

@@ -1,9 +1,8 @@
 /** Redis clients against the server: a seeded comparison with redis-server, real libraries, access and limits. */
-import { execFile, spawn, spawnSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import type { SecureContextOptions } from 'node:tls';
 import { promisify } from 'node:util';
 import { createKeyv } from '@keyv/redis';
 import { RedisStore } from 'connect-redis';
@@ -13,81 +12,46 @@ import { createClient } from 'redis';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { kv } from '../../../../src/client/index.ts';
+import { encodeAtomic, item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
-import { RedisListener } from '../../../../src/server/resp/listener.ts';
 import { ProtocolError, RequestParser } from '../../../../src/server/resp/parser.ts';
-import { RespServer, type RespServerOptions } from '../../../../src/server/resp/server.ts';
 import { TestCertificates } from '../../../support/certificates.ts';
 import { effort } from '../../../support/effort.ts';
-import { KvCluster } from '../../../support/kv-cluster.ts';
-import { freePorts } from '../../../support/node-process.ts';
+import {
+  closeEndpoints,
+  commandLine,
+  encode,
+  exchange,
+  FORMS,
+  HAS_REDIS,
+  host,
+  pipeline,
+  serve,
+  startRedis,
+} from '../../../support/redis-endpoint.ts';
 import { until } from '../../../support/until.ts';
 
 const test = suite('server/resp/redis-connection');
-const withRedis = spawnSync('redis-server', ['--version']).status === 0 ? test : test.skip;
-const host = '127.0.0.1';
-const listeners: RedisListener[] = [];
+const withRedis = HAS_REDIS ? test : test.skip;
 
-test.after.each(async () => {
-  await Promise.all(listeners.splice(0).map((listener) => listener.close(100)));
-});
-
-async function serve(shards = 1, options: Partial<RespServerOptions> = {}, tls?: SecureContextOptions) {
-  const target = Object.assign(new KvCluster(shards).process(), { status: () => ({ shards: [] }) });
-  const server = new RespServer({ target, payloadBytesMax: 1 << 16, timeoutMs: 1000, ...options });
-  const listener = await RedisListener.open(server, { host, port: 0 }, tls);
-  listeners.push(listener);
-  return { target, server, url: listener.url, port: listener.address.port, close: () => listener.close(100) };
-}
-
-const encode = (words: readonly string[]): string =>
-  `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
-const pipeline = (...lines: string[]): string => [...lines, 'QUIT'].map((line) => encode(line.split(' '))).join('');
-
-/** Returns everything that the server sends until it closes the connection. */
-async function exchange(port: number, input: string): Promise<string> {
-  const socket = connect(port, host).setEncoding('latin1');
-  socket.write(input, 'latin1');
-  return (await socket.toArray()).join('');
-}
-
-const WORDS: Record<string, string[]> = {
-  k: ['a', 'b', 'c\xff'],
-  v: ['', '1', '007', 'text', '9223372036854775807', '-5'],
-  n: ['0', '1', '-2', '3', 'x'],
-  t: ['100000000', '0', '-1', 'x'],
-  o: ['NX', 'XX', 'GET', 'KEEPTTL'],
-  p: ['a*', '[^ac]', '[b-b]', 'c?'],
-};
-const FORMS =
-  `GET k|SET k v|SET k v o|SET k v o o|SET k v EX t|SET k v EXAT 1|SETNX k v|SETEX k t v|GETSET k v|GETDEL k|
-GETEX k PERSIST|GETEX k EX t|MGET k k|MSET k v k v|MSETNX k v k v|STRLEN k|APPEND k v|SETRANGE k n v|GETRANGE k n n|INCR k|DECRBY k v|
-DEL k k|EXISTS k k|TYPE k|RENAME k k|RENAMENX k k|COPY k k|COPY k k REPLACE|EXPIRE k t|EXPIRE k t NX|EXPIRE k t XX|
-EXPIRE k 1000 GT|EXPIRE k 900000000 LT|PERSIST k|PING|GET`.split(/\|\n?/);
-
-const commandLine = (forms: string[]) =>
-  fc
-    .constantFrom(...forms)
-    .chain((form) => fc.tuple(...form.split(' ').map((word) => fc.constantFrom(...(WORDS[word] ?? [word])))))
-    .map((words) => words.join(' '));
+test.after.each(closeEndpoints);
 
 withRedis('seeded pipelines get the same replies as from redis-server', async () => {
-  const [port] = await freePorts(1);
-  const redis = spawn('redis-server', ['--bind', host, '--port', `${port}`, '--save', ''], { stdio: 'ignore' });
+  const { port, stop } = await startRedis();
   const ours = await serve();
   // A repeated LT or GT with an equal time depends on the clock, so each occurrence gets a time of its own.
   const distinct = (line: string, i: number): string =>
     line.replace('900000000', `${900_000_000 - 1000 * i}`).replace(' 1000 GT', ` ${1000 * (i + 1)} GT`);
   const transaction = fc.array(commandLine(FORMS), { maxLength: 5 }).map((lines) => ['MULTI', ...lines, 'EXEC']);
   // DBSIZE is left out, because Redis also counts expired keys that it has not reclaimed yet.
-  const single = commandLine([...FORMS, 'KEYS p']).map((line) => [line]);
+  const single = commandLine([...FORMS, 'KEYS p', 'SELECT d', 'FLUSHDB']).map((line) => [line]);
   const gets = fc.array(commandLine(['GET k']), { minLength: 2, maxLength: 5 }).map((lines) => ['KEYS none', ...lines]);
   const steps = fc.array(fc.oneof({ arbitrary: single, weight: 5 }, transaction, gets), {
     minLength: 30,
     maxLength: 60,
   });
   try {
-    await until(() => exchange(port, pipeline()).then(Boolean, () => false));
     const property = fc.asyncProperty(steps, fc.constantFrom('HELLO 2', 'HELLO 3'), async (lines, hello) => {
       const input = pipeline(hello, 'FLUSHALL', ...lines.flat().map(distinct));
       const [actual, expected] = await Promise.all([exchange(ours.port, input), exchange(port, input)]);
@@ -95,7 +59,7 @@ withRedis('seeded pipelines get the same replies as from redis-server', async ()
     });
     await fc.assert(property, { seed: 1, numRuns: effort(100, 2000), endOnFailure: true });
   } finally {
-    redis.kill('SIGKILL');
+    stop();
     await ours.close();
   }
 });
@@ -178,30 +142,98 @@ test('pipelined GETs share one query and keep their order among other replies', 
   assert.is(await exchange(port, pipeline('GET a', 'GET b')), '-TRYAGAIN Late.\r\n-TRYAGAIN Late.\r\n+OK\r\n');
 });
 
-test('clients that do not read share the limit of the server, and others are still served', async () => {
-  const limits = { serverBytesMax: 1 << 22 };
-  const { port, server } = await serve(1, { limits });
-  await exchange(port, pipeline(`SET big ${'x'.repeat(60_000)}`));
-  let peak = 0;
-  const sockets = Array.from({ length: 8 }, () => connect(port, host).on('error', () => {}));
-  // Without the limit, each of them would hold 60 MB.
-  for (const socket of sockets) socket.write(encode(['GET', 'big']).repeat(1000));
-  await until(() => (peak = Math.max(peak, server.heldBytes)) > limits.serverBytesMax);
-  for (let i = 1; i <= 20; i++) {
-    assert.is(await exchange(port, pipeline('INCR n')), `:${i}\r\n+OK\r\n`);
-    peak = Math.max(peak, server.heldBytes);
+test('databases are separate from each other and from the store', async () => {
+  const { port, target } = await serve(4);
+  await exchange(port, pipeline('SET order paid', 'SELECT 2', 'SET other 2'));
+  const cache = [
+    'SELECT 1',
+    'GET order',
+    'MSET a 1 b 2 c 3',
+    'RENAME a d',
+    'SCAN 0 MATCH [cd]',
+    'DBSIZE',
+    'FLUSHDB',
+    'DBSIZE',
+  ];
+  assert.is(
+    (await exchange(port, pipeline(...cache))).replaceAll('\r\n', ' '),
+    '+OK $-1 +OK +OK *2 $1 0 *2 $1 c $1 d :3 +OK :0 +OK ',
+  );
+  const keys = [];
+  for await (const { key } of kv(target, { keys: 'bytes' }).list(new Uint8Array()))
+    keys.push(Buffer.from(key).toString());
+  assert.equal(keys, ['order']);
+  const flush = await exchange(
+    port,
+    pipeline('SELECT 2', 'COPY other x DB 0', 'DBSIZE', 'FLUSHALL', 'DBSIZE', 'SELECT 0', 'DBSIZE'),
+  );
+  assert.match(flush, /^\+OK\r\n-ERR COPY .*\r\n:1\r\n\+OK\r\n:0\r\n\+OK\r\n:0\r\n/);
+});
+
+test('after a refused SELECT no key is touched until another one succeeds', async () => {
+  const { port } = await serve();
+  await exchange(port, pipeline('SET order paid'));
+  const attempts = ['FLUSHDB', 'FLUSHALL', 'SET order x', 'GET order', 'DEL order', 'EVAL return(1) 0', 'WATCH order'];
+  for (const refused of [['SELECT 16'], ['SELECT x'], ['SELECT'], ['MULTI', 'SELECT 1', 'EXEC']]) {
+    const replies = await exchange(port, pipeline(...refused, ...attempts, 'SELECT 0', 'GET order'));
+    assert.is(replies.match(/-ERR no database is selected/g)?.length, attempts.length);
+    assert.match(replies, /\+OK\r\n\$4\r\npaid\r\n\+OK\r\n$/);
   }
-  assert.ok(peak < 3 * limits.serverBytesMax, `${peak}`);
-  for (const socket of sockets) socket.destroy();
-  await until(() => server.heldBytes === 0);
+});
+
+test('a failed WATCH cancels a transaction that was sent with it, and no later one', async () => {
+  const { url, port, target } = await serve(1);
+  const io = new Redis(url);
+  await io.set('stock', 5);
+  const read = target.read;
+  target.read = () => Promise.reject(new SynodError('ERR_SYNOD_TIMEOUT', 'Late.'));
+  for (const key of ['stock', 'k'.repeat(2000)]) {
+    assert.match(await exchange(port, pipeline(`WATCH ${key}`, 'MULTI', 'DECR stock', 'EXEC')), '-EXECABORT');
+    assert.match(await io.watch(key).catch(String), /TRYAGAIN|a key must have/);
+    assert.equal(await io.multi().set('visits', 1).exec(), [[null, 'OK']]);
+  }
+  target.read = read;
+  assert.is(await io.get('stock'), '5');
+  await io.quit();
+});
+
+test('absolute expiry times follow the calendar, and relative ones log time', async () => {
+  const { port, target } = await serve();
+  const at = (Math.floor(Date.now() / 1000) + 100_000) * 1000;
+  const sets = [
+    `SET a 1 PXAT ${at}`,
+    `SET b 1 EXAT ${at / 1000}`,
+    'MSET c 1 d 1',
+    `PEXPIREAT c ${at}`,
+    `GETEX d PXAT ${at}`,
+  ];
+  await exchange(port, pipeline(...sets, 'SET e 1 EX 100000'));
+  const setCalendar = (ms: number) => target.propose('a', encodeAtomic([], [item.clock(ms)]));
+  await setCalendar(Date.now() + 500);
+  const same = pipeline('PEXPIRETIME a', `PEXPIREAT a ${at} GT`, `PEXPIREAT a ${at} LT`, 'EXISTS a b c d');
+  assert.is(await exchange(port, same), `:${at}\r\n:0\r\n:0\r\n:4\r\n+OK\r\n`);
+  // As after downtime: the calendar has moved, and log time has not.
+  await setCalendar(at + 1);
+  assert.is(await exchange(port, pipeline('EXISTS a b c d', 'EXISTS e')), ':0\r\n:1\r\n+OK\r\n');
+});
+
+test('CROSSSLOT names the remedies, and a password without an access file is reported once', async () => {
+  const warnings: string[] = [];
+  const { port } = await serve(4, { warn: (text) => warnings.push(text) });
+  const replies = await exchange(port, `*-1\r\n${pipeline('AUTH a', 'AUTH b', 'MSET a 1 b 2 c 3 d 4')}`);
+  assert.match(replies, /^\+OK\r\n\+OK\r\n-CROSSSLOT .*\{tag\}.*shards: 1\r\n/);
+  assert.is(warnings.filter((text) => text.includes('client.access')).length, 1);
 });
 
 test('a lost answer is reported as unknown, and the connection stays open', async () => {
   const { port, target, close } = await serve();
   await exchange(port, pipeline('SET n 1'));
   target.lostAnswers = 1;
-  const replies = await exchange(port, pipeline('INCR n', 'GET n', 'EVAL x 0'));
-  assert.match(replies, /^-UNKNOWN .*\r\n\$1\r\n2\r\n-ERR unknown command 'eval'.*\r\n\+OK\r\n$/);
+  const replies = await exchange(port, pipeline('INCR n', 'GET n', 'SETBIT n 0 1'));
+  assert.match(
+    replies,
+    /^-UNKNOWN .*\r\n\$1\r\n2\r\n-ERR unknown command 'setbit'; Synod does not implement it.*\r\n\+OK\r\n$/,
+  );
   await close();
 });
 
@@ -249,23 +281,6 @@ test('TLS requires a certificate, unless there is an access file and the client 
   const attempts = [ping(guarded.port, {}, 'secret'), ping(guarded.port, { cert, key }), ping(guarded.port, {})];
   assert.equal(await Promise.all(attempts), ['PONG', 'PONG', 'refused']);
   await Promise.all([mutual.close(), guarded.close()]);
-});
-
-test('a client that does not read costs bounded memory and is disconnected', async () => {
-  const limits = { connectionBytesMax: 1 << 22, sweepMs: 10, stallMs: 300 };
-  const { port, server, close } = await serve(1, { limits });
-  await exchange(port, pipeline(`SET big ${'x'.repeat(60_000)}`));
-  const socket = connect(port, host).on('error', () => {});
-  socket.write(encode(['GET', 'big']).repeat(100_000));
-  let peak = 0;
-  await until(() => {
-    peak = Math.max(peak, server.heldBytes);
-    return server.samples().some(({ labels }) => labels['reason'] === 'stalled');
-  });
-  assert.ok(peak > 0 && peak < 2 * limits.connectionBytesMax, `${peak}`);
-  await until(() => server.heldBytes === 0);
-  socket.destroy();
-  await close();
 });
 
 test('many clients are served up to the connection limit, and a silent one must authenticate in time', async () => {

@@ -1,0 +1,91 @@
+/**
+ * The replies that a client has not read yet. A socket would keep them as strings on the heap, or as small buffers that
+ * each pin a larger allocation. This queue packs them into buffers outside the heap, and hands them to the socket in
+ * portions, so that each completed write shows that the client is still reading.
+ */
+import type { Socket } from 'node:net';
+import type { Reply } from './replies.ts';
+
+const CHUNK_BYTES = 1 << 14;
+const PORTION_BYTES = 1 << 18;
+
+export class OutputQueue {
+  readonly #socket: Socket;
+  readonly #onProgress: () => void;
+  #chunks: Buffer[] = [];
+  /** The chunk that is being filled, up to `#tailBytes`. It follows `#chunks`. */
+  #tail: Buffer | undefined;
+  #tailBytes = 0;
+  #queuedBytes = 0;
+
+  constructor(socket: Socket, onProgress: () => void) {
+    this.#socket = socket;
+    this.#onProgress = onProgress;
+  }
+
+  /** The bytes that the operating system has not taken yet. */
+  get bytes(): number {
+    return this.#socket.destroyed ? 0 : this.#queuedBytes + this.#socket.writableLength;
+  }
+
+  /** True if the socket has been given everything. */
+  get isEmpty(): boolean {
+    return this.#queuedBytes === 0;
+  }
+
+  /** Sends `parts`, which are `bytes` long in total. The caller must not change them afterwards. */
+  write(parts: readonly Reply[], bytes: number): void {
+    if (!this.#socket.writable) return;
+    if (this.bytes === 0 && bytes <= PORTION_BYTES) {
+      this.#send(parts);
+      return;
+    }
+    for (const part of parts) this.#append(typeof part === 'string' ? Buffer.from(part, 'latin1') : part);
+    this.#queuedBytes += bytes;
+    this.#sendPortion();
+  }
+
+  clear(): void {
+    this.#chunks = [];
+    this.#tail = undefined;
+    this.#tailBytes = 0;
+    this.#queuedBytes = 0;
+  }
+
+  #append(part: Buffer): void {
+    if (this.#tailBytes + part.length > CHUNK_BYTES) this.#sealTail();
+    if (part.length >= CHUNK_BYTES) {
+      for (let at = 0; at < part.length; at += PORTION_BYTES) this.#chunks.push(part.subarray(at, at + PORTION_BYTES));
+      return;
+    }
+    this.#tail ??= Buffer.allocUnsafeSlow(CHUNK_BYTES);
+    this.#tailBytes += part.copy(this.#tail, this.#tailBytes);
+  }
+
+  #sealTail(): void {
+    if (this.#tail !== undefined) this.#chunks.push(this.#tail.subarray(0, this.#tailBytes));
+    this.#tail = undefined;
+    this.#tailBytes = 0;
+  }
+
+  #sendPortion(): void {
+    if (this.#queuedBytes === 0 || this.#socket.writableLength > 0 || !this.#socket.writable) return;
+    if (this.#chunks.length === 0) this.#sealTail();
+    let [count, bytes] = [0, 0];
+    while (count < this.#chunks.length && bytes < PORTION_BYTES) bytes += this.#chunks[count++].length;
+    this.#queuedBytes -= bytes;
+    this.#send(this.#chunks.splice(0, count));
+  }
+
+  #send(parts: readonly Reply[]): void {
+    const last = parts.length - 1;
+    if (last > 0) this.#socket.cork();
+    for (let i = 0; i <= last; i++) this.#socket.write(parts[i], 'latin1', i === last ? this.#onWritten : undefined);
+    if (last > 0) this.#socket.uncork();
+  }
+
+  readonly #onWritten = (): void => {
+    this.#sendPortion();
+    this.#onProgress();
+  };
+}
