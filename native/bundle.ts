@@ -16,6 +16,7 @@ import { build } from 'esbuild';
 import { inlineConstants } from './constants.ts';
 import { COMMAND, ENTRIES, MACHINES } from './entries.ts';
 import { shipLua } from './lua-package.ts';
+import { TRACED, tracedReference, tracedSource } from './traced.ts';
 
 const dist = join(dirname(fileURLToPath(import.meta.url)), '..');
 const joined = join(dist, 'joined');
@@ -38,7 +39,8 @@ async function bundle(entries: readonly string[]): Promise<void> {
     packages: 'external',
     ignoreAnnotations: true,
     legalComments: 'none',
-    inject: ['src/platform/real-timers.js'],
+    // Replace the global timers and `process.nextTick` with ones that a test's fake timers do not affect.
+    inject: ['./src/platform/real-timers.js'],
     define: { 'process.nextTick': 'nextTick' },
     plugins: [shipLua(joined), constants],
     logLevel: 'warning',
@@ -47,8 +49,9 @@ async function bundle(entries: readonly string[]): Promise<void> {
 
 /** Returns the source of the stub that replaces an entry module and forwards to that module's bundle. */
 function linkOf(entry: string): string {
-  const target = relative(dirname(join(dist, entry)), join(joined, entry)).replaceAll('\\', '/');
-  return `${entry === COMMAND ? '#!/usr/bin/env node\nimport' : 'export * from'} '${target}.js';\n`;
+  const folder = relative(dirname(join(dist, entry)), joined).replaceAll('\\', '/');
+  const link = `${entry === COMMAND ? '#!/usr/bin/env node\nimport' : 'export * from'} '${folder}/${entry}.js';\n`;
+  return link + tracedReference(entry, folder);
 }
 
 if (readFileSync(join(dist, `${COMMAND}.js`), 'utf8') !== linkOf(COMMAND)) {
@@ -56,5 +59,6 @@ if (readFileSync(join(dist, `${COMMAND}.js`), 'utf8') !== linkOf(COMMAND)) {
   await bundle([...ENTRIES.filter((entry) => entry !== COMMAND), ...MACHINES]);
   // The CLI is bundled separately, because its lazy imports would split the other entry points into many chunks.
   await bundle([COMMAND]);
+  writeFileSync(join(joined, TRACED), tracedSource());
   for (const entry of ENTRIES) writeFileSync(join(dist, `${entry}.js`), linkOf(entry));
 }

@@ -5,6 +5,7 @@
 #include <cstring>
 #include <fcntl.h>
 #include <napi.h>
+#include <set>
 #include <sys/mman.h>
 #include <sys/vfs.h>
 #include <unistd.h>
@@ -151,6 +152,24 @@ void LogClose(const Napi::CallbackInfo& info) { LogRegistry::instance().close(in
 
 void LogCloseDirectory(const Napi::CallbackInfo& info) { LogRegistry::instance().closeDirectory(stringAt(info, 0)); }
 
+// The directories whose logs are closed when this thread ends. Its own worker threads have ended by then, and the
+// logs' buffers are not freed yet.
+thread_local std::set<std::string> closedAtExit;
+
+void closeAtExit(void*) {
+  for (const std::string& directory : closedAtExit) LogRegistry::instance().closeDirectory(directory);
+  closedAtExit.clear();
+}
+
+void LogCloseAtExit(const Napi::CallbackInfo& info) {
+  const bool wasEmpty = closedAtExit.empty();
+  if (boolAt(info, 1)) closedAtExit.insert(stringAt(info, 0));
+  else closedAtExit.erase(stringAt(info, 0));
+  if (wasEmpty == closedAtExit.empty()) return;
+  if (wasEmpty) napi_add_env_cleanup_hook(info.Env(), closeAtExit, &closedAtExit);
+  else napi_remove_env_cleanup_hook(info.Env(), closeAtExit, &closedAtExit);
+}
+
 Napi::Value ImageBegin(const Napi::CallbackInfo& info) {
   const std::string path = stringAt(info, 0);
   return number(info, -beginImage(path.c_str(), static_cast<int64_t>(numberAt(info, 1)), static_cast<int64_t>(numberAt(info, 2))));
@@ -180,6 +199,7 @@ void exportLog(Napi::Env env, Napi::Object exports) {
   exports.Set("imageBegin", Napi::Function::New(env, ImageBegin));
   exports.Set("imageFlush", Napi::Function::New(env, ImageFlush));
   exports.Set("logClose", Napi::Function::New(env, LogClose));
+  exports.Set("logCloseAtExit", Napi::Function::New(env, LogCloseAtExit));
   exports.Set("logCloseDirectory", Napi::Function::New(env, LogCloseDirectory));
 }
 

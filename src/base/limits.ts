@@ -34,7 +34,8 @@ export const VOTE_PAYLOAD_MAX = 2 ** 30 - 1;
 // --- commands ---
 /** FORMAT: the largest command payload. It must fit in one slot of the replicated log. */
 export const PAYLOAD_BYTES_MAX = 1 << 20;
-export const PAYLOAD_BYTES_DEFAULT = 1 << 16;
+/** The limit of a cluster whose directories record none. The load generators need no more either. */
+export const PAYLOAD_BYTES_SMALL = 1 << 16;
 export const KEY_BYTES_MAX = 1024;
 export const REPLY_BYTES_MAX = 1 << 20;
 /**

@@ -17,7 +17,6 @@ import {
   LOG_SEGMENT_BYTES,
   MEMBERS_MAX,
   NODE_ID_MAX,
-  PAYLOAD_BYTES_DEFAULT,
   PAYLOAD_BYTES_MAX,
   REPLY_BYTES_MAX,
   REQUEST_RING_BYTES,
@@ -221,11 +220,16 @@ export const SETTINGS: readonly Setting[] = [
   ),
   both(
     'payloadBytesMax',
-    PAYLOAD_BYTES_DEFAULT,
+    PAYLOAD_BYTES_MAX,
     integer(PAYLOAD_BYTES_MIN, PAYLOAD_BYTES_MAX),
-    'maximum size of a command or query',
+    'maximum size of a command or query; an existing cluster keeps the limit that it was created with',
   ),
-  both('laneBytes', REQUEST_RING_BYTES, powerOfTwo(RING_BYTES_MIN, LANE_BYTES_MAX), "size of a lane's request ring"),
+  both(
+    'laneBytes',
+    REQUEST_RING_BYTES,
+    powerOfTwo(RING_BYTES_MIN, LANE_BYTES_MAX),
+    "size of a lane's request ring; by default it is raised to fit two commands of payloadBytesMax",
+  ),
   both(
     'completionBytes',
     COMPLETION_BYTES_MIN,

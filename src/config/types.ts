@@ -59,9 +59,14 @@ export interface CommonConfig {
    * with `ERR_SYNOD_STATE_FULL`. 0 means no limit. Default: `'auto'`, the container's limit or the machine's memory.
    */
   memoryBytesMax: number | 'auto';
-  /** Maximum size of a command or query in bytes, up to 1 MiB. Default: 64 KiB. */
+  /**
+   * Maximum size of a command or query in bytes. Default: 1 MiB, or the limit that an existing cluster was created with.
+   */
   payloadBytesMax: number;
-  /** Size in bytes of the ring buffer that carries requests from one client to a shard. Default: 1 MiB. */
+  /**
+   * Size in bytes of the ring buffer that carries requests from one client to a shard. Default: 1 MiB, or more if
+   * `payloadBytesMax` needs it.
+   */
   laneBytes: number;
   /** Size in bytes of each ring buffer that carries replies from a shard's replica back to a client. Default: 4 MiB. */
   completionBytes: number;

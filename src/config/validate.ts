@@ -9,15 +9,10 @@ import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { type Address, formatMember, isLoopback, isUnspecified, type Member } from './addresses.ts';
+import { defaultLimit, laneBytesFor } from './command-limit.ts';
 import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
 import { type Setting, settingsOf } from './settings.ts';
 import type { ClusterOptions, Config, NodeConfig, NodeOptions, TlsFiles } from './types.ts';
-
-/**
- * The size of the header before each command in a request buffer. It duplicates the constant in platform/memory/layout,
- * which `config` may not import.
- */
-const COMMAND_HEADER_BYTES = 16;
 
 export const CLUSTER_SETTINGS = settingsOf('cluster');
 export const NODE_SETTINGS = settingsOf('node');
@@ -114,16 +109,33 @@ function takeStoredShards(resolved: Resolved): void {
 }
 
 /**
- * Fills in the defaults that must be computed: the worker count, the lease time, the random seed and the size of the
- * request buffer.
+ * Fills in the defaults that must be computed: the worker count, the lease time, the random seed, and the sizes of
+ * commands and of the request buffer.
  */
 function complete(resolved: Resolved, workers: number): void {
   if (get(resolved, 'workers') === 'auto') replace(resolved, 'workers', workers);
   if (get(resolved, 'leaseMs') === 'auto') replace(resolved, 'leaseMs', electionTimeoutMs(resolved) >> 1);
   if (get(resolved, 'seed') === undefined) replace(resolved, 'seed', randomBytes(4).readUInt32LE());
+  if (resolved.get('payloadBytesMax')?.source === 'default')
+    replace(resolved, 'payloadBytesMax', payloadLimit(resolved));
   if (resolved.get('laneBytes')?.source !== 'default') return;
   const needed = laneBytesFor(get(resolved, 'payloadBytesMax'));
   if (get<number>(resolved, 'laneBytes') < needed) replace(resolved, 'laneBytes', needed);
+}
+
+function payloadLimit(resolved: Resolved): number {
+  const directory =
+    get(resolved, 'durability') === 'memory' ? undefined : get<string | undefined>(resolved, 'directory');
+  // A restored backup starts a new cluster. A replica's folder has the limit among the settings of its cluster.
+  const stored =
+    directory === undefined ? undefined : storedMetadata(directory, ['node.json', 'cluster.json', 'identity.json']);
+  const isRejoining =
+    resolved.has('members') && get(resolved, 'lostReplicas') === 'rejoin' && !get(resolved, 'bootstrap');
+  return defaultLimit({
+    stored: stored?.shape ?? stored,
+    isJoining: get(resolved, 'join') === true || isRejoining,
+    laneBytes: resolved.get('laneBytes')?.source === 'default' ? undefined : get(resolved, 'laneBytes'),
+  });
 }
 
 function electionTimeoutMs(resolved: Resolved): number {
@@ -143,14 +155,6 @@ function checkRelations(resolved: Resolved): void {
   if (get<number>(resolved, 'laneBytes') < laneBytes) {
     failAt(resolved, 'laneBytes', `at least ${laneBytes} with payloadBytesMax ${payloadBytesMax}`);
   }
-}
-
-/**
- * Returns the smallest size of a request ring buffer that can carry payloads of `payloadBytesMax`. A command with its
- * header may fill at most half of the buffer.
- */
-function laneBytesFor(payloadBytesMax: number): number {
-  return 2 ** Math.ceil(Math.log2(2 * (payloadBytesMax + COMMAND_HEADER_BYTES)));
 }
 
 function readTls(resolved: Resolved): TlsFiles | undefined {
@@ -226,10 +230,22 @@ export function storedShards(directory: string): number | undefined {
 }
 
 function storedCount(directory: string, field: 'shards' | 'logs'): number | undefined {
-  for (const name of IDENTITY_FILES) {
+  const counts = IDENTITY_FILES.map((name) => storedMetadata(directory, [name])?.[field]);
+  return counts.find(Number.isSafeInteger);
+}
+
+interface StoredMetadata {
+  shards?: number;
+  logs?: number;
+  payloadBytesMax?: number;
+  shape?: StoredMetadata;
+}
+
+/** Returns the contents of the first of these files that is readable. */
+function storedMetadata(directory: string, names: readonly string[]): StoredMetadata | undefined {
+  for (const name of names) {
     try {
-      const count: unknown = JSON.parse(readFileSync(join(directory, name), 'utf8'))[field];
-      if (Number.isSafeInteger(count)) return count as number;
+      return JSON.parse(readFileSync(join(directory, name), 'utf8')) ?? undefined;
     } catch {
       // reason: it is normal for a metadata file to be missing, because most directories have at most one of them.
     }

@@ -4,13 +4,16 @@
  */
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
+import { isMainThread } from 'node:worker_threads';
 import type { GroupId } from '../base/types.ts';
+import type { CommonConfig } from '../config/index.ts';
 import { describeNative, linuxPart, loadNative, type NativeBinding } from '../platform/addon/binding.ts';
 import { NativeWaker } from '../platform/addon/memory.ts';
 import { explainAllocation } from '../platform/address-space.ts';
 import { AtomicsWaker, type Waker } from '../platform/memory/doorbell.ts';
 import { LocalWaker } from '../platform/memory/local-waker.ts';
 import { moduleUrl } from '../platform/module-url.ts';
+import { awaitRelease } from '../storage/datadir/lock.ts';
 import { snapshotChecksum } from '../storage/snapshot/format.ts';
 import { fileSnapshotReader, memorySnapshotReader, type SnapshotReader } from '../storage/snapshot/reader.ts';
 import type { Engine, EngineParts } from './engine.ts';
@@ -36,20 +39,10 @@ export function openWorkers(
   const sharedThread = openSharedThread(factory);
   const runsWorkers = sharedThread instanceof CallingThread;
   const publisher = new SnapshotPublisher(config.native);
+  closeLogsWithThread(factory, binding, true);
   /** The workers in which every group has confirmed that its state is not a stale copy. */
   const verified = new Set<WorkerSlot>();
-  // Records in the directory that a replica's state is not a stale copy. A failed write is only a warning: the replica
-  // stays marked as unverified and repeats the check at its next start.
-  const trust = (replica: number, warn: (text: string) => void): void => {
-    try {
-      directories.trust(replica);
-    } catch (error) {
-      warn(
-        `Replica ${replica} is verified and votes, but this could not be recorded in its directory: ` +
-          `${String(error)}. It will be verified again at the next start.`,
-      );
-    }
-  };
+
   return {
     config,
     topology,
@@ -66,6 +59,7 @@ export function openWorkers(
       // Finish the pending snapshot files before unlocking the data directory. Otherwise a file could be renamed after
       // another process has opened the directory.
       await publisher.close();
+      closeLogsWithThread(factory, binding, false);
       release(memory.logEnds());
     },
     makeWorkers: (engine) => {
@@ -92,7 +86,7 @@ export function openWorkers(
               const current = [...verified].filter(
                 ({ replica, isOutdated }) => replica === slot.replica && !isOutdated,
               );
-              if (current.length === topology.workers) trust(slot.replica, (text) => engine.warn(text));
+              if (current.length === topology.workers) trust(factory, slot.replica, (text) => engine.warn(text));
             } else if (message.kind !== 'publish') engine.onWorkerMessage(slot, message);
             else {
               const { id } = message.task;
@@ -136,6 +130,36 @@ function openSharedThread({ config, topology, directories, memory }: WorkerDataF
     buffers: [block, ...logs.flatMap(({ chunks }) => chunks)],
   });
   return new CallingThread();
+}
+
+/**
+ * Records in the directory that a replica's state is not a stale copy. A failed write is only a warning: the replica
+ * stays marked as unverified and repeats the check at its next start.
+ */
+function trust({ directories }: WorkerDataFactory, replica: number, warn: (text: string) => void): void {
+  try {
+    directories.trust(replica);
+  } catch (error) {
+    warn(
+      `Replica ${replica} is verified and votes, but this could not be recorded in its directory: ` +
+        `${String(error)}. It will be verified again at the next start.`,
+    );
+  }
+}
+
+/** A thread that is terminated cannot close its workers' WALs, which would stay locked for as long as the process runs. */
+function closeLogsWithThread(factory: WorkerDataFactory, binding: NativeBinding | undefined, isClosed: boolean): void {
+  if (isMainThread) return;
+  for (const replica of factory.topology.hosted.keys()) {
+    for (let log = 0; log < factory.topology.logs; log++)
+      linuxPart(binding)?.logCloseAtExit(factory.directories.logDirectory(replica, log), isClosed);
+  }
+}
+
+/** Gives a process that is about to close the time to release the data directory. */
+export async function awaitDirectory({ directory, durability, startTimeoutMs, logger }: CommonConfig): Promise<void> {
+  if (directory === undefined || durability === 'memory') return;
+  await awaitRelease(directory, startTimeoutMs, () => logger?.info({}, `waiting for ${directory} to be released`));
 }
 
 /** Reads snapshots from files, or from shared memory if the replica has no directory. */

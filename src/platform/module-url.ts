@@ -26,8 +26,8 @@ export function moduleUrlFrom(here: string | undefined, path: string): URL {
   throw new SynodError(
     'ERR_SYNOD_CONFIG',
     'synod was bundled, so it cannot find the files of its worker threads. Mark it as external (esbuild ' +
-      "--external:synod; webpack externals: { synod: 'node-commonjs synod' }; Vite ssr.external; Next.js " +
-      'serverExternalPackages).',
+      "--external:synod; webpack externals: [/^synod\\b(?!-)/] with externalsType: 'node-commonjs'; Vite ssr.external; " +
+      'Next.js serverExternalPackages).',
   );
 }
 

@@ -1,14 +1,14 @@
 /**
- * The timers and clocks of Node.js, as they are when Synod is imported. A test runner's fake timers replace the globals
- * with functions that run nothing until the test says so, which would hang every call. The bundler therefore substitutes
- * these exports for the globals of the same names (native/bundle.ts). The unbundled modules keep using the globals,
- * which lets the simulator run them in virtual time.
+ * The real timers and clocks of Node.js. A test runner's fake timers replace the globals with functions that run nothing
+ * until the test says so, which would hang every call. The bundler therefore substitutes these exports for the globals
+ * of the same names (native/bundle.ts).
+ *
+ * The named exports of a built-in module change only with `syncBuiltinESMExports`. Fake timers do not call it, but the
+ * simulator does, and so runs the bundle in virtual time.
  */
-import { performance as realPerformance } from 'node:perf_hooks';
-import timers from 'node:timers';
+export { performance } from 'node:perf_hooks';
+export { clearImmediate, clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers';
 
-export const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate } = timers;
-export const performance = realPerformance;
 export const { queueMicrotask } = globalThis;
 /** Stands in for `process.nextTick`. */
 export const { nextTick } = process;

@@ -48,7 +48,7 @@ test('the later entry of a key wins, and ttlMs applies to every entry', async ()
 
 test('a failure says which entries were written', async () => {
   const store = kv(cluster, { prefix: 'failure/' });
-  const entries = [['a', 'x'], ['b', 'x'.repeat(1 << 17)], ['c', 5], 'd', ['e', 'x']];
+  const entries = [['a', 'x'], ['b', 'x'.repeat(1 << 20)], ['c', 5], 'd', ['e', 'x']];
   const error = await failureOf(store.putMany(entries as never));
   assert.equal(outcomesOf(error), [
     'done',

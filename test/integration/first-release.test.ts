@@ -168,9 +168,9 @@ test('the lanes and sessions of the first release still work', async () => {
   again.close();
 });
 
-/** The settings of the first release, with their defaults. */
+/** The settings of the first release, with their defaults. Only that of `payloadBytesMax` has risen, for new clusters. */
 const OLD_SETTINGS = `id members cluster=synod listen directory bootstrap=false replicas=3 shards=4 workers=auto machine=kv durability=auto
-  tls.ca tls.cert tls.key tls.revoked insecure=false transport=auto rdmaProvider=auto client.listen=off client.insecure=false payloadBytesMax=65536
+  tls.ca tls.cert tls.key tls.revoked insecure=false transport=auto rdmaProvider=auto client.listen=off client.insecure=false payloadBytesMax=1048576
   laneBytes=1048576 completionBytes=4194304 batchBytes=131072 windowSlots=256 waitersMax=1000000 memoryLogBytes=1073741824 snapshotLogBytes=268435456
   snapshotIntervalMs=3600000 snapshotsKept=2 snapshotSendBytesPerSecond=134217728 tickMs=10 heartbeatTicks=5 electionTimeoutTicks=40
   electionJitterTicks=30 leaseMs=auto clockDriftPpm=1000 timeoutMs=30000 startTimeoutMs=60000 closeTimeoutMs=5000 native=auto lostReplicas=refuse

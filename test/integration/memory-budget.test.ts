@@ -1,10 +1,11 @@
 /** The memory budget on real workers: what is refused, what lifts the refusal, and what the operator sees. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { kv, openCluster, openNode, openPort, type SynodError } from '../../src/index.ts';
+import { lock } from '../../src/client/recipes/index.ts';
+import { kv, type Machine, openCluster, openNode, openPort, type SynodError } from '../../src/index.ts';
 import { codeOf } from '../support/code-of.ts';
 import { freePorts } from '../support/node-process.ts';
 import { until } from '../support/until.ts';
@@ -82,6 +83,33 @@ test('the smallest member sets the limit, and a full node stays ready and answer
   } finally {
     redis.disconnect();
   }
+});
+
+test('beside a store-backed machine, kv deletes, lock releases and commands that cannot grow get through', async () => {
+  using directory = scratch();
+  const machine = join(directory.path, 'notes.mjs');
+  writeFileSync(
+    machine,
+    `import { defineMachine } from '${new URL('../../src/index.js', import.meta.url)}';
+     export default defineMachine({
+       state: 'store',
+       mayGrow: (text) => text !== null,
+       apply: (state, text) => void (text === null ? state.delete('note') : state.put('note', text)),
+       query: (state) => state.get('note') !== undefined,
+     });`,
+  );
+  const options = { ...SMALL, directory: join(directory.path, 'data'), replicas: 1, machine };
+  await using cluster = await openCluster<Machine<string | null, null, boolean>>(options);
+  await kv(cluster).put('key', 'x');
+  const held = await lock(cluster, 'job');
+  assert.is((await fill((index) => cluster.propose(`user-${index}`, VALUE))).code, FULL);
+  assert.is(await codeOf(kv(cluster).put('more', 'x')), FULL);
+  assert.is(await codeOf(kv(cluster).delete('key')), 'none');
+  await held.release();
+  assert.ok(await cluster.read('user-0', null));
+  await Promise.all(Array.from({ length: 20 }, (_, index) => cluster.propose(`user-${index}`, null)));
+  assert.not(await cluster.read('user-0', null));
+  assert.is(await codeOf(lock(cluster, 'job').then((again) => again.release())), 'none');
 });
 
 test('a store that has shrunk restarts from a snapshot of what is left', async () => {

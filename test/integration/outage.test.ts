@@ -138,6 +138,8 @@ const FAULTS: Record<string, [RegExp, string]> = {
   SynodBehind: [/^synod_node_behind_slots/, '200000+0'],
   SynodRestarts: [/^synod_worker_restarts_total/, '0+1'],
   SynodElections: [/^synod_shard_elections_total/, '0+1'],
+  SynodMemoryFills: [/^synod_memory_used_bytes/, '1e15+0'],
+  SynodMemoryFull: [/^synod_memory_full/, '1+0'],
   SynodSnapshotFails: [/^synod_shard_snapshot_failed/, '1+0'],
   SynodCertificateEnds: [/^synod_node_certificate_end_seconds/, '86400+0'],
   SynodRefusals: [/^synod_endpoint_refusals_total.*"token"/, '0+100'],

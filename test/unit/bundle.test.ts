@@ -26,7 +26,7 @@ test('an entry point re-exports its bundle until tsc rewrites it', () => {
       encoding: 'utf8',
     }).stdout.trim();
   const compile = (value: string): void => {
-    for (const entry of [...ENTRIES, ...MACHINES, 'src/shared']) {
+    for (const entry of [...ENTRIES, ...MACHINES, 'src/shared', 'src/platform/real-timers']) {
       mkdirSync(dirname(join(dist, entry)), { recursive: true });
       writeFileSync(
         join(dist, `${entry}.js`),
@@ -38,12 +38,12 @@ test('an entry point re-exports its bundle until tsc rewrites it', () => {
   try {
     writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
     symlinkSync(MODULES, join(root, 'node_modules'));
-    for (const name of ['bundle.js', 'constants.js', 'entries.js'])
+    for (const name of ['bundle.js', 'constants.js', 'entries.js', 'traced.js'])
       cpSync(join(PROGRAMS, name), join(dist, 'native', name));
     compile('1');
     for (let run = 0; run < 2; run++) {
       bundle();
-      assert.is(readFileSync(index, 'utf8'), "export * from '../joined/src/index.js';\n");
+      assert.ok(readFileSync(index, 'utf8').startsWith("export * from '../joined/src/index.js';\n"));
       assert.match(loads(), /1$/);
     }
     compile('2');

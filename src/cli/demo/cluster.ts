@@ -4,7 +4,7 @@
  */
 import { REPLICA_IS_RESTORING, SynodError } from '../../base/errors.ts';
 import type { Histogram } from '../../base/histogram.ts';
-import { LOG_SEGMENT_BYTES, PAYLOAD_BYTES_DEFAULT } from '../../base/limits.ts';
+import { LOG_SEGMENT_BYTES, PAYLOAD_BYTES_SMALL } from '../../base/limits.ts';
 import { type Cluster, type Lane, openCluster, type WorkerStatus } from '../../index.ts';
 import { decodeReport, reportQuery } from '../../machine/kv/audit-report.ts';
 import { EncodedCommands } from '../load/command-table.ts';
@@ -56,7 +56,7 @@ export class DemoCluster {
   /** Opens the demo's cluster. With `durability: 'memory'`, the logs are sized to hold `commandsMax` commands. */
   static async open(options: DemoOptions, directory: string, commandsMax: number): Promise<DemoCluster> {
     const { replicas, shards, workers, payload, durability, seed } = options;
-    const payloadBytesMax = Math.max(PAYLOAD_BYTES_DEFAULT, payload);
+    const payloadBytesMax = Math.max(PAYLOAD_BYTES_SMALL, payload);
     const cluster = await openCluster({
       ...(durability === 'memory' ? { memoryLogBytes: memoryLogBytes(options, commandsMax) } : { directory }),
       replicas,

@@ -6,7 +6,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import {
   BATCH_BYTES_TARGET,
-  PAYLOAD_BYTES_DEFAULT,
+  PAYLOAD_BYTES_SMALL,
   SESSION_INFLIGHT_MAX,
   SNAPSHOT_LOG_BYTES_DEFAULT,
   WINDOW_SLOTS_MAX,
@@ -36,7 +36,7 @@ const SHARDS_TRIED = [1, 4, 8, 16];
 const WORKERS_TRIED_MAX = 4;
 
 const FLAGS: readonly FlagSetting[] = [
-  { name: 'payload', default: 64, ...integerIn(PAYLOAD_MIN, PAYLOAD_BYTES_DEFAULT), doc: 'size of a command in bytes' },
+  { name: 'payload', default: 64, ...integerIn(PAYLOAD_MIN, PAYLOAD_BYTES_SMALL), doc: 'size of a command in bytes' },
   {
     name: 'inFlight',
     default: SESSION_INFLIGHT_MAX,

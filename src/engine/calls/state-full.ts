@@ -1,7 +1,7 @@
 /** Decides which commands are rejected while the state is at its memory limit, and words the error. */
-import type { CallerDefinition } from '../../api/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
+import { commandMayGrow, type GatedDefinition } from '../../machine/command-gate.ts';
 import { mayGrow } from '../../machine/kv/protocol/encode.ts';
 import { SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
@@ -13,10 +13,12 @@ export const REMEDY = 'Delete data, or give every member more memory (memoryByte
  * Returns a function that tells whether a command may grow the counted state. `definition` belongs to a `defineMachine`
  * machine. The state of any other user machine is not counted, so its commands always pass.
  */
-export function growthTest(isKvBeside: boolean, definition?: CallerDefinition): (command: Uint8Array) => boolean {
+export function growthTest(isKvBeside: boolean, definition?: GatedDefinition): (command: Uint8Array) => boolean {
   if (!isKvBeside) return mayGrow;
   return (command) =>
-    startsWithMark(command) ? mayGrow(command.subarray(SIDECAR_PREFIX_BYTES)) : definition !== undefined;
+    startsWithMark(command)
+      ? mayGrow(command.subarray(SIDECAR_PREFIX_BYTES))
+      : definition !== undefined && commandMayGrow(definition, command);
 }
 
 export function describeUse({ isHeapFull, usedBytes, limitBytes, limiter, budgetBytes }: MemoryGauge): string {

@@ -102,6 +102,7 @@ export function aboutCluster(
     clusterId,
     memberIds,
     shards,
+    payloadBytesMax: directory.payloadBytesMax,
     ...(routesByTag === undefined ? {} : { routesByTag }),
     ...(givenName === undefined ? {} : { givenName }),
     set,

@@ -36,7 +36,7 @@ import { packageRoot } from '../module-url.ts';
 import { ADDON_NAME } from '../os.ts';
 
 /** Increase this, and `kAbi` in native/src/addon.cc, whenever the addon's exports change. */
-const ABI = 15;
+const ABI = 16;
 
 /** The constants that the addon is compiled with. native/generate-layout writes them into its header. */
 export const NATIVE_LAYOUT: Readonly<Record<string, number>> = {
@@ -364,6 +364,8 @@ export interface NativeBinding extends LinkBinding, MachineBinding {
   logClose(log: number): void;
   /** Closes a WAL that any thread of this process left open in `directory`, after waiting for its writes in flight. */
   logCloseDirectory(directory: string): void;
+  /** Sets whether the WAL in `directory` is closed when the calling thread ends, even if it is terminated. */
+  logCloseAtExit(directory: string, isClosed: boolean): void;
 }
 
 export interface NativeLoad {

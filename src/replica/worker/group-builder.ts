@@ -255,12 +255,7 @@ export class GroupBuilder {
   /** Returns the function that measures the memory of a group's state. */
   #meter({ groupId, status }: GroupData, machine: StateMachine): StatusObserver['measure'] {
     const { snapshots } = this.#data;
-    const store = new StoreMeter(
-      machine as object,
-      status,
-      this.#gauge,
-      snapshots.directory !== '' && snapshots.everyBytes > 0,
-    );
+    const store = new StoreMeter(machine, status, this.#gauge, snapshots.directory !== '' && snapshots.everyBytes > 0);
     this.#stores.set(groupId, store);
     // Only a thread of its own has a heap that says something about the state. Simulated workers share one.
     if (machine.plainState !== undefined && this.#hasOwnHeap)

@@ -3,6 +3,7 @@
  * when the store has shrunk to half. A restart would load or replay the deleted keys, so a snapshot is then wanted.
  * @hot
  */
+import type { StateMachine } from '../../api/state-machine.ts';
 import type { Slot } from '../../base/types.ts';
 import { storeNumber } from '../../platform/memory/counters.ts';
 import {
@@ -18,11 +19,7 @@ const SHRUNK_BYTES_MIN = 1 << 22;
 const BYTES = 0;
 const PEAK = 1;
 
-/** The figures of a machine that is or contains a kv store. */
-interface Store {
-  storeBytes?(): number;
-  storeKeys?(): number;
-}
+type Store = Pick<StateMachine, 'storeBytes' | 'storeKeys'>;
 
 export class StoreMeter {
   readonly #machine: Store;

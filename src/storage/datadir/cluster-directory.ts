@@ -3,9 +3,10 @@
  * process at a time.
  *
  *   cluster.json                 format, cluster id, replicas, shards, logs, number of completed starts
+ *   starts, replica-<i>/starts   the number of starts after the first (start-count.ts)
  *   lock                         the process that has the directory open
  *   replica-<i>/identity.json    cluster id, node id, incarnation, number of starts, whether it lost its state
- *   replica-<i>/stamp.json       detects a copied directory (stamp-file.ts)
+ *   replica-<i>/stamp            detects a copied directory (stamp-file.ts)
  *   replica-<i>/log-<k>/         WAL segments
  *   replica-<i>/snapshots/group-<g>/
  */
@@ -28,7 +29,8 @@ import { installStage, removeStages } from './generation-switch.ts';
 import { type HeldDirectory, lockDirectory } from './lock.ts';
 import type { ReplicaDirectories } from './replica-directories.ts';
 import { forgetRestored, readRestored, shareState } from './restored-directory.ts';
-import { type Origin, StampStore, timeOf } from './stamp-file.ts';
+import { type Origin, REPLICA_STAMP, StampStore, timeOf } from './stamp-file.ts';
+import { readCounted, writeCounted } from './start-count.ts';
 
 const FORMAT = 1;
 /**
@@ -46,6 +48,8 @@ export interface StoredConfig {
   shards: number;
   /** The number of workers per replica. A new directory gets one log for each. */
   workers: number;
+  /** The limit that a new directory records as its default. */
+  payloadBytesMax?: number;
   /**
    * What to do if a replica's directory is missing: fail to start ('refuse'), or let the replica catch up from the
    * others before it votes again ('rejoin').
@@ -64,6 +68,8 @@ interface ClusterFile {
    * supported hash tags.
    */
   routesByTag?: boolean;
+  /** The default of that setting. Absent in directories of earlier releases. */
+  payloadBytesMax?: number;
   /**
    * The number of cluster starts that every replica has recorded. A replica directory that records fewer starts is an
    * old copy.
@@ -123,7 +129,12 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
     );
     const stamps = identities.map(
       (_, replica) =>
-        new StampStore(replicaDirectoryOf(config.directory, replica), boots, originOf(cluster, losses.get(replica))),
+        new StampStore(
+          replicaDirectoryOf(config.directory, replica),
+          boots,
+          originOf(cluster, losses.get(replica)),
+          REPLICA_STAMP,
+        ),
     );
     const warnings = copyWarnings(stamps);
     return {
@@ -165,7 +176,7 @@ export function replicaDirectoryOf(directory: string, replica: number): string {
 /**
  * Tells `StampStore` whether to trust a replica's directory. A replica whose files were lost is classified as 'new'
  * (trusted), because its WALs will record the loss. An old copy is classified as 'empty' (not trusted until it has
- * caught up), because on some file systems `stamp.json` cannot detect copies by itself.
+ * caught up), because on some file systems the stamp cannot detect copies by itself.
  */
 function originOf(cluster: ClusterFile, loss: Loss | undefined): Origin {
   if (loss === 'old') return 'empty';
@@ -200,7 +211,7 @@ function copyWarnings(stamps: readonly StampStore[]): string[] {
 function readCluster(directory: string): ClusterFile | undefined {
   const path = join(directory, 'cluster.json');
   if (!existsSync(path)) return undefined;
-  const cluster = readJson<ClusterFile>(path);
+  const cluster = readCounted<ClusterFile, 'settledBoots'>(path, 'settledBoots');
   if (cluster.format !== FORMAT && cluster.format !== FORMAT_SWITCHING)
     throw mismatch(`${path} has format ${cluster.format}, this version reads ${FORMAT}: use the version that made it.`);
   try {
@@ -281,6 +292,7 @@ function makeCluster(config: StoredConfig, path: string): ClusterFile {
     shards: config.shards,
     logs: config.workers,
     routesByTag: restored?.routesByTag ?? true,
+    ...(config.payloadBytesMax !== undefined && { payloadBytesMax: config.payloadBytesMax }),
     settledBoots: 0,
   };
   for (let replica = 0; replica < cluster.replicas; replica++) {
@@ -368,7 +380,7 @@ function whyLost(dataDir: string, cluster: ClusterFile): string | undefined {
 }
 
 function whyOld(dataDir: string, cluster: ClusterFile): string | undefined {
-  const { boots } = readJson<IdentityFile>(join(dataDir, 'identity.json'));
+  const { boots } = readCounted<IdentityFile, 'boots'>(join(dataDir, 'identity.json'), 'boots');
   if (boots >= cluster.settledBoots) return undefined;
   return `${dataDir} is an old copy (start ${boots} of ${cluster.settledBoots})`;
 }
@@ -388,10 +400,10 @@ function boot(directory: string, cluster: ClusterFile, replica: number, boots: n
   if (identity.nodeId !== replica + 1)
     throw mismatch(`${dataDir} belongs to node ${identity.nodeId}: put the replica directories back in order.`);
   if (isLost) for (let log = 0; log < cluster.logs; log++) makeDirectory(join(dataDir, `log-${log}`));
-  const { replicas, shards, routesByTag = false } = cluster;
-  const shape = { replicas, shards, routesByTag };
+  const { replicas, shards, routesByTag = false, payloadBytesMax } = cluster;
+  const shape = { replicas, shards, routesByTag, ...(payloadBytesMax !== undefined && { payloadBytesMax }) };
   const booted = { ...identity, boots, isForgotten: isLost || identity.isForgotten, shape };
-  writeDurably(dataDir, path, booted);
+  writeCounted(path, 'boots', booted);
   return booted;
 }
 
@@ -399,8 +411,7 @@ function settle(directory: string, cluster: ClusterFile, identities: IdentityFil
   for (const [replica, identity] of identities.entries()) {
     if (!identity.isForgotten) continue;
     identity.isForgotten = false;
-    const dataDir = join(directory, `replica-${replica}`);
-    writeDurably(dataDir, join(dataDir, 'identity.json'), identity);
+    writeCounted(join(replicaDirectoryOf(directory, replica), 'identity.json'), 'boots', identity);
   }
-  writeDurably(directory, join(directory, 'cluster.json'), cluster);
+  writeCounted(join(directory, 'cluster.json'), 'settledBoots', cluster);
 }

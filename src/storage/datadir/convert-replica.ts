@@ -11,6 +11,7 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { mismatch, readJson } from './files.ts';
 import { lockDirectory } from './lock.ts';
+import { readCounted } from './start-count.ts';
 
 const IDENTITY = 'identity.json';
 const MOVED = /^moved-([1-9]\d{0,15})(-whole)?$/;
@@ -20,6 +21,7 @@ export interface ClusterShape {
   replicas: number;
   shards: number;
   routesByTag?: boolean;
+  payloadBytesMax?: number;
 }
 
 /** The contents of a replica's `identity.json`. */
@@ -61,7 +63,7 @@ export function readReplica(
 ): AdoptedReplica | undefined {
   const path = join(directory, IDENTITY);
   if (!existsSync(path)) return undefined;
-  const identity = readJson<ReplicaIdentity>(path);
+  const identity = readCounted<ReplicaIdentity, 'boots'>(path, 'boots');
   const shape = identity.shape ?? readParentShape(directory);
   checkClosed(directory);
   const name = movedName(identity, shape);

@@ -81,7 +81,7 @@ function deleteOldData(dataDir: string, logs: number): void {
     syncDirectory(directory);
     if (Number(log) >= logs) removeIfPossible(directory);
   }
-  rmSync(join(dataDir, 'stamp.json'), { force: true });
+  for (const stamp of ['stamp', 'stamp.json']) rmSync(join(dataDir, stamp), { force: true });
   syncDirectory(dataDir);
   const snapshots = join(dataDir, SNAPSHOTS);
   for (const name of readdirSync(snapshots)) if (GROUP.test(name)) rmSync(join(snapshots, name), { recursive: true });

@@ -2,7 +2,8 @@
  * Locks a directory for one process. On Windows and macOS the operating system holds the lock. On Linux a lock file
  * records the holder's pid, its start time, and the boot and pid namespace in which those are valid. The lock is taken
  * over only if that process is gone. A holder in another container or on another machine cannot be checked by pid, so
- * it proves that it is alive by a heartbeat (lock-heartbeat.ts).
+ * it proves that it is alive by a heartbeat (lock-heartbeat.ts). A worker thread adds its own id and start time, so that
+ * its lock ends with it.
  *
  * The lock file is created as a hard link, so that it never exists without its contents. Without hard links (FAT, some
  * network volumes) it is created exclusively. A stale lock is renamed and then checked again, so that two competing
@@ -20,11 +21,16 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { isMainThread, threadId } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
 import { HOLD_FLAGS, statField } from '../../platform/os.ts';
 import { hasHeartbeat, LOCK_HEARTBEAT_MS, LockHeartbeat, type LockOwner } from './lock-heartbeat.ts';
 
 const LOCK_ATTEMPTS = 3;
+/** pm2 stops the old process up to 3 s after it has started the new one, and kills it 1.6 s later. */
+const RELEASE_WAIT_MS = 5000;
+const RELEASE_POLL_MS = 25;
 /**
  * The kernel boot id and the pid namespace of this process. A pid and start time identify a process only within the
  * same boot and namespace.
@@ -48,8 +54,8 @@ export interface HeldDirectory {
 export function lockDirectory(directory: string, watchMs?: number, holdFlags = HOLD_FLAGS): HeldDirectory {
   if (holdFlags !== undefined) return holdDirectory(directory, holdFlags);
   const path = join(directory, 'lock');
-  const own = `${path}.${process.pid}`;
-  const content = [process.pid, startTime(process.pid), ...SURROUNDINGS].join(' ');
+  const own = `${path}.${process.pid}${isMainThread ? '' : `-${threadId}`}`;
+  const content = ownContent();
   try {
     writeFileSync(own, content);
     for (let attempt = 0; attempt < LOCK_ATTEMPTS; attempt++) {
@@ -63,6 +69,52 @@ export function lockDirectory(directory: string, watchMs?: number, holdFlags = H
     rmSync(own, { force: true });
   }
   throw new SynodError('ERR_SYNOD_DIRECTORY_LOCKED', `${directory} was just locked by another process.`);
+}
+
+function ownContent(): string {
+  return [process.pid, startTime(process.pid), ...SURROUNDINGS, ...workerThread()].join(' ');
+}
+
+/** Returns the system's id and the start time of this thread, or nothing on the main thread and without /proc. */
+function workerThread(): (string | number)[] {
+  try {
+    if (isMainThread) return [];
+    const id = Number(readlinkSync('/proc/thread-self').split('/').at(-1));
+    return [id, startTime(id)];
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Waits briefly while another thread or process of this machine holds the directory, because a supervisor may start a
+ * new process before it stops the old one. It takes no lock, and `lockDirectory` reports a holder that is still there.
+ */
+export async function awaitRelease(directory: string, limitMs: number, onWait: () => void): Promise<void> {
+  const path = join(directory, 'lock');
+  if (!isHeldElsewhere(path)) return;
+  onWait();
+  const deadline = performance.now() + Math.min(limitMs, RELEASE_WAIT_MS);
+  while (isHeldElsewhere(path) && performance.now() < deadline) await delay(RELEASE_POLL_MS);
+}
+
+function isHeldElsewhere(path: string): boolean {
+  try {
+    const content = readFileSync(path, 'utf8');
+    if (HOLD_FLAGS !== undefined) return Number(content) !== process.pid && isAlive(Number(content), '');
+    return content !== ownContent() && stateOfHolder(content) === 'alive';
+  } catch {
+    // A lock file that cannot be read is reported when the directory is locked.
+    return false;
+  }
+}
+
+/** A holder in another container or on another machine is 'foreign': it cannot be checked by its id. */
+function stateOfHolder(content: string): 'alive' | 'dead' | 'foreign' {
+  const [pid, started, boot, namespace, thread, threadStarted] = content.split(' ');
+  if (boot !== SURROUNDINGS[0] || namespace !== SURROUNDINGS[1]) return 'foreign';
+  const hasThread = thread === undefined || isAlive(Number(thread), threadStarted);
+  return hasThread && isAlive(Number(pid), started) ? 'alive' : 'dead';
 }
 
 function held(name: LockOwner): HeldDirectory {
@@ -150,10 +202,10 @@ function tryCreateLock(own: string, path: string): boolean {
 function removeStale(directory: string, path: string, stale: string, watchMs?: number): void {
   const content = readIfThere(path);
   if (content === undefined) return;
-  const [pid, started, ...surroundings] = content.split(' ');
-  const isOurs = surroundings.join(' ') === SURROUNDINGS.join(' ');
-  if (isOurs && isAlive(Number(pid), started)) throw heldBy(directory, `process ${pid}`);
-  if (!isOurs && hasHeartbeat(path, watchMs))
+  const [pid] = content.split(' ');
+  const holder = stateOfHolder(content);
+  if (holder === 'alive') throw heldBy(directory, `process ${pid}`);
+  if (holder === 'foreign' && hasHeartbeat(path, watchMs))
     throw heldBy(directory, `process ${pid || 'unknown'} of another container or another machine`);
   try {
     renameSync(path, stale);

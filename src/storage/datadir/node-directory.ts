@@ -93,6 +93,7 @@ export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
     const stored = former ?? restoredFile ?? firstStart(identity, path);
     const { machine, addresses } = identity;
     const declared = { ...(machine !== undefined && { machine }), ...(addresses !== undefined && { addresses }) };
+    if (!existsSync(path)) stored.payloadBytesMax = identity.payloadBytesMax;
     const file = { ...stored, ...declared, incarnation: presentIncarnation(stored), boots: stored.boots + 1 };
     for (let log = 0; log < file.logs; log++) makeDirectory(join(identity.directory, `log-${log}`));
     // Decide whether this directory has been started before. A first start that was interrupted before it wrote
@@ -126,6 +127,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
   return {
     clusterId: joined?.clusterId ?? clusterIdOf(identity.cluster, identity.memberIds),
     logs: 0,
+    payloadBytesMax: identity.payloadBytesMax,
     incarnation: mintIncarnation(joined?.lastIncarnation),
     boots: 1,
     starts,

@@ -53,6 +53,8 @@ export interface NodeFile {
   memberIds: number[];
   shards: number;
   logs: number;
+  /** That setting at the first start, which is its default from then on. Absent in directories of earlier releases. */
+  payloadBytesMax?: number | undefined;
   incarnation: number;
   boots: number;
   /** True once a start has opened all WALs. From then on, an empty WAL directory means that data was lost. */
@@ -154,6 +156,7 @@ export interface OpenedNodeDirectory {
    * are routed.
    */
   readonly routesByTag: boolean | undefined;
+  readonly payloadBytesMax?: number | undefined;
   /**
    * How keys are routed to shards, as announced in handshakes: by hash tag ('tag'), by the whole key ('plain'), or not
    * agreed yet ('open').
@@ -327,6 +330,10 @@ export class NodeMetadata implements OpenedNodeDirectory {
 
   get routesByTag(): boolean | undefined {
     return this.#file.routesByTag === null ? undefined : this.#file.routesByTag === true;
+  }
+
+  get payloadBytesMax(): number | undefined {
+    return this.#file.payloadBytesMax;
   }
 
   get keys(): 'tag' | 'plain' | 'open' {
@@ -523,6 +530,7 @@ export interface NodeIdentity {
   shards: number;
   /** The number of worker threads. A newly created directory gets one WAL per worker. */
   workers: number;
+  payloadBytesMax?: number;
   bootstrap: boolean;
   lostReplicas: 'refuse' | 'rejoin';
   /**
@@ -537,6 +545,8 @@ export interface NodeIdentity {
 
 /** The identity of a cluster, as a joining or rejoining node learns it. */
 export interface JoinedCluster {
+  /** The limit that the cluster was created with. Earlier releases report none. */
+  payloadBytesMax?: number | undefined;
   clusterId: number;
   /** The ids of the cluster's initial members. Together with the cluster's name they determine the cluster id. */
   memberIds: readonly number[];

@@ -14,10 +14,13 @@ import { randomInt } from 'node:crypto';
 import { existsSync, fstatSync, statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { GenerationStamp } from '../../base/generation-stamp.ts';
+import { renameOver } from '../../platform/os.ts';
 import { AtomicJsonFile } from './atomic-json-file.ts';
 import { readJson, writeDurably } from './files.ts';
 
 const STAMP = 'stamp.json';
+/** The file's name in a replica of an in-process cluster, where a start must change no `*.json` (start-count.ts). */
+export const REPLICA_STAMP = 'stamp';
 const STARTS_MAX = 64;
 const MARK_MAX = 2 ** 31 - 1;
 /**
@@ -86,9 +89,12 @@ export class StampStore {
    * `origin` decides whether the directory is trusted. 'known' means that an earlier version of Synod wrote it, and it
    * is trusted this once. 'new' is trusted. 'empty' is unverified, because its state may have been lost (rule T6).
    */
-  constructor(dataDir: string, start: number, origin: Origin) {
+  constructor(dataDir: string, start: number, origin: Origin, name = STAMP) {
+    // Renaming keeps the inode, by which a copy is detected.
+    if (hasStamp(dataDir) && stampPath(dataDir) !== join(dataDir, name))
+      renameOver(stampPath(dataDir), join(dataDir, name));
     this.#dataDir = dataDir;
-    this.#store = new AtomicJsonFile(join(dataDir, STAMP));
+    this.#store = new AtomicJsonFile(join(dataDir, name));
     const before = readStamp(dataDir);
     const isCopy = before !== undefined && (before.start > start || !isOriginalFile(dataDir, before.file));
     this.copy = isCopy ? { madeMs: before.writtenMs, isWhole: before.isClosed } : undefined;
@@ -233,7 +239,11 @@ export function mintMark(): number {
 }
 
 export function hasStamp(dataDir: string): boolean {
-  return existsSync(join(dataDir, STAMP));
+  return existsSync(stampPath(dataDir));
+}
+
+function stampPath(dataDir: string): string {
+  return join(dataDir, existsSync(join(dataDir, STAMP)) ? STAMP : REPLICA_STAMP);
 }
 
 /** What the stamp of a stopped member says about its directory. */
@@ -267,7 +277,7 @@ export function acceptStamp(dataDir: string, staysUnverified: boolean): void {
     ...{ isInDoubt: staysUnverified, isAccepted: staysUnverified, isRefuted: false, witnesses: [], ends: [] },
     hasForgotten: before.hasForgotten === true || !isOriginalFile(dataDir, before.file),
   };
-  writeDurably(dataDir, join(dataDir, STAMP), (file) => ({ ...accepted, file: nameOf(dataDir, file) }));
+  writeDurably(dataDir, stampPath(dataDir), (file) => ({ ...accepted, file: nameOf(dataDir, file) }));
 }
 
 /** Returns the wall-clock time in milliseconds at which the member last wrote `stamp.json`, or 0 if unknown. */
@@ -285,7 +295,7 @@ export function timeOf({ madeMs }: { madeMs: number }): string {
  * its peers without an operator.
  */
 function readStamp(dataDir: string): StampFile | undefined {
-  const path = join(dataDir, STAMP);
+  const path = stampPath(dataDir);
   if (!existsSync(path)) return undefined;
   try {
     return readJson<StampFile>(path);
@@ -304,7 +314,7 @@ function readStamp(dataDir: string): StampFile | undefined {
 }
 
 function isOriginalFile(dataDir: string, name: string): boolean {
-  const now = nameOf(dataDir, join(dataDir, STAMP));
+  const now = nameOf(dataDir, stampPath(dataDir));
   return name === '' || now === '' || now === name;
 }
 

@@ -184,7 +184,7 @@ test('a real process is killed while it reshards, and the directory opens whole'
   const points = effort(
     ['linkSync .snap 2', 'renameSync group-1 2'],
     [
-      ...['renameSync stamp.json.tmp 2', 'renameSync cluster.json.tmp 1', 'mkdirSync group-1 1', 'linkSync .snap 2'],
+      ...['renameSync stamp.tmp 2', 'renameSync cluster.json.tmp 1', 'mkdirSync group-1 1', 'linkSync .snap 2'],
       ...['renameSync cluster.json.tmp 2', 'rmSync .seg 3', 'renameSync group-1 2', 'renameSync cluster.json.tmp 3'],
       ...['renameSync identity.json.tmp 8', 'renameSync cluster.json.tmp 4'],
     ],

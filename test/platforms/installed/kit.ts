@@ -69,6 +69,11 @@ export function manual(): string {
   return readFileSync(join(ROOT, 'src/docs/operating.md'), 'utf8');
 }
 
+/** The manual's settings for webpack, as properties of an object literal. */
+export function webpackSettings(): string {
+  return (/^\| webpack \| (.+) \|$/m.exec(manual())?.[1] ?? '').replaceAll('`', '');
+}
+
 /** The built package as npm would publish it. */
 export function pack(folder: string): string {
   const [{ filename }] = JSON.parse(

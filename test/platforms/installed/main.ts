@@ -7,7 +7,7 @@ import * as assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { useFrameworks } from './frameworks.ts';
-import { install, manual, pack, run, Steps, withFolder } from './kit.ts';
+import { install, manual, pack, run, Steps, webpackSettings, withFolder } from './kit.ts';
 import { validateManifests } from './schemas.ts';
 
 const RELEASES = ['20', '22', '24', 'latest'];
@@ -130,9 +130,8 @@ function bundle(steps: Steps, folder: string, app: string): void {
     assert.equal(run(app, process.execPath, 'out/external.mjs'), 'hello\n');
   });
   steps.check('bundled by webpack it works with the settings of the manual', () => {
-    const [, externals, target] = /\| webpack \| `(.+?)`, `(.+?)` \|/.exec(manual()) ?? [];
     const output = "output: { path: __dirname + '/out', filename: 'webpack.cjs' }";
-    const config = `{ mode: 'production', entry: './app.cjs', ${externals}, ${target}, ${output} }`;
+    const config = `{ mode: 'production', entry: './app.cjs', ${webpackSettings()}, ${output} }`;
     writeFileSync(join(app, 'webpack.config.cjs'), `module.exports = ${config};\n`);
     run(app, tool('webpack'), '--config', 'webpack.config.cjs');
     assert.equal(run(app, process.execPath, 'out/webpack.cjs'), 'hello\n');

@@ -6,6 +6,7 @@ import crypto from 'node:crypto';
 import fs from 'node:fs';
 import { createRequire, syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
+import callbackTimers from 'node:timers';
 import timers from 'node:timers/promises';
 import v8 from 'node:v8';
 import workerThreads from 'node:worker_threads';
@@ -91,14 +92,16 @@ export class System {
       new Timer(this.#run.world, ms, repeats, () => callback(...args));
     const clear = (started?: Timer): void => started?.close();
     const after = (ms: number): Promise<unknown> => new Promise((resolve) => timer(ms, false, resolve));
-    this.#replace(globalThis, {
+    const replacements = {
       setTimeout: (callback: Call, ms = 1, ...args: unknown[]) => timer(Math.max(1, ms), false, callback, args),
       setInterval: (callback: Call, ms = 1, ...args: unknown[]) => timer(Math.max(1, ms), true, callback, args),
       setImmediate: (callback: Call, ...args: unknown[]) => timer(0, false, callback, args),
       clearTimeout: clear,
       clearInterval: clear,
       clearImmediate: clear,
-    });
+    };
+    // The bundled modules take their timers from `node:timers` (platform/real-timers).
+    for (const target of [globalThis, callbackTimers]) this.#replace(target, replacements);
     this.#replace(timers, { setTimeout: (ms = 1) => after(Math.max(1, ms)), setImmediate: () => after(0) });
     this.#replace(performance, { now: () => this.#run.world.now });
     this.#replace(Date, { now: () => Math.floor(START_MS + this.#run.world.now) });

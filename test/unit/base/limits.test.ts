@@ -31,7 +31,7 @@ test('a ballot fits 53 bits with its largest round and node', () => {
 test('a value holds one largest command with the headers of command and batch', () => {
   assert.ok(limits.VALUE_BYTES_MAX >= limits.PAYLOAD_BYTES_MAX + BATCH_HEADER_BYTES + COMMAND_HEADER_BYTES);
   assert.ok(limits.BATCH_BYTES_TARGET <= limits.VALUE_BYTES_MAX);
-  assert.ok(limits.PAYLOAD_BYTES_DEFAULT <= limits.PAYLOAD_BYTES_MAX);
+  assert.ok(limits.PAYLOAD_BYTES_SMALL <= limits.PAYLOAD_BYTES_MAX);
 });
 
 test('a largest value with its headers fits one submission, one segment and the tail without the reserve', () => {

@@ -52,6 +52,12 @@ test('members may be one string, a list of strings or a list of objects, and the
   assert.not(Object.isFrozen(expected[0]));
 });
 
+test('a member list may have one entry per line, with or without commas', () => {
+  const { read } = members();
+  for (const text of ['1@a:1\n2@b:2\n', '1@a:1,\r\n  2@b:2']) assert.equal(read(text), read('1@a:1,2@b:2'));
+  assert.is(read('1@a:1,,2@b:2'), undefined);
+});
+
 test('the order of the members does not matter', () => {
   const { read } = members();
   const sorted = read('1@a:1,2@b:1,10@c:1');

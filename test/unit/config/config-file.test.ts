@@ -67,6 +67,13 @@ test('a file may be saved by Notepad or PowerShell', async () => {
   assert.match(await refusal('foreign.yaml', foreign), /^foreign.yaml: is not UTF-8 \(line 2, byte 0xe9/);
 });
 
+test('lines may end with CR alone', async () => {
+  assert.is(
+    (await read('cr.json', '{\r  "shards": 2,\r  "id": 1\r}\r')).get('id')?.source,
+    `${join(home, 'cr.json')}:3`,
+  );
+});
+
 test('an empty file sets nothing', async () => {
   assert.is((await read('empty.yaml', '# nothing yet\n')).size, 0);
 });

@@ -54,7 +54,7 @@ test('leaseMs defaults to half the election timeout', () => {
 
 test('every setting is present in the result under its name, with its default', () => {
   const config = validateOptions({ directory: '/data' }) as unknown as Record<string, unknown>;
-  const drawn = ['directory', 'seed', 'workers', 'leaseMs'];
+  const drawn = ['directory', 'seed', 'workers', 'leaseMs', 'laneBytes'];
   for (const { name, default: preset } of CLUSTER_SETTINGS) {
     assert.ok(name in config, name);
     if (!drawn.includes(name)) assert.is(config[name], preset, name);

@@ -206,4 +206,26 @@ test('rejects misuse by the client', () => {
   assert.throws(() => new LaneWriter(createLane(256, LANE_READS, 1), 0), /must be at least 1/);
 });
 
+test('small commands use only the first MiB of a lane that is sized for large ones, unless many are in flight', () => {
+  const { writer, reader } = make(4 * ALL);
+  let highest = 0;
+  const claim = (bytes: number): number => {
+    highest = Math.max(highest, writer.claim(bytes, TYPE_COMMAND) - LANE_DATA_BYTES + bytes);
+    writer.publish();
+    return takeNumbers(reader, 2 * ALL)[0];
+  };
+  for (let number = 1; number <= 500; number++) {
+    assert.is(claim(10_000), number);
+    assert.ok(reader.outstandingRequestBytes <= 11 * 10_016, 'the padding does not use up the forwarding window');
+    if (number <= 10) continue;
+    reader.settleBelow(number - 9);
+    writer.free(1);
+  }
+  assert.ok(highest <= ALL, `${highest}`);
+  writer.free(10);
+  assert.is(claim(ALL), 501);
+  for (let number = 502; number < 650; number++) assert.is(claim(10_000), number);
+  assert.ok(highest > 2 * ALL);
+});
+
 test.run();

@@ -36,4 +36,17 @@ test('a histogram counts each known time within every bound that it does not pas
   }
 });
 
+test('a negative time, from clocks that differ between threads, is dropped', () => {
+  const times = new StageTimes(new SharedArrayBuffer(4 * WORKER_WORDS));
+  times.add(Float64Array.of(-1000, 1, Number.NaN, 3, 4), 0);
+  assert.equal(
+    [0, 1, 2].map((stage) => [times.sorted(stage).length, times.histogram(stage).count]),
+    [
+      [0, 0],
+      [1, 1],
+      [0, 0],
+    ],
+  );
+});
+
 test.run();

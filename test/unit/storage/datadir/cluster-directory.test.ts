@@ -8,6 +8,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,6 +18,7 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { type OpenedDirectory, openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { mintId } from '../../../../src/storage/datadir/files.ts';
+import { readCounted } from '../../../../src/storage/datadir/start-count.ts';
 
 const test = suite('storage/datadir/cluster-directory');
 let root = '';
@@ -31,7 +33,11 @@ test.after.each(() => {
 
 const home = (replica: number): string => join(root, 'data', `replica-${replica}`);
 const clusterFile = (): string => join(root, 'data', 'cluster.json');
-const identity = (replica: number) => JSON.parse(readFileSync(join(home(replica), 'identity.json'), 'utf8'));
+const identity = (replica: number) =>
+  readCounted<Record<'clusterId' | 'nodeId' | 'incarnation' | 'boots', number> & { isForgotten: boolean }, 'boots'>(
+    join(home(replica), 'identity.json'),
+    'boots',
+  );
 
 function open(changes: Partial<Parameters<typeof openDirectory>[0]> = {}): OpenedDirectory {
   return openDirectory({
@@ -84,7 +90,7 @@ test('the first start creates the cluster, its replicas and their logs, with new
   assert.is(opened.logs, 2);
   assert.is(opened.logDirectory(2, 1), join(home(2), 'log-1'));
   for (let replica = 0; replica < 3; replica += 1) {
-    assert.equal(readdirSync(home(replica)).sort(), ['identity.json', 'log-0', 'log-1', 'stamp.json']);
+    assert.equal(readdirSync(home(replica)).sort(), ['identity.json', 'log-0', 'log-1', 'stamp']);
     const { clusterId, nodeId, incarnation } = identity(replica);
     assert.equal([clusterId, nodeId], [opened.clusterId, replica + 1]);
     assert.ok(Number.isSafeInteger(incarnation) && incarnation > 0);
@@ -101,6 +107,27 @@ test('later starts find the same cluster id and are counted', () => {
   run();
   run();
   assert.is(identity(1).boots, 2);
+});
+
+test('a later start changes no JSON file, because nodemon would restart the program', () => {
+  const watched = () =>
+    (readdirSync(root, { recursive: true }) as string[])
+      .filter((name) => name.endsWith('.json'))
+      .map((name) => [name, statSync(join(root, name), { bigint: true }).ctimeNs]);
+  run();
+  const before = watched();
+  run();
+  run();
+  assert.equal([watched(), identity(0).boots], [before, 3]);
+});
+
+test('the stamp of an earlier release is renamed, and is not mistaken for a copy', () => {
+  run();
+  renameSync(join(home(0), 'stamp'), join(home(0), 'stamp.json'));
+  const opened = open();
+  assert.equal([opened.warnings, opened.isUnverified(0)], [[], false]);
+  opened.release();
+  assert.not(readdirSync(home(0)).includes('stamp.json'));
 });
 
 test('a different workers setting does not change the number of logs', () => {
@@ -174,8 +201,10 @@ test('S13: one old copy of a replica starts as unverified, and two are refused',
   renameSync(join(root, 'aside'), home(2));
   const opened = visit();
   assert.equal([opened.hasLostState(2), opened.isUnverified(2), opened.isUnverified(0)], [false, true, false]);
-  for (const replica of [1, 2])
-    writeFileSync(join(home(replica), 'identity.json'), JSON.stringify({ ...identity(replica), boots: 1 }));
+  for (const replica of [1, 2]) {
+    rmSync(join(home(replica), 'starts'));
+    assert.is(identity(replica).boots, 1);
+  }
   mismatch(/replica-1 is an old copy .start 1 of 2.; .*replica-2 is an old copy/);
 });
 

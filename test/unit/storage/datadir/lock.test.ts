@@ -1,11 +1,13 @@
 /** One process at a time in a directory. */
 import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { lockDirectory } from '../../../../src/storage/datadir/lock.ts';
+import { awaitRelease, lockDirectory } from '../../../../src/storage/datadir/lock.ts';
 
 const test = suite('storage/datadir/lock');
 let root = '';
@@ -75,6 +77,22 @@ if (existsSync('/proc/self/stat')) {
     assert.throws(() => lockDirectory(root), /held by process/);
   });
 }
+
+test('a start waits for a holder in another thread, whose lock ends with the thread', async () => {
+  const module = new URL('../../../../src/storage/datadir/lock.js', import.meta.url).href;
+  const thread = new Worker(
+    `const { parentPort, workerData: [module, root] } = require('node:worker_threads');
+     import(module).then(({ lockDirectory }) => parentPort.on('message', () => {}).postMessage(!!lockDirectory(root)));`,
+    { eval: true, workerData: [module, root] },
+  );
+  await once(thread, 'message');
+  await awaitRelease(root, 1, () => {});
+  assert.throws(() => lockDirectory(root), /held by process/);
+  await awaitRelease(root, 60_000, () => void thread.terminate());
+  const { release } = lockDirectory(root);
+  await awaitRelease(root, 60_000, () => assert.unreachable('a thread does not wait for itself'));
+  release();
+});
 
 test('releasing twice does not release the lock of another', () => {
   const { release } = lockDirectory(root);

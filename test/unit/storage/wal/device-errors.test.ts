@@ -29,6 +29,10 @@ test('each failure has its code, names the directory, and keeps its cause', () =
   assert.is(deviceError('/d', 'open', EIO, cause).cause, cause);
 });
 
+test('a limit on the size of files is named', () => {
+  assert.match(deviceError('/d', 'open', constants.errno.EFBIG).message, 'ulimit -f');
+});
+
 test('running out of file descriptors points to the limit, not to the disk', () => {
   for (const errno of [EMFILE, ENFILE]) assert.match(deviceError('/d', 'open', errno).message, /ulimit -n/);
   assert.match(deviceError('/d', 'open', EIO).message, /check the disk/);

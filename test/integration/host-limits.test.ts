@@ -1,0 +1,103 @@
+/** Synod within the limits of its host: address space, the heap, and a directory that another process still holds. */
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { kv, openCluster } from '../../src/index.ts';
+
+const urlOf = (entry: string): string => JSON.stringify(new URL(`../../src/${entry}.js`, import.meta.url).href);
+const test = suite('host limits');
+const onLinux = process.platform === 'linux' ? test : test.skip;
+let root = '';
+
+test.before.each(() => {
+  root = mkdtempSync(join(tmpdir(), 'synod-host-'));
+});
+
+test.after.each(() => rmSync(root, { recursive: true, force: true }));
+
+function program(source: string, name = 'program.mjs'): string {
+  writeFileSync(join(root, name), `import { defineMachine, kv, openCluster } from ${urlOf('index')};\n${source}`);
+  return join(root, name);
+}
+
+/** Runs a shell command in which `$0` is Node.js and `$1` the program, and returns the lines of its output. */
+function run(command: string, source: string): string[] {
+  const child = spawnSync('sh', ['-c', command, process.execPath, program(source)], { cwd: root, encoding: 'utf8' });
+  assert.is(child.status, 0, child.stderr);
+  return child.stdout.trim().split('\n');
+}
+
+onLinux('the default cluster and a test cluster open within 16 GiB of address space, and more is refused', () => {
+  const lines = run(
+    `ulimit -v ${16 * 2 ** 20}; exec "$0" "$1"`,
+    `import { openTestCluster } from ${urlOf('testing/index')};
+     for (const cluster of [await openCluster({ directory: 'data' }), await openTestCluster()]) {
+       console.log(await kv(cluster).increment('n', 1));
+       await cluster.close();
+     }
+     await openCluster({ durability: 'memory', memoryLogBytes: 2 ** 35 }).catch((e) => console.log(e.code, e.message));`,
+  );
+  assert.equal(lines.slice(0, 2), ['1', '1']);
+  assert.match(lines[2], /^ERR_SYNOD_CONFIG .*address space \(ulimit -v, which is 16384 MiB\)/);
+});
+
+onLinux('a plain state is refused before it fills the heap, and a command that frees it gets through', () => {
+  program(
+    `export default defineMachine({
+       init: () => new Map(),
+       mayGrow: (command) => command !== 'clear',
+       query: (state) => state.size,
+       apply(state, command) {
+         if (command === 'clear') state.clear();
+         else for (let i = 0; i < 4000; i++) state.set(state.size, Buffer.alloc(200, 97).toString());
+         return state.size;
+       },
+     });`,
+    'machine.mjs',
+  );
+  const lines = run(
+    'exec "$0" --max-old-space-size=64 "$1"',
+    `const cluster = await openCluster({ directory: 'data', replicas: 1, shards: 1, machine: './machine.mjs' });
+     const add = () => cluster.propose('a', 'add').then(() => undefined, (error) => error);
+     let error;
+     while (!(error = await add()));
+     console.log(error.code, error.message);
+     console.log((await cluster.read('a', null)) > 50_000, await cluster.propose('a', 'clear'));
+     while (await add()) await cluster.read('a', null);
+     console.log(cluster.status().workers[0].restarts);
+     await cluster.close();`,
+  );
+  assert.match(lines[0], /^ERR_SYNOD_STATE_FULL .*heap/);
+  assert.equal(lines.slice(1), ['true 0', '0']);
+});
+
+test('a start waits for the process that it replaces', async () => {
+  const options = { directory: join(root, 'data'), replicas: 1, shards: 1 };
+  const source = `const cluster = await openCluster(${JSON.stringify(options)});
+    console.log(await kv(cluster).increment('starts', 1));
+    process.stdin.resume().on('end', () => cluster.close());`;
+  const old = spawn(process.execPath, [program(source)], { stdio: ['pipe', 'pipe', 'inherit'] });
+  await once(old.stdout, 'data');
+  const logger = { debug() {}, warn() {}, error() {}, info: () => void old.stdin.end() };
+  await using cluster = await openCluster({ ...options, logger });
+  assert.is(await kv(cluster).increment('starts', 1), 2);
+});
+
+onLinux("a directory's lock ends with the thread that took it", async () => {
+  const options = { directory: join(root, 'data'), replicas: 1, shards: 1 };
+  const owner = new Worker(
+    program(`import { parentPort } from 'node:worker_threads';
+      parentPort.postMessage(await kv(await openCluster(${JSON.stringify(options)})).increment('starts', 1));`),
+  );
+  await once(owner, 'message');
+  await owner.terminate();
+  await using cluster = await openCluster(options);
+  assert.is(await kv(cluster).increment('starts', 1), 2);
+});
+
+test.run();

@@ -1,0 +1,55 @@
+/**
+ * `npm run verify -- hosts [DIRECTORY]`: runs the README's example, from the packed tarball, under the tools that host
+ * a Node.js program. They are installed from this folder's package.json into a scratch project. Pass a directory to
+ * keep that project between runs.
+ */
+import assert from 'node:assert/strict';
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pack, ROOT, run, Steps, webpackSettings, withFolder } from '../installed/kit.ts';
+
+const EXAMPLE = /```js\n(\/\/ example\.mjs\n[^`]+)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))?.[1] ?? '';
+
+function prepare(project: string): void {
+  cpSync(join(ROOT, 'test/platforms/hosts'), project, { recursive: true });
+  if (!existsSync(join(project, 'node_modules'))) run(project, 'npm', 'ci', '--ignore-scripts', '--no-audit');
+  const synod = join(project, 'node_modules/synod');
+  rmSync(synod, { recursive: true, force: true });
+  mkdirSync(synod);
+  run(synod, 'tar', '-xzf', pack(project), '--strip-components=1');
+  const { dependencies } = JSON.parse(readFileSync(join(synod, 'package.json'), 'utf8'));
+  for (const name of Object.keys(dependencies))
+    cpSync(join(ROOT, 'node_modules', name), join(synod, 'node_modules', name), { recursive: true });
+  writeFileSync(join(project, 'example.mjs'), EXAMPLE);
+  writeFileSync(join(project, 'webpack-settings.mjs'), `export default { ${webpackSettings()} };\n`);
+}
+
+function checkHosts(project: string): void {
+  const steps = new Steps();
+  const node = (...args: string[]): string => {
+    rmSync(join(project, 'data'), { recursive: true, force: true });
+    return run(project, process.execPath, ...args);
+  };
+  prepare(project);
+  steps.check('nodemon restarts the example only for an edit', () => node('watch.mjs', 'nodemon'));
+  steps.check('node --watch restarts the example only for an edit', () => node('watch.mjs', 'node'));
+  steps.check("the example and a test cluster work under Jest's fake timers", () =>
+    node('--experimental-vm-modules', 'node_modules/jest/bin/jest.js', '--runInBand'),
+  );
+  steps.check("the example and a test cluster work under Vitest's fake timers", () =>
+    node('node_modules/vitest/vitest.mjs', 'run', 'timers.vitest'),
+  );
+  steps.check("webpack leaves out every entry point with the manual's settings", () => {
+    node('webpack.mjs');
+    assert.equal(node('out/example.cjs'), 'hello\n');
+    assert.equal(node('out/locked.cjs'), 'done\n');
+  });
+  steps.check('a traced build has the threads, the addon and the dashboard', () =>
+    assert.equal(node('trace.mjs'), 'hello\n'),
+  );
+  steps.finish();
+}
+
+const [kept] = process.argv.slice(2);
+if (kept === undefined) withFolder(checkHosts);
+else checkHosts(kept);

@@ -1,0 +1,4 @@
+import { expect, test, vi } from 'vitest';
+import { testFakeTimers } from './timers.mjs';
+
+testFakeTimers(test, expect, vi);
