@@ -181,6 +181,10 @@ export abstract class Connection implements Holder {
     return this.replyBytes + this.output.bytes;
   }
 
+  protected get isEnding(): boolean {
+    return this.#isEnding;
+  }
+
   /** True if requests have arrived that were not executed yet. */
   protected get hasInput(): boolean {
     return this.#parser.hasInput;

@@ -17,6 +17,8 @@ export class OutputQueue {
   #tail: Buffer | undefined;
   #tailBytes = 0;
   #queuedBytes = 0;
+  /** The writes that have not called back yet. The last of them sends the next portion. */
+  #openWrites = 0;
 
   constructor(socket: Socket, onProgress: () => void) {
     this.#socket = socket;
@@ -69,7 +71,7 @@ export class OutputQueue {
   }
 
   #sendPortion(): void {
-    if (this.#queuedBytes === 0 || this.#socket.writableLength > 0 || !this.#socket.writable) return;
+    if (this.#queuedBytes === 0 || this.#openWrites > 0 || !this.#socket.writable) return;
     if (this.#chunks.length === 0) this.#sealTail();
     let [count, bytes] = [0, 0];
     while (count < this.#chunks.length && bytes < PORTION_BYTES) bytes += this.#chunks[count++].length;
@@ -79,12 +81,14 @@ export class OutputQueue {
 
   #send(parts: readonly Reply[]): void {
     const last = parts.length - 1;
+    this.#openWrites += 1;
     if (last > 0) this.#socket.cork();
     for (let i = 0; i <= last; i++) this.#socket.write(parts[i], 'latin1', i === last ? this.#onWritten : undefined);
     if (last > 0) this.#socket.uncork();
   }
 
   readonly #onWritten = (): void => {
+    this.#openWrites -= 1;
     this.#sendPortion();
     this.#onProgress();
   };

@@ -239,7 +239,7 @@ export class RunConnection extends Connection {
     this.replyBytes -= this.#outputBytes;
     this.#output = [];
     this.#outputBytes = 0;
-    if (this.#isClosing && this.isIdle && this.socket.writable) this.end();
+    if (this.#isClosing && this.isIdle && !this.isEnding) this.end();
   }
 
   protected sendFatal(error: ProtocolError | AccessDenied): void {
