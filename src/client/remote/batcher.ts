@@ -4,6 +4,7 @@
  * signal.
  */
 import type { Receiver } from '../../api/calls.ts';
+import type { Limits } from '../../api/deadline.ts';
 import { RUN_MODES, RUN_RECORDS_MAX, type RunMode } from '../../api/resp-runs.ts';
 import { wordAt } from '../../base/bits.ts';
 import {
@@ -17,18 +18,22 @@ import {
   KV_ATOMIC,
 } from '../../machine/kv/protocol/layout.ts';
 import { KV_GET, KV_INCREMENT, KV_PUT } from '../../machine/kv/protocol/single-key.ts';
-import type { Limits, Result, Target } from './transport.ts';
+import type { Result, Target } from './transport.ts';
+
+/** The most payload bytes in one batch. A run is a single command, and must fit a `payloadBytesMax` of 64 KiB. */
+export const BATCH_BYTES_MAX = 1 << 15;
+const SHORT_RESULTS = [ITEM_PUT, ITEM_DELETE, ITEM_INCREMENT, ITEM_TOUCH, ITEM_TAKE];
 
 /**
- * The maximum payload bytes in one batch. A batch of writes is sent as a single command, so this is half of the default
- * `payloadBytesMax`.
+ * How a call is sent: as a kv command inside a run, as it is and repeatedly (a query, or a command that has an id), or
+ * as it is and to one node only.
  */
-const BATCH_BYTES_MAX = 1 << 15;
-const SHORT_RESULTS = [ITEM_PUT, ITEM_DELETE, ITEM_INCREMENT, ITEM_TOUCH, ITEM_TAKE];
+export type Delivery = 'run' | 'repeatable' | 'once';
 
 export class Batch implements Limits {
   readonly target: Target;
   readonly mode: RunMode;
+  readonly delivery: Delivery;
   readonly timeoutMs: number;
   readonly deadline: number;
   readonly signal: AbortSignal | undefined;
@@ -39,9 +44,10 @@ export class Batch implements Limits {
   readonly contexts: unknown[] = [];
   bytes = 0;
 
-  constructor(target: Target, mode: RunMode, timeoutMs: number, signal: AbortSignal | undefined) {
+  constructor(target: Target, mode: RunMode, delivery: Delivery, timeoutMs: number, signal: AbortSignal | undefined) {
     this.target = target;
     this.mode = mode;
+    this.delivery = delivery;
     this.timeoutMs = timeoutMs;
     this.deadline = performance.now() + timeoutMs;
     this.signal = signal;
@@ -80,22 +86,23 @@ export class Batcher {
   batchFor(
     target: Target,
     mode: RunMode,
+    delivery: Delivery,
     payload: Uint8Array,
     timeoutMs: number,
     signal: AbortSignal | undefined,
   ): Batch {
     const name = target.shard * RUN_MODES.length + RUN_MODES.indexOf(mode);
-    // All replies to a batch of writes share one size limit, so a command whose reply may contain values gets a batch
+    // All replies to a run share one size limit, so a command whose reply may contain values gets a batch
     // of its own.
-    const isAlone = mode === 'write' && !hasShortReply(payload);
+    const isAlone = delivery === 'run' && !hasShortReply(payload);
     const open = this.#open.get(name);
     if (open !== undefined) {
       const hasRoom = open.payloads.length < RUN_RECORDS_MAX && open.bytes + payload.length <= BATCH_BYTES_MAX;
-      if (!isAlone && hasRoom && open.timeoutMs === timeoutMs && open.signal === signal && open.target === target)
-        return open;
+      const hasSameLimits = open.timeoutMs === timeoutMs && open.signal === signal;
+      if (!isAlone && hasRoom && hasSameLimits && open.target === target && open.delivery === delivery) return open;
       this.#send(open);
     }
-    const batch = new Batch(target, mode, timeoutMs, signal);
+    const batch = new Batch(target, mode, delivery, timeoutMs, signal);
     if (isAlone) batch.bytes = BATCH_BYTES_MAX;
     this.#open.set(name, batch);
     if (!this.#isScheduled) setImmediate(this.#flush);

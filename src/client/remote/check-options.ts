@@ -1,5 +1,6 @@
 /** Validates the options of `openClient` and the arguments of a client's calls. */
 import { types } from 'node:util';
+import { timedOutUnsent } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
 import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import { suggestName } from '../../base/suggest.ts';
@@ -23,18 +24,20 @@ function checkNames(options: object, known: readonly string[]): void {
   }
 }
 
-export function checkClientOptions(options: { tls?: object }): void {
+export function checkClientOptions(options: { tls?: object; timeout?: number }): void {
   if (typeof options !== 'object' || options === null)
     throw invalid("Invalid options: expected an object such as { url: 'http://127.0.0.1:7200' }.");
   checkNames(options, CLIENT_OPTIONS);
   checkNames(options.tls ?? {}, TLS_OPTIONS);
+  if ((options.timeout ?? 0) < 0)
+    throw invalid(`Invalid timeout: expected 0 or more milliseconds, got ${options.timeout}.`);
 }
 
 export function checkCallOptions(options: object | undefined): void {
   if (options === undefined || options === null) return;
   checkNames(options, CALL_OPTIONS);
   if ((options as { id?: unknown }).id !== undefined)
-    throw invalid('propose and read take no id. Use the calls of kv(client), or client.machineSession().');
+    throw invalid('A read takes no id, because it is always safe to repeat.');
 }
 
 export function checkPayload(bytes: Uint8Array): void {
@@ -44,10 +47,11 @@ export function checkPayload(bytes: Uint8Array): void {
 }
 
 /**
- * Validates a timeout and caps it at the longest timer delay. A timeout of 0 means no deadline, as it does for an
- * in-process cluster or node.
+ * Validates a timeout and caps it at the longest timer delay. A timeout of 0 means no deadline, and a negative
+ * one has already passed.
  */
 export function checkTimeout(timeout: number): number {
+  if (typeof timeout === 'number' && timeout < 0) throw timedOutUnsent();
   if (typeof timeout === 'number' && !Number.isNaN(timeout)) return Math.min(timeout || TIMEOUT_MS_MAX, TIMEOUT_MS_MAX);
   throw invalid(`Invalid timeout: expected a number of milliseconds, got ${String(timeout)}.`);
 }

@@ -1,35 +1,29 @@
 /**
  * A handle on a cluster that runs in other processes. It uses the nodes' client endpoints and does not load the engine.
  *
- *   call ─▶ Batcher ─▶ RunWriter (kv commands) ─▶ Transport ─▶ NodePool ─▶ pipelined protocol, or HTTP
+ *   call ─▶ Batcher ─▶ WriteQueue ─▶ RunWriter ─▶ Transport ─▶ NodePool ─▶ pipelined protocol, or HTTP
  *
  * kv commands are sent in runs: numbered batches that the kv machine applies at most once.
  */
-import { randomBytes } from 'node:crypto';
-import { BYTES_RECEIVER, callCommand, callQuery, forward, type Receiver } from '../../api/calls.ts';
-import type { ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
+import { listOf, proposeMany } from '../../api/batch.ts';
+import { BYTES_RECEIVER, callCommand, callQuery, forward, type Receiver, type Sender } from '../../api/calls.ts';
+import { type Limits, optionsWithin } from '../../api/deadline.ts';
+import type { CommandOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { RUN_MODES } from '../../api/resp-runs.ts';
 import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import type { AnyReply, MachineCalls } from '../../api/typed-calls.ts';
 import { SynodError } from '../../base/errors.ts';
-import { TIMER_MS_MAX } from '../../base/limits.ts';
-import { encodeOnce } from '../../machine/kv/protocol/encode.ts';
-import {
-  KV_IDEMPOTENT,
-  KV_ONCE,
-  KV_RUN,
-  KV_UPGRADE,
-  ONCE_ID_BYTES,
-  SIDECAR_PREFIX_BYTES,
-  sidecarPrefix,
-} from '../../machine/kv/protocol/layout.ts';
+import { KV_RUN, KV_UPGRADE, SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { isRequest } from '../../machine/kv/protocol/request.ts';
+import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
+import { proposeBytes } from '../machine-call.ts';
 import type { ByteHost } from '../store/kv-calls.ts';
 import { watchOf } from '../store/open.ts';
 import { canReroute } from '../store/rerouting.ts';
 import type { Store } from '../store/types.ts';
-import { type Batch, Batcher } from './batcher.ts';
+import { type Batch, Batcher, type Delivery } from './batcher.ts';
 import {
   checkCallOptions,
   checkClientOptions,
@@ -42,11 +36,12 @@ import {
 import { HttpClient } from './http-client.ts';
 import { type ClientSession, openClientSession } from './kv-session.ts';
 import { type MachineSession, openMachineSession, type Post } from './machine-session.ts';
-import { RunWriter, withMark } from './run-writer.ts';
+import { withMark } from './run-writer.ts';
 import type { ClientTls } from './tls-options.ts';
-import { type Limits, type Result, remaining, type Target, Transport } from './transport.ts';
+import { type Result, remaining, type Target, Transport } from './transport.ts';
 import { type ClientMachine, typedClient, ValueCalls } from './typed-client.ts';
 import { WatchPoller } from './watch-poller.ts';
+import { WriteQueue } from './write-queue.ts';
 
 export interface ClientOptions {
   /** The client endpoints of some or all nodes, as an array or separated by commas. A path prefix is kept. */
@@ -60,25 +55,32 @@ export interface ClientOptions {
 }
 
 const TIMEOUT_MS = 10_000;
-/** How long after a call's deadline the kv machine keeps the reply to a command with an idempotency id. */
-const KEPT_MS = 60_000;
 const CONNECTIONS = 64;
+/** The nodes that a call may try, so that one address is as good as a list of three. */
+const NODES_MIN = 3;
 /**
  * How long a node may hold a long poll before answering. This bounds how long watches take to notice that the node is
  * paused or partitioned from the cluster.
  */
 const LONG_POLL_MS = 2000;
-const MARK = sidecarPrefix();
 
 const parse = <T>(bytes: Uint8Array): T => JSON.parse(new TextDecoder().decode(bytes)) as T;
 
 export class Client implements ByteHost, AsyncDisposable {
+  /** @internal The default timeout of a call. */
+  readonly timeoutMs: number;
+  readonly #closing = new AbortController();
+  /** @internal Aborted by `close`. */
+  readonly closeSignal: AbortSignal = this.#closing.signal;
   readonly #http: HttpClient;
-  readonly #timeoutMs: number;
   readonly #transport: Transport;
-  readonly #batcher = new Batcher((batch) => void this.#sendBatch(batch));
+  readonly #batcher = new Batcher((batch) => this.#sendBatch(batch));
   readonly #targets: Target[] = [];
-  readonly #writers = new WeakMap<Target, RunWriter>();
+  readonly #queues = new WeakMap<Target, WriteQueue>();
+  /** Sends raw commands, whose key is checked. */
+  readonly #checked: Pick<Sender, 'sendCommand'> = {
+    sendCommand: (key, command, to, context, options) => this.#enqueue(key, command, 'raw', to, context, options),
+  };
   /** Serves `openClient<typeof machine>`, whose commands and queries are values instead of bytes. */
   readonly #values = new ValueCalls(this);
   #routingRequest: Promise<Routing> | undefined;
@@ -90,8 +92,15 @@ export class Client implements ByteHost, AsyncDisposable {
     checkClientOptions(options);
     const { url, tls = {}, token, timeout = TIMEOUT_MS } = options;
     const urls = parseUrls(url);
-    this.#timeoutMs = checkTimeout(timeout);
-    this.#http = new HttpClient({ urls, timeoutMs: timeout, tls, token: checkToken(token), connections: CONNECTIONS });
+    this.timeoutMs = checkTimeout(timeout);
+    this.#http = new HttpClient({
+      urls,
+      timeoutMs: timeout,
+      tls,
+      token: checkToken(token),
+      connections: CONNECTIONS,
+      nodesMin: NODES_MIN,
+    });
     this.#transport = new Transport(this.#http);
   }
 
@@ -120,53 +129,61 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 
   #fetchRouting(limits: Limits): Promise<Routing> {
-    return new Promise((resolve, reject) => {
-      const waiters = this.#routingWaiters.add(resolve);
-      const release = ({ routing }: { routing: Routing }): void => {
-        for (const waiter of waiters) waiter(routing);
-        waiters.clear();
-      };
-      this.#transport.connect(limits).then(release, (error) => waiters.delete(resolve) && reject(error));
-    });
+    return new Promise((resolve, reject) => this.#awaitRouting(limits, resolve, reject));
+  }
+
+  /** All waiters resume at once and in order when any of their requests is answered, so that no call overtakes them. */
+  #awaitRouting(limits: Limits, resume: (routing: Routing) => void, fail: (error: unknown) => void): void {
+    const waiters = this.#routingWaiters.add(resume);
+    const release = ({ routing }: { routing: Routing }): void => {
+      const due = [...waiters];
+      waiters.clear();
+      for (const waiter of due) waiter(routing);
+    };
+    this.#transport.connect(limits).then(release, (error) => waiters.delete(resume) && fail(error));
   }
 
   /**
    * Replicates a command in the shard of `key` and resolves with the machine's reply. A kv command is repeated at other
-   * nodes and applied once. A command for your own machine is not repeated; use `machineSession` for that.
+   * nodes and applied once. A command for your own machine is repeated only if it has an `id`.
    *
    * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: the command may have been applied, or may be applied later.
    */
-  async propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    checkCallOptions(options);
+  async propose(key: string, command: Uint8Array, options?: CommandOptions): Promise<Uint8Array> {
     if (!ArrayBuffer.isView(command)) return this.#values.propose(key, command, options) as Promise<never>;
-    checkPayload(command);
-    const limits = this.#limits(options);
-    const known = this.#transport.routing;
-    const routing = known ?? (await this.#fetchRouting(limits));
-    // Check that the key inside a kv command belongs to the shard of `key`, because the node does not check this for
-    // batched commands. Otherwise the command would be applied in a shard where no reader looks for that key.
-    const named = routing.isKvBeside === true ? undefined : keyOfKvCommand(command);
-    if (named !== undefined && shardOf(named, routing) !== shardOf(key, routing)) {
-      const keys = `${JSON.stringify(named)}, which is not in the shard of ${JSON.stringify(key)}`;
-      throw new SynodError('ERR_SYNOD_KEY', `The command names the key ${keys}. Pass the same key to both.`);
-    }
-    return callCommand(this, key, command, BYTES_RECEIVER, known === undefined ? optionsWithin(limits) : options);
+    if (options?.id !== undefined) return proposeBytes(this, key, command, options);
+    checkCallOptions(options);
+    return callCommand(this.#checked, key, command, BYTES_RECEIVER, options);
+  }
+
+  /**
+   * Proposes many commands, and resolves with their replies in order. Those of one shard are applied in order.
+   *
+   * @throws {BatchError} If any command fails. `results` has the outcome of each.
+   */
+  async proposeMany(
+    entries: Iterable<readonly [key: string, command: Uint8Array]>,
+    options?: ProposeOptions,
+  ): Promise<Uint8Array[]> {
+    const list = listOf(entries);
+    const isValue = Array.isArray(list[0]) && !ArrayBuffer.isView(list[0][1]);
+    return isValue ? (this.#values.proposeMany(list, options) as never) : proposeMany(this.#checked, list, options);
   }
 
   /** @internal Like `propose`, but passes the outcome to `receiver` instead of returning a promise; see `Sender`. */
   sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void {
-    this.#enqueue(key, command, true, receiver, context, options);
+    this.#enqueue(key, command, 'command', receiver, context, options);
   }
 
   /** @internal Like `read`, but passes the outcome to `receiver` instead of returning a promise; see `Sender`. */
   sendQuery<C>(key: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void {
-    this.#enqueue(key, query, false, receiver, context, options);
+    this.#enqueue(key, query, 'query', receiver, context, options);
   }
 
   #enqueue<C>(
     key: string,
     bytes: Uint8Array,
-    isWrite: boolean,
+    kind: 'query' | 'command' | 'raw',
     to: Receiver<C>,
     context: C,
     options?: ReadOptions,
@@ -174,29 +191,19 @@ export class Client implements ByteHost, AsyncDisposable {
     try {
       checkPayload(bytes);
       const { routing } = this.#transport;
-      if (routing === undefined) {
+      if (routing === undefined || this.#routingWaiters.size > 0) {
         const [copy, limits] = [new Uint8Array(bytes), this.#limits(options)];
-        const resend = () => this.#enqueue(key, copy, isWrite, to, context, { ...options, ...optionsWithin(limits) });
-        this.#fetchRouting(limits).then(resend, (error) => to.fail(context, error));
+        const resend = () => this.#enqueue(key, copy, kind, to, context, { ...options, ...optionsWithin(limits) });
+        this.#awaitRouting(limits, resend, (error) => to.fail(context, error));
         return;
       }
-      const target = this.#targetOf(key, routing);
-      const isMarked = isWrite && routing.isKvBeside === true;
-      if (isMarked && !hasMark(bytes)) {
-        const [copy, limits] = [new Uint8Array(bytes), this.#limits(options)];
-        const sent = this.#transport.write(target, copy, 'write', limits);
-        forward(
-          sent.catch((error) => this.#reroute(error, key, copy, { target, mode: 'write', ...limits })),
-          to,
-          context,
-        );
-        return;
-      }
-      const payload = isMarked ? bytes.subarray(SIDECAR_PREFIX_BYTES) : bytes;
-      const mode = isWrite ? 'write' : this.#readMode(options?.consistency);
-      const timeoutMs = checkTimeout(options?.timeout ?? this.#timeoutMs);
+      if (kind === 'raw') checkNamedKey(key, bytes, routing);
+      const mode = kind === 'query' ? readMode(options?.consistency) : 'write';
+      const delivery = kind === 'query' ? 'repeatable' : deliveryOf(bytes, routing);
+      const payload = delivery === 'run' && routing.isKvBeside === true ? bytes.subarray(SIDECAR_PREFIX_BYTES) : bytes;
+      const timeoutMs = checkTimeout(options?.timeout ?? this.timeoutMs);
       this.#batcher
-        .batchFor(target, mode, payload, timeoutMs, checkSignal(options?.signal))
+        .batchFor(this.#targetOf(key, routing), mode, delivery, payload, timeoutMs, checkSignal(options?.signal))
         .add(key, payload, to, context);
     } catch (error) {
       to.fail(context, error);
@@ -210,64 +217,42 @@ export class Client implements ByteHost, AsyncDisposable {
     return this.#targets[shard];
   }
 
-  #readMode(consistency: ReadOptions['consistency'] = 'linearizable'): NonNullable<ReadOptions['consistency']> {
-    if (RUN_MODES.indexOf(consistency) < 1) {
-      const message = `Invalid consistency: expected one of ${RUN_MODES.slice(1).join(', ')}, got ${String(consistency)}.`;
-      throw new SynodError('ERR_SYNOD_CONFIG', message);
+  #sendBatch(batch: Batch): void {
+    const { target, mode, payloads } = batch;
+    if (mode === 'write') {
+      const queue = this.#queues.get(target) ?? new WriteQueue(this.#transport, target, this.#settle);
+      this.#queues.set(target, queue);
+      queue.add(batch);
+      return;
     }
-    return consistency === 'session' && this.#http.pool.nodes.length > 1 ? 'linearizable' : consistency;
+    void this.#transport
+      .read(target, mode, payloads, batch)
+      .catch((error: SynodError) => payloads.map(() => error))
+      .then((results) => {
+        for (let i = 0; i < payloads.length; i++) this.#settle(batch, i, results[i]);
+      });
   }
 
-  async #sendBatch(batch: Batch): Promise<void> {
-    const { target, mode, payloads } = batch;
-    const sent =
-      mode === 'write' ? this.#write(target, payloads, batch) : this.#transport.read(target, mode, payloads, batch);
-    const results = await sent.catch((error: SynodError) => payloads.map(() => error));
-    for (let i = 0; i < payloads.length; i++) {
-      const result = results[i];
-      if (result instanceof Uint8Array || result.code !== 'ERR_SYNOD_CROSS_SHARD') batch.settle(i, result);
-      else {
-        const bytes = mode === 'write' ? withMark(target, payloads[i]) : payloads[i];
-        forward(this.#reroute(result, batch.keys[i], bytes, batch), batch.receivers[i], batch.contexts[i]);
-      }
+  readonly #settle = (batch: Batch, i: number, result: Result): void => {
+    if (result instanceof Uint8Array || result.code !== 'ERR_SYNOD_CROSS_SHARD') batch.settle(i, result);
+    else {
+      const bytes = batch.delivery === 'run' ? withMark(batch.target, batch.payloads[i]) : batch.payloads[i];
+      forward(this.#reroute(result, batch.keys[i], bytes, batch), batch.receivers[i], batch.contexts[i]);
     }
-  }
+  };
 
   /**
    * If a call was rejected because the cluster's shard count has changed, sends the call again to the key's new shard.
    * Otherwise rethrows `error`.
    */
-  async #reroute(error: SynodError, key: string, bytes: Uint8Array, call: Limits & Pick<Batch, 'target' | 'mode'>) {
-    if (error.code !== 'ERR_SYNOD_CROSS_SHARD' || performance.now() >= call.deadline) throw error;
+  async #reroute(error: SynodError, key: string, bytes: Uint8Array, call: Batch) {
+    if (performance.now() >= call.deadline) throw error;
     const routing = this.#transport.routing ?? (await this.#fetchRouting(call));
-    const kv = routing.isKvBeside !== true ? bytes : hasMark(bytes) ? bytes.subarray(SIDECAR_PREFIX_BYTES) : undefined;
+    const kv = kvPart(bytes, routing);
     if (routing.shards === call.target.routing.shards || (kv !== undefined && !canReroute(kv, key, routing)))
       throw error;
     if (call.mode === 'write') return callCommand(this, key, bytes, BYTES_RECEIVER, optionsWithin(call));
     return callQuery(this, key, bytes, BYTES_RECEIVER, { ...optionsWithin(call), consistency: call.mode });
-  }
-
-  async #write(target: Target, commands: readonly Uint8Array[], limits: Limits): Promise<Result[]> {
-    const each = (send: (command: Uint8Array) => Promise<Result>): Promise<Result[]> =>
-      Promise.all(commands.map((command) => send(command).catch((error: SynodError) => error)));
-    const writer = this.#writers.get(target) ?? new RunWriter(this.#transport, target);
-    this.#writers.set(target, writer);
-    try {
-      if (commands[0][0] !== KV_UPGRADE && commands[0][0] !== KV_RUN) return await writer.write(commands, limits);
-    } catch (error) {
-      // ERR_SYNOD_PAYLOAD_TOO_LARGE and ERR_SYNOD_STATE_FULL reject the whole batch and apply nothing. Some of its
-      // commands may be acceptable on their own, so each is then sent separately.
-      const { code } = error as SynodError;
-      if (code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE' && code !== 'ERR_SYNOD_STATE_FULL') throw error;
-      if (commands.length > 1) return each(async (command) => (await this.#write(target, [command], limits))[0]);
-    }
-    // A command that is too large for a run may still fit with the shorter header of an idempotency id.
-    const keptMs = Math.min(KEPT_MS + Math.ceil(limits.deadline - performance.now()), TIMER_MS_MAX);
-    return each((command) => {
-      const isRepeatable = [KV_ONCE, KV_IDEMPOTENT, KV_RUN, KV_UPGRADE].includes(command[0]);
-      const once = isRepeatable ? command : encodeOnce(randomBytes(ONCE_ID_BYTES), keptMs, command);
-      return this.#transport.write(target, withMark(target, once), 'idempotent', limits);
-    });
   }
 
   /** Used by watches. Resolves when the shard's revision may be above `after`, or when `signal` is aborted. */
@@ -330,8 +315,8 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 
   /**
-   * Runs a query in the shard of `key`. If the client has several node URLs, a read with `session` consistency is made
-   * linearizable, because it may reach a node that has not yet applied this client's writes.
+   * Runs a query in the shard of `key`. A read with `session` consistency is made linearizable, because even
+   * through one URL it may reach a node that has not yet applied this client's writes.
    */
   async read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
     checkCallOptions(options);
@@ -348,12 +333,13 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 
   #limits(options?: ProposeOptions): Limits {
-    const timeoutMs = checkTimeout(options?.timeout ?? this.#timeoutMs);
+    const timeoutMs = checkTimeout(options?.timeout ?? this.timeoutMs);
     return { deadline: performance.now() + timeoutMs, signal: checkSignal(options?.signal) };
   }
 
   /** Ends all calls, watches and connections. A write that was already sent rejects with an unknown outcome. */
   async close(): Promise<void> {
+    this.#closing.abort();
     this.#transport.close();
   }
 
@@ -362,13 +348,33 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 }
 
-function hasMark(command: Uint8Array): boolean {
-  for (let i = 0; i < SIDECAR_PREFIX_BYTES; i++) if (command[i] !== MARK[i]) return false;
-  return true;
+/** Returns the kv command or query in a payload, or undefined if the payload is for the user's machine. */
+function kvPart(bytes: Uint8Array, { isKvBeside }: Routing): Uint8Array | undefined {
+  if (isKvBeside !== true) return bytes;
+  return startsWithMark(bytes) && !isRequest(bytes) ? bytes.subarray(SIDECAR_PREFIX_BYTES) : undefined;
 }
 
-function optionsWithin({ deadline, signal }: Limits): ProposeOptions {
-  return { timeout: Math.max(1, deadline - performance.now()), ...(signal && { signal }) };
+function deliveryOf(command: Uint8Array, routing: Routing): Delivery {
+  const kv = kvPart(command, routing);
+  if (kv === undefined) return isRequest(command) ? 'repeatable' : 'once';
+  return kv[0] === KV_UPGRADE || kv[0] === KV_RUN ? 'repeatable' : 'run';
+}
+
+/**
+ * Checks that the key inside a kv command belongs to the shard of `key`, because the node does not check this inside a
+ * run. Otherwise the command would be applied in a shard where no reader looks for that key.
+ */
+function checkNamedKey(key: string, command: Uint8Array, routing: Routing): void {
+  const named = routing.isKvBeside === true ? undefined : keyOfKvCommand(command);
+  if (named === undefined || shardOf(named, routing) === shardOf(key, routing)) return;
+  const keys = `${JSON.stringify(named)}, which is not in the shard of ${JSON.stringify(key)}`;
+  throw new SynodError('ERR_SYNOD_KEY', `The command names the key ${keys}. Pass the same key to both.`);
+}
+
+function readMode(consistency: ReadOptions['consistency'] = 'linearizable'): NonNullable<ReadOptions['consistency']> {
+  if (RUN_MODES.indexOf(consistency) >= 1) return consistency === 'session' ? 'linearizable' : consistency;
+  const message = `Invalid consistency: expected one of ${RUN_MODES.slice(1).join(', ')}, got ${String(consistency)}.`;
+  throw new SynodError('ERR_SYNOD_CONFIG', message);
 }
 
 export type TypedClient<Command, Query, Reply, Answer = Reply> = Omit<

@@ -6,7 +6,7 @@ import { type IncomingMessage, Agent as PlainAgent, request as plainRequest } fr
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
 import type { Socket } from 'node:net';
 import { ERROR_CODES, type ErrorCode, SynodError } from '../../base/errors.ts';
-import { type Cancellation, NodePool, type PoolRequest } from './node-pool.ts';
+import { type Cancellation, NodePool, type PoolNode, type PoolRequest } from './node-pool.ts';
 import { type ClientTls, handshakeFailure, isAlert, readTls } from './tls-options.ts';
 
 export interface HttpClientOptions {
@@ -21,6 +21,8 @@ export interface HttpClientOptions {
   token?: string | undefined;
   /** The maximum number of keep-alive connections per node. By default, each request opens its own. */
   connections?: number;
+  /** The least number of nodes that a request may try, even if they are behind one address. Default: 1. */
+  nodesMin?: number;
   /** Wraps each pending response, for example to show progress. */
   watch?: (answer: Promise<Uint8Array>, from: URL) => Promise<Uint8Array>;
 }
@@ -62,19 +64,18 @@ const ANSWER_BYTES_MAX = 1 << 26;
 export class HttpClient {
   readonly pool: NodePool;
   readonly #options: HttpClientOptions;
-  #plainAgent: PlainAgent | undefined;
-  #tlsAgent: TlsAgent | undefined;
+  /** The sockets of each node, and the node's rank when they were last used. */
+  readonly #agents = new Map<PoolNode, { agent: PlainAgent; failure: number }>();
 
   constructor(options: HttpClientOptions) {
     this.#options = options;
-    this.pool = new NodePool(options.urls);
+    this.pool = new NodePool(options.urls, options.nodesMin);
   }
 
   /** Ends all open requests and connections. */
   close(): void {
     this.pool.close();
-    this.#plainAgent?.destroy();
-    this.#tlsAgent?.destroy();
+    for (const { agent } of this.#agents.values()) agent.destroy();
   }
 
   get timeoutMs(): number {
@@ -104,8 +105,8 @@ export class HttpClient {
     // `stream` is used for backups, which are expensive. Setting `holdMs` to the whole timeout keeps the retry loop
     // from starting a second backup at another node when the first node is slow to respond.
     const request = { method: 'POST', kind: 'read', path, parameters, holdMs: this.timeoutMs, ...limits } as const;
-    const send: PoolRequest<AsyncIterable<Uint8Array>>['send'] = ({ url }, signal, remainingMs) =>
-      this.#exchange(url, request, signal, remainingMs, async (response) => readOn(response));
+    const send: PoolRequest<AsyncIterable<Uint8Array>>['send'] = (node, signal, remainingMs) =>
+      this.#exchange(node, request, signal, remainingMs, async (response) => readOn(response));
     return this.pool.run({ ...request, send });
   }
 
@@ -120,26 +121,26 @@ export class HttpClient {
   send(request: HttpRequest): Promise<Uint8Array> {
     return this.pool.run({
       ...request,
-      send: ({ url }, signal, remainingMs) => {
-        const answer = this.#exchange(url, request, signal, remainingMs, collect);
-        return this.#options.watch?.(answer, url) ?? answer;
+      send: (node, signal, remainingMs) => {
+        const answer = this.#exchange(node, request, signal, remainingMs, collect);
+        return this.#options.watch?.(answer, node.url) ?? answer;
       },
     });
   }
 
   /** Makes one attempt at one node, for a caller that runs the retry loop itself. */
-  attempt(url: URL, request: HttpRequest, signal: Cancellation): Promise<Uint8Array> {
-    return this.#exchange(url, request, signal, request.timeoutMs, collect);
+  attempt(node: PoolNode, request: HttpRequest, signal: Cancellation): Promise<Uint8Array> {
+    return this.#exchange(node, request, signal, request.timeoutMs, collect);
   }
 
   /**
    * Requests an HTTP upgrade. Resolves with the socket if the node switches to `protocol`, and otherwise with the body
    * of the node's response.
    */
-  upgrade(url: URL, path: string, protocol: string, signal: AbortSignal): Promise<Socket | Uint8Array> {
+  upgrade(node: PoolNode, path: string, protocol: string, signal: AbortSignal): Promise<Socket | Uint8Array> {
     return new Promise((resolve, reject) => {
       const upgrade = { protocol, onSocket: resolve };
-      this.attempt(url, { method: 'GET', kind: 'read', path, timeoutMs: 0, upgrade, isBackground: true }, signal).then(
+      this.attempt(node, { method: 'GET', kind: 'read', path, timeoutMs: 0, upgrade, isBackground: true }, signal).then(
         resolve,
         reject,
       );
@@ -150,25 +151,28 @@ export class HttpClient {
     return { timeoutMs: this.timeoutMs + GRACE_MS, isSinglePass: true };
   }
 
-  #agent(isTls: boolean): PlainAgent {
+  #agent(node: PoolNode): PlainAgent {
     const { connections, tls } = this.#options;
     const options = connections === undefined ? {} : { keepAlive: true, maxSockets: connections };
-    if (isTls) {
-      this.#tlsAgent ??= new TlsAgent({ ...options, ...readTls(tls) });
-      return this.#tlsAgent;
-    }
-    this.#plainAgent ??= new PlainAgent(options);
-    return this.#plainAgent;
+    const known = this.#agents.get(node);
+    const isTls = node.url.protocol === 'https:';
+    const agent = known?.agent ?? (isTls ? new TlsAgent({ ...options, ...readTls(tls) }) : new PlainAgent(options));
+    // After a failure, idle sockets would lead to the same node again. A balancer may give a new one another node.
+    if (known !== undefined && node.failure > known.failure)
+      for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
+    if (known?.failure !== node.failure) this.#agents.set(node, { agent, failure: node.failure });
+    return agent;
   }
 
   #exchange<T>(
-    base: URL,
+    node: PoolNode,
     { method, kind, path, parameters = {}, body, passesTimeout, upgrade, isBackground }: HttpRequest,
     signal: Cancellation,
     remainingMs: number,
     take: (response: IncomingMessage) => Promise<T>,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
+      const base = node.url;
       const timeout = passesTimeout ? { timeout: Math.max(1, Math.floor(NODE_SHARE * remainingMs)) } : {};
       const url = urlAt(base, path, { ...parameters, ...timeout });
       const isTls = url.protocol === 'https:';
@@ -178,7 +182,7 @@ export class HttpClient {
         ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
         ...(upgrade && { connection: 'upgrade', upgrade: upgrade.protocol }),
       };
-      const request = (isTls ? tlsRequest : plainRequest)(url, { method, headers, agent: this.#agent(isTls) });
+      const request = (isTls ? tlsRequest : plainRequest)(url, { method, headers, agent: this.#agent(node) });
       signal.addEventListener('abort', () => request.destroy());
       let isConnected = false;
       request.once('upgrade', (_response, socket: Socket, head: Buffer) => {

@@ -4,12 +4,15 @@
  *   request ─▶ preferred node ─ fails ──────▶ next node; the failed node moves to the end of the order
  *                             └ is silent ──▶ next node as well, if the request is repeatable; the first answer wins
  *
+ * An address may be a balancer's, so a `PoolNode` stands for one connection, and an address can have several.
+ *
  * A slow attempt is never cancelled before the deadline, so an overloaded cluster makes calls slow but does not fail
  * them. A node loses its rank only if it fails, or if a node that was asked later answers first.
  */
+import { abortedUnsent, onAbort, timedOutUnsent } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
 
-/** The health record of one address. */
+/** The health record of one connection to an address. */
 export interface PoolNode {
   readonly url: URL;
   /**
@@ -60,6 +63,15 @@ export class HandshakeError extends SynodError {
   }
 }
 
+/** A further connection to an address led to a node that the client already reaches. It never ends a call. */
+export class DuplicateConnection extends SynodError {
+  readonly isDuplicate = true;
+
+  constructor(url: URL) {
+    super('ERR_SYNOD_UNREACHABLE', `No other node answers at ${url.origin}.`);
+  }
+}
+
 export interface PoolRequest<T> {
   /** Makes one attempt. Rejects with `ERR_SYNOD_OUTCOME_UNKNOWN` if a write may have taken effect. */
   send(node: PoolNode, signal: Cancellation, remainingMs: number): Promise<T>;
@@ -75,6 +87,8 @@ export interface PoolRequest<T> {
    * to the delay after which a node counts as stalled.
    */
   holdMs?: number | undefined;
+  /** Called if the node is silent about a request of the kind `write`. */
+  onStall?: (() => void) | undefined;
   /** Try each node at most once instead of retrying until the deadline. */
   isSinglePass?: boolean | undefined;
 }
@@ -96,14 +110,19 @@ const RETRY_MS_MIN = 25;
 const RETRY_MS_MAX = 250;
 
 export class NodePool {
+  /** The first connection to each address, followed by the further ones. */
   readonly nodes: readonly PoolNode[];
+  readonly addresses: number;
   readonly #open = new Set<{ end(reason: SynodError): void }>();
   #failures = 0;
   #latencyMs = 0;
   #isClosed = false;
 
-  constructor(urls: readonly URL[]) {
-    this.nodes = urls.map((url) => ({ url, failure: 0 }));
+  /** If there are fewer addresses than `connectionsMin`, each gets several connections. They are opened when needed. */
+  constructor(urls: readonly URL[], connectionsMin = 1) {
+    const length = urls.length * Math.ceil(connectionsMin / urls.length);
+    this.nodes = Array.from({ length }, (_, i) => ({ url: urls[i % urls.length], failure: 0 }));
+    this.addresses = urls.length;
   }
 
   get isClosed(): boolean {
@@ -144,7 +163,8 @@ export class NodePool {
    */
   run<T>(request: PoolRequest<T>): Promise<T> {
     if (this.#isClosed) return Promise.reject(clientClosed());
-    if (request.signal?.aborted) return Promise.reject(aborted());
+    if (request.signal?.aborted) return Promise.reject(abortedUnsent());
+    if (request.timeoutMs <= 0) return Promise.reject(timedOutUnsent());
     return new Promise<T>((resolve, reject) => {
       const call: PoolCall<T> = new PoolCall<T>(this, request, {
         resolve,
@@ -180,6 +200,7 @@ class PoolCall<T> {
   readonly #failed = new Set<PoolNode>();
   /** A single timer, set for the next attempt or for the deadline, whichever comes first. */
   #timer: NodeJS.Timeout | undefined;
+  #unsubscribe: (() => void) | undefined;
   #hasOnlyHandshakeErrors = true;
   #retryMs = RETRY_MS_MIN;
   #lastError: SynodError | undefined;
@@ -194,7 +215,8 @@ class PoolCall<T> {
   }
 
   start(): void {
-    this.#request.signal?.addEventListener('abort', this.#onAbort);
+    const { signal } = this.#request;
+    this.#unsubscribe = signal && onAbort(signal, () => this.end(abortedUnsent()));
     this.#next();
   }
 
@@ -216,7 +238,9 @@ class PoolCall<T> {
     this.#outcome.reject(unknown ?? reason);
   }
 
-  readonly #onAbort = (): void => this.end(aborted());
+  #giveUp(): void {
+    this.end(this.#lastError ?? timedOutUnsent());
+  }
 
   readonly #onDeadline = (): void => {
     const message = `No answer from ${this.#waitingFor()} within ${this.#request.timeoutMs} ms. Check the cluster's status.`;
@@ -232,14 +256,14 @@ class PoolCall<T> {
   };
 
   #waitingFor(): string {
-    return [...this.#attempts.keys()].map(({ url }) => url.origin).join(', ');
+    return [...new Set([...this.#attempts.keys()].map(({ url }) => url.origin))].join(', ');
   }
 
   readonly #next = (): void => {
     const node = this.#pool.best((one) => this.#attempts.has(one) || this.#failed.has(one));
     const isLastPass = this.#request.isSinglePass || this.#hasOnlyHandshakeErrors;
     if (node !== undefined) this.#attempt(node);
-    else if (isLastPass && this.#attempts.size === 0) this.end(this.#lastError as SynodError);
+    else if (isLastPass && this.#attempts.size === 0) this.#giveUp();
     else if (isLastPass || this.#failed.size === 0) this.#awaitDeadline();
     else this.#pause();
   };
@@ -250,7 +274,7 @@ class PoolCall<T> {
     if (this.#attempts.size === 0 && performance.now() + jittered + RETRY_MS_MIN >= this.#deadline) {
       // Give up now, because too little time is left. An attempt that the deadline cuts short would turn a definite
       // rejection into an unknown outcome.
-      this.end(this.#lastError as SynodError);
+      this.#giveUp();
       return;
     }
     this.#failed.clear();
@@ -265,6 +289,7 @@ class PoolCall<T> {
     const onStall = (): void => {
       this.#pool.demote(node);
       this.#awaitDeadline();
+      this.#request.onStall?.();
     };
     if (this.#pool.nodes.length === 1) this.#awaitDeadline();
     else this.#schedule(kind === 'write' ? onStall : this.#next, holdMs + this.#pool.stallMs);
@@ -310,8 +335,8 @@ class PoolCall<T> {
     // When choosing the error to report, prefer one from a running node over ERR_SYNOD_UNREACHABLE, because it tells
     // the caller more.
     const isUnreachable = (one: SynodError): boolean => one.code === 'ERR_SYNOD_UNREACHABLE';
-    if (this.#lastError === undefined || isUnreachable(this.#lastError) || !isUnreachable(error))
-      this.#lastError = error;
+    const isBetter = this.#lastError === undefined || isUnreachable(this.#lastError) || !isUnreachable(error);
+    if (isBetter && !('isDuplicate' in error)) this.#lastError = error;
     this.#hasOnlyHandshakeErrors &&= 'isHandshake' in error;
     this.#failed.add(node);
     this.#next();
@@ -320,13 +345,11 @@ class PoolCall<T> {
   #settle(): void {
     this.#isSettled = true;
     clearTimeout(this.#timer);
-    this.#request.signal?.removeEventListener('abort', this.#onAbort);
+    this.#unsubscribe?.();
     this.#outcome.forget();
     for (const attempt of this.#attempts.values()) attempt.abort();
   }
 }
-
-const aborted = (): SynodError => new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted. Nothing was done.');
 
 const clientClosed = (): SynodError => new SynodError('ERR_SYNOD_CLOSED', 'The client is closed. Open a new one.');
 

@@ -1,145 +1,196 @@
 /**
- * Applies kv commands to one shard exactly once. Commands are sent in batches called runs. A run carries the client's
- * id, a slot (one per concurrent run of the client; not a Paxos slot), a sequence number, and a deadline on the shard's
- * replicated clock (log time). The kv machine keeps one record per slot until that deadline. A duplicate that arrives
- * late, even by days, is therefore either recognized by the record or rejected as expired. If the client estimates the
- * log time wrongly, a run may expire, but it is never applied twice.
+ * Applies kv commands to one shard exactly once, and in order. Commands are sent in batches called runs. A run carries
+ * the client's id, a slot (one per concurrent run of the client; not a Paxos slot), a sequence number, and a deadline in
+ * log time. The kv machine keeps one record per slot until that deadline. A duplicate that arrives late, even by days,
+ * is therefore either recognized by the record or rejected as expired. If the client estimates the log time wrongly, a
+ * run may expire, but it is never applied twice.
+ *
+ * A run that is sent while others are in flight names its predecessor, and the shard skips it unless that one has been
+ * applied. It is then sent again once all earlier runs have ended.
  */
 import { randomBytes } from 'node:crypto';
+import { type Limits, waitWithin } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
-import { encodeInfo } from '../../machine/kv/protocol/encode.ts';
-import { KV_EXPIRED, KV_REPLY_EVICTED, sidecarPrefix } from '../../machine/kv/protocol/layout.ts';
+import { TIMER_MS_MAX } from '../../base/limits.ts';
+import { encodeOnce, encodeUpgrade } from '../../machine/kv/protocol/encode.ts';
+import {
+  KV_EXPIRED,
+  KV_IDEMPOTENT,
+  KV_ONCE,
+  KV_REPLY_EVICTED,
+  KV_SKIPPED,
+  KV_VERSION_REQUIRED,
+  ONCE_ID_BYTES,
+  sidecarPrefix,
+} from '../../machine/kv/protocol/layout.ts';
 import { encodeRun, readRun } from '../../machine/kv/protocol/run.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import type { Limits, Result, Target, Transport } from './transport.ts';
-import { waitWithin } from './wait-within.ts';
+import type { Result, Target, Transport } from './transport.ts';
 
 const SLOTS = 256;
-/** Added to the deadline of a batch of commands, to allow for error in the client's estimate of the shard's clock. */
+/** Added to the deadline of a run, to allow for error in the client's estimate of the log time. */
 const MARGIN_MS = 10_000;
-/**
- * The longest deadline of a batch of commands. It bounds how long the shard keeps the deduplication records of a client
- * that has no timeout.
- */
+/** The longest deadline of a run. It bounds how long the shard keeps the records of a client that has no timeout. */
 const LIFETIME_MS_MAX = 3_600_000;
+/** How long after a call's deadline the shard keeps the reply to a command that is too large for a run. */
+const KEPT_MS = 60_000;
+/** The kv version from which a run can name its predecessor, and how often an older shard is asked to upgrade. */
+const KV_VERSION_CHAINED = 4;
+const UPGRADE_MS = 10_000;
 const MARK = sidecarPrefix();
 
 export const withMark = ({ routing }: Target, bytes: Uint8Array): Uint8Array =>
   routing.isKvBeside === true ? Buffer.concat([MARK, bytes]) : bytes;
 
+interface Run {
+  slot: number;
+  number: number;
+  /** The slot of the predecessor, or undefined once all earlier runs have ended. */
+  after: number | undefined;
+  /** Resolves when all earlier runs have ended. */
+  earlier: Promise<unknown>;
+  limits: Limits;
+}
+
 export class RunWriter {
   readonly #transport: Transport;
   readonly #target: Target;
   readonly #client = randomBytes(16);
-  /**
-   * The unused deduplication slots. Each batch in flight occupies one such slot, for which the shard keeps one record.
-   * Reusing slots before allocating new ones limits the records to the client's peak number of concurrent batches.
-   */
+  /** Reusing slots before taking new ones limits the shard's records to the client's peak number of concurrent runs. */
   readonly #freeSlots: number[] = [];
   #usedSlots = 0;
-  readonly #waiters = new Set<(slot: number) => void>();
   #number = 0;
-  /**
-   * The offset to add to `performance.now()` to estimate the shard's replicated clock (log time). Undefined until the
-   * shard is known to support deduplicated batches.
-   */
+  #lastSlot = 0;
+  #allEnded: Promise<unknown> = Promise.resolve();
+  /** True from a gap in the chain until all runs have ended. A new run would only be skipped too. */
+  #isDraining = false;
+  #canChain = false;
+  #upgradeAt = 0;
+  /** The offset to add to `performance.now()` to estimate the log time. */
   #clockOffset: number | undefined;
-  #probe: Promise<void> | undefined;
 
   constructor(transport: Transport, target: Target) {
     this.#transport = transport;
     this.#target = target;
   }
 
-  /** Sends the commands as one deduplicated batch, and resolves with a result per command. */
-  async write(commands: readonly Uint8Array[], limits: Limits): Promise<Result[]> {
-    while (this.#clockOffset === undefined) await this.#awaitFirstProbe(limits);
-    const slot = this.#freeSlots.pop() ?? (this.#usedSlots < SLOTS ? this.#usedSlots++ : await this.#awaitSlot(limits));
+  get #openRuns(): number {
+    return this.#usedSlots - this.#freeSlots.length;
+  }
+
+  /** True if `write` may be called while earlier runs are in flight. */
+  get canOverlap(): boolean {
+    return this.#canChain && this.#clockOffset !== undefined && !this.#isDraining && this.#openRuns < SLOTS;
+  }
+
+  /** Sends the commands as one run, and resolves with a result per command. It never rejects. */
+  write(commands: readonly Uint8Array[], limits: Limits): Promise<Result[]> {
+    const after = this.#openRuns === 0 ? undefined : this.#lastSlot;
+    const slot = this.#freeSlots.pop() ?? this.#usedSlots++;
+    const run = { slot, number: ++this.#number, after, earlier: this.#allEnded, limits };
+    const results = this.#write(run, commands)
+      .catch((error: SynodError) => commands.map(() => error))
+      .finally(() => {
+        this.#freeSlots.push(slot);
+        this.#isDraining &&= this.#openRuns > 0;
+      });
+    this.#lastSlot = slot;
+    const { earlier } = run;
+    this.#allEnded = results.then(() => earlier);
+    return results;
+  }
+
+  async #write(run: Run, commands: readonly Uint8Array[]): Promise<Result[]> {
+    if (this.#clockOffset === undefined) await this.#learnLogTime(run.limits);
+    else if (!this.#canChain && performance.now() > this.#upgradeAt) await this.#upgrade(run.limits);
     try {
-      return await this.#run(slot, commands, limits);
-    } finally {
-      const [waiter] = this.#waiters;
-      if (this.#waiters.delete(waiter)) waiter(slot);
-      else this.#freeSlots.push(slot);
+      return await this.#send(run, commands);
+    } catch (error) {
+      // These errors reject the whole run and apply nothing. Some of its commands may be acceptable on their own.
+      const { code } = error as SynodError;
+      const isTooLarge = code === 'ERR_SYNOD_PAYLOAD_TOO_LARGE';
+      if (!isTooLarge && (code !== 'ERR_SYNOD_STATE_FULL' || commands.length === 1)) throw error;
+    }
+    await this.#awaitEarlier(run);
+    if (commands.length === 1) return [await this.#sendWithId(commands[0], run.limits)];
+    const results: Result[] = [];
+    for (const command of commands) {
+      const part = this.#write({ ...run, number: ++this.#number }, [command]);
+      results.push(...(await part.catch((error: SynodError) => [error])));
+    }
+    return results;
+  }
+
+  async #awaitEarlier(run: Run): Promise<void> {
+    this.#isDraining = true;
+    if (run.after !== undefined) await waitWithin(run.earlier, run.limits);
+    run.after = undefined;
+  }
+
+  /** A command that is too large for a run may still fit with the shorter header of an idempotency id. */
+  #sendWithId(command: Uint8Array, limits: Limits): Promise<Uint8Array> {
+    const keptMs = Math.min(KEPT_MS + Math.ceil(limits.deadline - performance.now()), TIMER_MS_MAX);
+    const hasId = command[0] === KV_ONCE || command[0] === KV_IDEMPOTENT;
+    const once = hasId ? command : encodeOnce(randomBytes(ONCE_ID_BYTES), keptMs, command);
+    return this.#transport.write(this.#target, withMark(this.#target, once), 'idempotent', limits);
+  }
+
+  async #send(run: Run, commands: readonly Uint8Array[]): Promise<Result[]> {
+    const { slot, number, limits } = run;
+    // A refusal answers one copy of the run. If there were several, another may have been applied, or may still be.
+    let isInDoubt = false;
+    try {
+      for (;;) {
+        const until = Math.min(limits.deadline, performance.now() + LIFETIME_MS_MAX);
+        const deadlineMs = Math.ceil((this.#clockOffset as number) + until + MARGIN_MS);
+        const bytes = encodeRun({ client: this.#client, slot, number, deadlineMs, after: run.after }, commands);
+        let copies = 0;
+        const marked = withMark(this.#target, bytes);
+        const reply = await this.#transport.write(this.#target, marked, 'idempotent', limits, () => copies++);
+        const { status, logTimeMs, replies } = readRun(reply);
+        this.#clockOffset = logTimeMs - performance.now();
+        if (status === KV_OK) return replies.map((one) => one ?? replyEvicted());
+        if (status === KV_REPLY_EVICTED) throw replyEvicted();
+        isInDoubt ||= copies > 1;
+        if (status !== KV_SKIPPED && (status !== KV_EXPIRED || isInDoubt)) throw inDoubt();
+        await this.#awaitEarlier(run);
+      }
+    } catch (error) {
+      const { code } = error as SynodError;
+      const isDefinite = code !== 'ERR_SYNOD_OUTCOME_UNKNOWN' && code !== 'ERR_SYNOD_REPLY_EVICTED';
+      throw isInDoubt && isDefinite ? inDoubt(error) : error;
     }
   }
 
-  #startProbe(limits: Limits): Promise<void> {
-    this.#probe ??= this.#learnLogTime(limits).finally(() => {
-      this.#probe = undefined;
-    });
-    return this.#probe;
-  }
-
-  /**
-   * Starts or awaits the first probe of the shard's version. The probe uses the deadline and signal of the write that
-   * started it, so the other waiting writes ignore its failure.
-   */
-  #awaitFirstProbe(limits: Limits): Promise<void> {
-    if (this.#probe === undefined) return this.#startProbe(limits);
-    return waitWithin(
-      this.#probe.catch(() => {}),
-      limits,
-    );
-  }
-
-  #awaitSlot(limits: Limits): Promise<number> {
-    let waiter: (slot: number) => void;
-    const slot = new Promise<number>((resolve) => {
-      waiter = resolve;
-      this.#waiters.add(resolve);
-    });
-    return waitWithin(slot, limits, () => this.#waiters.delete(waiter));
-  }
-
-  /**
-   * Probes the shard's kv version and its log time. The version query also prompts the node to upgrade the shard if it
-   * can. The log time comes from the reply to an empty batch whose deadline has already passed.
-   */
+  /** Learns the log time from the reply to an empty run whose deadline has already passed. */
   async #learnLogTime(limits: Limits): Promise<void> {
-    const target = this.#target;
-    const [info] = await this.#transport.read(target, 'linearizable', [withMark(target, encodeInfo())], limits);
-    if (!(info instanceof Uint8Array)) throw info;
+    await this.#upgrade(limits);
     const probe = encodeRun({ client: this.#client, slot: 0, number: 1, deadlineMs: 0 }, []);
-    const reply = await this.#transport.write(target, withMark(target, probe), 'read', limits).catch(withoutOutcome);
-    const { status, logTimeMs } = readRun(reply);
+    const { status, logTimeMs } = readRun(await this.#ask(probe, limits));
     if (status !== KV_EXPIRED)
       throw new SynodError('ERR_SYNOD_UPGRADING', 'The shard is not upgraded yet. Nothing was done.');
     this.#clockOffset = logTimeMs - performance.now();
   }
 
-  async #run(slot: number, commands: readonly Uint8Array[], limits: Limits): Promise<Result[]> {
-    for (;;) {
-      this.#number += 1;
-      const until = Math.min(limits.deadline, performance.now() + LIFETIME_MS_MAX);
-      const deadlineMs = Math.ceil((this.#clockOffset as number) + until + MARGIN_MS);
-      const run = encodeRun({ client: this.#client, slot, number: this.#number, deadlineMs }, commands);
-      let copies = 0;
-      const reply = await this.#transport.write(
-        this.#target,
-        withMark(this.#target, run),
-        'idempotent',
-        limits,
-        () => copies++,
-      );
-      const { status, logTimeMs, replies } = readRun(reply);
-      this.#clockOffset = logTimeMs - performance.now();
-      if (status === KV_OK) return replies.map((one) => one ?? replyEvicted());
-      if (status === KV_REPLY_EVICTED) throw replyEvicted();
-      // The shard rejected this attempt without applying it. If the batch was sent more than once, though, an earlier
-      // attempt may have been applied and its deduplication record may have expired.
-      if (copies > 1) throw repeatExpired();
+  /** Raises the shard to the newest kv version that all members support, which the reply reports. */
+  async #upgrade(limits: Limits): Promise<void> {
+    this.#upgradeAt = performance.now() + UPGRADE_MS;
+    try {
+      const reply = await this.#ask(encodeUpgrade(KV_VERSION_REQUIRED), limits);
+      this.#canChain = reply[0] === KV_OK && reply[4] >= KV_VERSION_CHAINED;
+    } catch (error) {
+      // The shard may be at the required version already.
+      if ((error as SynodError).code !== 'ERR_SYNOD_UPGRADING') throw error;
     }
   }
-}
 
-/**
- * Converts an unknown outcome of the version probe into a timeout. The caller's command has not been sent yet, so it
- * was certainly not applied.
- */
-function withoutOutcome(error: SynodError): never {
-  if (error.code !== 'ERR_SYNOD_OUTCOME_UNKNOWN') throw error;
-  throw new SynodError('ERR_SYNOD_TIMEOUT', 'The shard did not answer in time. Nothing was done.', { cause: error });
+  /** Sends a command of the writer's own. The caller's commands have not been sent, so their outcome is not unknown. */
+  #ask(command: Uint8Array, limits: Limits): Promise<Uint8Array> {
+    return this.#transport.write(this.#target, withMark(this.#target, command), 'read', limits).catch((cause) => {
+      if (cause.code !== 'ERR_SYNOD_OUTCOME_UNKNOWN') throw cause;
+      throw new SynodError('ERR_SYNOD_TIMEOUT', 'The shard did not answer in time. Nothing was done.', { cause });
+    });
+  }
 }
 
 const replyEvicted = (): SynodError =>
@@ -149,9 +200,9 @@ const replyEvicted = (): SynodError =>
       'effect.',
   );
 
-const repeatExpired = (): SynodError =>
+const inDoubt = (cause?: unknown): SynodError =>
   new SynodError(
     'ERR_SYNOD_OUTCOME_UNKNOWN',
-    'The shard rejected a retry of the command, and may no longer have a record of the earlier attempts. The ' +
-      'command may have been applied.',
+    'The shard rejected a retry of the command, but an earlier attempt may have been applied.',
+    { cause },
   );

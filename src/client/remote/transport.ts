@@ -5,18 +5,13 @@
  */
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type RunMode, readRunReplies, UPGRADE_PROTOCOL } from '../../api/resp-runs.ts';
+import type { Limits } from '../../api/deadline.ts';
+import { RUN_RECORDS_MAX, type RunMode, readRunReplies, UPGRADE_PROTOCOL } from '../../api/resp-runs.ts';
 import type { Routing } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type HttpClient, NODE_SHARE } from './http-client.ts';
 import { asNodeFailure, RespLink } from './link.ts';
-import type { Cancellation, PoolNode, PoolRequest } from './node-pool.ts';
-
-/** The deadline and signal of one call, shared by all the requests that it makes. */
-export interface Limits {
-  deadline: number;
-  signal: AbortSignal | undefined;
-}
+import { type Cancellation, DuplicateConnection, type PoolNode, type PoolRequest } from './node-pool.ts';
 
 /** The destination of a call: a shard, and the key-to-shard mapping that selected it. `key` is any key of the shard. */
 export interface Target {
@@ -31,6 +26,8 @@ export interface Target {
 interface Route {
   node: PoolNode;
   link: RespLink | undefined;
+  /** The id of the node at the other end of `link`. */
+  id: number | undefined;
   routing: Routing;
   /** The node's `payloadBytesMax` setting, or Infinity if the node has not reported it. */
   payloadBytesMax: number;
@@ -52,6 +49,9 @@ const HTTP_ROUTE_MS = 30_000;
 const UPGRADE_MS = 1000;
 const LEADER_CHECK_MS = 10_000;
 const WATCH_RETRY_MS = 50;
+/** The wait before an address is asked again for another node. It doubles while the same node keeps answering. */
+const DUPLICATE_MS_MIN = 100;
+const DUPLICATE_MS_MAX = 2000;
 
 export const remaining = ({ deadline, signal }: Limits) => ({
   timeoutMs: Math.ceil(deadline - performance.now()),
@@ -68,6 +68,8 @@ export class Transport {
   readonly #http: HttpClient;
   readonly #routes = new Map<PoolNode, Route>();
   readonly #opening = new Map<PoolNode, Promise<Route>>();
+  /** The connections that were closed because they led to the same node as `twin`. */
+  readonly #duplicates = new Map<PoolNode, { twin: RespLink; waitMs: number; until: number }>();
   #leaderCheckAt = 0;
 
   constructor(http: HttpClient) {
@@ -79,25 +81,36 @@ export class Transport {
     return this.#http.pool.run({ kind: 'read', ...remaining(limits), send: async (node) => this.#route(node) });
   }
 
-  /** Sends one command, with retries. `onAttempt` is called just before each attempt is sent to a node. */
-  async write(
+  /** Sends one repeatable command, with retries. `onAttempt` is called just before each attempt is sent to a node. */
+  write(target: Target, command: Uint8Array, kind: 'read' | 'idempotent', limits: Limits, onAttempt?: () => void) {
+    return this.attempts(target, kind, limits, undefined, async (send) => {
+      onAttempt?.();
+      const [result] = await send([command]);
+      if (result instanceof Uint8Array) return result;
+      throw result;
+    });
+  }
+
+  /**
+   * Calls `attempt` with one node after another, until it resolves. It may pass up to `countMax` commands to `send`,
+   * and the node applies them in order.
+   */
+  async attempts<T>(
     target: Target,
-    command: Uint8Array,
     kind: PoolRequest<unknown>['kind'],
     limits: Limits,
-    onAttempt?: () => void,
-  ) {
+    onStall: (() => void) | undefined,
+    attempt: (send: (commands: Uint8Array[]) => Promise<Result[]>, countMax: number) => Promise<T>,
+  ): Promise<T> {
     // A command that cannot be retried is sent to only one node. Connect first, with failover, so that the command does
     // not get stuck in the handshake with a paused node.
     if (kind === 'write') await this.connect(limits);
-    const send: PoolRequest<Uint8Array>['send'] = async (node, signal, remainingMs) => {
+    const send: PoolRequest<T>['send'] = async (node, signal, remainingMs) => {
       const route = await this.#route(node);
-      onAttempt?.();
-      const [result] = await this.#send(route, target, 'write', [command], signal, remainingMs);
-      if (result instanceof Uint8Array) return result;
-      throw result;
+      const countMax = route.link === undefined ? 1 : RUN_RECORDS_MAX;
+      return attempt((commands) => this.#send(route, target, 'write', commands, signal, remainingMs), countMax);
     };
-    return this.#http.pool.run({ kind, send, ...remaining(limits) });
+    return this.#http.pool.run({ kind, send, onStall, ...remaining(limits) });
   }
 
   /**
@@ -161,7 +174,7 @@ export class Transport {
         'The request was not sent, because the call had already been aborted or had timed out.',
       );
     if (route.routing.shards !== target.routing.shards) throw reshardedError(route.routing);
-    if (mode === 'write' && payloads[0].length > route.payloadBytesMax) {
+    if (mode === 'write' && payloads.length === 1 && payloads[0].length > route.payloadBytesMax) {
       const message = `${payloads[0].length} bytes exceed payloadBytesMax (${route.payloadBytesMax}). Send less or raise it.`;
       throw new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', message);
     }
@@ -185,7 +198,7 @@ export class Transport {
     const request = { method: 'POST', kind: isWrite ? 'write' : 'read', path: isWrite ? '/propose' : '/read' } as const;
     const send = (body: Uint8Array): Promise<Result> =>
       this.#http
-        .attempt(route.node.url, { ...request, parameters, body, timeoutMs, passesTimeout: true }, signal)
+        .attempt(route.node, { ...request, parameters, body, timeoutMs, passesTimeout: true }, signal)
         .catch((error: SynodError) => {
           if (error.code === 'ERR_SYNOD_CROSS_SHARD') this.#forgetRouting(route);
           return error;
@@ -205,16 +218,21 @@ export class Transport {
   async #preferLeader({ node: current, link, routing }: Route): Promise<void> {
     const { pool } = this.#http;
     this.#leaderCheckAt = performance.now() + LEADER_CHECK_MS;
-    if (pool.nodes.length === 1 || link === undefined) return;
+    if (pool.addresses === 1 || link === undefined) return;
     let { leads } = await link.hello();
-    if (leads * pool.nodes.length >= routing.shards) return;
+    if (leads * pool.addresses >= routing.shards) return;
     const probe = async (node: PoolNode): Promise<void> => {
       const hello = await (await this.#route(node)).link?.hello(AbortSignal.timeout(pool.stallMs));
       if (hello === undefined || hello.leads <= leads || hello.unavailable.length + hello.full.length > 0) return;
       leads = hello.leads;
       pool.promote(node);
     };
-    await Promise.all(pool.nodes.filter((node) => node !== current).map(probe));
+    await Promise.all(
+      pool.nodes
+        .slice(0, pool.addresses)
+        .filter((node) => node !== current)
+        .map(probe),
+    );
   }
 
   #route(node: PoolNode): Route | Promise<Route> {
@@ -223,6 +241,8 @@ export class Transport {
       this.routing ??= route.routing;
       return route;
     }
+    const duplicate = this.#duplicates.get(node);
+    if (duplicate?.twin.isUsable && performance.now() < duplicate.until) throw new DuplicateConnection(node.url);
     const opening = this.#opening.get(node) ?? this.#open(node).finally(() => this.#opening.delete(node));
     this.#opening.set(node, opening);
     return opening;
@@ -232,7 +252,7 @@ export class Transport {
    * Requests the protocol upgrade, and falls back to a plain `GET /routing`. The fallback is needed because some
    * proxies reject a request with an Upgrade header or never answer it.
    */
-  #handshake(url: URL, signal: AbortSignal): Promise<Socket | Uint8Array> {
+  #handshake(node: PoolNode, signal: AbortSignal): Promise<Socket | Uint8Array> {
     const [upgrading, plain] = [new AbortController(), new AbortController()];
     return new Promise((resolve, reject) => {
       let isAsked = false;
@@ -246,7 +266,7 @@ export class Transport {
         isAsked = true;
         const request = { method: 'GET', kind: 'read', path: '/routing', timeoutMs: 0, isBackground: true } as const;
         this.#http
-          .attempt(url, request, plain.signal)
+          .attempt(node, request, plain.signal)
           .then(resolve, reject)
           .finally(() => plain.signal.aborted || upgrading.abort());
       };
@@ -254,9 +274,9 @@ export class Transport {
       signal.addEventListener('abort', () => {
         stop();
         upgrading.abort();
-        reject(new SynodError('ERR_SYNOD_UNREACHABLE', `${url.origin} did not answer within ${CONNECT_MS} ms.`));
+        reject(new SynodError('ERR_SYNOD_UNREACHABLE', `${node.url.origin} did not answer within ${CONNECT_MS} ms.`));
       });
-      this.#http.upgrade(url, '/routing', UPGRADE_PROTOCOL, upgrading.signal).then((answer) => {
+      this.#http.upgrade(node, '/routing', UPGRADE_PROTOCOL, upgrading.signal).then((answer) => {
         resolve(answer);
         stop();
         if (upgrading.signal.aborted && !(answer instanceof Uint8Array)) answer.destroy();
@@ -269,13 +289,15 @@ export class Transport {
     const timer = setTimeout(() => controller.abort(), CONNECT_MS).unref();
     let link: RespLink | undefined;
     try {
-      const answer = await this.#handshake(node.url, controller.signal);
+      const answer = await this.#handshake(node, controller.signal);
       let routing: Routing | null;
+      let id: number | undefined;
       let payloadBytesMax = Number.POSITIVE_INFINITY;
       if (answer instanceof Uint8Array) routing = parseRouting(answer, node.url);
       else {
         link = new RespLink(answer, node.url.origin);
-        ({ routing, payloadBytesMax } = await link.hello(controller.signal));
+        ({ routing, payloadBytesMax, node: id } = await link.hello(controller.signal));
+        await this.#refuseDuplicate(node, id);
       }
       if (routing === null || this.#http.pool.isClosed)
         throw new SynodError(
@@ -283,7 +305,7 @@ export class Transport {
           `${node.url.origin} is a new node that has not connected to its peers yet. Try again.`,
         );
       if (JSON.stringify(routing) !== JSON.stringify(this.routing)) this.routing = routing;
-      const route = { node, link, routing, payloadBytesMax, openedAt: performance.now() };
+      const route = { node, link, id, routing, payloadBytesMax, openedAt: performance.now() };
       this.#routes.set(node, route);
       this.protocol = link === undefined ? 'http' : 'resp';
       return route;
@@ -293,6 +315,23 @@ export class Transport {
     } finally {
       clearTimeout(timer);
     }
+  }
+
+  /**
+   * Throws if another connection to the same address leads to the node `id` and still works. Requests would only be
+   * sent to that node twice, and the connection is needed to find a different one.
+   */
+  async #refuseDuplicate(node: PoolNode, id: number): Promise<void> {
+    const isTwin = (route: Route): boolean => route.node.url === node.url && route.id === id && !!route.link?.isUsable;
+    const twin = [...this.#routes.values()].find(isTwin)?.link;
+    if (twin === undefined) return;
+    const ping = twin.hello(AbortSignal.timeout(this.#http.pool.stallMs));
+    if (!(await ping.then(Boolean, () => false))) return;
+    const last = this.#duplicates.get(node);
+    const isRepeat = last !== undefined && performance.now() < last.until + DUPLICATE_MS_MAX;
+    const waitMs = isRepeat ? Math.min(2 * last.waitMs, DUPLICATE_MS_MAX) : DUPLICATE_MS_MIN;
+    this.#duplicates.set(node, { twin, waitMs, until: performance.now() + waitMs });
+    throw new DuplicateConnection(node.url);
   }
 }
 

@@ -1,15 +1,19 @@
 /** The client over real HTTP, with nodes and proxies that misbehave. */
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
+import { pipeline } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { ReadOptions } from '../../../../src/api/options.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { KV_UPGRADE } from '../../../../src/machine/kv/protocol/layout.ts';
+import { RespServer } from '../../../../src/server/resp/server.ts';
 import { codeOf } from '../../../support/code-of.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { freePorts } from '../../../support/node-process.ts';
 import { until } from '../../../support/until.ts';
@@ -109,18 +113,68 @@ test('the error of a running node takes precedence over that of a node that is d
   assert.is(await codeOf(client.query('/read', { key: 'a' }, kv.get('a'))), 'ERR_SYNOD_NO_LEADER');
 });
 
-test('a write is not sent without its id while a copy with the id is still at another node', async () => {
-  const nodes = [await serve(), await serve()];
-  cleanups.push(() => Promise.all(nodes.map(({ endpoint }) => endpoint.close(10))));
-  let copies = 0;
-  for (const { target, cluster } of nodes)
-    target.propose = async (key, command) => {
-      if (command[0] === KV_UPGRADE) throw new SynodError('ERR_SYNOD_UPGRADING', 'A node is too old.');
-      return ++copies === 1 ? new Promise(() => {}) : cluster.apply(key, command);
-    };
-  await using client = openClient({ url: nodes.map(({ url }) => url), timeout: 60_000 });
-  assert.is(await codeOf(client.propose('n', kv.increment('n'))), 'ERR_SYNOD_OUTCOME_UNKNOWN');
-  assert.is(copies, 2);
+test('a write to a shard that cannot be upgraded is not sent', async () => {
+  const { target, cluster, endpoint, url } = await serve();
+  cleanups.push(() => endpoint.close(10));
+  target.propose = async (key, command) => {
+    if (command[0] === KV_UPGRADE) throw new SynodError('ERR_SYNOD_UPGRADING', 'A node is too old.');
+    return cluster.apply(key, command);
+  };
+  await using client = openClient({ url, timeout: 60_000 });
+  assert.is(await codeOf(client.propose('n', kv.increment('n'))), 'ERR_SYNOD_UPGRADING');
+  assert.is(await kv(client).get('n'), undefined);
+});
+
+for (const options of [{}, { upgrade: false } as const])
+  test(`behind one address, calls leave a silent node for a new connection (${'upgrade' in options ? 'HTTP' : 'pipelined'})`, async () => {
+    const cluster = new KvCluster(1).upgrade();
+    const nodes = [await serve(cluster, options), await serve(cluster, options)];
+    for (const [i, { target }] of nodes.entries()) target.status = () => ({ id: i + 1, shards: [] });
+    // The first new connection leads to the silent node again.
+    let route = (): number => 0;
+    const balancer = createTcpServer((near) => {
+      const far = connect(nodes[route()].endpoint.address.port, '127.0.0.1');
+      pipeline(near, far, near, () => {});
+    }).listen(0, '127.0.0.1');
+    await once(balancer, 'listening');
+    cleanups.push(() => Promise.all([balancer.close(), ...nodes.map(({ endpoint }) => endpoint.close(10))]));
+    const url = `http://127.0.0.1:${(balancer.address() as AddressInfo).port}`;
+    await using client = openClient({ url, timeout: 60_000 });
+    await kv(client).put('n', '0');
+    nodes[0].target.propose = nodes[0].target.read = () => new Promise(() => {});
+    let opened = 0;
+    route = () => Math.min(1, opened++);
+    assert.is(await kv(client).increment('n'), 1);
+    assert.is((await kv(client).get('n'))?.value, '1');
+  });
+
+test('a slow node behind one address gets each write once', async () => {
+  const { target, cluster, endpoint: unused } = await serve(new KvCluster(1).upgrade());
+  const resp = new RespServer({ target, payloadBytesMax: 1 << 16, timeoutMs: 1000 });
+  const { endpoint, url } = await serve(cluster, { upgrade: resp });
+  cleanups.push(() => Promise.all([endpoint.close(10), unused.close(10)]));
+  await using client = openClient({ url, timeout: 60_000 });
+  await kv(client).put('n', '0');
+  let [copies, upgrades] = [0, 0];
+  const hasCapacity = resp.hasCapacity.bind(resp);
+  resp.hasCapacity = () => ++upgrades > 0 && hasCapacity();
+  target.propose = async (key, command) => {
+    copies += 1;
+    await until(() => upgrades >= 3);
+    return cluster.apply(key, command);
+  };
+  assert.equal([await kv(client).increment('n'), copies], [1, 1]);
+});
+
+test('a session read is linearizable even through one address', async () => {
+  const { target, endpoint, url } = await serve();
+  cleanups.push(() => endpoint.close(10));
+  const [read, asked] = [target.read.bind(target), [] as unknown[]];
+  target.read = (key, query, options) =>
+    read(key, query).finally(() => asked.push((options as ReadOptions).consistency));
+  await using client = openClient({ url });
+  await kv(client).get('role', { consistency: 'session' });
+  assert.equal(asked, ['linearizable']);
 });
 
 test('misspelled options and values of the wrong type are rejected with a typed error', async () => {
@@ -129,7 +183,7 @@ test('misspelled options and values of the wrong type are rejected with a typed 
   assert.throws(() => openClient(undefined as never), /Invalid options/);
   await using client = openClient({ url, poolName: 'unrelated' } as { url: URL });
   const bytes = new Uint8Array(1);
-  assert.is(await codeOf(client.propose('k', bytes, { id: 'a' } as never)), 'ERR_SYNOD_CONFIG');
+  assert.is(await codeOf(client.read('k', bytes, { id: 'a' } as never)), 'ERR_SYNOD_CONFIG');
   assert.is(await codeOf(client.read('k', bytes, { consistncy: 'stale' } as never)), 'ERR_SYNOD_CONFIG');
 });
 

@@ -115,6 +115,7 @@ for (const [protocol, options] of [
       await kv(client).transaction(async (tx) => `${(await tx.get('a'))?.value}${(await tx.get('b'))?.value}`),
       '12',
     );
+    assert.is((await kv(client).atomic().get('a').get('b').commit()).ok, true);
     assert.is(await codeOf(kv(client).put('a', '3')), 'ERR_SYNOD_ACCESS');
   });
 

@@ -1,0 +1,206 @@
+/**
+ * Sends a client's writes to one shard so that they apply in call order. Runs overlap if the shard can enforce their
+ * order. Anything else waits until the earlier writes have ended, and the batches that wait are then sent together.
+ */
+import { abortedUnsent, type Limits, onLimit, timedOutUnsent } from '../../api/deadline.ts';
+import { RUN_RECORDS_MAX } from '../../api/resp-runs.ts';
+import { SynodError } from '../../base/errors.ts';
+import { BATCH_BYTES_MAX, type Batch } from './batcher.ts';
+import { RunWriter } from './run-writer.ts';
+import type { Result, Target, Transport } from './transport.ts';
+
+/** Batches share a run, and the earliest deadline, if that takes at most this fraction off a timeout. */
+const DEADLINE_SLACK = 1 / 20;
+/** The most bytes of commands that are sent as one request outside a run. */
+const GROUP_BYTES_MAX = 1 << 19;
+
+interface Waiting {
+  batch: Batch;
+  /** The index of the first command that has no result yet. */
+  next: number;
+  /** The number of attempts in flight that carry its commands, plus one for each that ended without an answer. */
+  doubts: number;
+  lastError?: SynodError;
+  cancelGuard?: (() => void) | undefined;
+}
+
+const isOpen = ({ batch, next }: Waiting): boolean => next < batch.payloads.length;
+const isUnknown = (result: Result): boolean => (result as SynodError).code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
+
+export class WriteQueue {
+  readonly #transport: Transport;
+  readonly #target: Target;
+  readonly #settle: (batch: Batch, index: number, result: Result) => void;
+  readonly #runs: RunWriter;
+  #waiting: Waiting[] = [];
+  /** The index of the first entry of `#waiting` that has not been sent. */
+  #head = 0;
+  #openRuns = 0;
+  #hasOpenGroup = false;
+
+  /** `settle` receives the result of each command. */
+  constructor(transport: Transport, target: Target, settle: (batch: Batch, index: number, result: Result) => void) {
+    this.#transport = transport;
+    this.#target = target;
+    this.#settle = settle;
+    this.#runs = new RunWriter(transport, target);
+  }
+
+  add(batch: Batch): void {
+    const entry: Waiting = { batch, next: 0, doubts: 0 };
+    this.#waiting.push(entry);
+    this.#advance();
+    if (this.#head < this.#waiting.length) this.#guard(entry);
+  }
+
+  /** Ends the batch at its own deadline or signal, while it waits or is part of a request with other limits. */
+  #guard(entry: Waiting): void {
+    const giveUp = (error: SynodError): void => {
+      const message = `The command was sent and may or may not take effect: the call ended with ${error.code} before the answer.`;
+      const unknown = entry.doubts > 0 && new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', message, { cause: error });
+      this.#fail(entry, unknown || (error.code === 'ERR_SYNOD_TIMEOUT' && entry.lastError) || error);
+    };
+    if (entry.batch.signal?.aborted) giveUp(abortedUnsent());
+    else entry.cancelGuard ??= onLimit(entry.batch, giveUp);
+  }
+
+  #unguard(entry: Waiting): void {
+    entry.cancelGuard?.();
+    entry.cancelGuard = undefined;
+  }
+
+  #answer(entry: Waiting, result: Result): void {
+    const index = entry.next++;
+    if (!isOpen(entry)) this.#unguard(entry);
+    this.#settle(entry.batch, index, result);
+  }
+
+  #fail(entry: Waiting, error: SynodError): void {
+    while (isOpen(entry)) this.#answer(entry, error);
+  }
+
+  #advance(): void {
+    while (this.#head < this.#waiting.length && !this.#hasOpenGroup) {
+      const first = this.#waiting[this.#head];
+      const isRun = first.batch.delivery === 'run';
+      if (!isOpen(first)) this.#head += 1;
+      else if (this.#openRuns > 0 && !(isRun && this.#runs.canOverlap)) break;
+      else void (isRun ? this.#sendRun(this.#take(BATCH_BYTES_MAX)) : this.#sendGroup(this.#take(GROUP_BYTES_MAX)));
+    }
+    if (2 * this.#head < this.#waiting.length) return;
+    this.#waiting = this.#waiting.slice(this.#head);
+    this.#head = 0;
+  }
+
+  /** Removes the first waiting batch, and the following ones that can share a request with it. */
+  #take(bytesMax: number): Waiting[] {
+    const taken = [this.#waiting[this.#head++]];
+    const first = taken[0].batch;
+    let [count, bytes] = [first.payloads.length, first.bytes];
+    for (; this.#head < this.#waiting.length; this.#head++) {
+      const entry = this.#waiting[this.#head];
+      const { batch } = entry;
+      if (!isOpen(entry)) continue;
+      count += batch.payloads.length;
+      bytes += batch.bytes;
+      if (batch.delivery !== first.delivery || count > RUN_RECORDS_MAX || bytes > bytesMax) break;
+      const slackMs = batch.deadline - first.deadline;
+      const hasSameLimits =
+        batch.signal === first.signal && slackMs >= 0 && slackMs <= DEADLINE_SLACK * batch.timeoutMs;
+      if (first.delivery === 'run' ? !hasSameLimits : this.#transport.protocol === 'http') break;
+      taken.push(entry);
+    }
+    return taken;
+  }
+
+  async #sendRun(entries: Waiting[]): Promise<void> {
+    for (const entry of entries) this.#unguard(entry);
+    const commands = entries.length === 1 ? entries[0].batch.payloads : entries.flatMap(({ batch }) => batch.payloads);
+    this.#openRuns += 1;
+    const results = await this.#runs.write(commands, entries[0].batch);
+    this.#openRuns -= 1;
+    let at = 0;
+    for (const entry of entries) while (isOpen(entry)) this.#answer(entry, results[at++]);
+    this.#advance();
+  }
+
+  /** Sends commands that no run can hold. A node applies those of one request in order. */
+  async #sendGroup(entries: Waiting[]): Promise<void> {
+    const { delivery, signal } = entries[0].batch;
+    const limits: Limits = {
+      deadline: Math.max(...entries.map(({ batch }) => batch.deadline)),
+      signal: entries.every(({ batch }) => batch.signal === signal) ? signal : undefined,
+    };
+    for (const entry of entries) {
+      if (entry.batch.deadline < limits.deadline || entry.batch.signal !== limits.signal) this.#guard(entry);
+      else this.#unguard(entry);
+    }
+    // A command that cannot be repeated stays with a silent node until its deadline. Later writes do not wait for that.
+    let isOvertaken = false;
+    const onStall = (): void => {
+      isOvertaken = true;
+      this.#hasOpenGroup = false;
+      this.#advance();
+    };
+    this.#hasOpenGroup = true;
+    const kind = delivery === 'once' ? 'write' : 'idempotent';
+    await this.#transport
+      .attempts(this.#target, kind, limits, onStall, (send, countMax) =>
+        this.#attempt(entries, send, countMax, (result) => {
+          const isRepeatable = (result as SynodError).retryable === true || (kind !== 'write' && isUnknown(result));
+          return isRepeatable && !isOvertaken;
+        }),
+      )
+      .catch((error: SynodError) => {
+        for (const entry of entries) this.#fail(entry, error);
+      });
+    const left = entries.filter(isOpen);
+    if (isOvertaken) for (const entry of left) this.#fail(entry, timedOutUnsent());
+    else {
+      this.#hasOpenGroup = false;
+      this.#waiting.splice(this.#head, 0, ...left);
+      for (const entry of left) this.#guard(entry);
+      this.#advance();
+    }
+  }
+
+  /** Sends the open commands to one node. It throws if the last of them must be sent again. */
+  async #attempt(
+    entries: Waiting[],
+    send: (commands: Uint8Array[]) => Promise<Result[]>,
+    countMax: number,
+    mayRepeat: (result: Result) => boolean,
+  ): Promise<void> {
+    const sent: { entry: Waiting; index: number }[] = [];
+    for (const entry of entries)
+      for (let index = entry.next; index < entry.batch.payloads.length && sent.length < countMax; index++)
+        sent.push({ entry, index });
+    if (sent.length === 0) return;
+    const carried = new Set(sent.map(({ entry }) => entry));
+    for (const entry of carried) entry.doubts += 1;
+    const results = await send(sent.map(({ entry, index }) => entry.batch.payloads[index])).catch((error: SynodError) =>
+      sent.map(() => error),
+    );
+    for (const entry of carried) entry.doubts -= 1;
+    // Repeating a command after a later one has been applied would change their order.
+    const repeatFrom = results.findLastIndex((result) => !mayRepeat(result)) + 1;
+    for (const [i, { entry, index }] of sent.slice(0, repeatFrom).entries()) {
+      if (entry.next === index) this.#answer(entry, entry.doubts > 0 ? despiteOtherCopy(results[i]) : results[i]);
+    }
+    const errors = results.slice(repeatFrom) as SynodError[];
+    if (errors.length === 0) return;
+    const error = errors.find(isUnknown) ?? errors[0];
+    for (const entry of carried) {
+      entry.lastError = error;
+      if (isUnknown(error)) entry.doubts += 1;
+    }
+    throw error;
+  }
+}
+
+/** One node's rejection does not mean that a command was not applied, if another copy of it is unaccounted for. */
+function despiteOtherCopy(result: Result): Result {
+  if (result instanceof Uint8Array || result.code === 'ERR_SYNOD_REPLY_EVICTED' || isUnknown(result)) return result;
+  const message = `A retry of the command failed with ${result.code}, but an earlier attempt may have been applied.`;
+  return new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', message, { cause: result });
+}

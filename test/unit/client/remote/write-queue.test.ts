@@ -1,0 +1,150 @@
+/** A client's writes to one shard apply in call order, whatever happens to the requests that carry them. */
+import { setImmediate as turn } from 'node:timers/promises';
+import fc from 'fast-check';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
+import { openClient } from '../../../../src/client/remote/client.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { KV_RUN } from '../../../../src/machine/kv/protocol/layout.ts';
+import { encodeRequest } from '../../../../src/machine/kv/protocol/request.ts';
+import { codeOf } from '../../../support/code-of.ts';
+import { effort } from '../../../support/effort.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
+import { until } from '../../../support/until.ts';
+
+const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
+const noLeader = () => new SynodError('ERR_SYNOD_NO_LEADER', 'No leader.');
+const lost = () => new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'The reply was lost.');
+
+for (const [protocol, options] of [
+  ['pipelined', {}],
+  ['HTTP', { upgrade: false }],
+] as const) {
+  const test = suite(`client/remote/write-queue, ${protocol}`);
+  const cleanups: (() => unknown)[] = [];
+  const cleanUp = () => Promise.all(cleanups.splice(0).map((cleanup) => cleanup()));
+  test.after.each(async () => void (await cleanUp()));
+
+  async function open(cluster: KvCluster) {
+    const nodes = [await serve(cluster, options), await serve(cluster, options), await serve(cluster, options)];
+    const client = openClient({ url: nodes.map(({ url }) => url), timeout: 60_000 });
+    cleanups.push(() => Promise.all([client.close(), ...nodes.map(({ endpoint }) => endpoint.close(10))]));
+    await kv(client).put('warm', '');
+    const intercept = (propose: (key: string, command: Uint8Array) => Promise<Uint8Array>): void => {
+      for (const { target } of nodes) target.propose = propose;
+    };
+    return { client, store: kv(client), intercept };
+  }
+
+  test('writes of any size and timeout keep their order through delays, rejections and lost replies', async () => {
+    const write = fc.record({
+      bytes: fc.constantFrom(1, 1, 1, 20_000, 65_495),
+      timeout: fc.constantFrom(60_000, 70_000),
+    });
+    const faults = fc.array(fc.constantFrom('none', 'none', 'delay', 'reject', 'lose'), {
+      minLength: 6,
+      maxLength: 20,
+    });
+    const writes = fc.array(write, { minLength: 10, maxLength: 30 });
+    const property = fc.asyncProperty(writes, faults, fc.boolean(), async (calls, planned, isVersion4) => {
+      const cluster = isVersion4 ? new KvCluster().upgrade() : new KvCluster();
+      const { store, intercept } = await open(cluster);
+      const left = [...planned];
+      intercept(async (key, command) => {
+        const fault = left.shift();
+        if (fault === 'reject') throw noLeader();
+        if (fault === 'delay') for (let i = 0; i < 30; i++) await turn();
+        const reply = cluster.apply(key, command);
+        return fault === 'lose' ? Promise.reject(lost()) : reply;
+      });
+      const revisions = await Promise.all(
+        calls.map(({ bytes, timeout }, i) => store.put(`k${i % 3}`, 'x'.repeat(bytes), { timeout })),
+      ).finally(cleanUp);
+      assert.ok(
+        revisions.every((revision, i) => i === 0 || revision > revisions[i - 1]),
+        `${revisions}`,
+      );
+    });
+    await fc.assert(property, { seed: 1, numRuns: effort(8, 60), endOnFailure: true });
+  });
+
+  test('runs overlap from kv version 4 on, and a late one is not overtaken', async () => {
+    const cluster = new KvCluster().upgrade();
+    const { store, intercept } = await open(cluster);
+    let runs = 0;
+    intercept(async (key, command) => {
+      if (command[0] === KV_RUN && ++runs === 1) await until(() => runs >= 3);
+      return cluster.apply(key, command);
+    });
+    await store.putMany(range(600).map((i) => ['key', `${i}`]));
+    assert.is((await store.get('key'))?.value, '599');
+  });
+
+  test('a write that waits ends at its own limit and is not sent, like one with a negative timeout', async () => {
+    const cluster = new KvCluster();
+    const { store, intercept } = await open(cluster);
+    let isHeld = true;
+    intercept((key, command) => until(() => !isHeld).then(() => cluster.apply(key, command)));
+    const [first, controller] = [store.put('first', ''), new AbortController()];
+    const aborted = codeOf(store.put('a', '', { signal: controller.signal }));
+    assert.is(await codeOf(store.put('b', '', { timeout: 20 })), 'ERR_SYNOD_TIMEOUT');
+    controller.abort();
+    assert.is(await aborted, 'ERR_SYNOD_ABORTED');
+    isHeld = false;
+    await first;
+    assert.is(await codeOf(store.put('c', '', { timeout: -5 })), 'ERR_SYNOD_TIMEOUT');
+    await store.put('last', '');
+    assert.equal(await store.getMany(['a', 'b', 'c']), [undefined, undefined, undefined]);
+  });
+
+  test('a large batch adds one listener to its signal', async () => {
+    const { store } = await open(new KvCluster().upgrade());
+    const { signal } = new AbortController();
+    let [listeners, most] = [0, 0];
+    signal.addEventListener = () => void (most = Math.max(most, ++listeners));
+    signal.removeEventListener = () => void listeners--;
+    await store.putMany(
+      range(4000).map((i) => [`k${i}`, '']),
+      { signal },
+    );
+    assert.equal([most, listeners], [1, 0]);
+  });
+
+  test("commands of a user's machine keep their order, and only those with an id are repeated", async () => {
+    const { client, intercept } = await open(new KvCluster(1, true, true));
+    const applied: number[] = [];
+    let [rejections, losses] = [0, 0];
+    intercept(async (_key, command) => {
+      if (rejections-- > 0) throw noLeader();
+      applied.push(command[command.length - 1]);
+      return losses-- > 0 ? Promise.reject(lost()) : command.slice(-1);
+    });
+    rejections = protocol === 'HTTP' ? 2 : 200;
+    const entries = range(100).map((i) => ['k', Uint8Array.of(i)] as const);
+    const [replies] = await Promise.all([
+      client.proposeMany(entries),
+      client.propose('k', Uint8Array.of(100), { timeout: 50_000 }),
+    ]);
+    assert.equal([replies.map(([byte]) => byte), applied.splice(0)], [range(100), range(101)]);
+    losses = 1;
+    assert.is(await codeOf(client.propose('k', Uint8Array.of(1))), 'ERR_SYNOD_OUTCOME_UNKNOWN');
+    losses = 1;
+    await client.propose('k', encodeRequest(new Uint8Array(16), new Uint8Array(8), 1000, Uint8Array.of(2)));
+    assert.equal(applied, [1, 2, 2]);
+  });
+
+  test('a command that a silent node holds does not block later ones', async () => {
+    const { client, intercept } = await open(new KvCluster(1, true, true));
+    let calls = 0;
+    intercept(async (_key, command) => (++calls === 1 ? new Promise(() => {}) : command));
+    const held = codeOf(client.propose('k', Uint8Array.of(1)));
+    await until(() => calls === 1);
+    assert.is((await client.propose('k', Uint8Array.of(2)))[0], 2);
+    await client.close();
+    assert.is(await held, 'ERR_SYNOD_OUTCOME_UNKNOWN');
+  });
+
+  test.run();
+}
