@@ -3,7 +3,7 @@
  * request (machine/kv/protocol/request), which the shard applies once.
  */
 import { createHash } from 'node:crypto';
-import { inspect } from 'node:util';
+import { inspect, types } from 'node:util';
 import { BYTES_RECEIVER, callCommand, PromiseReceiver, type Sender, senderOf } from '../api/calls.ts';
 import type { CommandOptions } from '../api/options.ts';
 import { tagOf } from '../api/routing.ts';
@@ -74,16 +74,13 @@ export function proposeBytes(
   options: CommandOptions | undefined,
 ): Promise<Uint8Array> {
   try {
-    if (checkedId(options) === undefined || !ArrayBuffer.isView(command))
+    if (checkedId(options) === undefined || !types.isUint8Array(command))
       return callCommand(senderOf(host), key, command, BYTES_RECEIVER, options);
-    const { routing } = host;
-    if (routing instanceof Promise) {
-      const copy = new Uint8Array(command);
-      routing.catch(() => {});
-      const known = host.routingWithin?.(options) ?? routing;
-      return known.then(({ isKvBeside }) => proposeNamed(host, isKvBeside, key, copy, options as CommandOptions));
-    }
-    return proposeNamed(host, routing.isKvBeside, key, command, options as CommandOptions);
+    const copy = new Uint8Array(command);
+    return KvCalls.of(host).inOrder(
+      ({ isKvBeside }) => proposeNamed(host, isKvBeside, key, copy, options as CommandOptions),
+      options,
+    );
   } catch (error) {
     return Promise.reject(error);
   }

@@ -62,6 +62,11 @@ export class CallContext {
       if (name === 'logTimeMs') this.readsTime = true;
       return name === 'key' && target.key === '' ? this.key : target[name as keyof QueryContext];
     },
+    // A proxy must report the value that a frozen target has.
+    preventExtensions: (target) =>
+      Reflect.preventExtensions(
+        target.key === '' && !Object.isFrozen(target) ? Object.assign(target, { key: this.key }) : target,
+      ),
   };
 
   constructor(definition: AnyDefinition, { groupId = 0, machineOptions }: Partial<MachineOptions>) {

@@ -170,8 +170,7 @@ abstract class ValueMachine {
   }
 
   /** Returns the function that handles a command or query, or undefined if its `type` has none. */
-  protected handlerOf(method: 'apply' | 'query', value: unknown): Handler<unknown, QueryContext> | undefined {
-    const handlers: unknown = this.definition[method];
+  protected handlerOf(handlers: unknown, value: unknown): Handler<unknown, QueryContext> | undefined {
     if (!isTable(handlers)) return handlers as Handler<unknown, QueryContext>;
     const type = (value as { type?: unknown } | null | undefined)?.type;
     if (typeof type !== 'string' || !Object.hasOwn(handlers, type)) return undefined;
@@ -189,7 +188,7 @@ abstract class ValueMachine {
   }
 
   protected runQuery(state: unknown, value: unknown, query: Command, reply: Reply): void {
-    const handler = this.handlerOf('query', value);
+    const handler = this.handlerOf(this.definition.query, value);
     if (handler === undefined) throw new TypeError(UNKNOWN_TYPE);
     this.answer(reply, handler.call(this.definition, state, value, this.context.ofQuery(query)));
   }
@@ -293,7 +292,7 @@ export class TypedMachine extends ValueMachine implements StateMachine {
       writeReply(reply, TYPED_REFUSED, UNREADABLE);
       return;
     }
-    const handler = this.handlerOf('apply', value);
+    const handler = this.handlerOf(this.definition.apply, value);
     if (handler === undefined) {
       writeReply(reply, TYPED_REFUSED, encodeUtf8(UNKNOWN_TYPE));
       return;
@@ -365,7 +364,7 @@ class StoreMachine extends ValueMachine implements StateMachine {
     const transaction = this.#transaction;
     try {
       const value = this.#begin(command, true);
-      this.answer(reply, this.run(this.handlerOf('apply', value), transaction, value, command));
+      this.answer(reply, this.run(this.handlerOf(this.definition.apply, value), transaction, value, command));
       transaction.prepare();
     } catch (error) {
       writeReply(reply, TYPED_REJECTED, encodeRejection(error, this.context.isExtended));

@@ -4,6 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, openPort, restore } from '../../src/index.ts';
 import { openTestCluster, simulate } from '../../src/testing/index.ts';
+import { codeOf } from '../support/code-of.ts';
 import { MachineModules, type UntypedMachine } from '../support/machine-modules.ts';
 import { until } from '../support/until.ts';
 
@@ -96,6 +97,9 @@ test("a raw machine and the kv machine honor ids, and another thread's handle pa
     const first = await cluster.propose('k', command, { id: 'p' });
     assert.equal(await cluster.propose('k', command, { id: 'p' }), first);
     assert.not.equal(await cluster.propose('k', command), first);
+    const session = await cluster.session();
+    assert.is(await codeOf(session.propose(command, { id: 'p' } as object)), 'ERR_SYNOD_CONFIG');
+    assert.is(await codeOf(cluster.propose('k', command, { timeOut: 5 } as object)), 'ERR_SYNOD_CONFIG');
   }
   await using cluster = await modules.open(modules.define(alarms(1)), { durability: 'memory' });
   await using handle = await openPort<UntypedMachine>(cluster.port());

@@ -176,8 +176,8 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/requests/read-queue',
-    'if (!this.#driver.replica.state.hasState)',
-    'if (false)',
+    '!this.#driver.replica.state.hasState || ',
+    '',
     'reads are answered while a snapshot is being restored (V6)',
     ['unit/replica/requests/read-queue'],
   ),

@@ -12,6 +12,7 @@ import { SynodError } from '../../base/errors.ts';
 import { REPLY_SESSIONS_FULL } from '../../platform/memory/layout.ts';
 import { sessionsFull } from './errors.ts';
 import type { Proposals } from './proposals.ts';
+import { invalidOption } from './validate.ts';
 
 const TOKEN = /^synod-session\.(\d{1,5})\.([0-9a-f]{1,14})$/;
 
@@ -67,6 +68,9 @@ export class Session {
    */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
     if (this.#isClosed) return Promise.reject(closedSession());
+    const { id } = (options ?? {}) as { id?: unknown };
+    if (id !== undefined)
+      return Promise.reject(invalidOption('id', id, 'none, because a session numbers its commands'));
     const refusal = this.#host.growthRefusalOf(this.shard, command) ?? this.#host.versionRefusalOf(command);
     if (refusal !== undefined) return Promise.reject(refusal);
     return this.#proposals.propose(command, options);

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { json, type Schema, text } from '../../../src/api/codecs.ts';
 import { TYPED_OK, TYPED_REFUSED, typedProtocol } from '../../../src/api/typed-protocol.ts';
 import type { TypedCalls } from '../../../src/engine/calls/typed-handle.ts';
-import { defineMachine, type Machine } from '../../../src/machine/define-machine.ts';
+import { type ApplyContext, defineMachine, type Machine } from '../../../src/machine/define-machine.ts';
 import { AppliedMachine } from '../../support/applied-machine.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { MachineCalls } from '../../support/machine-calls.ts';
@@ -120,6 +120,21 @@ test('apply and query may have different reply types, and a store-backed machine
   const typed: Machine<0, 0, string, unknown, string[]> = machine;
   const replica = new AppliedMachine(typed);
   assert.equal([replica.propose('orders/{t}', 0), replica.read('u')], ['t', ['u']]);
+});
+
+test('what a command does to its context does not reach the next command', () => {
+  const machine = defineMachine({
+    init: () => ({}),
+    apply(_, freezes: boolean, context: ApplyContext & { events?: string[] }) {
+      if (freezes) return Object.freeze(context).key;
+      context.events ??= [];
+      return context.events.push(context.key) + context.key;
+    },
+    query: () => 0,
+  });
+  const replica = new AppliedMachine(machine);
+  const replies = [false, false, true, false].map((freezes, n) => replica.propose(`k${n}`, freezes));
+  assert.equal(replies, ['1k0', '1k1', 'k2', '1k3']);
 });
 
 test.run();
