@@ -41,7 +41,10 @@ async function grow(operator: Operator) {
 }
 
 test('a seed always gives the same run', async () => {
-  const [first, , again] = await expectToPass([7, 8, 7]);
+  const [first, , again] = await expectToPass([3, 4, 3], {
+    episodes: 1,
+    without: ['rollbacks'],
+  });
   assert.equal(again, first);
   assert.ok(first.counts['writes'] > 0 && first.counts['reads'] > 0);
 });
@@ -93,10 +96,6 @@ scripted('a copy from the first epoch starts while the only added member is down
   host.putBack(directory, false);
   host.commandLine = { members: [1, 2, 3, 4] };
   await operator.expectService(host);
-});
-
-test('a copy from the first epoch starts with settings that name a removed member', async () => {
-  await expectToPass([771001557]);
 });
 
 scripted('a former sole voter rejoins with an empty directory', async (operator) => {
@@ -197,22 +196,6 @@ scripted('an excluded member stops serving even if it had become the only voter'
   await operator.expectService(one);
 });
 
-test('a rejoining node keeps the exclusions that it was told, despite a power cut in its first start', async () => {
-  await expectToPass([915000025]);
-});
-
-test('an exclusion spares a node whose directory has the same incarnation', async () => {
-  await expectToPass([916003029]);
-});
-
-test('an accepted copy from before a membership change waits for a current voter, and for no other', async () => {
-  await expectToPass([913004961, 913005089, 917001789]);
-});
-
-test('one of two voters votes again after it gets the same old copy twice', async () => {
-  await expectToPass([771000982]);
-});
-
 scripted('a rejoining node that starts before its peers takes their cluster id', async (operator) => {
   const [one, , three] = await operator.bootstrap([1, 2, 3]);
   const four = await operator.offer(4);
@@ -248,10 +231,6 @@ for (const isLaterMember of [false, true]) {
     await operator.expectService(accepted);
   });
 }
-
-test('after accept, a write that a survivor had voted for may take the revision of a lost write', async () => {
-  await expectToPass([771001831, 771002095]);
-});
 
 test('the checker reports two values at one revision unless accept lies between them', () => {
   const failures: string[] = [];

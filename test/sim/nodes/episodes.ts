@@ -1,20 +1,16 @@
 /**
- * The episodes from which a seed draws its history. Each starts with all members up and ready, does something that the
+ * The episodes about members and their directories. Each starts with all members up and ready, does something that the
  * manual covers, and requires the progress that the manual promises. Clients call every running node meanwhile,
  * including outdated and removed ones.
  */
-import type { SynodError } from '../../../src/base/errors.ts';
-import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts';
-import { restore } from '../../../src/engine/backup/restore.ts';
 import type { Node } from '../../../src/engine/node.ts';
-import { acceptDirectory } from '../../../src/storage/datadir/accept.ts';
-import { ROOT } from './disk.ts';
-import { DIRECTORY, type Host, KEYS, Killed } from './host.ts';
+import { type Host, KEYS } from './host.ts';
 import { idsOf, type Members, type Operator } from './operator.ts';
 import type { Process } from './world.ts';
 
-const BACKUP = `${ROOT}/backup`;
 const MEMBERS_MAX = 5;
+/** An acceptor ignores slots that are further ahead of its watermark than this. */
+const WINDOW_SLOTS = 1024;
 
 export interface Episode {
   weight: number;
@@ -38,8 +34,7 @@ export const EPISODES: Readonly<Record<string, Episode>> = {
   'old volume': { weight: 1, isPossible: ({ members }) => members.length > 1, run: oldVolume },
   'lost disk': { weight: 4, isPossible: hasSpareVoter, run: lostDisk },
   accept: { weight: 2, isPossible: ({ voters }) => voters.length === 3, run: accept },
-  restore: { weight: 1, isPossible: always, run: backupAndRestore },
-  recover: { weight: 1, isPossible: ({ members }) => members.length > 1, run: recover },
+  'long absence': { weight: 1, isPossible: hasSpareVoter, run: longAbsence },
 };
 
 /** Restarts a random subset of the members at once, possibly all of them. */
@@ -59,7 +54,9 @@ async function takeAway(operator: Operator, hosts: readonly Host[]): Promise<() 
     const how = prng.pick(['stop', 'stop', 'pause', 'isolate']);
     if (how === 'stop') await operator.stop([host]);
     else around.trace(`${how}: node ${host.id}`);
-    if (how === 'pause') around.world.pause(host.process as Process);
+    // The links of real processes cannot be cut.
+    if (how === 'pause' || (how === 'isolate' && around.createHost !== undefined))
+      around.world.pause(host.process as Process);
     if (how === 'isolate') network.isolated.add(host.id);
   }
   return async () => {
@@ -83,6 +80,28 @@ async function outage(operator: Operator): Promise<void> {
   }
   await operator.expectService(operator.prng.pick(voters));
   await bringBack();
+}
+
+/** A voter misses many slots, and perhaps a snapshot. As soon as it reports that it is ready, it must be able to vote. */
+async function longAbsence(operator: Operator): Promise<void> {
+  const { prng, network } = operator;
+  const [absent, writer] = operator.shuffled(operator.voters);
+  const watermarks = ({ node }: Host): number[] => (node as Node).status().shards.map((one) => one.commitWatermark);
+  await operator.stop([absent]);
+  const { latencyMs } = network;
+  network.latencyMs = 0.2;
+  await writer.execute(async () => {
+    for (let left = prng.pick([100, 300, 1.3 * WINDOW_SLOTS]); left > 0; left--) await writer.call(KEYS[0], true);
+  });
+  network.latencyMs = prng.pick([latencyMs, 60]);
+  const missed = watermarks(writer);
+  await operator.ready([absent]);
+  if (watermarks(absent).some((watermark, shard) => watermark + WINDOW_SLOTS < missed[shard]))
+    operator.around.world.fail(
+      `node ${absent.id} is ready but cannot vote: it is at slots ${watermarks(absent)} of ${missed}`,
+    );
+  network.latencyMs = latencyMs;
+  await expectVote(operator, absent);
 }
 
 /** Draws a random member set that includes `kept`, and starts its new nodes. */
@@ -241,20 +260,6 @@ async function lostDiskAfterGrowth(operator: Operator): Promise<void> {
   await lostDisk(operator);
 }
 
-/** Runs an offline tool, which a power cut may interrupt once. */
-async function runTool(operator: Operator, host: Host, tool: () => unknown, beforeRetry = () => {}): Promise<void> {
-  const cutAt = operator.prng.chance(0.3) ? operator.prng.range(1, 40) : Infinity;
-  await host.tool(tool, cutAt).catch(async (error: unknown) => {
-    if (!(error instanceof Killed)) throw error;
-    operator.count('power cut in a tool');
-    beforeRetry();
-    await host.tool(tool).catch((again: SynodError) => {
-      // The retry may fail because the first run had already completed before the power cut.
-      if (host.disk.find(`${DIRECTORY}/restored.json`) === undefined) throw again;
-    });
-  });
-}
-
 /**
  * Runs `synod accept` on an old copy while the only voter with the latest writes is absent. That voter then returns
  * while the accepted node is down, and meets either a member that saw the decision or one that was added later.
@@ -263,6 +268,7 @@ async function accept(operator: Operator): Promise<void> {
   const { prng, around, standbys } = operator;
   const [accepted, witness, absent] = operator.shuffled(operator.voters);
   const older = operator.copies.find(({ host, voters }) => host === accepted && voters >= 3);
+  const kept = await operator.catchUp(witness);
   await operator.stop([witness, ...standbys.filter(() => prng.chance(0.5))]);
   if (prng.chance(0.5)) await operator.stop([accepted]);
   const directory = older?.directory ?? accepted.copy();
@@ -271,7 +277,7 @@ async function accept(operator: Operator): Promise<void> {
   await operator.expectService(absent);
   await operator.stop([accepted, absent, ...standbys]);
   accepted.putBack(directory, false);
-  around.history.beginEra(new Map(), true);
+  operator.timeline.lose(kept, 'rollback');
   operator.copies = [];
   await acceptUntilItVotes(operator, accepted, [witness, ...standbys]);
   // A standby may have been excluded too.
@@ -291,8 +297,7 @@ async function accept(operator: Operator): Promise<void> {
 
 /** Runs `synod accept` and waits until the node serves. */
 export async function acceptUntilItVotes(operator: Operator, accepted: Host, others: readonly Host[]): Promise<void> {
-  const run = (): unknown => acceptDirectory(DIRECTORY);
-  await runTool(operator, accepted, run);
+  await operator.runTool(accepted, { name: 'accept' });
   await operator.start([accepted, ...others]);
   await operator.until('the accepted node has a leader', async () => {
     const shards = accepted.node?.status().shards ?? [];
@@ -303,52 +308,4 @@ export async function acceptUntilItVotes(operator: Operator, accepted: Host, oth
     return shards.some(({ leader }) => leader > 0) && accepted.node?.status().withoutVote?.length === 0;
   });
   await operator.expectService(accepted);
-}
-
-/** All nodes are lost. A backup is restored into one to three nodes, perhaps twice. */
-async function backupAndRestore(operator: Operator): Promise<void> {
-  const { prng, around } = operator;
-  const source = prng.pick(operator.members);
-  const kept = around.history.floors;
-  await source.execute(() => (source.node as Node).backup(BACKUP));
-  const backup = source.disk.get(BACKUP);
-  do {
-    await operator.expectService(prng.pick(operator.members));
-    await operator.stop(operator.members);
-    await around.world.sleep(10);
-    const hosts = Array.from({ length: prng.pick([1, 1, 2, 3]) }, () => operator.newHost({ members: [] }));
-    for (const host of hosts) {
-      host.disk.put(BACKUP, backup);
-      await runTool(
-        operator,
-        host,
-        () => restore(BACKUP, DIRECTORY),
-        () => host.wipe(),
-      );
-    }
-    around.history.beginEra(kept);
-    operator.found(hosts, false);
-    await operator.start(hosts);
-    await operator.ready();
-  } while (prng.chance(0.3));
-}
-
-/** All but one member are lost. The survivor becomes a cluster of its own, perhaps after a start with its old settings. */
-async function recover(operator: Operator): Promise<void> {
-  const { prng, around, members } = operator;
-  const survivor = prng.pick(members);
-  const kept = around.history.floors;
-  // The survivor must hold these writes once it has answered a later one in every shard.
-  await operator.expectService(survivor);
-  await operator.stop(members);
-  await runTool(operator, survivor, () => forceNewCluster(DIRECTORY));
-  around.history.beginEra(kept);
-  if (prng.chance(0.4)) {
-    operator.count('start with the old members after recover');
-    survivor.start({ members: idsOf(members) });
-    await operator.idle(500);
-    await operator.stop([survivor]);
-  }
-  operator.found([survivor], false);
-  await operator.start([survivor]);
 }

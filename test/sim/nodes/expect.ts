@@ -2,13 +2,14 @@
 import * as assert from 'uvu/assert';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import { type NodesResult, type Script, simulateNodes } from './simulate.ts';
+import type { StoryOptions } from './story.ts';
 
 const TRACE_LINES = 40;
 
 /** Fails with the end of the trace at the first violation. Returns the results of all seeds. */
 export async function expectToPass(
   seeds: Iterable<number>,
-  script?: Script,
+  script?: Script | StoryOptions,
   settings?: NodeOptions,
 ): Promise<NodesResult[]> {
   const results: NodesResult[] = [];

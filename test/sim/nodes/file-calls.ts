@@ -22,7 +22,14 @@ interface OpenFile {
   isDurable: boolean;
 }
 
-type Options = { recursive?: boolean; force?: boolean; bigint?: boolean; throwIfNoEntry?: boolean; flag?: string };
+type Options = {
+  recursive?: boolean;
+  force?: boolean;
+  bigint?: boolean;
+  throwIfNoEntry?: boolean;
+  flag?: string;
+  withFileTypes?: boolean;
+};
 
 export class FileCalls {
   readonly #world: World;
@@ -73,8 +80,12 @@ export class FileCalls {
 
   utimesSync(): void {}
 
-  readdirSync(path: string): string[] {
-    return [...this.#disk.folder(path).keys()].sort();
+  readdirSync(path: string, options: Options = {}): string[] | object[] {
+    const folder = this.#disk.folder(path);
+    const names = [...folder.keys()].sort();
+    return options.withFileTypes === true
+      ? names.map((name) => ({ name, ...statsOf(folder.get(name) as Entry, {}) }))
+      : names;
   }
 
   /** Returns the first directory that it created. */
@@ -115,6 +126,10 @@ export class FileCalls {
   linkSync(from: string, to: string): void {
     if (this.existsSync(to)) throw systemError('EEXIST', to);
     this.#change().name([to, this.#disk.get(from)]);
+  }
+
+  copyFileSync(from: string, to: string): void {
+    this.writeFileSync(to, this.readFileSync(from));
   }
 
   openSync(path: string, mode: string | number = 'r'): number {

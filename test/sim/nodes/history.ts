@@ -34,6 +34,9 @@ export class History {
   /** The value at each key and revision since the last `synod accept`, whichever era its write began in. */
   readonly #values = new Map<string, string>();
   #era = 0;
+  #isSuspended = false;
+  /** The era that began with the last `resume`. Earlier calls may have seen a history that was abandoned. */
+  #resumedEra = 0;
 
   constructor(fail: (text: string) => void) {
     this.#fail = fail;
@@ -49,10 +52,26 @@ export class History {
    */
   beginEra(kept: Floors, mayRepeatTokens = false): void {
     this.#era += 1;
-    this.#floors = new Map(kept);
+    this.#floors = new Map(
+      [...kept].map(([key, floor]) => [key, { ...floor, era: this.#written.get(floor.value)?.era ?? 0 }]),
+    );
     if (!mayRepeatTokens) return;
     this.#tokens.clear();
     this.#values.clear();
+  }
+
+  /** Until `resume`, several histories may exist, and reads need only reflect the writes up to `kept`. */
+  suspend(kept: Floors): void {
+    this.beginEra(kept, true);
+    this.#isSuspended = true;
+  }
+
+  /** One history is left. It may mix the writes of all earlier eras, so only their revisions order them. */
+  resume(): void {
+    for (const write of this.#written.values()) write.era = 0;
+    this.beginEra(this.#floors, true);
+    this.#isSuspended = false;
+    this.#resumedEra = this.#era;
   }
 
   /** Returns the value to write, and the function to call with the revision if the write is acknowledged. */
@@ -63,6 +82,7 @@ export class History {
     this.#written.set(value, { key, era });
     const onRevision = (revision: number): void => {
       this.writes += 1;
+      if (this.#isSuspended || era < this.#resumedEra) return;
       if (revision <= token)
         this.#fail(`node ${node} wrote ${key} at revision ${revision}, after revision ${token} was acknowledged`);
       this.#observe(node, key, { era, revision, value });
@@ -73,14 +93,16 @@ export class History {
   /** Returns the function to call with the result of a linearizable read. */
   beginRead(node: number, key: string): (entry: { value: string; revision: number } | undefined) => void {
     const floor = this.#floors.get(key) ?? NOTHING;
+    const era = this.#era;
     return (entry) => {
       this.reads += 1;
+      if (era < this.#resumedEra || (this.#isSuspended && era < this.#era)) return;
       const write = entry && this.#written.get(entry.value);
       if (entry !== undefined && write?.key !== key) this.#fail(`node ${node} read ${entry.value} from ${key}`);
       const position = entry === undefined ? NOTHING : { ...entry, era: write?.era ?? 0 };
       if (isBelow(position, floor))
         this.#fail(`node ${node} read ${position.value} from ${key}, after ${floor.value} was acknowledged`);
-      this.#observe(node, key, position);
+      if (!this.#isSuspended) this.#observe(node, key, position);
     };
   }
 

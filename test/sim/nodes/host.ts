@@ -1,17 +1,19 @@
 /** One simulated machine: its disk, the process that runs its node, and a client inside that process. */
 import { SynodError } from '../../../src/base/errors.ts';
-import { kv } from '../../../src/client/store/open.ts';
+import type { Entry as StoreEntry } from '../../../src/client/store/types.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { openNode } from '../../../src/engine/open-node.ts';
+import { type Call, type Outcome, perform } from './calls.ts';
 import { Disk, type Entry, ROOT } from './disk.ts';
 import type { History } from './history.ts';
+import { executeTool, type Paths, type Tool } from './tools.ts';
 import { Process, type World } from './world.ts';
 
 export const DIRECTORY = `${ROOT}/data`;
-/** With two shards, these keys fall into both. */
-export const KEYS = ['a', 'b', 'c'];
-const CALL_MS = 1000;
+const BACKUP = `${ROOT}/backup`;
+/** With up to three shards, these keys fall into all of them. */
+export const KEYS = ['a', 'd', 'e'];
 /** The longest pause between the calls of a client, in milliseconds. */
 const THINK_MS = 700;
 /** The errors with which a call may end while nodes fail and members change. */
@@ -19,7 +21,7 @@ const CALL_ERRORS = /^ERR_SYNOD_(TIMEOUT|OUTCOME_UNKNOWN|NO_LEADER|CLOSED|UPGRAD
 /** The errors of a start that a service manager repeats until another member answers. */
 const START_ERRORS = /^ERR_SYNOD_(DIRECTORY_MISMATCH|UNREACHABLE|MEMBERS)$/;
 /** Log lines that no fault of the simulator may cause. */
-const ALARMS = /INVARIANT|stopped on replica|different states|differ from|in the log, but could not|worker exited/;
+const ALARMS = /stopped on replica|different states|differ from|in the log, but could not/;
 
 export type Stop = 'close' | 'kill' | 'power cut';
 
@@ -33,6 +35,12 @@ export interface Surroundings {
   history: History;
   settings: NodeOptions;
   trace(text: string): void;
+  /** True if the nodes listen for remote clients. */
+  hasEndpoints?: boolean;
+  /** While this is set, it replaces the calls of the hosts' own clients, so that the store stays unused. */
+  callInstead?: ((host: Host, key: string, isWrite: boolean) => Promise<boolean>) | undefined;
+  /** Creates the hosts, unless they are simulated ones. */
+  createHost?(id: number, commandLine: CommandLine): Host;
 }
 
 export const entryOf = (id: number): string => `${id}@127.0.0.1:${7000 + id}`;
@@ -52,25 +60,43 @@ export class Host {
   hasClient = true;
   /** Why the last start failed, once that process has exited. */
   failure: SynodError | undefined;
-  readonly #around: Surroundings;
+  /** The `machine` setting of the next start. */
+  machine: string;
+  readonly paths: Paths = { directory: DIRECTORY, backup: BACKUP };
+  protected readonly around: Surroundings;
+  /** The process in which a test has crashed a worker. */
+  #crashed: Process | undefined;
 
   constructor(id: number, commandLine: CommandLine, around: Surroundings) {
     this.id = id;
     this.commandLine = commandLine;
-    this.#around = around;
+    this.around = around;
+    this.machine = String(around.settings.machine ?? 'kv');
+  }
+
+  /** The address at which node `id` listens for its peers or for clients. */
+  addressOf(id: number, listener: 'peers' | 'clients'): string {
+    return `127.0.0.1:${(listener === 'peers' ? 7000 : 8000) + id}`;
+  }
+
+  get url(): string {
+    return `http://${this.addressOf(this.id, 'clients')}`;
   }
 
   /** Starts the node without waiting for it. */
   start(commandLine = this.commandLine): Process {
-    const { world, settings, trace } = this.#around;
+    const { world, settings, trace, hasEndpoints } = this.around;
     const log = (_fields: object, text: string): void => {
       if (process.main.isDead) return;
       trace(`  node ${this.id}: ${text}`);
-      if (ALARMS.test(text) && !this.isFaulty) world.fail(`node ${this.id} logged: ${text}`);
+      const isAlarm = ALARMS.test(text) || (text.includes('worker exited') && this.#crashed !== process);
+      if (text.includes('INVARIANT') || (isAlarm && !this.isFaulty)) world.fail(`node ${this.id} logged: ${text}`);
     };
+    const ids = [...new Set([...commandLine.members, this.id])].sort((a, b) => a - b);
     const options: NodeOptions = {
-      ...{ ...settings, ...commandLine, id: this.id, directory: DIRECTORY },
-      members: [...new Set([...commandLine.members, this.id])].sort((a, b) => a - b).map(entryOf),
+      ...{ ...settings, ...commandLine, id: this.id, directory: this.paths.directory, machine: this.machine },
+      ...(hasEndpoints === true && { client: { listen: this.addressOf(this.id, 'clients') } }),
+      members: ids.map((id) => `${id}@${this.addressOf(id, 'peers')}`),
       logger: { debug: () => {}, info: log, warn: log, error: log },
     };
     trace(`start node ${this.id} with ${JSON.stringify(commandLine)}`);
@@ -78,12 +104,16 @@ export class Host {
     this.process = process;
     this.failure = undefined;
     world.schedule(process.main, 0, () => {
-      openNode(options).then(
+      this.open(options, process).then(
         (node) => this.#onOpen(process, node),
         (error: unknown) => this.#onFailedStart(process, error),
       );
     });
     return process;
+  }
+
+  protected open(options: NodeOptions, _process: Process): Promise<Node> {
+    return openNode(options);
   }
 
   /**
@@ -96,7 +126,7 @@ export class Host {
   }
 
   async #onOpen(process: Process, node: Node): Promise<void> {
-    const { world } = this.#around;
+    const { world } = this.around;
     if (process !== this.process) return;
     this.node = node;
     if (node.status().id !== this.id) world.fail(`node ${this.id} runs as node ${node.status().id}`);
@@ -107,18 +137,18 @@ export class Host {
   }
 
   async #onFailedStart(process: Process, error: unknown): Promise<void> {
-    const { world, trace } = this.#around;
+    const { world, trace } = this.around;
     if (process !== this.process) return;
     if (!(error instanceof SynodError) || error.code === 'ERR_SYNOD_INVARIANT') throw error;
     trace(`  node ${this.id} does not start: ${error.message}`);
     await this.#exit(process, 'a failed start');
     this.failure = error;
-    if (!START_ERRORS.test(error.code)) world.fail(`node ${this.id}: ${error.message}`);
+    if (!START_ERRORS.test(error.code) && !this.isFaulty) world.fail(`node ${this.id}: ${error.message}`);
   }
 
   /** Ends a process that must be able to exit by itself. */
   async #exit(process: Process, after: string): Promise<void> {
-    const { world } = this.#around;
+    const { world } = this.around;
     for (let waited = 0; world.handlesOf(process).length > 0 && waited < 3000; waited += 100) await world.sleep(100);
     const handles = world.handlesOf(process);
     if (handles.length > 0) world.fail(`node ${this.id} does not exit after ${after}: it has ${handles.join(', ')}`);
@@ -127,30 +157,38 @@ export class Host {
 
   /** Makes one checked call from the node's own thread. Resolves with true if it was answered. */
   async call(key: string, isWrite: boolean): Promise<boolean> {
-    const { world, history } = this.#around;
+    const { world, history, callInstead } = this.around;
     if (this.node === undefined) return false;
-    const store = kv(this.node);
+    if (callInstead !== undefined) return callInstead(this, key, isWrite);
     const { main } = this.process as Process;
-    try {
-      if (isWrite) {
-        const { value, onRevision } = history.beginWrite(this.id, key);
-        onRevision(await store.put(key, value, { timeout: CALL_MS }));
-      } else {
-        const onEntry = history.beginRead(this.id, key);
-        const consistency = world.prng.chance(0.3) ? 'lease' : 'linearizable';
-        onEntry(await store.get(key, { timeout: CALL_MS, consistency }));
-      }
-      return true;
-    } catch (error) {
-      if (!main.isDead && !this.isFaulty && !CALL_ERRORS.test((error as SynodError).code))
-        world.fail(`node ${this.id}: ${error}`);
-      return false;
-    }
+    const write = isWrite ? history.beginWrite(this.id, key) : undefined;
+    const onEntry = isWrite ? undefined : history.beginRead(this.id, key);
+    const [{ result, code, message }] = await this.perform([
+      write === undefined
+        ? { name: 'get', keys: [key], options: { consistency: world.prng.chance(0.3) ? 'lease' : 'linearizable' } }
+        : { name: 'put', keys: [key], values: [write.value] },
+    ]);
+    if (code === undefined) {
+      write?.onRevision(result as number);
+      onEntry?.(result as StoreEntry<string> | undefined);
+    } else if (!main.isDead && !this.isFaulty && !CALL_ERRORS.test(code)) world.fail(`node ${this.id}: ${message}`);
+    return code === undefined;
+  }
+
+  /** Makes calls through the node's embedded handle. The caller must run in the node's process. */
+  async perform(calls: readonly Call[]): Promise<Outcome[]> {
+    return this.node === undefined ? calls.map(() => ({ code: 'ERR_SYNOD_CLOSED' })) : perform(this.node, calls);
+  }
+
+  /** Terminates a group worker. The caller must run in the node's process. */
+  crashWorker(): void {
+    this.#crashed = this.process;
+    this.node?.terminateWorker(0);
   }
 
   /** Runs `action` in the node's process, or in a new one as a tool. Rejects if the process ends first. */
   execute<T>(action: () => Promise<T> | T, process = this.process ?? this.#spawn()): Promise<T> {
-    const { world } = this.#around;
+    const { world } = this.around;
     const caller = world.current;
     return new Promise((resolve, reject) => {
       const command = { name: 'a command', abort: () => settle(() => reject(new Killed())) };
@@ -180,6 +218,11 @@ export class Host {
     return this.execute(action, process).finally(() => this.kill());
   }
 
+  /** Runs one of the runbooks' tools, as `tool` does. */
+  runTool(tool: Tool, cutAt = Infinity): Promise<void> {
+    return this.tool(() => executeTool(tool, this.paths), cutAt);
+  }
+
   /** Cuts the power before the process changes the disk for the `count`th time from now. */
   cutPowerAt(count: number): void {
     const process = this.process as Process;
@@ -187,7 +230,7 @@ export class Host {
     process.beforeWrite = () => {
       left -= 1;
       if (left !== 0 || process !== this.process) return;
-      this.#around.trace(`the power fails at node ${this.id}`);
+      this.around.trace(`the power fails at node ${this.id}`);
       this.kill(true);
     };
   }
@@ -195,9 +238,9 @@ export class Host {
   async stop(how: Stop): Promise<void> {
     const { process, node } = this;
     if (process === undefined) return;
-    this.#around.trace(`${how}: node ${this.id}`);
+    this.around.trace(`${how}: node ${this.id}`);
     if (how === 'close' && node !== undefined) {
-      this.#around.world.resume(process);
+      this.around.world.resume(process);
       this.node = undefined;
       await this.execute(() => node.close());
       await this.#exit(process, 'close()');
@@ -208,7 +251,7 @@ export class Host {
     this.process?.main.kill(isPowerCut);
     this.process = undefined;
     this.node = undefined;
-    if (isPowerCut) this.disk.cutPower(this.#around.world.prng);
+    if (isPowerCut) this.disk.cutPower(this.around.world.prng);
   }
 
   describe(): string {
@@ -226,12 +269,26 @@ export class Host {
 
   /** Replaces the data directory with a copy, made by `cp` or by a volume snapshot. */
   putBack(copy: Entry, isVolume: boolean): void {
-    this.#around.trace(`node ${this.id} gets an old ${isVolume ? 'volume' : 'copy'}`);
+    this.around.trace(`node ${this.id} gets an old ${isVolume ? 'volume' : 'copy'}`);
     this.disk.put(DIRECTORY, this.disk.copy(copy, isVolume));
   }
 
+  /** True if the data directory has a file of this name. */
+  has(name: string): boolean {
+    return this.disk.find(`${DIRECTORY}/${name}`) !== undefined;
+  }
+
+  /** The file at `paths.backup`. */
+  get backup(): Entry {
+    return this.disk.get(BACKUP);
+  }
+
+  set backup(file: Entry) {
+    this.disk.put(BACKUP, file);
+  }
+
   wipe(): void {
-    this.#around.trace(`node ${this.id} loses its disk`);
+    this.around.trace(`node ${this.id} loses its disk`);
     this.disk.put(DIRECTORY, undefined);
   }
 }

@@ -1,5 +1,6 @@
 /** TCP between simulated hosts: ordered bytes with latency, refused connections, resets and partitions. */
 import { EventEmitter } from 'node:events';
+import type { Server } from 'node:http';
 import { Duplex } from 'node:stream';
 import { systemError } from './disk.ts';
 import type { Resource, Thread, World } from './world.ts';
@@ -14,6 +15,9 @@ export class Network {
   readonly isolated = new Set<number>();
   /** The highest one-way latency in milliseconds. */
   latencyMs = 1;
+  /** The rate in bytes per millisecond at which each socket of a slow host sends. */
+  readonly slow = new Map<number, number>();
+  #ports = 0;
 
   constructor(world: World) {
     this.world = world;
@@ -23,15 +27,22 @@ export class Network {
     return this.isolated.has(one.process.host) || this.isolated.has(other.process.host);
   }
 
+  /** Returns a port for the local end of a connection. */
+  nextPort(): number {
+    this.#ports += 1;
+    return this.#ports;
+  }
+
   latency(): number {
     return this.latencyMs * (0.2 + 0.8 * this.world.prng.float());
   }
 
   /** `net.connect`. Across a partition it gets no answer. */
-  connect({ port }: { port: number }): SimSocket {
+  connect({ port }: { port: number | string }): SimSocket {
     const socket = new SimSocket(this, this.world.current);
+    socket.connecting = true;
     this.world.schedule(socket.thread, this.latency(), () => {
-      const server = this.listeners.get(port);
+      const server = this.listeners.get(Number(port));
       if (socket.destroyed) return;
       if (server === undefined) socket.destroy(systemError('ECONNREFUSED', `${ADDRESS}:${port}`));
       else if (!this.isCut(socket.thread, server.thread)) {
@@ -39,6 +50,7 @@ export class Network {
         socket.peer = accepted;
         accepted.peer = socket;
         this.world.schedule(server.thread, 0, () => server.emit('connection', accepted));
+        socket.connecting = false;
         socket.emit('connect');
       }
     });
@@ -92,10 +104,43 @@ export class SimServer extends EventEmitter implements Resource {
   }
 }
 
+/** Makes a real HTTP server take its connections from the simulated network. */
+export function simulateListener(server: Server, network: Network): Server {
+  const sockets = new Set<SimSocket>();
+  const listener = new SimServer(network, (socket) => {
+    sockets.add(socket.once('close', () => sockets.delete(socket)));
+    server.emit('connection', socket);
+  });
+  const busy = new WeakSet<object>();
+  server.on('request', ({ socket }, response) => {
+    busy.add(socket);
+    response.once('close', () => busy.delete(socket));
+  });
+  server.on('upgrade', ({ socket }) => sockets.delete(socket as unknown as SimSocket));
+  Object.defineProperty(server, 'listening', { get: () => listener.thread.resources.has(listener) });
+  return Object.assign(server, {
+    listen: listener.listen.bind(listener),
+    address: listener.address.bind(listener),
+    async close(onClosed: () => void) {
+      listener.close();
+      while (sockets.size > 0) await network.world.sleep(1);
+      onClosed();
+    },
+    closeIdleConnections() {
+      for (const socket of sockets) if (!busy.has(socket)) socket.destroy();
+    },
+    closeAllConnections() {
+      for (const socket of sockets) socket.destroy();
+    },
+  });
+}
+
 class SimSocket extends Duplex implements Resource {
   readonly name = 'a socket';
   readonly remoteAddress = ADDRESS;
+  readonly remotePort: number;
   readonly thread: Thread;
+  connecting = false;
   /** Undefined before the connection is made, and once nothing more can reach the other end. */
   peer: SimSocket | undefined;
   readonly #network: Network;
@@ -105,15 +150,38 @@ class SimSocket extends Duplex implements Resource {
     super({ allowHalfOpen: false });
     this.#network = network;
     this.thread = thread;
+    this.remotePort = network.nextPort();
     thread.resources.add(this);
     network.sockets.add(this);
   }
 
-  setNoDelay(): void {}
+  setNoDelay(): this {
+    return this;
+  }
+
+  setKeepAlive(): this {
+    return this;
+  }
+
+  setTimeout(): this {
+    return this;
+  }
+
+  ref(): this {
+    return this;
+  }
+
+  unref(): this {
+    return this;
+  }
 
   override _read(): void {}
 
   override _writev(chunks: { chunk: Uint8Array }[], done: () => void): void {
+    if (this.connecting) {
+      this.once('connect', () => this._writev(chunks, done));
+      return;
+    }
     if (!this.thread.isDead) this.#send(Buffer.concat(chunks.map(({ chunk }) => chunk)));
     done();
   }
@@ -145,6 +213,7 @@ class SimSocket extends Duplex implements Resource {
     if (isCut) return;
     // The small gap keeps rounding from reordering two arrivals.
     this.#lastArrival = Math.max(this.#lastArrival + 1e-6, world.now + this.#network.latency());
+    this.#lastArrival += (bytes?.length ?? 0) / (this.#network.slow.get(this.thread.process.host) ?? Infinity);
     world.schedule(peer.thread, this.#lastArrival - world.now, () => peer.destroyed || peer.push(bytes));
   }
 }

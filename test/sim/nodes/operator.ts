@@ -3,12 +3,15 @@ import type { SynodError } from '../../../src/base/errors.ts';
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import type { Entry } from './disk.ts';
-import { type CommandLine, entryOf, Host, KEYS, type Stop, type Surroundings } from './host.ts';
+import { type CommandLine, Host, KEYS, Killed, type Stop, type Surroundings } from './host.ts';
 import type { Network } from './network.ts';
+import { type Mark, Timeline } from './timeline.ts';
+import type { Tool } from './tools.ts';
 
 /** How long any step may take while a majority is healthy, in virtual milliseconds. */
 const PATIENCE_MS = 30_000;
 const POLL_MS = 50;
+const RESTART_MS = 10;
 const STOPS: readonly Stop[] = ['close', 'kill', 'power cut'];
 
 export interface Members {
@@ -30,7 +33,13 @@ export const idsOf = (hosts: readonly Host[]): number[] => hosts.map(({ id }) =>
 export class Operator implements Members {
   readonly around: Surroundings;
   readonly network: Network;
-  readonly prng: Prng;
+  readonly timeline: Timeline;
+  /** A story gives each episode its own generator. */
+  prng: Prng;
+  /** The newest `machine` setting, with which new hosts start. */
+  machine: string;
+  /** True while the user machine takes calls. */
+  hasMachine = false;
   voters: readonly Host[] = [];
   standbys: readonly Host[] = [];
   /** Former members whose directories still exist. */
@@ -46,6 +55,8 @@ export class Operator implements Members {
     this.around = around;
     this.network = network;
     this.prng = prng;
+    this.timeline = new Timeline(around.history);
+    this.machine = String(around.settings.machine ?? 'kv');
   }
 
   get members(): Host[] {
@@ -68,7 +79,9 @@ export class Operator implements Members {
     let id = wantedId;
     while (id === 0 || this.#usedIds.has(id)) id = this.prng.range(1, 100);
     this.#usedIds.add(id);
-    return new Host(id, commandLine, this.around);
+    const host = this.around.createHost?.(id, commandLine) ?? new Host(id, commandLine, this.around);
+    host.machine = this.machine;
+    return host;
   }
 
   /** Lets up to `ms` pass. */
@@ -129,9 +142,39 @@ export class Operator implements Members {
   async expectService(host: Host): Promise<void> {
     await this.until(`node ${host.id} serves`, async () => {
       if (host.process === undefined) host.start();
-      if (host.node === undefined) return false;
-      const calls = (isWrite: boolean) => Promise.all(KEYS.map((key) => host.call(key, isWrite)));
-      return host.execute(async () => (await calls(false)).every(Boolean) && (await calls(true)).every(Boolean));
+      return this.serves(host);
+    });
+  }
+
+  /** Tries once to read and write every key through `host`. */
+  async serves(host: Host): Promise<boolean> {
+    if (host.node === undefined) return false;
+    const calls = (isWrite: boolean) => Promise.all(KEYS.map((key) => host.call(key, isWrite)));
+    return host.execute(async () => (await calls(false)).every(Boolean) && (await calls(true)).every(Boolean));
+  }
+
+  /** Returns a mark whose writes `host` holds, because it has answered a later write in every shard. */
+  async catchUp(host: Host): Promise<Mark> {
+    const mark = this.timeline.mark();
+    await this.expectService(host);
+    return mark;
+  }
+
+  /** Runs an offline tool, which a power cut may interrupt once. */
+  async runTool(host: Host, tool: Tool): Promise<void> {
+    this.around.trace(
+      `synod ${tool.name}${tool.without === undefined ? '' : ` --without ${tool.without}`} at node ${host.id}`,
+    );
+    const cutAt = this.prng.chance(0.3) ? this.prng.range(1, tool.name === 'reshard' ? 400 : 40) : Infinity;
+    await host.runTool(tool, cutAt).catch(async (error: unknown) => {
+      if (!(error instanceof Killed)) throw error;
+      this.count('power cut in a tool');
+      await this.around.world.sleep(RESTART_MS);
+      if (tool.name === 'restore') host.wipe();
+      await host.runTool(tool).catch((again: SynodError) => {
+        // The retry may fail because the first run had already completed before the power cut.
+        if (tool.name !== 'recover' || !host.has('restored.json')) throw again;
+      });
     });
   }
 
@@ -151,7 +194,7 @@ export class Operator implements Members {
   /** Requests the members once. Resolves with false if the request was refused or has not completed in time. */
   request(through: Host, { voters, standbys }: Members, timeout = 2000): Promise<boolean> {
     const node = through.node as Node;
-    const wanted = idsOf([...voters, ...standbys]).map(entryOf);
+    const wanted = idsOf([...voters, ...standbys]).map((id) => `${id}@${through.addressOf(id, 'peers')}`);
     const change = () => node.changeMembers(wanted, { standbys: idsOf(standbys), timeout });
     return through.execute(change).then(
       () => true,

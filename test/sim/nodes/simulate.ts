@@ -1,23 +1,21 @@
 /**
- * The node simulator: whole nodes, from `openNode` down, on a simulated operating system. It covers what lies around
- * the consensus core: handshakes, probes, directory states, joins, `accept`, backup, restore and recover.
- *
- *   seed ─▶ bootstrap with one to three voters ─▶ random episodes, under client load ─▶ every member serves
- *
- * The same seed on the same commit gives the same run.
+ * The node simulator: whole nodes, from `openNode` down, on a simulated operating system. A run follows either a script
+ * or the story of its seed. The same seed on the same commit gives the same run.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
-import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { loadHostedMachine, type MachineFactory } from '../../../src/machine/load.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { Disk } from './disk.ts';
-import { EPISODES } from './episodes.ts';
 import { History } from './history.ts';
+import type { Surroundings } from './host.ts';
+import { RELEASES, urlOf } from './ledger.ts';
+import type { Network } from './network.ts';
 import { Operator } from './operator.ts';
+import { ReplicaOracle } from './replicas.ts';
+import { Story, type StoryOptions } from './story.ts';
 import { System } from './system.ts';
 import { Process, World } from './world.ts';
-
-export const EPISODES_PER_SEED = 3;
 
 export interface NodesResult {
   seed: number;
@@ -29,6 +27,10 @@ export interface NodesResult {
   counts: Record<string, number>;
   /** The operator's steps and the nodes' log lines. */
   trace: string[];
+  /** These are empty for a script. See `Story` and `Coverage`. */
+  summary: string[];
+  parts: string[];
+  pairs: Record<string, number>;
 }
 
 export type Script = (operator: Operator) => Promise<void>;
@@ -43,6 +45,14 @@ function drawSettings(prng: Prng): NodeOptions {
   };
 }
 
+/** Loading takes real time, so it happens before time becomes virtual. */
+async function loadMachines(names: readonly string[]): Promise<Map<string, MachineFactory>> {
+  loadNative('auto');
+  const factories = new Map<string, MachineFactory>();
+  for (const name of names) factories.set(name, await loadHostedMachine(name));
+  return factories;
+}
+
 /**
  * Runs the seeds in order, and passes each result to `onResult`, which returns false to stop. Meanwhile the timers,
  * sockets and threads of this process are simulated ones.
@@ -50,15 +60,20 @@ function drawSettings(prng: Prng): NodeOptions {
 export async function simulateNodes(
   seeds: Iterable<number>,
   onResult: (result: NodesResult) => boolean,
-  script: Script = randomEpisodes(EPISODES_PER_SEED),
+  script: Script | StoryOptions = {},
   settings: NodeOptions = {},
 ): Promise<void> {
-  // Loading takes real time, so it happens before time becomes virtual.
-  await loadHostedMachine(String(settings.machine ?? 'kv'));
-  loadNative('auto');
+  const releases = typeof script === 'function' ? [] : RELEASES.map(urlOf);
+  const factories = await loadMachines([String(settings.machine ?? 'kv'), ...releases]);
   const system = new System();
   try {
-    for (const seed of seeds) if (!onResult(await simulateSeed(system, seed, script, settings))) return;
+    for (const seed of seeds) {
+      const world = new World(seed, new Process(0, new Disk()));
+      const run = new Run(seed, world, system.begin(world), settings);
+      if (typeof script !== 'function')
+        ReplicaOracle.current = new ReplicaOracle(run.operator, new Prng(seed).fork('replicas'), factories);
+      if (!onResult(await run.play(script))) return;
+    }
   } finally {
     system.restore();
   }
@@ -68,41 +83,36 @@ export function seedsFrom(first: number, count: number): number[] {
   return Array.from({ length: count }, (_, index) => first + index);
 }
 
-async function simulateSeed(system: System, seed: number, script: Script, settings: NodeOptions): Promise<NodesResult> {
-  const prng = new Prng(seed).fork('operator');
-  const world = new World(seed, new Process(0, new Disk()));
-  const history = new History((text) => world.fail(text));
-  const lines: string[] = [];
-  const trace = (text: string): void => void lines.push(`${(world.now / 1000).toFixed(3).padStart(8)} ${text}`);
-  const network = system.begin(world);
-  network.latencyMs = prng.pick([0.2, 2, 15]);
-  const operator = new Operator(
-    { world, history, settings: { ...drawSettings(prng), ...settings }, trace },
-    network,
-    prng,
-  );
-  await world.run(() => script(operator));
-  const counts = { ...operator.counts, writes: history.writes, reads: history.reads };
-  return { seed, violation: world.violation, virtualMs: world.now, events: world.events, counts, trace: lines };
-}
+/** One seed, in a simulated or a real world. */
+export class Run {
+  readonly operator: Operator;
+  readonly #seed: number;
+  readonly #trace: string[] = [];
 
-export function randomEpisodes(count: number): Script {
-  return (operator) => play(operator, count);
-}
-
-async function play(operator: Operator, episodes: number): Promise<void> {
-  const { prng } = operator;
-  const founders = await operator.bootstrap(new Array<number>(prng.pick([1, 1, 1, 2, 3, 3])).fill(0));
-  operator.keepCopy(prng.pick(founders));
-  for (let left = episodes; left > 0; left--) {
-    const possible = Object.entries(EPISODES).filter(([, episode]) => episode.isPossible(operator));
-    const [name, episode] = prng.pick(
-      possible.flatMap((entry) => Array.from({ length: entry[1].weight }, () => entry)),
-    );
-    operator.count(name);
-    await episode.run(operator);
-    await operator.ready();
-    await operator.expectService(prng.pick(operator.members));
+  constructor(seed: number, world: World, network: Network, settings: NodeOptions) {
+    const prng = new Prng(seed).fork('operator');
+    network.latencyMs = prng.pick([0.2, 2, 15]);
+    const around: Surroundings = {
+      world,
+      history: new History((text) => world.fail(text)),
+      settings: { ...drawSettings(prng), ...settings },
+      trace: (text) => void this.#trace.push(`${(world.now / 1000).toFixed(3).padStart(8)} ${text}`),
+    };
+    this.#seed = seed;
+    this.operator = new Operator(around, network, prng);
   }
-  await Promise.all(operator.members.map((host) => operator.expectService(host)));
+
+  async play(script: Script | StoryOptions): Promise<NodesResult> {
+    const { operator } = this;
+    const { world, history } = operator.around;
+    const story = new Story(new Prng(this.#seed).fork('story'), typeof script === 'function' ? {} : script);
+    await world.run(() =>
+      typeof script === 'function' ? script(operator) : story.play(operator, () => ReplicaOracle.current?.onRepaired()),
+    );
+    return {
+      ...{ seed: this.#seed, violation: world.violation, virtualMs: world.now, events: world.events },
+      counts: { ...operator.counts, writes: history.writes, reads: history.reads },
+      ...{ trace: this.#trace, summary: story.summary, parts: story.parts, pairs: story.coverage.pairs },
+    };
+  }
 }

@@ -4,23 +4,25 @@
  */
 import crypto from 'node:crypto';
 import fs from 'node:fs';
+import http from 'node:http';
 import { createRequire, syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import callbackTimers from 'node:timers';
 import timers from 'node:timers/promises';
 import v8 from 'node:v8';
 import workerThreads from 'node:worker_threads';
-import { RING_BYTES_MIN } from '../../../src/base/limits.ts';
+import { LOG_SEGMENT_BYTES, RING_BYTES_MIN } from '../../../src/base/limits.ts';
+import { installEnvironment } from '../../../src/machine/determinism.ts';
 import { RING_DATA_BYTES } from '../../../src/platform/memory/layout.ts';
 import { ROOT } from './disk.ts';
 import { FIRST_DESCRIPTOR, FileCalls } from './file-calls.ts';
-import { Network, SimServer } from './network.ts';
+import { Network, SimServer, simulateListener } from './network.ts';
+import { ReplicaOracle } from './replicas.ts';
 import { SimPool, SimPort, Waits } from './threads.ts';
-import { Timer, type World } from './world.ts';
+import { type Process, Timer, type World } from './world.ts';
 
 /** The wall-clock time at which every run starts. */
 const START_MS = Date.UTC(2030, 0, 1);
-const WASM_PAGE_BYTES = 1 << 16;
 
 type Call = (...args: unknown[]) => unknown;
 
@@ -32,11 +34,23 @@ interface Run {
   waits: Waits;
 }
 
-/**
- * `lent` holds the shared buffers in use by the current run, and `spare` the reusable buffers of earlier runs, by size.
- */
-const lent: SharedArrayBuffer[] = [];
+/** `lent` holds the shared buffers of each process, and `spare` those of processes that have ended, by size. */
+const lent = new Map<Process, SharedArrayBuffer[]>();
 const spare = new Map<number, SharedArrayBuffer[]>();
+
+function reclaim(hasEnded: (process: Process) => boolean): void {
+  for (const [process, buffers] of lent) {
+    if (!hasEnded(process)) continue;
+    for (const buffer of buffers) spare.get(buffer.byteLength)?.push(buffer);
+    lent.delete(process);
+  }
+}
+
+function forgetRun(): void {
+  ReplicaOracle.current = undefined;
+  // A tool that was killed has left its own `Date` in place. Installing another one removes it.
+  installEnvironment(undefined)();
+}
 
 export class System {
   readonly #undo: (() => void)[] = [];
@@ -56,6 +70,14 @@ export class System {
       connect: (target: { port: number }) => this.#run.network.connect(target),
       createServer: (_options: object, onConnection: () => void) => new SimServer(this.#run.network, onConnection),
     });
+    const { createServer } = http;
+    this.#replace(http, {
+      createServer: (options: http.ServerOptions) => simulateListener(createServer(options), this.#run.network),
+    });
+    this.#replace(http.Agent.prototype, {
+      createConnection: (target: { port: string }) => this.#run.network.connect(target),
+    });
+    for (const [prototype, methods] of ReplicaOracle.hooks()) this.#replace(prototype, methods);
     const onError = (error: unknown): void => this.#run.world.onError(error);
     for (const event of ['uncaughtException', 'unhandledRejection']) {
       process.on(event, onError);
@@ -66,13 +88,15 @@ export class System {
 
   /** Starts a run, and returns its network. Nothing of the previous run may execute afterwards. */
   begin(world: World): Network {
-    for (const buffer of lent.splice(0)) spare.get(buffer.byteLength)?.push(buffer);
+    reclaim(() => true);
+    forgetRun();
     const files = new FileCalls(world) as unknown as Run['files'];
     this.#run = { world, files, network: new Network(world), waits: new Waits(world) };
     return this.#run.network;
   }
 
   restore(): void {
+    forgetRun();
     for (const undo of this.#undo.splice(0).reverse()) undo();
     syncBuiltinESMExports();
   }
@@ -163,22 +187,16 @@ export class System {
   #replaceMemory(): void {
     const RealBuffer = SharedArrayBuffer;
     const borrow = (bytes: number): SharedArrayBuffer => {
+      const { process } = this.#run.world.current;
+      reclaim((other) => other !== process && other.main.isDead);
       const spares = spare.get(bytes) ?? [];
       const buffer = spares.pop() ?? new RealBuffer(bytes);
       spare.set(bytes, spares);
-      lent.push(buffer);
+      lent.set(process, [...(lent.get(process) ?? []), buffer]);
       return buffer;
     };
-    this.#replace((globalThis as unknown as { WebAssembly: object }).WebAssembly, {
-      Memory: class {
-        readonly buffer: SharedArrayBuffer;
-
-        constructor({ initial }: { initial: number }) {
-          this.buffer = borrow(initial * WASM_PAGE_BYTES);
-        }
-      },
-    });
-    function allocate(bytes: number): SharedArrayBuffer {
+    function allocate(bytes: number, options?: { maxByteLength: number }): SharedArrayBuffer {
+      if (options !== undefined) return bytes === LOG_SEGMENT_BYTES ? borrow(bytes) : new RealBuffer(bytes, options);
       const capacity = bytes - RING_DATA_BYTES;
       if (capacity < RING_BYTES_MIN || !Number.isInteger(Math.log2(capacity))) return new RealBuffer(bytes);
       const ring = borrow(bytes);

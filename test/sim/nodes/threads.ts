@@ -9,9 +9,9 @@ import { buildWorker } from '../../../src/replica/worker/build.ts';
 import { ControlHandler } from '../../../src/replica/worker/control-handler.ts';
 import { WorkerLoop } from '../../../src/replica/worker/event-loop.ts';
 import type { WorkerData, WorkerMessage } from '../../../src/replica/worker/protocol.ts';
-import { run as runSharedWorker } from '../../../workers/group-worker.ts';
+import { run as runSharedWorker } from '../../../src/replica/worker/task.ts';
+import { run as runTransportWorker } from '../../../src/transport/worker/task.ts';
 import { publish } from '../../../workers/snapshot-worker.ts';
-import { run as runTransportWorker } from '../../../workers/transport-worker.ts';
 import { type Resource, type SimEvent, Thread, type World } from './world.ts';
 
 /** The longest delay in milliseconds until a woken thread runs. It varies the order of the threads. */
@@ -249,7 +249,7 @@ class SimWorker extends EventEmitter implements Resource {
 }
 
 /**
- * Runs the same steps as workers/group-worker.ts, except that the event loop yields to the simulator's scheduler
+ * Runs the same steps as replica/worker/task.ts, except that the event loop yields to the simulator's scheduler
  * instead of blocking.
  */
 async function runGroupWorker(data: WorkerData, world: World, waits: Waits): Promise<void> {

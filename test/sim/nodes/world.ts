@@ -13,7 +13,7 @@ const realSetImmediate = setImmediate;
 /** Node runs promise callbacks between two immediates, so one pass of its event loop can run this many events. */
 const EVENTS_PER_PASS = 128;
 /** More events than this at one instant are a busy loop. */
-const EVENTS_PER_INSTANT_MAX = 100_000;
+const EVENTS_PER_INSTANT_MAX = 20_000;
 
 export interface SimEvent {
   readonly time: number;
@@ -162,7 +162,8 @@ export class World {
 
   #execute({ time, thread }: SimEvent, run: () => void): void {
     this.#eventsAtInstant = time === this.now ? this.#eventsAtInstant + 1 : 0;
-    if (this.#eventsAtInstant > EVENTS_PER_INSTANT_MAX) this.fail(`node ${thread.process.host} is in a busy loop`);
+    if (this.#eventsAtInstant > EVENTS_PER_INSTANT_MAX)
+      this.fail(`node ${thread.process.host} is in a busy loop: ${String(run).replace(/\s+/g, ' ').slice(0, 200)}`);
     this.now = time;
     this.current = thread;
     this.events += 1;

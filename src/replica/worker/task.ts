@@ -1,0 +1,74 @@
+/**
+ * The task of a group worker. It opens its WALs, recovers its groups and runs the event loop until it is told to
+ * stop. This is one long piscina task. If it throws, the supervisor starts a replacement.
+ */
+import { receiveMessageOnPort } from 'node:worker_threads';
+import { SynodError } from '../../base/errors.ts';
+import { loadNative } from '../../platform/addon/binding.ts';
+import { BindingScope } from '../../platform/addon/scoped-binding.ts';
+import { AllocationMeter } from '../../platform/allocation-meter.ts';
+import {
+  logEndIndexOf,
+  logErrorWordOf,
+  WORKER_LONG_CALL_WORD,
+  WORKER_READY_WORD,
+} from '../../platform/memory/layout.ts';
+import { beginTask, noteLoaded } from '../../platform/memory/task-startup.ts';
+import { longCall } from '../apply/long-call.ts';
+import { type BuiltWorker, buildWorker } from './build.ts';
+import { ControlHandler } from './control-handler.ts';
+import { WorkerLoop } from './event-loop.ts';
+import type { WorkerData, WorkerMessage } from './protocol.ts';
+import { SharedLoop } from './shared-loop.ts';
+
+/** Runs a group worker until it is told to stop. The piscina thread pool calls this function as a single long task. */
+export async function run(data: WorkerData): Promise<void> {
+  const words = new Int32Array(data.block);
+  beginTask(words, data.ownerEpoch);
+  for (let index = 0; index < data.logs.length; index++) {
+    Atomics.store(words, logErrorWordOf(index), 0);
+    new Float64Array(data.block)[logEndIndexOf(index)] = 0;
+  }
+  const post = (message: WorkerMessage): void => data.control.postMessage(message);
+  longCall.onChange = (isRunning) => void Atomics.store(words, WORKER_LONG_CALL_WORD, isRunning ? 1 : 0);
+  let scope: BindingScope | undefined;
+  let built: BuiltWorker | undefined;
+  try {
+    const addon = data.isThreadShared === true ? loadNative(data.native).binding : undefined;
+    scope = addon && new BindingScope(addon);
+    const meter = new AllocationMeter();
+    const worker = await buildWorker(data, post, () => noteLoaded(words, data.ownerEpoch), scope?.binding);
+    built = worker;
+    // If all replicas are in this process, every earlier leader ended before it locked the directory. No lease that a
+    // replica granted before its first start here can still be held.
+    if (!data.forwards && data.ownerEpoch === 1)
+      for (const { driver } of worker.host.groups) driver.replica.leasePromise.release();
+    const controlHandler = new ControlHandler(worker, meter, post, () => receiveMessageOnPort(data.control)?.message);
+    const loop = new WorkerLoop(worker.host, { ...worker.ports, onControl: () => controlHandler.handleAll() });
+    Atomics.store(words, WORKER_READY_WORD, 1);
+    post(worker.ready);
+    if (data.isThreadShared === true) await new SharedLoop(loop, worker.ports, data.ownerEpoch, scope?.binding).run();
+    else loop.run();
+    worker.close();
+  } catch (error) {
+    post(describe(error));
+    if (data.isThreadShared === true) built?.abandon();
+    throw error;
+  } finally {
+    scope?.release();
+    Atomics.store(words, WORKER_READY_WORD, 0);
+    data.control.close();
+  }
+}
+
+function describe(error: unknown): WorkerMessage {
+  const isOurs = error instanceof SynodError;
+  const message = error instanceof Error ? error.message : String(error);
+  return {
+    kind: 'error',
+    code: isOurs ? error.code : 'ERR_SYNOD_WORKER_START',
+    message,
+    groupId: undefined,
+    slot: undefined,
+  };
+}

@@ -1,0 +1,177 @@
+/**
+ * Makes the calls of the simulated clients. A call and its outcome are plain data, so the same call can go to an
+ * embedded handle, to a remote client, or to a node in another process.
+ */
+import type { Codec } from '../../../src/api/codecs.ts';
+import { lock } from '../../../src/client/recipes/lock.ts';
+import { queue } from '../../../src/client/recipes/queue.ts';
+import { kv } from '../../../src/client/store/open.ts';
+import type { Expected, Store } from '../../../src/client/store/types.ts';
+import type { LedgerCommand } from './ledger.ts';
+
+export const CALL_MS = 1000;
+/** The time to live of locks, leases and claims. */
+export const HOLD_MS = 800;
+const WORK_MS = 200;
+const timeout = CALL_MS;
+
+export interface Call {
+  name: keyof typeof CALLS;
+  keys: string[];
+  values?: string[];
+  options?: {
+    if?: Expected<string>;
+    ttlMs?: number;
+    expiresAt?: number;
+    id?: string;
+    consistency?: 'linearizable' | 'lease' | 'stale';
+    reverse?: boolean;
+  };
+  /** The codec returns the same buffer for every value. */
+  reusesBuffer?: boolean;
+  /** A watch collects `count` changes after revision `after`. */
+  after?: number;
+  count?: number;
+  command?: LedgerCommand;
+  isRaw?: boolean;
+}
+
+/** Either the result of a call, or its error. A batch that failed has the outcomes of its entries. */
+export interface Outcome {
+  result?: unknown;
+  code?: string;
+  message?: string;
+  entries?: Outcome[];
+}
+
+/** A node, a cluster or a remote client. */
+export type Handle = Parameters<typeof lock>[0];
+
+interface MachineHandle {
+  propose(key: string, command: unknown, options: object): Promise<unknown>;
+  read(key: string, query: unknown, options: object): Promise<unknown>;
+}
+
+interface Context extends Required<Pick<Call, 'keys' | 'values'>>, Pick<Call, 'after' | 'count' | 'command' | 'isRaw'> {
+  handle: Handle;
+  store: Store;
+  key: string;
+  value: string;
+  // biome-ignore lint/suspicious/noExplicitAny: reason: each call takes another part of the options
+  options: any;
+}
+
+const shared = Buffer.alloc(1 << 12);
+const REUSING_CODEC: Codec<string> = {
+  encode: (value) => shared.subarray(0, shared.write(value)),
+  decode: (bytes) => Buffer.from(bytes).toString(),
+};
+
+/** Runs `work` with a signal that is aborted after `ms`. */
+async function within<T>(ms: number, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const controller = new AbortController();
+  const timer = setTimeout(() => controller.abort(), ms);
+  try {
+    return await work(controller.signal);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+async function callMachine(method: keyof MachineHandle, value: unknown, { handle, key, options, isRaw }: Context) {
+  const machine = handle as unknown as MachineHandle;
+  if (isRaw !== true) return machine[method](key, value, options);
+  const reply = await machine[method](key, Buffer.from(JSON.stringify(value)), options);
+  return JSON.parse(Buffer.from(reply as Uint8Array).toString());
+}
+
+const CALLS = {
+  get: ({ store, key, options }: Context) => store.get(key, options),
+  getMany: ({ store, keys, options }: Context) => store.getMany(keys, options),
+  list: ({ store, key, options }: Context) => store.list(key, options).toArray(),
+  count: ({ store, key, options }: Context) => store.count(key, options),
+  put: ({ store, key, value, options }: Context) => store.put(key, value, options),
+  delete: ({ store, key, options }: Context) => store.delete(key, options),
+  increment: ({ store, key, value, options }: Context) => store.increment(key, Number(value), options),
+  touch: ({ store, key, options }: Context) => store.touch(key, options),
+  clear: ({ store, key, options }: Context) => store.clear(key, options),
+  deleteMany: ({ store, keys, options }: Context) => store.deleteMany(keys, options),
+  putMany: ({ store, keys, values, options }: Context) =>
+    store.putMany(
+      keys.map((key, at) => [key, values[at % values.length]]),
+      options,
+    ),
+  update: ({ store, key, value, options }: Context) =>
+    store.update(key, (old) => `${Number(old ?? 0) + Number(value)}`, options),
+
+  /** If the first key meets the condition, writes both keys. Otherwise reads the first. */
+  async atomic({ store, keys, values, options: { if: expected, ...options } }: Context) {
+    const writes = store.atomic().check(keys[0], expected).put(keys[0], values[0]).put(keys[1], values[1]);
+    return writes.else((other) => other.get(keys[0])).commit(options);
+  },
+
+  /** Moves the value of the first key to the second, and returns it. */
+  transaction: ({ store, keys, value, options }: Context) =>
+    store.transaction(async (tx) => {
+      const moved = (await tx.get(keys[0]))?.value;
+      tx.put(keys[0], value);
+      if (moved !== undefined) tx.put(keys[1], moved);
+      return moved;
+    }, options),
+
+  watch: ({ store, key, after, count = 0 }: Context) =>
+    within(CALL_MS, async (signal) => {
+      const changes: unknown[] = [];
+      for await (const change of store.watch(key, { after, signal })) if (changes.push(change) >= count) break;
+      return changes;
+    }),
+
+  /** Writes a key under the lock of the same name. */
+  async lock({ handle, store, key, value }: Context) {
+    const held = await lock(handle, key, { ttlMs: HOLD_MS, timeout });
+    const revision = await store.put(key, value, { held, timeout }).catch(() => undefined);
+    await held.release();
+    return { token: held.token, revision };
+  },
+
+  /** Writes a key under a lease, and releases the lease. */
+  async lease({ store, key, value }: Context) {
+    const lease = await store.lease({ ttlMs: HOLD_MS, timeout });
+    await store.put(key, value, { lease, timeout }).finally(() => lease.release());
+  },
+
+  addJob: ({ handle, key, value, options }: Context) => queue<string>(handle, key).add(value, options),
+
+  /** Processes jobs for a moment. Each job writes the key that consists of the queue's name and its value. */
+  work: ({ handle, store, key }: Context) =>
+    within(WORK_MS, (signal) =>
+      queue<string>(handle, key, { attemptsMax: 1000 }).process(
+        async (job) => void (await store.put(key + job.value, '1', { timeout })),
+        { ttlMs: HOLD_MS, concurrency: 4, signal, timeout },
+      ),
+    ),
+
+  propose: (context: Context) => callMachine('propose', context.command, context),
+  read: (context: Context) => callMachine('read', context.key, context),
+};
+
+function failure(error: unknown): Outcome {
+  const { code = 'no code', results } = error as { code?: string; results?: PromiseSettledResult<unknown>[] };
+  const entries = results?.map((one) => (one.status === 'fulfilled' ? { result: one.value } : failure(one.reason)));
+  return { code, message: String(error), ...(entries && { entries }) };
+}
+
+/** Starts the calls in order, without waiting for any of them, and resolves once all have settled. */
+export function perform(handle: Handle, calls: readonly Call[]): Promise<Outcome[]> {
+  return Promise.all(
+    calls.map(async ({ name, keys, values = [], options, reusesBuffer, ...rest }) => {
+      try {
+        const store = reusesBuffer === true ? kv(handle, { codec: REUSING_CODEC }) : kv(handle);
+        const context = { handle, store, keys, values, key: keys[0], value: values[0], ...rest };
+        return { result: await CALLS[name]({ ...context, options: { timeout, ...options } }) };
+      } catch (error) {
+        return failure(error);
+      }
+    }),
+  );
+}

@@ -1,0 +1,200 @@
+/**
+ * Watches every replica of a simulated cluster as it applies its log, and checks three things:
+ *
+ *   log       all members apply the same value in a slot
+ *   state     all members have the same snapshot image after a slot
+ *   restore   a copy that is restored from that image, and applies the following slots, keeps the same image
+ *
+ * Images are taken at some slots only, and less often as they grow.
+ */
+import { createHash } from 'node:crypto';
+import { align } from '../../../src/base/bits.ts';
+import type { Prng } from '../../../src/base/prng.ts';
+import { makeReplyMemory } from '../../../src/machine/command-batch.ts';
+import type { MachineFactory } from '../../../src/machine/load.ts';
+import { RECORD_ALIGNMENT } from '../../../src/platform/memory/layout.ts';
+import { Applier } from '../../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../../src/replica/apply/session-table.ts';
+import { GroupDriver } from '../../../src/replica/group/driver.ts';
+import type { Operator } from './operator.ts';
+
+/** The states are compared every `SLOTS_MIN` slots while an image has at most `SMALL_IMAGE_BYTES`. */
+const SLOTS_MIN = 16;
+const SMALL_IMAGE_BYTES = 1 << 14;
+/** The size of the header in the image of a `ReplyStore`. */
+const REPLIES_AT = 32;
+
+type Value = Parameters<Applier['applyValue']>;
+
+interface Replica {
+  slotsPerImage: number;
+  /** The number of images that the replica itself is reading. A machine supports only one at a time. */
+  openImages: number;
+  copy: { applier: Applier; slot: number } | undefined;
+}
+
+interface Witness {
+  hash: string;
+  node: number;
+}
+
+const { applyValue, image, restore } = Applier.prototype;
+const { applyChosen } = GroupDriver.prototype;
+const replyMemory = makeReplyMemory();
+
+function hashOf(chunks: readonly Uint8Array[]): string {
+  const hash = createHash('sha1');
+  for (const chunk of chunks) hash.update(chunk);
+  return hash.digest('base64');
+}
+
+function imageOf(applier: Applier): Uint8Array[] {
+  const chunks = Array.from({ [Symbol.iterator]: () => image.call(applier) }, (chunk) => new Uint8Array(chunk));
+  const [, , sessions] = new Float64Array(chunks[1].buffer);
+  for (const replies of chunks.slice(2, 2 + sessions)) clearPadding(replies);
+  return chunks;
+}
+
+/** The padding between the stored replies of a session is never read, and differs between replicas. */
+function clearPadding(replies: Uint8Array): void {
+  const words = new Int32Array(replies.buffer);
+  const ringEnd = REPLIES_AT + words[0] - words[1];
+  for (let at = REPLIES_AT; at < replies.length; ) {
+    const size = words[at >> 2];
+    const next = size === 0 ? Math.max(ringEnd, at + RECORD_ALIGNMENT) : at + align(size, RECORD_ALIGNMENT);
+    replies.fill(0, at + size, next);
+    at = next;
+  }
+}
+
+export class ReplicaOracle {
+  /** The oracle of the current run, if it has one. */
+  static current: ReplicaOracle | undefined;
+  readonly #operator: Operator;
+  readonly #prng: Prng;
+  readonly #factories: ReadonlyMap<string, MachineFactory>;
+  readonly #replicas = new WeakMap<Applier, Replica>();
+  /** The first member that reached each slot of each shard, by `log` or `state`, shard and slot. */
+  readonly #witnesses = new Map<string, Witness>();
+  /** False from a loss until its repair, because members may then hold abandoned slots. */
+  #isAgreed = true;
+
+  constructor(operator: Operator, prng: Prng, factories: ReadonlyMap<string, MachineFactory>) {
+    this.#operator = operator;
+    this.#prng = prng;
+    this.#factories = factories;
+    operator.timeline.listeners.push(() => {
+      this.#isAgreed = false;
+      this.#witnesses.clear();
+    });
+  }
+
+  /** Returns the methods through which the current oracle sees the replicas, by prototype. */
+  static hooks(): [prototype: object, methods: Record<string, unknown>][] {
+    let driver: GroupDriver | undefined;
+    const driverHooks = {
+      applyChosen(this: GroupDriver, limit: number) {
+        driver = this;
+        return applyChosen.call(this, limit);
+      },
+    };
+    const applierHooks = {
+      applyValue(this: Applier, ...value: Value) {
+        const result = applyValue.apply(this, value);
+        const oracle = ReplicaOracle.current;
+        if (oracle !== undefined && driver?.applier === this) oracle.#onApplied(this, driver.groupId, value);
+        return result;
+      },
+      image(this: Applier) {
+        const oracle = ReplicaOracle.current;
+        return oracle === undefined ? image.call(this) : counted(image.call(this), oracle.#replica(this));
+      },
+      restore(this: Applier, ...args: Parameters<typeof restore>) {
+        const oracle = ReplicaOracle.current;
+        if (oracle !== undefined) oracle.#replica(this).copy = undefined;
+        return restore.apply(this, args);
+      },
+    };
+    return [
+      [GroupDriver.prototype, driverHooks],
+      [Applier.prototype, applierHooks],
+    ];
+  }
+
+  /** Declares that all members have one history again. */
+  onRepaired(): void {
+    this.#isAgreed = true;
+  }
+
+  #replica(applier: Applier): Replica {
+    const replica = this.#replicas.get(applier) ?? { slotsPerImage: SLOTS_MIN, openImages: 0, copy: undefined };
+    this.#replicas.set(applier, replica);
+    return replica;
+  }
+
+  #onApplied(applier: Applier, shard: number, value: Value): void {
+    const { world } = this.#operator.around;
+    const host = this.#operator.members.find(({ process }) => process === world.current.process);
+    const replica = this.#replica(applier);
+    if (host === undefined || world.current.isDead) {
+      replica.copy = undefined;
+      return;
+    }
+    const [bytes, , offset, length, slot] = value;
+    const place = `slot ${slot} of shard ${shard}`;
+    const isFirst = this.#compare(`values in ${place}`, hashOf([bytes.subarray(offset, offset + length)]), host.id);
+    if (replica.copy !== undefined) applyValue.apply(replica.copy.applier, value);
+    if (replica.openImages > 0 || !applier.isComparable) return;
+    // Work that is spread over several slots, such as expiry, is the hardest to continue after a restore.
+    const isInterrupted = applier.dueMs <= applier.logTimeMs && replica.copy === undefined;
+    const isRestored = isFirst && this.#prng.chance(isInterrupted ? 0.7 : 0.5 / replica.slotsPerImage);
+    if (slot % replica.slotsPerImage !== 0 && !isRestored) return;
+    const chunks = imageOf(applier);
+    const hash = hashOf(chunks);
+    const size = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
+    replica.slotsPerImage = SLOTS_MIN << Math.max(0, Math.ceil(Math.log2(size / SMALL_IMAGE_BYTES) / 2));
+    this.#compare(`states after ${place}`, hash, host.id);
+    if (replica.copy !== undefined && hashOf(imageOf(replica.copy.applier)) !== hash)
+      world.fail(
+        `a replica that was restored at slot ${replica.copy.slot} differs from node ${host.id} after ${place}`,
+      );
+    replica.copy = isRestored ? { applier: this.#restore(host.machine, shard, chunks), slot } : undefined;
+  }
+
+  #restore(machine: string, groupId: number, chunks: Uint8Array[]): Applier {
+    const create = this.#factories.get(machine) as MachineFactory;
+    const applier = new Applier(create({ groupId, replicaIndex: 0 }), new SessionTable(), replyMemory);
+    for (const _step of restore.call(applier, chunks.values()));
+    return applier;
+  }
+
+  /** Returns true if no member has reported `what` before. */
+  #compare(what: string, hash: string, node: number): boolean {
+    const witness = this.#witnesses.get(what);
+    if (witness === undefined && this.#isAgreed) this.#witnesses.set(what, { hash, node });
+    if (witness !== undefined && witness.hash !== hash)
+      this.#operator.around.world.fail(`nodes ${witness.node} and ${node} have different ${what}`);
+    return witness === undefined;
+  }
+}
+
+/** Counts `chunks` as an open image until it has been read or abandoned. */
+function counted(chunks: Iterator<Uint8Array>, replica: Replica): Iterator<Uint8Array> {
+  let isOpen = true;
+  const close = (): void => {
+    if (isOpen) replica.openImages -= 1;
+    isOpen = false;
+  };
+  replica.openImages += 1;
+  return {
+    next() {
+      const step = chunks.next();
+      if (step.done === true) close();
+      return step;
+    },
+    return() {
+      close();
+      return chunks.return?.() ?? { done: true, value: undefined };
+    },
+  };
+}

@@ -1,0 +1,270 @@
+/**
+ * A random walk through the worst of the runbooks. In each phase a random subset of the members runs. Between two phases
+ * directories are rolled back, and the operator reacts to what the nodes do, not to what was done to them. At last all
+ * members start, and the operator repairs those that do not serve.
+ *
+ * The walk knows no particular fault. It only derives from the manual how much a phase may lose:
+ *
+ *   a voter's volume is rolled back            what was acknowledged after the volume's snapshot
+ *   a majority is rolled back, or `accept`     what no running member holds
+ *   anything else                              nothing
+ */
+import { recoverFrom } from './backups.ts';
+import type { Entry } from './disk.ts';
+import type { Host, Stop } from './host.ts';
+import { idsOf, type Operator } from './operator.ts';
+import type { Stage, StoryEpisode } from './stage.ts';
+import { later, type Mark } from './timeline.ts';
+import type { Tool } from './tools.ts';
+
+/** How long a phase waits for service: usually, and if a node may wait for absent members first. */
+const BRIEF_MS = 1200;
+const LONG_MS = 9000;
+/** The rate of a slow link, in bytes per millisecond. */
+const SLOW_RATE = 6;
+
+export const ROLLBACK_EPISODES: Readonly<Record<string, StoryEpisode>> = {
+  rollbacks: {
+    weight: 10,
+    isPossible: ({ operator }) => operator.members.length > 1,
+    run: (stage) => new Walk(stage).run(),
+  },
+};
+
+interface Saved {
+  directory: Entry;
+  /** The time of the copy, and the writes that it certainly holds. */
+  taken: Mark;
+  held: Mark;
+}
+
+class Walk {
+  readonly #stage: Stage;
+  readonly #operator: Operator;
+  readonly #members: readonly Host[];
+  readonly #majority: number;
+  /** The writes that each directory certainly holds. */
+  readonly #held = new Map<Host, Mark>();
+  readonly #saved = new Map<Host, Saved>();
+  readonly #rolledBack = new Set<Host>();
+  readonly #accepted = new Set<Host>();
+  /** The members that were down while an accepted node ran. No others may be excluded. */
+  readonly #absent = new Set<Host>();
+
+  constructor(stage: Stage) {
+    this.#stage = stage;
+    this.#operator = stage.operator;
+    this.#members = stage.operator.members;
+    this.#majority = (stage.operator.voters.length >> 1) + 1;
+  }
+
+  async run(): Promise<void> {
+    const operator = this.#operator;
+    const { prng } = operator;
+    await this.#serve(this.#members, LONG_MS);
+    const how = prng.pick<Stop | undefined>(['close', 'close', 'kill', undefined]);
+    if (how !== undefined) await Promise.all(this.#members.map((host) => host.stop(how)));
+    for (const host of this.#members) this.#save(host);
+    await this.#phase(this.#drawQuorum());
+    if (prng.chance(0.6)) await this.#phase(this.#drawSubset());
+    do {
+      await this.#rollBack();
+      if (prng.chance(0.8)) await this.#phase(prng.chance(0.7) ? this.#mostOutdated() : this.#drawSubset());
+    } while (prng.chance(0.25));
+    await this.#repair();
+  }
+
+  #drawQuorum(): Host[] {
+    const { voters, standbys, prng } = this.#operator;
+    return [...this.#operator.shuffled(voters).slice(0, this.#majority), ...standbys.filter(() => prng.chance(0.4))];
+  }
+
+  /** Any members, but preferably one that runs with one that does not, so that data takes detours. */
+  #drawSubset(): Host[] {
+    const hosts = this.#operator.shuffled(this.#members);
+    if (this.#operator.prng.chance(0.4)) return hosts.slice(this.#operator.prng.range(0, hosts.length));
+    return [true, false].flatMap((isUp) => hosts.find(({ process }) => (process !== undefined) === isUp) ?? []);
+  }
+
+  /** The quorum that knows least, perhaps with more members. */
+  #mostOutdated(): Host[] {
+    const { voters, prng } = this.#operator;
+    const byAge = this.#operator.shuffled(voters).sort((a, b) => this.#heldBy([a]).time - this.#heldBy([b]).time);
+    const quorum = byAge.slice(0, this.#majority);
+    const share = prng.pick([0, 0, 0.7]);
+    return this.#members.filter((host) => quorum.includes(host) || prng.chance(share));
+  }
+
+  #heldBy(hosts: readonly Host[]): Mark {
+    return hosts.map((host) => this.#held.get(host) as Mark).reduce(later);
+  }
+
+  #save(host: Host): void {
+    this.#saved.set(host, {
+      directory: host.copy(),
+      taken: this.#operator.timeline.mark(),
+      held: this.#heldBy([host]),
+    });
+  }
+
+  /** Rolls back one or more directories, preferably those that lose most by it. */
+  async #rollBack(): Promise<void> {
+    const operator = this.#operator;
+    const { prng, voters } = operator;
+    const loses = (host: Host): number =>
+      Number(this.#heldBy([host]) !== this.#saved.get(host)?.held && voters.includes(host));
+    const hosts = operator.shuffled(this.#members).sort((a, b) => (prng.chance(0.1) ? 0 : loses(b) - loses(a)));
+    const victims = hosts.slice(0, prng.pick([1, 1, 1, 1, 2, hosts.length]));
+    await operator.stop(prng.chance(0.7) ? this.#members : victims);
+    for (const host of victims) {
+      const { directory, taken, held } = this.#saved.get(host) as Saved;
+      const isVolume = prng.chance(0.4);
+      host.putBack(directory, isVolume);
+      this.#held.set(host, held);
+      this.#rolledBack.add(host);
+      if (isVolume && voters.includes(host)) this.#admit(taken);
+    }
+  }
+
+  #admit(kept: Mark): void {
+    this.#operator.timeline.open(kept);
+    this.#operator.copies = [];
+    // Members may now stop, or refuse calls, because their histories differ.
+    for (const host of this.#members) host.isFaulty = true;
+  }
+
+  /** Makes exactly these members run. Rolled-back ones start last, as the runbook says. */
+  async #runOnly(hosts: readonly Host[]): Promise<void> {
+    const operator = this.#operator;
+    operator.around.trace(`only nodes ${idsOf(hosts)} run`);
+    const others = this.#members.filter((host) => !hosts.includes(host));
+    await operator.stop(others);
+    const isAccepted = hosts.some((host) => this.#accepted.has(host));
+    if (isAccepted) for (const host of others) this.#absent.add(host);
+    const lostVotes = operator.voters.filter((host) => this.#rolledBack.has(host)).length;
+    if (isAccepted || lostVotes >= this.#majority) this.#admit(this.#heldBy(hosts));
+    for (const isLate of [false, true])
+      for (const host of hosts)
+        if (host.process === undefined && this.#rolledBack.has(host) === isLate)
+          host.start({ members: idsOf(this.#members) });
+  }
+
+  async #phase(hosts: readonly Host[]): Promise<void> {
+    const { prng, voters } = this.#operator;
+    await this.#runOnly(hosts);
+    const waiting = hosts.filter((host) => this.#rolledBack.has(host) && voters.includes(host));
+    const isQuorum = hosts.filter((host) => voters.includes(host)).length >= this.#majority;
+    const patienceMs = isQuorum && (waiting.length === 0 || voters.length === 1) ? LONG_MS : BRIEF_MS;
+    const serving = await this.#maybeSlowly(hosts, () => this.#serve(hosts, patienceMs));
+    if (serving.length > 0 || !isQuorum || waiting.length === 0 || prng.chance(0.2)) return;
+    await this.#accept(waiting, hosts);
+    await this.#serve(hosts, LONG_MS);
+  }
+
+  /** Runs `action`, perhaps while the member that knows most sends slowly. */
+  async #maybeSlowly<T>(hosts: readonly Host[], action: () => Promise<T>): Promise<T> {
+    const { prng, network, around } = this.#operator;
+    const slow = hosts.find((host) => this.#heldBy([host]) === this.#heldBy(hosts)) as Host;
+    if (this.#rolledBack.size === 0 || prng.chance(0.6)) return action();
+    around.trace(`node ${slow.id} sends slowly`);
+    network.slow.set(slow.id, SLOW_RATE);
+    return this.#stage.coverage.during('slow link', action).finally(() => network.slow.clear());
+  }
+
+  /** Runs `synod accept` on the waiting nodes, perhaps repeatedly, and starts them again with the other `hosts`. */
+  async #accept(waiting: readonly Host[], hosts: readonly Host[]): Promise<void> {
+    const operator = this.#operator;
+    operator.count('accept after a rollback');
+    await operator.stop(operator.prng.chance(0.5) ? waiting : hosts);
+    const without = idsOf(this.#members.filter((host) => !hosts.includes(host)));
+    const tool: Tool = { name: 'accept', ...(without.length > 0 && operator.prng.chance(0.6) && { without }) };
+    for (let runs = operator.prng.range(1, 4); runs > 0; runs--)
+      for (const host of waiting) await operator.runTool(host, tool);
+    for (const host of waiting) this.#accepted.add(host);
+    await this.#runOnly(hosts);
+  }
+
+  /** Calls the hosts until all that are not shut out serve, or `ms` have passed. Returns those that have served. */
+  async #serve(hosts: readonly Host[], ms: number): Promise<Host[]> {
+    const operator = this.#operator;
+    const { timeline, around, prng } = operator;
+    const serving = new Set<Host>();
+    const endMs = around.world.now + ms;
+    const mark = timeline.mark();
+    const call = async (host: Host): Promise<void> => {
+      while (around.world.now < endMs && !isShutOut(host) && !serving.has(host))
+        if (await operator.serves(host)) serving.add(host);
+        else await around.world.sleep(100);
+    };
+    await Promise.all(hosts.map(call));
+    for (const host of hosts)
+      if (host.node?.status().isExcluded === true && !this.#absent.has(host))
+        around.world.fail(`node ${host.id} is excluded, although it was running and reachable`);
+    if (serving.size === 0) return [];
+    // What is written now distinguishes this phase from the others.
+    await Promise.all([this.#stage.workloads.write([...serving][0], prng.chance(0.4)), operator.idle(300)]);
+    const written = timeline.mark();
+    for (const host of serving) this.#hold(host, mark);
+    await Promise.all([...serving].map(async (host) => (await operator.serves(host)) && this.#hold(host, written)));
+    return [...serving];
+  }
+
+  #hold(host: Host, mark: Mark): void {
+    if (!this.#operator.timeline.isOpen) this.#held.set(host, mark);
+  }
+
+  /** Starts all members, requires that those that serve agree, and rebuilds the others from them. */
+  async #repair(): Promise<void> {
+    const operator = this.#operator;
+    const { timeline, around } = operator;
+    const members = this.#members;
+    await this.#runOnly(members);
+    let serving = await this.#maybeSlowly(members, () => this.#serve(members, LONG_MS));
+    if (serving.length < members.length) serving = await this.#serve(members, LONG_MS);
+    const waiting = [...this.#rolledBack].filter((host) => !isShutOut(host));
+    if (serving.length === 0 && waiting.length > 0) {
+      await this.#accept(waiting, members);
+      serving = await this.#serve(members, LONG_MS);
+    }
+    if (!timeline.isOpen) return;
+    serving = serving.filter((host) => !isShutOut(host));
+    if (serving.length > 0) {
+      await this.#stage.workloads.audit(serving);
+      await this.#rebuild(serving);
+    } else {
+      // Without a member that has stopped or is excluded, the runbooks promise service.
+      if (!members.some(isShutOut))
+        around.world.fail('no progress: no member serves, and none says that it is shut out');
+      operator.count('recover after a rollback');
+      const survivor = members.find(({ node }) => node !== undefined && node.status().isExcluded !== true) as Host;
+      await recoverFrom(operator, survivor, this.#heldBy([survivor]));
+    }
+    await operator.ready();
+    for (const host of operator.members) await operator.expectService(host);
+    for (const host of members) host.isFaulty = false;
+    timeline.close();
+  }
+
+  /** The members that do not serve rejoin. That needs three voters, so a smaller cluster removes its standbys. */
+  async #rebuild(serving: readonly Host[]): Promise<void> {
+    const operator = this.#operator;
+    const { voters, standbys } = operator;
+    const broken = this.#members.filter((host) => !serving.includes(host));
+    await operator.stop(broken);
+    if (voters.length >= 3) for (const host of broken) await operator.rejoin(host);
+    else if (broken.length > 0) {
+      await operator.change(serving[0], { voters, standbys: standbys.filter((host) => !broken.includes(host)) });
+      operator.removed = operator.removed.filter((host) => !broken.includes(host));
+    }
+  }
+}
+
+/** True if a node says that it will not serve with this directory. */
+function isShutOut({ node, failure }: Host): boolean {
+  const status = node?.status();
+  return (
+    failure !== undefined ||
+    status?.isExcluded === true ||
+    status?.shards.some(({ role }) => role === 'stopped') === true
+  );
+}

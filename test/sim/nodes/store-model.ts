@@ -1,0 +1,134 @@
+/**
+ * The reference model of the store: a map, for keys that one client owns. It predicts every reply. The only freedom of
+ * the real store is the size of each new revision, so the model takes that from the reply once it has checked its order.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { Entry, Expected } from '../../../src/client/store/types.ts';
+import type { Call } from './calls.ts';
+
+/** A put or deletion. `revision` is undefined if no reply has shown it, and is then only known to exceed `above`. */
+interface Version {
+  key: string;
+  value: string | undefined;
+  revision: number | undefined;
+  above: number;
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: reason: the reply of the real store may be anything
+type Claimed = any;
+
+export class StoreModel {
+  /** All changes in order. */
+  readonly changes: Version[];
+  #revision: number;
+
+  constructor(changes: readonly Version[] = [], revision = 0) {
+    this.changes = [...changes];
+    this.#revision = revision;
+  }
+
+  clone(): StoreModel {
+    return new StoreModel(this.changes, this.#revision);
+  }
+
+  /** The last change of a key, unless the key does not exist. */
+  find(key: string): Version | undefined {
+    const last = this.changes.findLast((change) => change.key === key);
+    return last?.value === undefined ? undefined : last;
+  }
+
+  /** True if `entry` is what a read of `key` must return. */
+  explains(key: string, entry: Entry<string> | undefined): boolean {
+    return isDeepStrictEqual(this.#read(key, entry), entry);
+  }
+
+  /** Applies a call, and returns the reply that it must have. `claimed` is its actual reply, if there was one. */
+  apply({ name, keys, values = [], options = {}, after = 0 }: Call, claimed?: Claimed): unknown {
+    const [[key], [value]] = [keys, values];
+    const old = this.find(key)?.value;
+    const holds = this.#holds(key, options.if);
+    const sum = Number(old ?? 0) + Number(value);
+    switch (name) {
+      case 'get':
+        return this.#read(key, claimed);
+      case 'getMany':
+        return keys.map((one, at) => this.#read(one, claimed?.[at]));
+      case 'list': {
+        const listed = options.reverse === true ? this.#keys().reverse() : this.#keys();
+        return listed.map((one, at) => ({ key: one, ...this.#read(one, claimed?.[at]) }));
+      }
+      case 'count':
+        return this.#keys().length;
+      case 'put':
+        return holds ? this.#write([[key, value]], claimed) : undefined;
+      case 'delete':
+        if (holds && old !== undefined) this.#write([[key, undefined]]);
+        return holds && old !== undefined;
+      case 'increment':
+        if (holds) this.#write([[key, `${sum}`]]);
+        return holds ? sum : undefined;
+      case 'touch':
+        return holds && old !== undefined;
+      case 'update':
+        return { value: `${sum}`, revision: this.#write([[key, `${sum}`]], claimed?.revision) };
+      case 'clear': {
+        const cleared = this.#keys();
+        this.#write(cleared.map((one) => [one, undefined]));
+        return cleared.length;
+      }
+      case 'atomic': {
+        if (!holds) return { ok: false, failed: [key], results: [this.#read(key, claimed?.results?.[0])] };
+        const writes = keys.map((one, at): [string, string] => [one, values[at]]);
+        return { ok: true, revision: this.#write(writes, claimed?.revision), results: [] };
+      }
+      case 'transaction':
+        this.#write([[key, value]]);
+        if (old !== undefined) this.#write([[keys[1], old]]);
+        return old;
+      case 'watch':
+        return this.#watch(after, claimed ?? []);
+      default:
+        throw new Error(`The store model has no rule for ${name}.`);
+    }
+  }
+
+  #keys(): string[] {
+    return [...new Set(this.changes.map(({ key }) => key))].filter((key) => this.find(key) !== undefined).sort();
+  }
+
+  #holds(key: string, expected: Expected<string> | undefined): boolean {
+    const found = this.find(key);
+    if (typeof expected === 'number') return found?.revision === expected;
+    if (typeof expected === 'object') return found?.value === expected.value;
+    return expected === undefined || (expected === 'present') === (found !== undefined);
+  }
+
+  #write(writes: readonly [string, string | undefined][], claimed?: unknown): number | string {
+    const above = this.#revision;
+    const revision = typeof claimed === 'number' && claimed > above ? claimed : undefined;
+    for (const [key, value] of writes) this.changes.push({ key, value, revision, above });
+    this.#revision = revision ?? above;
+    return revision ?? `a revision above ${above}`;
+  }
+
+  #read(key: string, claimed: Claimed): object | undefined {
+    const found = this.find(key);
+    return found && { value: found.value, revision: revisionOf(found, claimed) };
+  }
+
+  /** A watch may end early, but must not skip, repeat or reorder a change. */
+  #watch(after: number, claimed: Claimed[]): object[] {
+    const first = this.changes.findIndex(({ revision }) => revision === after) + 1;
+    return this.changes.slice(first, first + claimed.length).map((change, at) => {
+      const { key, value } = change;
+      const revision = revisionOf(change, claimed[at]);
+      return value === undefined
+        ? { type: 'delete', key, revision, isExpired: false }
+        : { type: 'put', key, value, revision };
+    });
+  }
+}
+
+function revisionOf({ revision, above }: Version, claimed: Claimed): number | string {
+  return revision ?? (claimed?.revision > above ? claimed.revision : `a revision above ${above}`);
+}
