@@ -74,7 +74,8 @@ export class MachineDeployment {
     this.#isInstalled = stored?.kind !== 'kv' || identity.kind === 'kv';
     this.snapshotsAtClose = directory !== '' && !Object.hasOwn(BUILTIN_MACHINES, config.machine);
     const { bootstrap, lostReplicas } = config as Partial<NodeConfig>;
-    const isFounding = bootstrap === true && lostReplicas !== 'rejoin' && stored === undefined;
+    const isJustRestored = isNode && directory !== '' && this.#written === undefined && isRestored(directory);
+    const isFounding = isJustRestored || (bootstrap === true && lostReplicas !== 'rejoin' && stored === undefined);
     const { kvVersion, beganLatest } = this.#written ?? { beganLatest: isFounding };
     this.#kvSupport = kvVersion !== undefined ? { kvVersion } : beganLatest ? { beganLatest } : {};
     this.setup = {
@@ -92,7 +93,7 @@ export class MachineDeployment {
     };
     if (machine.definition === undefined) return;
     // A node that has logged commands of the machine keeps the zone in which it applied them.
-    const isNew = stored === undefined || !this.#isInstalled || (this.#written === undefined && isRestored(directory));
+    const isNew = stored === undefined || !this.#isInstalled || isJustRestored;
     const isZoneOpen = isNode && (stored?.timeZone === undefined ? isNew : stored.isZoneOpen === true);
     this.noteZone({ timeZone: stored?.timeZone ?? processTimeZone(), isZoneOpen });
   }

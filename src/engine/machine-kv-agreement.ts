@@ -46,7 +46,8 @@ export class KvAgreement {
   onHandshake(nodeId: number, level: number, support: KvSupport | undefined): void {
     this.#heard.set(nodeId, { ...support, isLatest: level >= KV_LATEST_LEVEL });
     // The handshake may have carried what this node knew just before.
-    if (this.version === KV_VERSION_LATEST && level >= KV_LATEST_LEVEL) this.#ports.send(nodeId, AGREED);
+    const isMember = this.#ports.others().includes(nodeId);
+    if (isMember && this.version === KV_VERSION_LATEST && level >= KV_LATEST_LEVEL) this.#ports.send(nodeId, AGREED);
   }
 
   /** Returns false if the message is not a peer's report of the agreement. */

@@ -196,8 +196,11 @@ async function importCurrent(name: string): Promise<Imported> {
   const before = imported.get(files.url);
   const changed = before === undefined ? [] : changedFiles(before.files);
   if (before !== undefined && changed.length === 0) return { module: before.module, files };
-  const url = before === undefined ? files.url : withQuery(files.url, `synod=${++reloads}`);
-  const module = await importUrl(name, url);
+  const url = before === undefined && !failed.has(files.url) ? files.url : withQuery(files.url, `synod=${++reloads}`);
+  const module = await importUrl(name, url).catch((error) => {
+    if (Object.keys(files.hashes).length > 0) failed.add(files.url);
+    throw error;
+  });
   // A CommonJS module is cached by its path, so it is not loaded again either.
   const stale =
     module.default === before?.module.default
@@ -208,6 +211,8 @@ async function importCurrent(name: string): Promise<Imported> {
   return { module, files };
 }
 
+/** The URLs whose import has failed, which Node.js caches too. */
+const failed = new Set<string>();
 let reloads = 0;
 
 function withQuery(href: string, query: string): string {

@@ -99,8 +99,8 @@ test('a log is replayed in the time zone that wrote it, at a start and offline, 
   assert.is(await codeOf(backUp(at('crashed'), 'kv')), 'ERR_SYNOD_DIRECTORY_MISMATCH');
   await backUp(at('crashed'));
   await restore(at('backup'), at('data'));
-  writeFileSync(at('other.mjs'), readFileSync(machine, 'utf8').replace('state:', 'codec: structured, state:'));
-  assert.match(await messageOf(open(at('other.mjs'))), 'codec cannot change');
+  writeFileSync(at('binary.mjs'), readFileSync(machine, 'utf8').replace('state:', 'codec: structured, state:'));
+  assert.match(await messageOf(open(at('binary.mjs'))), 'codec cannot change');
   await using restored = await open(machine);
   assert.is(await restored.read('k', 0), 9);
   await using node = await (await nodeOpener(1))(1, { machine });

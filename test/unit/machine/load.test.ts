@@ -120,6 +120,11 @@ test('a machine in TypeScript that cannot be loaded names a setup that works', a
   assert.match(error.message, /Node\.js 22\.18 or later.*npx esbuild/);
 });
 
+test('a module that failed to load is loaded once it is corrected', async () => {
+  await refusal(moduleOf('corrected.mjs', 'export const ='));
+  assert.type(await loadMachine(moduleOf('corrected.mjs', WHOLE)), 'function');
+});
+
 test('pinned code follows relative imports and keeps its target when a link is switched', async () => {
   for (const name of ['one', 'two', 'three']) moduleOf(`${name}.mjs`, 'export const a = 1;');
   const imports =
