@@ -12,6 +12,7 @@ import { CONTRACTS } from '../src/base/assert.ts';
 import { COMMAND_HEADER_BYTES } from '../src/platform/memory/layout.ts';
 import { CoreCluster } from './core-cluster.ts';
 import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
+import { logHash } from './log-hash.ts';
 import type { Figures, Row } from './row.ts';
 
 const COMMANDS_PER_SLOT = 100;
@@ -33,6 +34,7 @@ export function paxosCases(): BenchCase[] {
   if (CONTRACTS || process.env[NO_ASSERTS] === '1') return cases;
   return [
     ...cases,
+    windowed('paxos', 'log-hash', logHash),
     { suite: 'paxos', name: 'pipeline-64-contracts', run: (context) => inChild(context, [], { SYNOD_CONTRACTS: '1' }) },
     {
       suite: 'paxos',

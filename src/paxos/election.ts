@@ -346,15 +346,14 @@ export class Election {
 
   /**
    * Starts a campaign, or defers it until the lease that this replica has granted expires. Every campaign starts
-   * through this method.
+   * through this method. A replica that lags a standby tries again after its next pre-vote (rule T21).
    */
   #campaign(isAppointed: boolean): void {
     const state = this.#state;
     assert(state.role !== LEADER, 'a leader must not start a campaign');
     this.campaignAt = 0;
-    const mayLead = state.mayLead && !state.lagsNonVoters;
-    this.#isDue = mayLead && !this.#lease.allowsCampaign(state.releasedBallot);
-    if (this.#isDue || !mayLead) return;
+    this.#isDue = state.mayLead && !this.#lease.allowsCampaign(state.releasedBallot);
+    if (this.#isDue || !state.mayLead || state.lagsNonVoters) return;
     state.isAppointed = isAppointed;
     // If the previous campaign failed, double the timeouts, because its responses may simply have arrived too late.
     if (this.#isRetry && state.timeoutFactor < TIMEOUT_FACTOR_MAX) state.timeoutFactor *= 2;

@@ -67,7 +67,7 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/election',
-    ' && !state.lagsNonVoters',
+    ' || state.lagsNonVoters',
     '',
     'outdated: a sole voter on an old copy leads after the first answer of a standby (T21)',
     FORKS,

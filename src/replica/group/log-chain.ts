@@ -19,6 +19,9 @@ const KEPT_SLOTS = 8192;
 export class LogChain {
   /** Cell `w` holds the sum for watermark `w` if `w <= end`, and otherwise the term of slot `w - 1`. */
   readonly #chunks = new Map<number, Int32Array>();
+  /** The chunk that was used last, and its number. Nearly every access is to the same one. */
+  #chunk: Int32Array | undefined;
+  #chunkNumber = -1;
   #first: Slot = 0;
   /** Added to a cell's sum to give the hash. */
   #offset = 0;
@@ -90,25 +93,34 @@ export class LogChain {
     this.#first = Math.max(this.#first, Math.min(truncationPoint, this.end - KEPT_SLOTS));
     const kept = Math.floor(this.#first / CHUNK_SLOTS);
     if (this.#chunks.size <= Math.floor(this.end / CHUNK_SLOTS) - kept + 2) return;
+    this.#chunkNumber = -1;
     for (const number of this.#chunks.keys()) if (number < kept) this.#chunks.delete(number); // reason: after a truncation
   }
 
   #read(cell: Slot): number {
-    const chunk = this.#chunks.get(Math.floor(cell / CHUNK_SLOTS));
+    const chunk = this.#chunkOf(cell);
     return chunk === undefined ? 0 : chunk[cell & (CHUNK_SLOTS - 1)];
   }
 
   #write(cell: Slot, value: number): void {
-    const number = Math.floor(cell / CHUNK_SLOTS);
-    const chunk = this.#chunks.get(number);
+    const chunk = this.#chunkOf(cell);
     if (chunk !== undefined) chunk[cell & (CHUNK_SLOTS - 1)] = value;
-    else if (value !== 0) this.#addChunk(number)[cell & (CHUNK_SLOTS - 1)] = value;
+    else if (value !== 0) this.#addChunk()[cell & (CHUNK_SLOTS - 1)] = value;
   }
 
-  #addChunk(number: number): Int32Array {
-    const chunk = new Int32Array(CHUNK_SLOTS);
-    this.#chunks.set(number, chunk);
-    return chunk;
+  #chunkOf(cell: Slot): Int32Array | undefined {
+    const number = Math.floor(cell / CHUNK_SLOTS);
+    if (number !== this.#chunkNumber) {
+      this.#chunkNumber = number;
+      this.#chunk = this.#chunks.get(number);
+    }
+    return this.#chunk;
+  }
+
+  #addChunk(): Int32Array {
+    this.#chunk = new Int32Array(CHUNK_SLOTS);
+    this.#chunks.set(this.#chunkNumber, this.#chunk);
+    return this.#chunk;
   }
 }
 

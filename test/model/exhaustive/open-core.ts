@@ -38,13 +38,21 @@ export async function openReplicaClass(): Promise<ReplicaClass> {
   }
 }
 
-type Numbers = Record<string | number, number | boolean>;
+type Numbers = Record<string | number, number | boolean | string>;
 
 interface Cell {
   holder: Numbers;
   key: string | number;
   /** The names of the classes and fields that lead from the replica to this value. */
   path: readonly string[];
+}
+
+/** The strings that replicas have held, such as voting states. A string is saved as its index. */
+const NAMES: string[] = [];
+
+function toNumber(value: number | boolean | string): number {
+  if (typeof value !== 'string') return Number(value);
+  return NAMES.includes(value) ? NAMES.indexOf(value) : NAMES.push(value) - 1;
 }
 
 /** Saves and restores the whole state of a replica as an array of numbers. */
@@ -66,7 +74,7 @@ export class Cells {
       if (NO_STATE.has(key)) continue;
       const value = (holder as Record<string, unknown>)[key];
       const way = [...path, key];
-      if (typeof value === 'number' || typeof value === 'boolean') {
+      if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'string') {
         this.#cells.push({ holder: holder as Numbers, key, path: way });
       } else if (ArrayBuffer.isView(value)) this.#collectArray(value as unknown as Numbers, way);
       else if (typeof value === 'object' && value !== null) this.#collect(value, [...way, value.constructor.name]);
@@ -81,14 +89,15 @@ export class Cells {
   }
 
   save(): Float64Array {
-    return Float64Array.from(this.#cells, ({ holder, key }) => Number(holder[key]));
+    return Float64Array.from(this.#cells, ({ holder, key }) => toNumber(holder[key]));
   }
 
   load(saved: Float64Array): void {
     for (let i = 0; i < saved.length; i++) {
       const { holder, key } = this.#cells[i] as Cell;
       const number = saved[i];
-      holder[key] = typeof holder[key] === 'boolean' ? number === 1 : number;
+      const type = typeof holder[key];
+      holder[key] = type === 'number' ? number : type === 'boolean' ? number === 1 : NAMES[number];
     }
   }
 
