@@ -26,6 +26,8 @@ export class KeyvSynod extends EventEmitter {
    */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly #store: Store;
+  /** The latest write in flight of each key. */
+  readonly #writes = new Map<string, Promise<unknown>>();
 
   /**
    * @param host A cluster, a node or a client. The adapter never closes it.
@@ -56,13 +58,18 @@ export class KeyvSynod extends EventEmitter {
   /** `value` is the string that Keyv's serializer produced. `ttl` is in milliseconds. */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
     const name = this.#prefix() + key;
+    const write = this.#store.put(name, value, expiryAfter(ttl));
+    this.#writes.set(name, write);
     try {
-      await this.#store.put(name, value, expiryAfter(ttl));
+      await write;
       return true;
     } catch (error) {
       // Keyv reports the error only as an event, so the cache would go on serving the value that was to be replaced.
-      if ((error as SynodError).code === 'ERR_SYNOD_PAYLOAD_TOO_LARGE') await this.#store.delete(name);
+      const isTooLarge = (error as SynodError).code === 'ERR_SYNOD_PAYLOAD_TOO_LARGE';
+      if (isTooLarge && this.#writes.get(name) === write) await this.#store.delete(name);
       throw error;
+    } finally {
+      if (this.#writes.get(name) === write) this.#writes.delete(name);
     }
   }
 

@@ -18,6 +18,8 @@ export interface Receiver<Context> {
    */
   reply(context: Context, bytes: Uint8Array, offset: number, length: number): void;
   fail(context: Context, error: unknown): void;
+  /** The number of calls that a command stands for, if it is not one. */
+  callsOf?(context: Context): number;
 }
 
 /** Sends commands and queries to the shard of `key`. The caller may reuse the payload as soon as a method returns. */

@@ -136,6 +136,13 @@ function instancesIn(value: unknown, found: object[] = []): object[] {
   return found;
 }
 
+/** True if an instance may have state that neither JSON nor a comparison sees: it has private fields, or no others. */
+function mayHideState(instance: object): boolean {
+  for (let type = Object.getPrototypeOf(instance); type !== null; type = Object.getPrototypeOf(type))
+    if (/\.#\w|_classPrivate|__(classP|p)rivate/.test(String(type.constructor))) return true;
+  return Object.keys(instance).length === 0;
+}
+
 /** True if JSON writes `{}` for an object with content, such as a Map or an instance with only private fields. */
 function dropsContent(value: unknown): boolean {
   return instancesIn(value).some((one) => Object.keys(one).length === 0 && (one as Set<unknown>).size !== 0);
@@ -149,7 +156,7 @@ function dropsContent(value: unknown): boolean {
 function stringifyWith(schema: Schema<unknown>, input: unknown): string {
   const output = parse(schema, input);
   const stable = stableRoundTrip(schema, output);
-  if (stable !== undefined && isDeepStrictEqual(stable.read, output) && instancesIn(output).length === 0)
+  if (stable !== undefined && isDeepStrictEqual(stable.read, output) && !instancesIn(output).some(mayHideState))
     return stable.written;
   // An output that changes only as JSON changes it, such as a Date that becomes a string, is the second choice.
   const fallback = stable === undefined || dropsContent(output) ? undefined : stable.written;

@@ -62,6 +62,8 @@ test('in Keyv, a key that is too long is a miss of its own, and a value that is 
   assert.equal(await cache.getMany(['k', 'x'.repeat(2000)]), ['old', undefined]);
   assert.is(await cache.set('k', 'x'.repeat(2 ** 21)).catch(({ code }) => code), 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
   assert.is(await cache.get('k'), undefined);
+  await Promise.allSettled([cache.set('k', 'x'.repeat(2 ** 21)), cache.set('k', 'later')]);
+  assert.is(await cache.get('k'), 'later');
 });
 
 test.run();

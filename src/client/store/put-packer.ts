@@ -73,6 +73,7 @@ const UNPACK: Receiver<Pack> = {
   fail({ receivers, contexts }, error) {
     for (let i = 0; i < receivers.length; i++) receivers[i].fail(contexts[i], error);
   },
+  callsOf: ({ receivers }) => receivers.length,
 };
 
 export class PutPacker {

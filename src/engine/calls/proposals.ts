@@ -1,5 +1,5 @@
 /**
- * Manages the calls of one lane, the shared-memory channel to a shard. Each command or query is copied into the lane.
+ * Manages the calls of one lane. Each command or query is copied into the lane.
  * The calls made in one synchronous stretch of JavaScript (a job) are published to the worker together, and `poll`
  * hands the replies to their receivers in request-number order.
  *
@@ -29,10 +29,10 @@ interface QueuedCall extends PendingCall {
 const POLL_LIMIT = 1024;
 /**
  * Calls are normally sent to the worker together, once the current synchronous code has finished. They are sent earlier
- * when this many commands or bytes have accumulated, so that the worker and the disk can start while this thread
+ * when this many calls or bytes have accumulated, so that the worker and the disk can start while this thread
  * encodes further calls. Lower limits would cause more WAL writes than the overlap is worth.
  */
-const PUBLISH_COMMANDS = 512;
+const PUBLISH_CALLS = 512;
 const PUBLISH_BYTES = 1 << 18;
 /**
  * The minimum pause between attempts to take back commands that a stalled worker has not read, which is done when a
@@ -68,6 +68,7 @@ export class Proposals {
   #queue = new Map<object, QueuedCall>();
   #nextDeadline = NEVER;
   #claimed = 0;
+  #claimedCalls = 0;
   #claimedBytes = 0;
   #isFlushScheduled = false;
   #failure: SynodError | undefined;
@@ -195,7 +196,8 @@ export class Proposals {
 
   #register<C>(receiver: Receiver<C>, context: C, deadline: number): void {
     this.#pending.add(this.lastNumber, this.lane.writer.oldestNumber, receiver, context, deadline);
-    if (this.#claimed < PUBLISH_COMMANDS && this.#claimedBytes < PUBLISH_BYTES) return;
+    this.#claimedCalls += receiver.callsOf?.(context) ?? 1;
+    if (this.#claimedCalls < PUBLISH_CALLS && this.#claimedBytes < PUBLISH_BYTES) return;
     this.#publish();
     this.lane.ring();
   }
@@ -227,6 +229,7 @@ export class Proposals {
     assert(this.#claimed > 0, 'there must be a claimed record to publish');
     this.#pending.published(this.lane.lastNumber + 1, this.#claimed, this.#deadlineIn(this.#timeoutMs));
     this.#claimed = 0;
+    this.#claimedCalls = 0;
     this.#claimedBytes = 0;
     this.lane.publishSilently();
   }

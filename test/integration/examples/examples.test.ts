@@ -65,8 +65,8 @@ test('the nightly job example runs one job at a time', async () => {
 test('the election, queue and barrier examples run', async () => {
   const [leading, working] = [new AbortController(), new AbortController()];
   const terms: number[] = [];
-  const schedule = ({ token }: { token: number }) => terms.push(token) === 2 && leading.abort();
-  await manual.run('Election', { cluster, schedule, signal: leading.signal });
+  const lead = ({ token }: { token: number }) => terms.push(token) === 2 && leading.abort();
+  await manual.run('Election', { cluster, lead, signal: leading.signal });
   assert.ok(terms[1] > terms[0]);
   const send = async (_mail: object, { id }: { id: string }) => working.abort(id);
   await manual.run('Queue', { cluster, send, signal: working.signal });
@@ -77,7 +77,7 @@ test('the election, queue and barrier examples run', async () => {
     report: ({ period }: { period: Date }) => nightly.abort(period),
     signal: nightly.signal,
   });
-  assert.is(nightly.signal.reason.getUTCHours(), 3);
+  assert.is(nightly.signal.reason.toLocaleTimeString('de', { timeZone: 'Europe/Berlin' }), '03:00:00');
   await Promise.all([1, 2, 3].map(() => manual.run('Barrier', { cluster, today: 'mon' })));
 });
 

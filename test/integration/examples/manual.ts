@@ -17,7 +17,7 @@ declare const id: string, today: string, tenant: string, amount: number, saved: 
 declare function save(cursor: string): Promise<void>;
 declare function report(options: { signal: AbortSignal }): Promise<string>;
 declare function sql(text: TemplateStringsArray, ...values: (string | number)[]): Promise<void>;
-declare function schedule(term: { signal: AbortSignal; token: number }): Promise<void>;
+declare function lead(term: { signal: AbortSignal; token: number }): Promise<void>;
 declare function send(mail: { to: string }, options: { id: string; signal: AbortSignal }): Promise<void>;
 declare const latency: { observe(labels: Record<string, string>, seconds: number): void };
 declare const z: { string(): string; array<T>(of: T): T[]; object<T>(shape: T): import('synod').Schema<T> };

@@ -99,4 +99,26 @@ test('unknown fields are still dropped from an output that JSON changes without 
   assert.is(text.decode(stored), '{"at":"1970-01-01T00:00:00.000Z"}');
 });
 
+test('an instance is stored without unknown fields, unless it has private fields that would be lost', () => {
+  class User {
+    name: string;
+    constructor({ name }: { name: string }) {
+      this.name = name;
+    }
+  }
+  class Account extends User {
+    readonly #cents: number;
+    constructor({ name, cents = 0 }: { name: string; cents?: number }) {
+      super({ name });
+      this.#cents = cents;
+    }
+    balance(): number {
+      return this.#cents;
+    }
+  }
+  assert.is(text.decode(parsing((input) => new User(input)).encode({ name: 'ann', password: 'x' })), '{"name":"ann"}');
+  const accounts = parsing((input) => new Account(input));
+  assert.is((accounts.decode(accounts.encode({ name: 'ann', cents: 5 })) as Account).balance(), 5);
+});
+
 test.run();

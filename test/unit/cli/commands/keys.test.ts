@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { lock } from '../../../../src/client/recipes/lock.ts';
+import { schedule } from '../../../../src/client/recipes/schedule.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { runCli } from '../../../support/run-cli.ts';
@@ -20,6 +21,10 @@ test('keys, changes and locks are printed one per line, with control characters 
     await kv(target, { keys: 'bytes' }).put(Uint8Array.of(255, 0), Uint8Array.of(7));
     assert.is(await run('list', '--keys-only'), 'a/1\na/2\n0xff00\n');
     assert.is(await run('locks'), `lock\treport\texclusive\ttoken ${held.token}\t0 waiting\n`);
+    const stop = new AbortController();
+    const work = async () => stop.abort(await run('locks'));
+    await schedule(target, 'nightly', work, { cron: '@daily', ttlMs: 600_000, signal: stop.signal });
+    assert.match(stop.signal.reason, /\nschedule\tnightly\texclusive\t/);
   } finally {
     await endpoint.close(10);
   }
