@@ -7,12 +7,13 @@
  *
  * `FetchWindow` limits the requests in flight, and each response makes space for another request. A replica that is far
  * behind fetches from a follower, so that the leader keeps its time for commands. Followers do not know each other's
- * watermarks, so it first probes them with an empty FETCH.
+ * watermarks, so it first probes them with an empty FETCH. `FetchPace` limits its speed.
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
 import { ACCEPTOR_WINDOW_SLOTS, MEMBERS_MAX } from '../base/limits.ts';
 import type { Ballot, MemberIndex, Sequence, Slot, Tick } from '../base/types.ts';
+import { FetchPace } from './fetch-pace.ts';
 import { FETCH_SLOTS_MAX, FetchWindow, STUCK_TICKS } from './fetch-window.ts';
 import {
   bytesOfValue,
@@ -68,6 +69,7 @@ export class CatchUp {
   #timedSlot: Slot = -1;
   #timedTick: Tick = 0;
   readonly #fetchWindow = new FetchWindow();
+  readonly #pace = new FetchPace();
 
   constructor(state: ReplicaState) {
     this.#state = state;
@@ -98,6 +100,11 @@ export class CatchUp {
     this.#heardTick[from] = this.#state.tick;
     assert(from !== this.#state.configuration.self, 'a watermark must be reported by another member');
     if (commit > (this.#peerCommit[from] as Slot)) this.#peerCommit[from] = commit;
+  }
+
+  /** Notes the size of a value that the leader proposes, by which the speed of fetching is set. */
+  onAccept(message: Float64Array): void {
+    this.#pace.onProposal(bytesOfValue(message[M_VALUE_LENGTH]));
   }
 
   /** Returns true if the member was heard within the last election timeout. */
@@ -154,12 +161,13 @@ export class CatchUp {
   onTick(): void {
     const state = this.#state;
     if (state.hasLeft) return;
+    if (this.#askTick >= 0) this.#continueAtPace();
     if (state.commitWatermark !== this.#progressCommit) {
       this.#progressCommit = state.commitWatermark;
       this.#progressTick = state.tick;
       // Stop fetching if all requested slots have meanwhile been learned, for example through the leader's ACCEPT
       // messages.
-      if (state.commitWatermark >= this.#askedEnd) this.#askTick = -1;
+      if (state.commitWatermark >= this.#askedEnd && this.#pace.allowance > 0) this.#askTick = -1;
       return;
     }
     const isAsking = this.#askTick >= 0;
@@ -167,6 +175,23 @@ export class CatchUp {
     if (state.tick - since < (isAsking ? this.#fetchWindow.patience : STUCK_TICKS)) return;
     if (isAsking) this.#fetchWindow.lost();
     this.#begin(isAsking);
+  }
+
+  /** Renews the allowance of a replica that is far behind, and sends the requests that were waiting for it. */
+  #continueAtPace(): void {
+    const { commitWatermark, tick } = this.#state;
+    const wasWaiting = this.#pace.allowance < this.#fetchWindow.slotsPerRequest;
+    let head = 0;
+    for (let m = 0; m < MEMBERS_MAX; m++) if (this.#peerCommit[m] > head) head = this.#peerCommit[m];
+    if (head - commitWatermark > FAR_SLOTS) this.#pace.onTick(head);
+    else this.#pace.end();
+    if (!wasWaiting) return;
+    // Time without a request in flight does not count toward the retry timeout.
+    if (this.#askedEnd <= commitWatermark) {
+      this.#askTick = tick;
+      this.#askedEnd = commitWatermark;
+    }
+    this.#sendFetches();
   }
 
   /**
@@ -180,18 +205,19 @@ export class CatchUp {
   /** Handles the arrival of a fetched value: adjusts the limit on slots in flight, and requests more slots. */
   onLearned(message: Float64Array): void {
     const state = this.#state;
-    const pace = this.#fetchWindow;
+    const flow = this.#fetchWindow;
     if (this.#askTick < 0) return;
     if (message[M_SLOT] === this.#timedSlot) {
       this.#timedSlot = -1;
-      pace.answered(state.tick - this.#timedTick);
+      flow.answered(state.tick - this.#timedTick);
     }
-    pace.measure(bytesOfValue(message[M_VALUE_LENGTH]));
+    flow.measure(bytesOfValue(message[M_VALUE_LENGTH]));
+    this.#pace.onValue(bytesOfValue(message[M_VALUE_LENGTH]));
     const commit = state.commitWatermark;
     if (this.#asked === state.nextHopToLeader && message[M_COMMIT] - commit > FAR_SLOTS)
       this.#asked = message[M_FROM] as MemberIndex;
     if (commit === this.#settledEnd) return;
-    pace.progress(commit - this.#settledEnd);
+    flow.progress(commit - this.#settledEnd);
     this.#settledEnd = commit;
     if (this.#askedEnd < commit) this.#askedEnd = commit;
     if (commit < (this.#peerCommit[this.#asked] as Slot)) this.#sendFetches();
@@ -203,6 +229,7 @@ export class CatchUp {
     const state = this.#state;
     const source = this.#source(isRetry);
     if (!isRetry) this.#fetchWindow.begin();
+    this.#pace.end();
     this.#askTick = source < 0 ? -1 : state.tick;
     if (source < 0) return;
     assert(source !== state.configuration.self, 'a replica must catch up from another member');
@@ -234,9 +261,10 @@ export class CatchUp {
     for (;;) {
       while (window.contains(this.#askedEnd) && window.learned[window.index(this.#askedEnd)] === 1) this.#askedEnd += 1;
       const first = this.#askedEnd;
-      const end = first + size < limit ? first + size : limit;
+      const end = Math.min(first + size, limit, first + this.#pace.allowance);
       if (end <= first || (end - first < size && first > commitWatermark)) return;
       this.#sendFetch(first, end);
+      this.#pace.onRequest(end - first);
       this.#askedEnd = end;
     }
   }

@@ -233,6 +233,7 @@ export class Replica {
   }
 
   #onAccept(message: Float64Array): void {
+    this.catchUp.onAccept(message);
     const ballot = message[M_BALLOT] as Ballot;
     this.#noteCommit(message);
     if (this.state.isRejoining || this.#rejoin.ignores(ballot)) return;

@@ -51,8 +51,9 @@ export interface Applied {
   readonly replica: { readonly state: QuorumWakeupState & Pick<ReplicaState, 'truncationPoint' | 'promisedBallot'> };
 }
 
-/** The most fetched values that one group sends from the disk in one iteration, so that its own slots do not wait. */
+/** The most values and bytes that one group sends from the disk in one iteration, so that its own slots do not wait. */
 const LOADED_SENDS_MAX = 64;
+const LOADED_BYTES_MAX = 1 << 17;
 
 export class FrameSender {
   readonly #groupId: GroupId;
@@ -105,15 +106,18 @@ export class FrameSender {
   sendLoaded(): number {
     const queue = this.#unloaded;
     let sent = 0;
-    while (queue !== undefined && !queue.isEmpty && sent < LOADED_SENDS_MAX) {
+    let bytes = 0;
+    while (queue !== undefined && !queue.isEmpty && sent < LOADED_SENDS_MAX && bytes < LOADED_BYTES_MAX) {
       const at = queue.ready(Number.POSITIVE_INFINITY);
       const slot = queue.words[at + M_SLOT] as Slot;
       // The log may have been truncated meanwhile. The peer then asks again, and is offered a snapshot.
       const isKept = slot >= this.#applied.replica.state.truncationPoint && this.#index.get(slot) > 0;
       if (isKept && !this.#isLoaded(slot)) break;
       queue.pop();
-      if (isKept) this.#send(queue.words, at);
       sent += 1;
+      if (!isKept) continue;
+      this.#send(queue.words, at);
+      bytes += bytesOfValue(this.#outbound[M_VALUE_LENGTH]);
     }
     return sent;
   }

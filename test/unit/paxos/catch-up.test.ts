@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert';
 import { Acceptor } from '../../../src/paxos/acceptor.ts';
 import { makeBallot } from '../../../src/paxos/ballot.ts';
 import { CatchUp, FAR_SLOTS, SKIPPED_SLOTS_MIN, SNAPSHOT_BYTES_PER_SLOT } from '../../../src/paxos/catch-up.ts';
+import { COST_PER_TICK, SLOT_COST, SPEED_UP } from '../../../src/paxos/fetch-pace.ts';
 import { FETCH_SLOTS_MAX } from '../../../src/paxos/fetch-window.ts';
 import { Learner } from '../../../src/paxos/learner.ts';
 import { ACCEPT, FETCH, FETCH_VOTE, LEARNED } from '../../../src/paxos/message.ts';
@@ -119,7 +120,13 @@ test('K9: a member that does not answer is asked again only after all others tha
 });
 
 /** A member that is `behind` slots behind one at `way` ticks each way; gives the ticks until it is not, and how many values it got. */
-function catchUpOver(way: number, behind: number, valueBytes: number): { ticks: number; values: number } {
+function catchUpOver(
+  way: number,
+  behind: number,
+  valueBytes: number,
+  growth = 0,
+  proposedBytes = 0,
+): { ticks: number; values: number } {
   const { state, catchUp } = make();
   const learner = new Learner(state);
   const served: { slot: number; due: number }[] = [];
@@ -129,8 +136,10 @@ function catchUpOver(way: number, behind: number, valueBytes: number): { ticks: 
     for (const { kind, slot, aux } of drain(state.outbox))
       if (kind === 'FETCH') for (let s = slot; s < aux; s++) served.push({ slot: s, due: state.tick + 2 * way });
   };
-  while (state.commitWatermark < behind && state.tick < 100_000) {
+  while (state.commitWatermark < catchUp.commitOf(1) - FAR_SLOTS * Math.sign(growth) && state.tick < 100_000) {
     state.tick += 1;
+    catchUp.note(1, behind + growth * state.tick);
+    for (let n = 0; n < growth; n++) catchUp.onAccept(message(ACCEPT, { length: proposedBytes }));
     for (; served.length > 0 && (served[0]?.due ?? 0) <= state.tick; values++) {
       const { slot } = served.shift() as { slot: number };
       const learned = message(LEARNED, { slot, commit: behind, length: valueBytes, crc: slot + 1 });
@@ -148,6 +157,19 @@ test('a distant member is asked for more at once, so that few round trips are ne
   const { ticks, values } = catchUpOver(30, 20_000, 300);
   assert.ok(ticks < 14 * 60, `${ticks} ticks`);
   assert.ok(values < 20_100, `${values} values for 20,000 slots`);
+});
+
+test('under load it fetches a few times what the group adds, at any distance, and at least a base rate', () => {
+  for (const { way, growth, old, proposed, perTick } of [
+    { way: 1, growth: 2, old: 300, proposed: 300, perTick: COST_PER_TICK / (SLOT_COST + 300) },
+    { way: 1, growth: 20, old: 300, proposed: 300, perTick: 20 * SPEED_UP },
+    { way: 5, growth: 20, old: 300, proposed: 300, perTick: 20 * SPEED_UP },
+    { way: 1, growth: 5, old: 30_000, proposed: 30_000, perTick: 5 * SPEED_UP },
+    { way: 1, growth: 1, old: 30_000, proposed: 300, perTick: COST_PER_TICK / (SLOT_COST + 30_000) },
+  ]) {
+    const { ticks, values } = catchUpOver(way, 30_000, old, growth, proposed);
+    assert.ok(values / ticks > 0.85 * perTick && values / ticks < 1.05 * perTick, `${values} values in ${ticks} ticks`);
+  }
 });
 
 test('K8: a large gap is fetched with several requests, each within the limit of one response', () => {

@@ -1,0 +1,68 @@
+/**
+ * Limits how fast a replica that is far behind fetches while its group is taking commands. At full speed it would take
+ * the CPU time and the disk of the members that serve those commands.
+ *
+ * A slot costs its bytes plus SLOT_COST. The replica fetches SPEED_UP times as much as the group adds, and so catches
+ * up in a part of the time for which it was away. An idle group has no limit.
+ * @hot
+ */
+import type { Slot } from '../base/types.ts';
+
+export const SPEED_UP = 3;
+/** Handling a slot costs about as much as moving this many bytes of its value. */
+export const SLOT_COST = 2048;
+/** What may be fetched in one tick under a light load. */
+export const COST_PER_TICK = 1 << 16;
+/** The group counts as idle once no slot has been chosen for this many ticks. */
+const IDLE_TICKS = 20;
+/** The weight of a new sample in the moving averages. */
+const WEIGHT = 1 / 32;
+/** The unused allowance of this many ticks is kept, so that a short delay does not lower the average speed. */
+const ALLOWANCE_TICKS = 2;
+
+export class FetchPace {
+  /** The highest commit watermark among the peers at the last tick, or -1 while there is no limit. */
+  #head: Slot = -1;
+  /** Moving averages of the slots chosen per tick, and of the size of their values. */
+  #growth = 0;
+  #proposedBytes = 0;
+  #idleTicks = IDLE_TICKS;
+  #allowance = Number.POSITIVE_INFINITY;
+
+  /** The number of slots that may still be requested in this tick. It is negative while large values are paid off. */
+  get allowance(): number {
+    return Math.floor(this.#allowance / SLOT_COST);
+  }
+
+  /** Removes the limit, because the replica is not far behind. */
+  end(): void {
+    this.#head = -1;
+    this.#growth = 0;
+    this.#idleTicks = IDLE_TICKS;
+    this.#allowance = Number.POSITIVE_INFINITY;
+  }
+
+  /** `head` is the highest commit watermark among the peers. */
+  onTick(head: Slot): void {
+    const grown = this.#head < 0 ? 0 : head - this.#head;
+    this.#head = head;
+    this.#growth += (grown - this.#growth) * WEIGHT;
+    this.#idleTicks = grown > 0 ? 0 : this.#idleTicks + 1;
+    const quota = Math.max(COST_PER_TICK, SPEED_UP * this.#growth * (SLOT_COST + this.#proposedBytes));
+    if (this.#idleTicks >= IDLE_TICKS) this.#allowance = Number.POSITIVE_INFINITY;
+    else this.#allowance = Math.min(this.#allowance + quota, ALLOWANCE_TICKS * quota);
+  }
+
+  onProposal(bytes: number): void {
+    if (this.#head >= 0) this.#proposedBytes += (bytes - this.#proposedBytes) * WEIGHT;
+  }
+
+  onRequest(slots: number): void {
+    this.#allowance -= slots * SLOT_COST;
+  }
+
+  /** The size of a value is known, and charged, only when it arrives. */
+  onValue(bytes: number): void {
+    this.#allowance -= bytes;
+  }
+}
