@@ -41,6 +41,12 @@ export function keyEnd(bytes: Uint8Array, at: number, end: number): number {
   return bytes[at] === KEYED && after <= end ? after : -1;
 }
 
+/** Returns the number of leading bytes without which an extended payload has the form that every release reads. */
+export function extensionBytes(bytes: Uint8Array, offset: number, length: number, isStore: boolean): number {
+  if (!isExtended(bytes, offset, length)) return 0;
+  return isStore ? EXTENDED_BYTES : Math.max(0, keyEnd(bytes, offset + EXTENDED_BYTES, offset + length) - offset);
+}
+
 /** The parts of a `defineMachine` definition that a caller needs to encode commands and decode replies. */
 export interface CallerDefinition {
   codec?: Codec<unknown>;

@@ -32,6 +32,9 @@ export class CallContext {
   /** True once a function has read `logTimeMs`. */
   readsTime = false;
   timers: Timers | undefined;
+  /** Describes a problem with a timer. It stays set until the worker has reported it. */
+  timerFailure: string | undefined;
+  #hasWarned = false;
   /** True if the current payload has the extended form. */
   isExtended = false;
   /** The current routing key is `#bytes[keyAt, #keyEnd)`. */
@@ -57,16 +60,19 @@ export class CallContext {
    * A context is a proxy, so that the key is decoded only on demand and a read of the time is noticed, also by a spread.
    * Creating an object with its own getters for each command would take several times as long.
    */
-  readonly #handler: ProxyHandler<QueryContext> = {
+  readonly #handler: ProxyHandler<Partial<ApplyContext>> = {
     get: (target, name) => {
+      const value = target[name as keyof ApplyContext];
       if (name === 'logTimeMs') this.readsTime = true;
-      return name === 'key' && target.key === '' ? this.key : target[name as keyof QueryContext];
+      if (name === 'key') return value || this.key;
+      if (value !== undefined || target.random === undefined) return value;
+      return name === 'setTimer' ? this.#setTimer : name === 'cancelTimer' ? this.#cancelTimer : undefined;
     },
     // A proxy must report the value that a frozen target has.
-    preventExtensions: (target) =>
-      Reflect.preventExtensions(
-        target.key === '' && !Object.isFrozen(target) ? Object.assign(target, { key: this.key }) : target,
-      ),
+    preventExtensions: (target) => {
+      if (target.key === '') Reflect.set(target, 'key', this.key);
+      return Reflect.preventExtensions(target);
+    },
   };
 
   constructor(definition: AnyDefinition, { groupId = 0, machineOptions }: Partial<MachineOptions>) {
@@ -95,6 +101,7 @@ export class CallContext {
 
   /** Begins a timer, and returns its name. */
   beginTimer({ route, name }: StoredTimer): string {
+    this.isExtended = true;
     this.#bytes = route;
     this.keyAt = 0;
     this.#keyEnd = route.length;
@@ -108,7 +115,7 @@ export class CallContext {
   }
 
   ofQuery({ logTimeMs, version = 0 }: Command): QueryContext {
-    return new Proxy({ logTimeMs, version, options: this.options, key: '' }, this.#handler);
+    return new Proxy({ logTimeMs, version, options: this.options, key: '' }, this.#handler) as QueryContext;
   }
 
   /** Fixes the clock and the random numbers until `leave`, and returns the context for a command or timer. */
@@ -117,16 +124,13 @@ export class CallContext {
     this.#contextRandom.seed = Math.imul(session ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(number | 0, 0xc2b2ae35) ^ slot;
     this.#fixSources(call);
     this.#call = call;
-    const context: ApplyContext = {
-      logTimeMs,
-      random: this.#contextRandom.next,
-      version,
-      options: this.options,
-      key: '',
-      setTimer: this.#setTimer,
-      cancelTimer: this.#cancelTimer,
-    };
-    return new Proxy<ApplyContext>(context, this.#handler);
+    const { options } = this;
+    const random = this.#contextRandom.next;
+    // A command that an earlier release logged must see the same enumerable fields again, as its reply may hold them.
+    const fields = this.isExtended
+      ? { logTimeMs, random, version, options, key: '', setTimer: this.#setTimer, cancelTimer: this.#cancelTimer }
+      : { logTimeMs, random, version, options };
+    return new Proxy(fields, this.#handler) as ApplyContext;
   }
 
   #fixSources(call: Command): void {
@@ -190,6 +194,10 @@ export class CallContext {
       throw new RangeError(
         `The timer's name has ${length} bytes with its routing key, and the limit is ${TIMER_NAME_BYTES_MAX}.`,
       );
+    if (route.length === 0 && !this.#hasWarned) {
+      this.#hasWarned = true;
+      this.timerFailure ??= `the timer ${JSON.stringify(text)} was changed by a command that was sent as bytes, without its routing key. All such commands of a shard share their timers. Use a typed handle or client.`;
+    }
     this.#changes ??= [];
     this.#changes.push({ route, name, value, delayMs, isDate });
   }

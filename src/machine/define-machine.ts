@@ -147,7 +147,6 @@ abstract class ValueMachine {
    */
   readonly isDistinctFromKv: boolean;
   readonly hasTimers: boolean;
-  timerFailure: string | undefined;
 
   constructor(definition: AnyDefinition, options: Partial<MachineOptions> = {}) {
     this.definition = definition;
@@ -163,6 +162,14 @@ abstract class ValueMachine {
 
   set readsTime(value: boolean) {
     this.context.readsTime = value;
+  }
+
+  get timerFailure(): string | undefined {
+    return this.context.timerFailure;
+  }
+
+  set timerFailure(text: string | undefined) {
+    this.context.timerFailure = text;
   }
 
   attachTimers(timers: Timers): void {

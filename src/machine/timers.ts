@@ -38,6 +38,13 @@ interface SlotTime {
   calendarMs?: number;
 }
 
+/**
+ * The limits of the timers that one batch handles, so that many timers that are due together delay commands only
+ * briefly. Each write of a timer or its handler first removes up to 1,000 expired keys, each with its own revision, so
+ * revisions count too. Neither limit may ever change, because a replayed log must handle each timer at the same position.
+ */
+const TIMERS_PER_BATCH = 500;
+const REVISIONS_PER_BATCH = 4000;
 const FIRST_DUE = encodeRange(DUE_RANGE.from, DUE_RANGE.to, 1);
 
 const encodeTime = (ms: number): Uint8Array => new Uint8Array(Float64Array.of(ms).buffer);
@@ -82,16 +89,21 @@ export class Timers {
     return reply.words[0] === KV_OK && reply.words[1] > 0;
   }
 
-  /** Removes and returns the timer that has been due longest. */
-  takeDue(logTimeMs: number): StoredTimer | undefined {
-    if (!this.hasDue(logTimeMs)) return undefined;
-    const port = this.#port(false) as KvPort;
-    const { bytes, length } = port.buffers.reply;
-    const [{ key, value }] = readRange(bytes, 0, length).entries;
-    const parts = readRoutedKey(key);
-    const named = parts === undefined ? [] : [item.delete(timerKey(parts.route, parts.name))];
-    port.write([item.delete(key), ...named], logTimeMs);
-    return parts && { ...parts, value };
+  /** Removes and yields the timers that one batch handles, beginning with the one that has been due longest. */
+  *takeDue(logTimeMs: number): Generator<StoredTimer> {
+    let lastRevision: number | undefined;
+    for (let count = 0; count < TIMERS_PER_BATCH && this.hasDue(logTimeMs); count++) {
+      const port = this.#port(false) as KvPort;
+      const { bytes, length } = port.buffers.reply;
+      const { entries, revision } = readRange(bytes, 0, length);
+      lastRevision ??= revision + REVISIONS_PER_BATCH;
+      if (revision > lastRevision) return;
+      const [{ key, value }] = entries;
+      const parts = readRoutedKey(key);
+      const named = parts === undefined ? [] : [item.delete(timerKey(parts.route, parts.name))];
+      port.write([item.delete(key), ...named], logTimeMs);
+      if (parts !== undefined) yield { ...parts, value };
+    }
   }
 }
 

@@ -2,9 +2,11 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient } from '../../src/client/index.ts';
-import type { Node, SynodError } from '../../src/index.ts';
+import { type Node, openNode, type SynodError } from '../../src/index.ts';
+import { codeOf } from '../support/code-of.ts';
 import { openLocalNodes } from '../support/local-nodes.ts';
 import { MachineModules, type UntypedMachine } from '../support/machine-modules.ts';
+import { freePorts } from '../support/node-process.ts';
 
 const test = suite('integration: machine requests');
 const NODES = { shards: 2, workers: 1, spinUs: 0, durability: 'fs', client: { listen: '127.0.0.1:0' } } as const;
@@ -43,9 +45,27 @@ for (const [kind, fields] of Object.entries(MACHINES)) {
     }
     const session = await byType.machineSession({ key: 'cy' });
     assert.equal(await session.propose(1, 4), ['cy', 4]);
-    const response = await fetch(`${first.clientUrl}/propose?key=cy`, { method: 'POST', body: '3' });
+    const response = await fetch(`${first.clientUrl}/propose?key=cy`, {
+      method: 'POST',
+      body: '3',
+      headers: { 'content-type': 'application/octet-stream' },
+    });
     assert.is(await response.text(), '\0["cy",7]');
   });
 }
+
+test('calls that a new node gets before it has met its peers keep their keys and their order', async () => {
+  using modules = new MachineModules();
+  const machine = modules.define(MACHINES.plain);
+  const members = (await freePorts(2)).map((port, i) => ({ id: i + 1, host: '127.0.0.1', port }));
+  const options = { members, machine, bootstrap: true, shards: 1, workers: 1, spinUs: 0, timeoutMs: 120_000 };
+  const open = (id: number) =>
+    openNode<UntypedMachine>({ ...options, id, durability: 'fs', directory: `${modules.data}${id}` });
+  await using first = await open(1);
+  const replies = Promise.all([first.propose('a', 1), first.propose('a', 2, { id: 'p' }), first.propose('a', 4)]);
+  assert.is(await codeOf(first.propose('a', 8, { timeout: 1 })), 'ERR_SYNOD_TIMEOUT');
+  await using _second = await open(2);
+  assert.is((await replies).join(), 'a,1,a,3,a,7');
+});
 
 test.run();

@@ -54,6 +54,18 @@ test('timers and ids survive a backup, resharding and a migration, and follow th
   await until(async () => (await fired()) === '111110');
 });
 
+test('no timer fires after the snapshot at close, so other code can open the directory', async () => {
+  using modules = new MachineModules();
+  const ticker = (version: number) =>
+    modules.define(`version: ${version}, state: 'store', apply: (_, ms, { setTimer }) => setTimer('t', ms),
+      onTimer(state, _, { setTimer }) { state.put('by', ${version}); setTimer('t', 1); }, query: (state) => state.get('by')`);
+  for (const version of [1, 2, 3]) {
+    await using cluster = await modules.open(ticker(version));
+    if (version === 1) await cluster.propose('k', 1);
+    await until(async () => (await cluster.read('k', 0)) === version);
+  }
+});
+
 test('advance moves the calendar for good, and resolves when every due timer has fired', async () => {
   using modules = new MachineModules();
   await using cluster = await openTestCluster<UntypedMachine>({ machine: modules.define(alarms(1)), shards: 2 });

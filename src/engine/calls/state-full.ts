@@ -4,6 +4,7 @@ import type { GroupId } from '../../base/types.ts';
 import { commandMayGrow, type GatedDefinition } from '../../machine/command-gate.ts';
 import { mayGrow } from '../../machine/kv/protocol/encode.ts';
 import { SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { isRequest } from '../../machine/kv/protocol/request.ts';
 import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import type { MemoryGauge } from '../../platform/memory/memory-gauge.ts';
 
@@ -16,7 +17,7 @@ export const REMEDY = 'Delete data, or give every member more memory (memoryByte
 export function growthTest(isKvBeside: boolean, definition?: GatedDefinition): (command: Uint8Array) => boolean {
   if (!isKvBeside) return mayGrow;
   return (command) =>
-    startsWithMark(command)
+    startsWithMark(command) && !isRequest(command)
       ? mayGrow(command.subarray(SIDECAR_PREFIX_BYTES))
       : definition !== undefined && commandMayGrow(definition, command);
 }

@@ -5,11 +5,13 @@
  */
 
 import { proposeMany } from '../../api/batch.ts';
-import { callQuery, PromiseReceiver, senderOf } from '../../api/calls.ts';
+import { callQuery, PromiseReceiver, type Sender, senderOf } from '../../api/calls.ts';
+import { optionsWithin } from '../../api/deadline.ts';
 import type { CommandOptions, ProposeOptions, ReadOptions } from '../../api/options.ts';
 import type { MachineCalls, TryPropose } from '../../api/typed-calls.ts';
-import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../api/typed-protocol.ts';
+import { type CallerDefinition, extensionBytes, typedProtocol } from '../../api/typed-protocol.ts';
 import { proposeValue } from '../../client/machine-call.ts';
+import { type ByteHost, KvCalls } from '../../client/store/kv-calls.ts';
 import type { Machine } from '../../machine/define-machine.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: a machine of any types
@@ -31,6 +33,7 @@ export type Opened<Handle, M> = M extends AnyMachine | { default: AnyMachine }
 interface ByteCalls {
   /** True once every member reads payloads in the extended form (api/typed-protocol). */
   readonly isExtended?: boolean;
+  readonly routing?: ByteHost['routing'];
   propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
   tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined;
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
@@ -43,7 +46,7 @@ interface ByteCalls {
 export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition: unknown): Handle {
   if (definition === undefined) return handle;
   const calls: Record<PropertyKey, unknown> = {
-    ...callsOf(handle, typedProtocol(definition as CallerDefinition, true, handle)),
+    ...callsOf(handle, definition as CallerDefinition),
     inBytes: handle,
   };
   // The handle has private fields, so its methods must be bound to it rather than to the proxy.
@@ -56,9 +59,42 @@ export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition
   });
 }
 
-function callsOf(handle: ByteCalls, protocol: TypedProtocol): Record<string, unknown> {
-  const { encodeCommand, encodeQuery, decodeReply } = protocol;
+/**
+ * Sends extended payloads, or shortens them for a cluster with members of an earlier release. A new node knows which
+ * applies only once it has met its peers, so its calls wait in order until then.
+ */
+function extendedSender(handle: ByteCalls, isStore: boolean): Sender {
   const sender = senderOf(handle);
+  let waiting = 0;
+  const shorten = (bytes: Uint8Array): Uint8Array =>
+    handle.isExtended === true ? bytes : bytes.subarray(extensionBytes(bytes, 0, bytes.length, isStore));
+  const sendBy =
+    (method: 'sendCommand' | 'sendQuery'): Sender['sendQuery'] =>
+    (key, bytes, receiver, context, options) => {
+      if (waiting === 0 && (handle.isExtended === true || !(handle.routing instanceof Promise))) {
+        sender[method](key, shorten(bytes), receiver, context, options);
+        return;
+      }
+      const [copy, calls] = [bytes.slice(), KvCalls.of(handle as ByteHost)];
+      const limits = calls.limits(options);
+      waiting += 1;
+      const send = (): void => {
+        waiting -= 1;
+        sender[method](key, shorten(copy), receiver, context, { ...options, ...optionsWithin(limits) });
+      };
+      calls.inOrder(send, options).catch((error) => {
+        waiting -= 1;
+        receiver.fail(context, error);
+      });
+    };
+  return { sendCommand: sendBy('sendCommand'), sendQuery: sendBy('sendQuery') };
+}
+
+function callsOf(handle: ByteCalls, definition: CallerDefinition): Record<string, unknown> {
+  const protocol = typedProtocol(definition, true, { isExtended: true });
+  const current = typedProtocol(definition, true, handle);
+  const { encodeCommand, encodeQuery, decodeReply } = protocol;
+  const sender = extendedSender(handle, definition.state === 'store');
   const receiver = new PromiseReceiver((bytes, offset, length) => decodeReply(bytes, offset, length));
   return {
     propose: (key: string, command: unknown, options?: CommandOptions) =>
@@ -66,7 +102,9 @@ function callsOf(handle: ByteCalls, protocol: TypedProtocol): Record<string, unk
     proposeMany: (entries: Iterable<readonly [string, unknown]>, options?: ProposeOptions) =>
       proposeMany(sender, entries, options, encodeCommand, receiver.decode),
     tryPropose: (key: string, command: unknown) =>
-      handle.tryPropose(key, encodeCommand(key, command))?.then(decodeReply),
+      handle.isExtended !== true && handle.routing instanceof Promise
+        ? undefined
+        : handle.tryPropose(key, current.encodeCommand(key, command))?.then(decodeReply),
     read(key: string, query: unknown, options?: ReadOptions) {
       try {
         return callQuery(sender, key, encodeQuery(key, query), receiver, options);

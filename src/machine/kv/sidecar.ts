@@ -23,7 +23,7 @@ import type {
   Reply,
   StateMachine,
 } from '../../api/state-machine.ts';
-import { EXTENDED_BYTES, isExtended, keyEnd } from '../../api/typed-protocol.ts';
+import { extensionBytes } from '../../api/typed-protocol.ts';
 import { emptyCommand } from '../command-batch.ts';
 import { KvPort } from '../kv-port.ts';
 import { applyRequest, holdsRequest } from '../request-records.ts';
@@ -42,11 +42,6 @@ interface OwnMachine extends StateMachine {
   isDistinctFromKv?: boolean;
 }
 
-/**
- * The most timers that one batch handles, so that many timers that are due together delay commands only briefly. It
- * must never change, because a replayed log must handle each timer at the same position.
- */
-const TIMERS_PER_BATCH = 500;
 /** A due time that is never reached. While a due time is finite, the leader logs the time once a second. */
 const KEEP_TIME_MS = Number.MAX_SAFE_INTEGER;
 
@@ -199,10 +194,10 @@ export class KvSidecar implements StateMachine {
     this.#allowsRequests = allowsRequests;
     // A batch without the leader's wall clock, such as a version switch, has no `Date` for the handlers.
     if (!this.hasTimers || !this.#isInstalled || calendarMs === 0) return 0;
-    let digest = 0;
-    for (let number = 1; number <= TIMERS_PER_BATCH; number++) {
-      const timer = this.#timers.takeDue(logTimeMs);
-      if (timer === undefined) break;
+    if (!this.#timers.hasDue(logTimeMs)) return 0;
+    let [digest, number] = [0, 0];
+    for (const timer of this.#timers.takeDue(logTimeMs) /* reason: only batches with due timers get here */) {
+      number += 1;
       this.#timerCall ??= emptyCommand();
       const call = Object.assign(this.#timerCall, { logTimeMs, calendarMs, slot, version, number });
       digest = Math.imul(digest ^ number, 0x9e3779b1) ^ (this.own.fire?.(timer, call) ?? 0);
@@ -328,11 +323,9 @@ export class KvSidecar implements StateMachine {
 /** Adapts a machine whose module imported `defineMachine` from an earlier release, which reads no extended payload. */
 function withoutExtension(own: OwnMachine): Pick<StateMachine, 'apply' | 'query'> {
   const shorten = (call: Command): Command => {
-    const { bytes, offset, length } = call;
-    if (!isExtended(bytes, offset, length)) return call;
-    const keyAt = offset + EXTENDED_BYTES;
-    call.offset = own.attachStore === undefined ? Math.max(offset, keyEnd(bytes, keyAt, offset + length)) : keyAt;
-    call.length = offset + length - call.offset;
+    const skipped = extensionBytes(call.bytes, call.offset, call.length, own.attachStore !== undefined);
+    call.offset += skipped;
+    call.length -= skipped;
     return call;
   };
   return {

@@ -112,6 +112,8 @@ export class Applier {
   commands = 0;
   /** True while a snapshot is being restored, during which the machine accepts neither commands nor queries. */
   isRestoring = false;
+  /** True once the snapshot at close has been requested. A timer that fired after it would have to be replayed. */
+  isClosing = false;
   /** True if the machine needs the wall-clock time, which the leader then writes into each batch. */
   readonly usesCalendar: boolean;
   /** True if the leader stamps each batch (replica/apply/calendar-stamp). */
@@ -166,6 +168,7 @@ export class Applier {
   }
 
   beforeFinalSnapshot(): void {
+    this.isClosing = true;
     this.#machine.beforeFinalSnapshot?.();
   }
 

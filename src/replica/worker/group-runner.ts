@@ -391,7 +391,7 @@ export class GroupRunner {
   #proposeTimeIfDue(): number {
     const driver = this.driver;
     const due = driver.applier.dueMs;
-    if (due === Number.POSITIVE_INFINITY || !driver.canPropose(this.#batchBytes)) return 0;
+    if (due === Number.POSITIVE_INFINITY || driver.applier.isClosing || !driver.canPropose(this.#batchBytes)) return 0;
     this.#updateLogTime();
     if (due !== this.#emptyBatchDueMs) this.#emptyBatches = 0;
     const wanted = Math.min(due, this.#emptyBatchMs + TIME_CHECKPOINT_MS);

@@ -137,4 +137,21 @@ test('what a command does to its context does not reach the next command', () =>
   assert.equal(replies, ['1k0', '1k1', 'k2', '1k3']);
 });
 
+test('a command of an earlier release sees the same fields in its context, and its timers are reported', () => {
+  const machine = defineMachine({
+    init: () => ({}),
+    apply(_, __, context) {
+      context.setTimer('t', 5);
+      return Object.keys(context).join();
+    },
+    onTimer() {},
+    query: () => '',
+  });
+  const replica = new AppliedMachine(machine);
+  assert.match(replica.propose('k', 0) as string, /key,setTimer/);
+  assert.is(replica.applier.takeTimerFailure(), undefined);
+  assert.is(replica.protocol.decodeReply(replica.apply(json.encode(0))[0]), 'logTimeMs,random,version,options');
+  assert.match(replica.applier.takeTimerFailure() ?? '', /without its routing key/);
+});
+
 test.run();

@@ -123,6 +123,14 @@ for (const [kind, machine] of Object.entries(MACHINES)) {
   });
 }
 
+test('a batch handles few timers while their writes are still removing a backlog of expired keys', () => {
+  const replica = new AppliedMachine(MACHINES.store);
+  replica.propose('a', { name: 't', ms: 5, count: 8000 });
+  replica.logTimeMs = 5;
+  replica.apply();
+  assert.is((replica.read('a') as string[]).length, 2);
+});
+
 test('a rejected command neither sets nor cancels timers, and invalid timers are refused', () => {
   const replica = new AppliedMachine(MACHINES.store);
   replica.propose('a', { name: 'kept', ms: 9 });
