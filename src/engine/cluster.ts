@@ -20,6 +20,7 @@ export class Cluster extends Engine {
     this.#links = parts.memory.innerLinks;
   }
 
+  /** Returns the current state of every shard, replica and worker. */
   status(): ClusterStatus {
     const { durability, shards } = this.#config;
     const { topology, router, workers } = this;
@@ -72,7 +73,7 @@ export class Cluster extends Engine {
     this.#links.set(replica, other, isUp);
   }
 
-  /** Returns the replicas whose link to `replica` has been cut with `setLink`. */
+  /** @internal Returns the replicas whose link to `replica` has been cut with `setLink`. */
   unlinkedOf(replica: number): number[] {
     return this.#links.cutFrom(replica);
   }
@@ -87,6 +88,7 @@ export class Cluster extends Engine {
   /**
    * Moves a shard's log time (the replicated clock by which keys expire) forward by `ms` at once. It requires
    * durability `'memory'`, and is used by `synod/testing`.
+   * @internal
    */
   async advanceLogTime(shard: number, ms: number): Promise<void> {
     if (this.#config.durability !== 'memory' || !Number.isSafeInteger(ms) || ms < 0)

@@ -112,6 +112,7 @@ export class Node extends Engine {
     this.#endpoint = await openNodeEndpoint(this, this.#config, (text) => this.warn(text));
   }
 
+  /** @internal */
   override get routing(): Routing | Promise<Routing> {
     return this.#negotiation.routing;
   }

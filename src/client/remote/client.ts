@@ -104,7 +104,10 @@ export class Client implements ByteHost, AsyncDisposable {
     this.#transport = new Transport(this.#http);
   }
 
-  /** The parameters that map keys to shards. Until a node has reported them, this getter returns a promise. */
+  /**
+   * The parameters that map keys to shards. Until a node has reported them, this getter returns a promise.
+   * @internal
+   */
   get routing(): Routing | Promise<Routing> {
     if (this.#transport.routing !== undefined) return this.#transport.routing;
     this.#routingRequest ??= this.#fetchRouting(this.#limits()).finally(() => {
@@ -255,7 +258,10 @@ export class Client implements ByteHost, AsyncDisposable {
     return callQuery(this, key, bytes, BYTES_RECEIVER, { ...optionsWithin(call), consistency: call.mode });
   }
 
-  /** Used by watches. Resolves when the shard's revision may be above `after`, or when `signal` is aborted. */
+  /**
+   * Used by watches. Resolves when the shard's revision may be above `after`, or when `signal` is aborted.
+   * @internal
+   */
   async moved(shard: number, after: number, signal: AbortSignal): Promise<void> {
     if (!(await this.#transport.watch(shard, after, signal))) await this.#poller.wait(shard, after, signal);
   }

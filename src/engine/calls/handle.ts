@@ -377,6 +377,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return new Session(sessionToken(place.shard, place.nonce), this.#attach(lane), this).opened(timeLimitMs);
   }
 
+  /** @internal */
   closeSession(proposals: Proposals, isOver: boolean): void {
     this.#active.delete(proposals);
     this.#polled.delete(proposals);
@@ -385,7 +386,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     else this.lanes.remove(proposals.lane);
   }
 
-  /** How keys map to shards. This is a promise until a new node has agreed on the mapping with the other members. */
+  /**
+   * How keys map to shards. This is a promise until a new node has agreed on the mapping with the other members.
+   * @internal
+   */
   get routing(): Routing | Promise<Routing> {
     return this.#routing;
   }
@@ -395,7 +399,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return shardOf(key, this.#routing);
   }
 
-  /** Returns the index of the worker that hosts `shard` in each local replica. */
+  /** @internal Returns the index of the worker that hosts `shard` in each local replica. */
   workerOf(shard: number): number {
     return workerOfGroup(shard, this.topology);
   }
@@ -458,15 +462,17 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return { duration: this.#calls.durations };
   }
 
-  /** Closes a lane and ends its session. */
+  /** @internal Closes a lane and ends its session. */
   closeLane(lane: LaneClient): void {
     this.lanes.end(lane);
   }
 
+  /** @internal */
   failureOf(shard: number, kind?: number): SynodError | undefined {
     return this.#closing === undefined ? this.router.failureOf(shard, kind) : closed();
   }
 
+  /** @internal */
   growthRefusalOf(shard: number, command?: Uint8Array): SynodError | undefined {
     return this.router.growthRefusalOf(shard, command);
   }
@@ -474,11 +480,13 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /**
    * Returns an error if `command` must not be proposed yet, because a member that runs an earlier version would apply
    * it differently.
+   * @internal
    */
   versionRefusalOf(_command: Uint8Array): SynodError | undefined {
     return undefined;
   }
 
+  /** @internal */
   nextWake(): Promise<void> {
     return this.completionLoop.nextWake();
   }
@@ -567,14 +575,17 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     while (this.lanes.ending > 0 && performance.now() < last) await this.completionLoop.nextWake();
   }
 
-  /** The number of calls that wait for a reply. */
+  /** @internal The number of calls that wait for a reply. */
   get inFlight(): number {
     let count = 0;
     for (const proposals of this.#polled) count += proposals.pending;
     return count;
   }
 
-  /** Returns the median and p99 latency in milliseconds of a sample of calls since the previous invocation. */
+  /**
+   * Returns the median and p99 latency in milliseconds of a sample of calls since the previous invocation.
+   * @internal
+   */
   latencies(): { p50: number | null; p99: number | null } {
     return this.#calls.latencies();
   }

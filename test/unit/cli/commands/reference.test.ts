@@ -24,8 +24,14 @@ function firstCells(heading: string): string[] {
 const CONCERNS: Readonly<Record<Scope, string>> = { cluster: 'cluster', node: 'node', both: '' };
 const ROWS_BEFORE = ['| option | default | allowed | for | |', '| --- | --- | --- | --- | --- |'];
 
-function settingsTable(): string {
-  return [...ROWS_BEFORE, ...SETTINGS.map(row)].join('\n');
+/** The settings that most deployments set. The reference lists them first, in a table of their own. */
+const COMMON = [
+  ...['id', 'members', 'directory', 'bootstrap', 'join', 'shards', 'machine', 'tls.ca', 'tls.cert', 'tls.key'],
+  ...['client.listen', 'client.access', 'resp.listen', 'monitorListen', 'memoryBytesMax', 'timeoutMs', 'logger'],
+];
+
+function settingsTable(isCommon: boolean): string {
+  return [...ROWS_BEFORE, ...SETTINGS.filter(({ name }) => COMMON.includes(name) === isCommon).map(row)].join('\n');
 }
 
 function row({ name, default: preset, allowed, scope, doc }: Setting): string {
@@ -42,8 +48,9 @@ test('the reference lists exactly the error codes, with their retryable flags', 
   }
 });
 
-test('the table of options in the reference matches the settings', () => {
-  assert.ok(PAGE.includes(`\n${settingsTable()}\n`), `put this into src/docs/reference.md:\n${settingsTable()}`);
+test('the tables of options in the reference match the settings', () => {
+  for (const table of [settingsTable(true), settingsTable(false)])
+    assert.ok(PAGE.includes(`\n${table}\n`), `put this into src/docs/reference.md:\n${table}`);
 });
 
 test('every exit code is listed with its meaning, and no other', () => {
