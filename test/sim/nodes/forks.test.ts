@@ -258,6 +258,19 @@ scripted(
   },
 );
 
+scripted('a sole voter on a copy waits for its standbys, until accept names all that are gone', async (operator) => {
+  const [voter] = await rollBackSoleVoter(operator);
+  for (const without of [[2], [2, 3]]) {
+    voter.start();
+    await operator.around.world.sleep(7000);
+    assert.match(await read(voter), /^ERR_/);
+    await close(voter);
+    await accept(voter, without);
+  }
+  voter.start();
+  await expectValue(operator, [voter], 'nobody');
+});
+
 for (const without of [undefined, [5], [4, 5]])
   scripted(
     `accept excludes only the voter that is gone, although another is late (names: ${without})`,
