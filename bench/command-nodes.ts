@@ -61,6 +61,10 @@ export class CommandNodes implements AsyncDisposable {
     await once(child, 'exit');
   }
 
+  pid(index: number): number {
+    return this.#processes[index]?.pid ?? 0;
+  }
+
   async status(index: number): Promise<NodeStatus> {
     return (await (await fetch(`${this.urls[index]}/status`)).json()) as NodeStatus;
   }

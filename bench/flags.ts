@@ -29,7 +29,7 @@ export const SUITES: readonly string[] = [
     'nodes',
     'shards',
     'reshard',
-    'snapshots',
+    'snapshots', 'growth',
     'store',
     'recipes',
     'machines',

@@ -29,6 +29,7 @@ const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<Bench
   shards: async (settings) => (await import('./shards.bench.ts')).shardsCases(settings),
   reshard: async (settings) => (await import('./reshard.bench.ts')).reshardCases(settings),
   snapshots: async () => (await import('./snapshots.bench.ts')).snapshotsCases(),
+  growth: async () => (await import('./growth.bench.ts')).growthCases(),
   transport: async () => (await import('./transport.bench.ts')).transportCases(),
   nodes: async () => (await import('./nodes.bench.ts')).nodesCases(),
   store: async () => (await import('./store.bench.ts')).storeCases(),

@@ -22,6 +22,7 @@ require('piscina');
 ${[
   ['native/build', '.node'],
   ['prebuilds', '.node'],
+  ['dist/joined/lua', ''],
   ['src/server/dashboard', ''],
   ['dist/src/server/dashboard', '.js'],
 ]

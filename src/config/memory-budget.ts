@@ -17,8 +17,8 @@ const SHARD_BYTES = 160 * 1024;
 const HISTORY_BYTES = 4 * MIB;
 /** With many shards, few fill their history. No more than this share of the budget is set aside for them. */
 const HISTORY_SHARE_MAX = 1 / 8;
-/** A durable state needs a quarter more, for the data that commands overwrite while a snapshot is written. */
-const DURABLE_FACTOR = 1.25;
+/** A durable state needs a fifth more, for the data that commands overwrite while a snapshot is written. */
+const DURABLE_FACTOR = 1.2;
 /** With durability 'memory', two snapshots and a log of twice their size are in memory too. */
 const VOLATILE_FACTOR = 5;
 /** However many buffers the engine could fill, this share of the budget is left to the state. */
@@ -75,6 +75,12 @@ export function planMemory(
     logChunks,
     heapBytes: Math.max(HEAP_BYTES_MIN, Math.floor(free / replicas)),
   };
+}
+
+/** Returns a budget with which a durable node can hold a state of this size, unless it has very many shards. */
+export function budgetFor(stateBytes: number, workers: number): number {
+  const fixed = PROCESS_BYTES + workers * (WORKER_BYTES + ENTRY_CHUNKS * LOG_SEGMENT_BYTES);
+  return (fixed + DURABLE_FACTOR * stateBytes) / (1 - HISTORY_SHARE_MAX);
 }
 
 /** Returns how many bytes all client connections of a node together may hold in unsent replies. */

@@ -14,7 +14,7 @@ const MIB = 2 ** 20;
 const FULL = 'ERR_SYNOD_STATE_FULL';
 const VALUE = 'v'.repeat(30_000);
 /** A budget that leaves the state 10 MiB on disk. */
-const SMALL = { memoryBytesMax: 100 * MIB, shards: 1 };
+const SMALL = { memoryBytesMax: 96 * MIB, shards: 1 };
 
 function scratch() {
   const path = mkdtempSync(join(tmpdir(), 'synod-memory-'));
@@ -47,9 +47,9 @@ test('a full store serves reads and deletes in every thread, and deletes lift th
   const store = kv(cluster);
   const error = await fill((index) => store.put(`key-${index}`, VALUE));
   assert.is(error.code, FULL);
-  assert.match(error.message, /uses 1\d(\.\d)? MiB of the 10 MiB .* memoryBytesMax \(100 MiB\) .* Delete data/);
+  assert.match(error.message, /uses 1\d(\.\d)? MiB of the 10 MiB .* memoryBytesMax \(96 MiB\) .* Delete data/);
   const { memory, shards } = cluster.status();
-  assert.equal([memory.isFull, memory.limitBytes, memory.budgetBytes], [true, 10 * MIB, 100 * MIB]);
+  assert.equal([memory.isFull, memory.limitBytes, memory.budgetBytes], [true, 10 * MIB, 96 * MIB]);
   assert.is(shards[0].replicas[0].keys, await store.count(''));
   assert.ok(shards[0].replicas[0].stateBytes >= memory.usedBytes && memory.usedBytes >= memory.limitBytes);
   assert.match(cluster.metrics(), /^synod_memory_full 1$/m);

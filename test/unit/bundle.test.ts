@@ -38,7 +38,7 @@ test('an entry point re-exports its bundle until tsc rewrites it', () => {
   try {
     writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
     symlinkSync(MODULES, join(root, 'node_modules'));
-    for (const name of ['bundle.js', 'constants.js', 'entries.js', 'traced.js'])
+    for (const name of ['bundle.js', 'constants.js', 'entries.js', 'traced.js', 'lua-package.js'])
       cpSync(join(PROGRAMS, name), join(dist, 'native', name));
     compile('1');
     for (let run = 0; run < 2; run++) {

@@ -8,7 +8,7 @@ import { nodeFileTrace } from '@vercel/nft';
 
 const { fileList } = await nodeFileTrace(['example.mjs']);
 const loadedByPath = readdirSync('node_modules/synod', { recursive: true }).filter((file) =>
-  /^(?!node_modules).*(\.node|dashboard\/\w+\.(html|css|js))$/.test(file),
+  /^(?!node_modules).*(\.node|\.wasm|\.mjs|dashboard\/\w+\.(html|css|js))$/.test(file),
 );
 assert.deepEqual(
   loadedByPath.filter((file) => !fileList.has(join('node_modules/synod', file))),

@@ -34,7 +34,7 @@ test('more replicas and snapshots in memory leave less, but never nothing', () =
   assert.is(alone.logChunks, 4);
   assert.ok(plan(4096 * MIB, { ...NODE, replicas: 3 }).stateBytes < alone.stateBytes);
   assert.ok(plan(4096 * MIB, NODE, 'memory').stateBytes < alone.stateBytes / 3);
-  assert.is(plan(100 * MIB, { replicas: 15, workers: 8, logs: 8 }).stateBytes, 10 * MIB);
+  assert.is(plan(96 * MIB, { replicas: 15, workers: 8, logs: 8 }).stateBytes, 10 * MIB);
 });
 
 test('0 turns the limit off', () => {

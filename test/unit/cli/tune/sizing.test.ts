@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { sizeOf } from '../../../../src/cli/tune/sizing.ts';
+import { planMemory } from '../../../../src/config/index.ts';
 
 const SMALL = { members: 3, workers: 1, keys: 0, bytesPerKey: 128, snapshotLogBytes: 2 ** 28 };
 
@@ -14,7 +15,9 @@ test('the estimate grows with the state (memory, snapshots) and with the workers
     ReturnType<typeof sizeOf>,
   ];
   assert.equal([none.threads, workers.threads], [4, 6]);
-  assert.is(state.diskBytes - none.diskBytes, 3 * 1.28e9);
+  assert.is(state.diskBytes - none.diskBytes, 3 * 1.28e9 + 3 * (1.28e9 - 2 ** 28), 'the snapshot interval grows too');
+  const budget = { memoryBytesMax: Math.ceil(state.memoryBytes), durability: 'auto', shards: 64 } as const;
+  assert.ok(planMemory(budget, { replicas: 1, workers: 1, logs: 1 }).stateBytes >= 1.28e9);
   assert.ok(state.memoryBytes - none.memoryBytes >= 1.28e9);
   assert.is(workers.diskBytes, 2 * none.diskBytes);
   assert.ok(workers.memoryBytes > none.memoryBytes);
