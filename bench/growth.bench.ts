@@ -31,7 +31,9 @@ export function growthCases(): BenchCase[] {
     'written-1m': (context: Context) => written(context, 1e6),
     'written-10m': (context: Context) => written(context, 1e7),
   };
-  return process.platform === 'linux' ? Object.entries(runs).map(([name, run]) => ({ suite: 'growth', name, run })) : [];
+  return process.platform === 'linux'
+    ? Object.entries(runs).map(([name, run]) => ({ suite: 'growth', name, run }))
+    : [];
 }
 
 function procField(pid: number, file: string, field: string): number {
@@ -52,10 +54,12 @@ async function write(store: ReturnType<typeof kv>, { count, span, valueBytes, ba
   let next = 0;
   const caller = async (): Promise<void> => {
     while (next < count) {
-      await store.putMany(Array.from({ length: batch }, () => [keyOf(next++ % span), value] as const)).catch((error) => {
-        if (error.code !== 'ERR_SYNOD_STATE_FULL') throw error;
-        next = count;
-      });
+      await store
+        .putMany(Array.from({ length: batch }, () => [keyOf(next++ % span), value] as const))
+        .catch((error) => {
+          if (error.code !== 'ERR_SYNOD_STATE_FULL') throw error;
+          next = count;
+        });
     }
   };
   await Promise.all(Array.from({ length: CALLERS }, caller));

@@ -11,9 +11,11 @@ const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 const RUN_MS = 150_000;
 const ISOLATE = ['unshare', '--map-root-user', '--net'];
 
-/** Returns the shell blocks of a section of operating.md. */
+/** Returns the shell blocks of a section of the operators' pages. */
 export function blocksOf(heading: string): string[] {
-  const page = readFileSync(join(ROOT, 'src/docs/operating.md'), 'utf8');
+  const page = ['security', 'operating']
+    .map((name) => readFileSync(join(ROOT, `src/docs/${name}.md`), 'utf8'))
+    .join('');
   const start = page.indexOf(`\n## ${heading}\n`);
   assert.ok(start >= 0, `the page has a section ${heading}`);
   const section = page.slice(start, page.indexOf('\n## ', start + 1));

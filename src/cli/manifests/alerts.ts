@@ -1,4 +1,4 @@
-/** The Prometheus alert rules. A test checks that the table in operating.md matches them. */
+/** The Prometheus alert rules. A test checks that the table in monitoring.md matches them. */
 import { stringify } from 'yaml';
 import { type Deployment, MONITOR_PORT } from './deployment.ts';
 

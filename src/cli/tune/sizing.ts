@@ -32,7 +32,8 @@ const SEGMENTS_AHEAD = 2;
 export function sizeOf({ members, workers, keys, bytesPerKey, snapshotLogBytes }: Sized): Size {
   const state = keys * bytesPerKey;
   const rings = 2 * (members - 1) * (PEER_RING_BYTES + PEER_CONTROL_RING_BYTES);
-  const log = SNAPSHOTS_KEPT * INTERVAL * Math.max(snapshotLogBytes, state / workers) + SEGMENTS_AHEAD * LOG_SEGMENT_BYTES;
+  const log =
+    SNAPSHOTS_KEPT * INTERVAL * Math.max(snapshotLogBytes, state / workers) + SEGMENTS_AHEAD * LOG_SEGMENT_BYTES;
   return {
     threads: 2 * workers + 2,
     memoryBytes: budgetFor(state + keys * KEY_MEMORY_BYTES, workers) + workers * rings,

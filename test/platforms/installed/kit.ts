@@ -66,7 +66,7 @@ export function install(folder: string, ...packages: string[]): void {
 }
 
 export function manual(): string {
-  return readFileSync(join(ROOT, 'src/docs/operating.md'), 'utf8');
+  return ['deployment', 'monitoring'].map((name) => readFileSync(join(ROOT, `src/docs/${name}.md`), 'utf8')).join('');
 }
 
 /** The manual's settings for webpack, as properties of an object literal. */

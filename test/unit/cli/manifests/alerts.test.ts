@@ -41,8 +41,8 @@ function alertsTable(): string {
 }
 
 test('the table of alerts in the manual matches the rules', () => {
-  const page = readFileSync(new URL('../../../../../src/docs/operating.md', import.meta.url), 'utf8');
-  assert.ok(page.includes(`\n${alertsTable()}\n`), `put this into src/docs/operating.md:\n${alertsTable()}`);
+  const page = readFileSync(new URL('../../../../../src/docs/monitoring.md', import.meta.url), 'utf8');
+  assert.ok(page.includes(`\n${alertsTable()}\n`), `put this into src/docs/monitoring.md:\n${alertsTable()}`);
 });
 
 test.run();
