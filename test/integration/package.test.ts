@@ -19,9 +19,21 @@ import * as assert from 'uvu/assert';
 const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 const EXAMPLE_MS = 60_000;
 
+/** The Lua engine is not a dependency, so the package must contain it. */
+const SCRIPT_EXAMPLE = `
+import { connect } from 'node:net';
+import { openNode } from 'synod';
+const place = { id: 1, members: '1@127.0.0.1:1', listen: '127.0.0.1:0', resp: { listen: 0 } };
+const node = await openNode({ ...place, shards: 1, durability: 'memory', bootstrap: true });
+await node.ready();
+const socket = connect(new URL(node.respUrl).port, '127.0.0.1');
+socket.end('*3\\r\\n$4\\r\\nEVAL\\r\\n$10\\r\\nreturn 6*7\\r\\n$1\\r\\n0\\r\\n');
+for await (const reply of socket) process.stdout.write(reply);
+await node.close();`;
+
 const test = suite('integration/package');
 
-test("the README's example runs from the packed tarball", () => {
+test("the README's example and a Redis script run from the packed tarball", () => {
   const home = mkdtempSync(join(tmpdir(), 'synod-package-'));
   try {
     const packed = execFileSync('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', home], {
@@ -40,6 +52,8 @@ test("the README's example runs from the packed tarball", () => {
     const options = { cwd: home, encoding: 'utf8', timeout: EXAMPLE_MS } as const;
     assert.is(execFileSync(process.execPath, ['example.mjs'], options), 'hello\n');
     assert.is(execFileSync(process.execPath, ['example.mjs'], options), 'hello\n', 'and again, over its own directory');
+    writeFileSync(join(home, 'script.mjs'), SCRIPT_EXAMPLE);
+    assert.is(execFileSync(process.execPath, ['script.mjs'], options), ':42\r\n');
   } finally {
     rmSync(home, { recursive: true, force: true });
   }
