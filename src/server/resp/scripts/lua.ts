@@ -20,8 +20,8 @@ const UNTOUCHED = Buffer.alloc(STACK_END[1] - STACK_END[0]);
 /** Placed before a script, so that it is compiled but not run. It is on the first line to keep the line numbers. */
 const COMPILE_ONLY = 'do return end ';
 /**
- * Placed before every script. The engine passes a number to a command with 14 digits, which would round a time in
- * microseconds, whereas Redis uses 17.
+ * The engine passes a number to a command with 14 digits, which would round a time in microseconds, whereas Redis uses
+ * 17. This prelude corrects that. Compiling it doubles the cost of a call, so only scripts that pass numbers get it.
  */
 const PRELUDE = `local redis = (function(base)
   local function try(...)
@@ -36,6 +36,9 @@ const PRELUDE = `local redis = (function(base)
   end
   return setmetatable({call = call, pcall = try}, {__index = base})
 end)(redis);`.replace(/\n */g, ' ');
+const NUMBER = /^-?\d[\d.e+-]*$/;
+const NUMBER_BYTES_MAX = 24;
+const NUMERIC_SCRIPTS_MAX = 10_000;
 const REDIS_FIELDS = {
   REDIS_VERSION: { value: '7.0.0' },
   REDIS_VERSION_NUM: { value: 0x070000 },
@@ -44,6 +47,12 @@ const REDIS_FIELDS = {
 
 /** The instance has run out of memory or stack, and cannot be used again. */
 export class LuaCrash extends Error {}
+
+/** The script has passed a number to a command for the first time. The task must be repeated. */
+export class NeedsPrelude extends Error {}
+
+/** The digests of the scripts that need the prelude. */
+const numericScripts = new Set<string>();
 
 /** Runs a command for a script, and returns its Redis reply. */
 export type HostCall = (args: Buffer[]) => string;
@@ -79,6 +88,7 @@ export class Lua {
    * Runs a script and returns its reply.
    *
    * @throws {JobFailure} If it exceeds the limit on steps or on the size of a reply.
+   * @throws {NeedsPrelude} If it must be run again.
    * @throws {LuaCrash} If it exhausts the memory or the stack.
    */
   run(
@@ -87,12 +97,23 @@ export class Lua {
     call: HostCall,
   ): string {
     let rejection = '';
+    const hasPrelude = numericScripts.has(script.sha);
+    let needsPrelude = false;
+    const isComputed = (text: string): boolean => NUMBER.test(text) && !script.args.includes(text);
     this.#call = (args): string => {
+      needsPrelude ||= !hasPrelude && args.some((arg) => arg.length <= NUMBER_BYTES_MAX && isComputed(latin1(arg)));
+      if (needsPrelude) return errorLine('ERR the script is repeated');
       const reply = call(args);
       if (reply[0] === '-') rejection = reply.slice(1, -2);
       return reply;
     };
-    const value = this.#eval(PRELUDE + script.source, script.keys.map(bytesOf), script.args.map(bytesOf));
+    const source = hasPrelude ? PRELUDE + script.source : script.source;
+    const value = this.#eval(source, script.keys.map(bytesOf), script.args.map(bytesOf));
+    if (needsPrelude) {
+      if (numericScripts.size === NUMERIC_SCRIPTS_MAX) numericScripts.clear();
+      numericScripts.add(script.sha);
+      throw new NeedsPrelude();
+    }
     if (!isError(value) || value.meta === undefined) return formatReply(value, protocol, { bytes: 0 });
     let { kind, name, line } = value.meta;
     let message = `${value.code} ${latin1(value.err.subarray(0, MESSAGE_BYTES_MAX)).replace(/\0$/, '')}`;
@@ -100,7 +121,7 @@ export class Lua {
     if (kind === 'command-arg-type') message = 'ERR Lua redis lib command arguments must be strings or integers';
     else if (kind === 'global-read')
       message = `ERR user_script:${line}: Script attempted to access nonexistent global variable '${name}'`;
-    else if (rejection !== '' && message.endsWith(rejection)) {
+    else if (hasPrelude && rejection !== '' && message.endsWith(rejection)) {
       line = Number(/^ERR user_script:(\d+): /.exec(message)?.[1] ?? lineOfTailCall(script.source));
       message = rejection;
     }
