@@ -6,6 +6,7 @@
  * only during `apply`. The shared state is stored under a global symbol, because a user's module may import another copy
  * of this package than the worker does.
  */
+import { types } from 'node:util';
 import type { Command } from '../api/state-machine.ts';
 import { processTimeZone, type Replace, TimeZone } from './time-zone.ts';
 
@@ -61,6 +62,14 @@ class BorrowedSources implements Sources {
   }
 }
 
+/** Converts an object as the constructor of `Date` does. */
+function toPrimitive(value: unknown): unknown {
+  if (Object(value) !== value) return value;
+  const object = value as { [Symbol.toPrimitive]?(hint: string): unknown };
+  const primitive = object[Symbol.toPrimitive]?.('default') ?? object.valueOf?.();
+  return Object(primitive) === primitive ? String(value) : primitive;
+}
+
 function replaceGlobals(sources: Sources, zone: TimeZone | undefined): () => void {
   const originals: [object, string, unknown][] = [];
   const replace: Replace = (target, name, value) => {
@@ -73,7 +82,8 @@ function replaceGlobals(sources: Sources, zone: TimeZone | undefined): () => voi
     if (args.length === 0) return [now()];
     if (zone === undefined) return args;
     if (args.length > 1) return [zone.fromWall(RealDate.UTC(...(args as [number, number])))];
-    return typeof args[0] === 'string' ? [zone.parse(args[0])] : args;
+    const value = types.isDate(args[0]) ? args[0] : toPrimitive(args[0]);
+    return [typeof value === 'string' ? zone.parse(value) : value];
   };
   const date: DateConstructor = new Proxy(RealDate, {
     // Constructing with the proxy as `new.target` is several times slower.

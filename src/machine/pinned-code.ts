@@ -1,6 +1,7 @@
 /**
  * Records which code a machine consists of, so that every thread of a process runs the code that was opened. The code
- * is the machine's module and the files that it imports statically by relative paths. Packages are not followed.
+ * is the machine's module and the files that it imports by literal relative paths. Packages and `#` aliases are
+ * not followed.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
@@ -21,8 +22,9 @@ export interface PinnedCode extends CodeFiles {
   identity: string;
 }
 
-const RELATIVE_IMPORT =
-  /(?:^|[;\n])\s*(?:import|export)(?!\s+type\b)(?:[\w\s{},*$]*\bfrom)?\s*['"](\.\.?\/[^'"\n]+)['"]|\brequire\(\s*['"](\.\.?\/[^'"\n]+)['"]/g;
+/** It also matches in comments and strings, which only pins one more file. */
+const RELATIVE_IMPORT = /\b(?:from|import|import\(|require\()\s*['"](\.\.?\/[^'"\n]+)['"]/g;
+const TYPE_IMPORT = /^(?:import|export) type (?:\{[^{}]*\}|\w+|\* as \w+) from/gm;
 const SOURCE = /\.[cm]?[jt]sx?$/;
 
 function contentOf(path: string): Buffer | undefined {
@@ -63,8 +65,8 @@ export function readCode(href: string): CodeFiles {
     const content = contentOf(path);
     hashes[path] = hashOf(content);
     if (content === undefined || !SOURCE.test(path)) continue;
-    for (const [, imported, required] of content.toString().matchAll(RELATIVE_IMPORT)) {
-      const file = fileOf(resolve(dirname(path), imported ?? required));
+    for (const [, imported] of content.toString().replace(TYPE_IMPORT, '').matchAll(RELATIVE_IMPORT)) {
+      const file = fileOf(resolve(dirname(path), imported));
       if (file !== undefined && !file.startsWith(synod)) paths.add(file);
     }
   }

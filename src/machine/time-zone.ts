@@ -11,6 +11,10 @@ const OFFSET = /GMT(?:([+-])(\d+):(\d+)(?::(\d+))?)?$/;
 const ISO_DATE = /^([+-]\d\d)?\d{4}(-\d\d){0,2}$/;
 const HAS_ZONE = /(\d|\s)(Z|UTC?|GMT|[ECMP][SD]T)\b|:\d\d(\.\d+)?\s*([AP]M\s*)?[+-]\d/i;
 
+/** A subclass of `Date` may override these, which the built-in methods ignore. */
+const { getTime, setTime } = Date.prototype;
+const COMMENT = /\([^()]*\)/g;
+
 type Method = (this: Date, ...args: unknown[]) => unknown;
 /** Replaces a property, in a way that the caller can undo. */
 export type Replace = (target: object, name: string, value: unknown) => void;
@@ -43,7 +47,7 @@ export class TimeZone {
   }
 
   #wall(date: Date): Date {
-    return new this.#Date(date.getTime() + this.#offsetAt(date.getTime()));
+    return new this.#Date(getTime.call(date) + this.#offsetAt(getTime.call(date)));
   }
 
   /** As in ECMAScript, a wall time that is repeated or skipped has the offset from before that transition. */
@@ -56,7 +60,7 @@ export class TimeZone {
   readonly parse = (value: unknown): number => {
     const text = String(value);
     const ms = this.#parse(text);
-    if (Number.isNaN(ms) || ISO_DATE.test(text) || HAS_ZONE.test(text)) return ms;
+    if (Number.isNaN(ms) || ISO_DATE.test(text) || HAS_ZONE.test(text.replace(COMMENT, ''))) return ms;
     return this.fromWall(this.#parse(/\dT\d/i.test(text) ? `${text}Z` : `${text} UTC`));
   };
 
@@ -66,7 +70,7 @@ export class TimeZone {
   }
 
   #timeText(date: Date): string {
-    const minutes = Math.trunc(this.#offsetAt(date.getTime()) / 60_000);
+    const minutes = Math.trunc(this.#offsetAt(getTime.call(date)) / 60_000);
     const offset = String(100 * Math.trunc(Math.abs(minutes) / 60) + (Math.abs(minutes) % 60)).padStart(4, '0');
     const name = this.#names.formatToParts(date).find(({ type }) => type === 'timeZoneName')?.value;
     return `${this.#wall(date).toUTCString().slice(-12, -4)} GMT${minutes < 0 ? '-' : '+'}${offset} (${name})`;
@@ -83,19 +87,19 @@ export class TimeZone {
       define(`get${field}`, (date) => methods[`getUTC${field}`].call(this.#wall(date)));
     for (const field of FIELDS) {
       define(`set${field}`, (date, args) =>
-        date.setTime(this.fromWall(methods[`setUTC${field}`].apply(this.#wall(date), args) as number)),
+        setTime.call(date, this.fromWall(methods[`setUTC${field}`].apply(this.#wall(date), args) as number)),
       );
     }
-    define('getYear', (date) => date.getFullYear() - 1900);
-    define('getTimezoneOffset', (date) => Math.trunc(-this.#offsetAt(date.getTime()) / 60_000) + 0);
+    define('getYear', (date) => this.#wall(date).getUTCFullYear() - 1900);
+    define('getTimezoneOffset', (date) => Math.trunc(-this.#offsetAt(getTime.call(date)) / 60_000) + 0);
     const defineText = (name: string, text: (date: Date) => string): void =>
-      define(name, (date) => (Number.isNaN(date.getTime()) ? 'Invalid Date' : text(date)));
+      define(name, (date) => (Number.isNaN(getTime.call(date)) ? 'Invalid Date' : text(date)));
     defineText('toDateString', (date) => this.#dateText(date));
     defineText('toTimeString', (date) => this.#timeText(date));
     defineText('toString', (date) => `${this.#dateText(date)} ${this.#timeText(date)}`);
     const zoned = ([locales, options]: unknown[]): unknown[] => {
       const given = options as Intl.DateTimeFormatOptions | undefined;
-      return [locales, { ...given, timeZone: given?.timeZone ?? this.#name }];
+      return [locales, Object.create(Object(given), { timeZone: { value: given?.timeZone ?? this.#name } })];
     };
     for (const name of ['toLocaleString', 'toLocaleDateString', 'toLocaleTimeString']) {
       const original = methods[name];
@@ -105,6 +109,7 @@ export class TimeZone {
       construct: (target, args, newTarget) => Reflect.construct(target, zoned(args), newTarget),
       apply: (target, _this, args) => Reflect.construct(target, zoned(args)),
     });
+    replace(Intl.DateTimeFormat.prototype, 'constructor', format);
     replace(Intl, 'DateTimeFormat', format);
   }
 }

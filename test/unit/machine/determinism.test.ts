@@ -52,6 +52,21 @@ function localResults(): unknown[] {
     String(new Date(Number.NaN)),
     new Date(Number.NaN).setFullYear(2020),
   ];
+  class Frozen extends Date {
+    override getTime = () => 0;
+  }
+  const local = '2024-01-05 10:00';
+  const convertible = [Object(local), [local], { valueOf: () => 5 }, new Date(7), 'Jan 5 2024 (foo UTC)'];
+  const Format = new Intl.DateTimeFormat().constructor as typeof Intl.DateTimeFormat;
+  results.push(
+    convertible.map((value) => new Date(value).getTime()),
+    [
+      new Frozen(local).getHours(),
+      new Frozen(local).setHours(3),
+      new Format('en-GB', { timeStyle: 'short' }).format(0),
+    ],
+    new Date(0).toLocaleString('en-GB', Object.create({ hour: 'numeric' })),
+  );
   for (const day of days) {
     const [year, month, date] = day.split('-').map(Number);
     for (const hour of [0, 1, 2, 6, 7, 15, 23]) {

@@ -11,6 +11,7 @@ import { KvMachine } from '../../../src/machine/kv/machine.ts';
 
 import { KvSidecar } from '../../../src/machine/kv/sidecar.ts';
 import { definitionOf, describeMachine, loadHostedMachine, loadMachine } from '../../../src/machine/load.ts';
+import { readCode } from '../../../src/machine/pinned-code.ts';
 
 const OPTIONS = { groupId: 3, replicaIndex: 1 };
 const WHOLE = `
@@ -123,6 +124,24 @@ test('a machine in TypeScript that cannot be loaded names a setup that works', a
 test('a module that failed to load is loaded once it is corrected', async () => {
   await refusal(moduleOf('corrected.mjs', 'export const ='));
   assert.type(await loadMachine(moduleOf('corrected.mjs', WHOLE)), 'function');
+});
+
+test('imports are found in any layout, except for those of types', () => {
+  const lines = [
+    "import {\n a, // price\n größe } from './a.mjs'",
+    "/* note */ import './b.mjs'",
+    'function f(){}import{c}from"./c.mjs"',
+    "await import('./d.mjs'); require('./e.mjs')",
+    "import type { F } from './f.mjs'",
+  ];
+  for (const name of 'abcdef') moduleOf(`${name}.mjs`, '');
+  const { hashes } = readCode(pathToFileURL(moduleOf('layouts.ts', lines.join('\n'))).href);
+  assert.equal(
+    Object.keys(hashes)
+      .slice(1)
+      .map((path) => basename(path, '.mjs')),
+    [...'abcde'],
+  );
 });
 
 test('pinned code follows relative imports and keeps its target when a link is switched', async () => {
