@@ -35,6 +35,16 @@ export function recoverCommit(state: ReplicaState, commit: Slot, truncationPoint
 }
 
 /**
+ * Ends recovery by advancing the commit watermark over the fetched values that follow it. Their records carry an earlier
+ * watermark, and a member that reported that one would hide chosen values from a replica that relies on it (rule T21).
+ */
+export function recoverLearned(state: ReplicaState): void {
+  const { window } = state;
+  while (state.nextEpochSlot === 0 && window.base < window.nextSlot && window.learned[window.index(window.base)] === 1)
+    recoverCommit(state, window.base + 1);
+}
+
+/**
  * Replays the WAL record that starts an epoch. `ballot` stays promised. If the replica lost its state earlier, it still
  * may not vote until it has rejoined (rule M16).
  *

@@ -22,7 +22,8 @@ export interface Noticed {
   warn(text: string): void;
 }
 
-type VerificationState = Pick<OpenedNodeDirectory, 'isUnverified' | 'isRolledBack' | 'unverifiedReason'>;
+type VerificationState = Pick<OpenedNodeDirectory, 'isUnverified' | 'isRolledBack' | 'unverifiedReason'> &
+  Partial<Pick<OpenedNodeDirectory, 'isReplacement'>>;
 
 type Acceptance = Pick<ExcludedMembers, 'awaitedIds' | 'excludedIds'>;
 
@@ -38,12 +39,14 @@ export function warnWhileRejoining(
   acceptance?: Acceptance,
 ): () => void {
   let notices = 0;
+  let mayBeRejoining = directory.isReplacement === true;
   const timer = setInterval(() => {
     notices += 1;
     const isEarly = directory.unverifiedReason === FIRST_START && notices < FIRST_START_NOTICES;
+    mayBeRejoining &&= node.status().shards.some(({ role }) => role === 'rejoining');
     const text = directory.isUnverified
       ? unverifiedWarning(node, directory, isEarly ? undefined : path, acceptance)
-      : lostLogWarning(node);
+      : lostLogWarning(node, mayBeRejoining);
     if (text !== '') node.warn(text);
   }, everyMs);
   timer.unref();
@@ -83,8 +86,10 @@ function unverifiedWarning(
  * Returns the warning for a node that lost its log, or '' if no warning is due. Such a node needs a promise from every
  * other voter before it votes or truncates its log.
  */
-function lostLogWarning(node: Noticed): string {
+function lostLogWarning(node: Noticed, isRejoining: boolean): string {
   const away = node.links.filter(({ state }) => state !== 'up');
+  if (away.length === 0 && isRejoining)
+    return 'This node lost its log and does not vote yet: it is catching up. If another voter has lost its log too, the two wait for each other; use synod member replace on one of them.';
   if (away.length === 0 || node.status().shards.every(({ role }) => role !== 'rejoining')) return '';
   return `This node lost its log and does not vote yet: it waits for ${namesOf(away)}. Start ${namesOf(away)} with the existing directory. If that is gone, use synod member replace, or synod recover if the other voters are not a majority.`;
 }

@@ -44,7 +44,7 @@ import {
   VALUE_RECORDED,
   VALUE_STAGED,
 } from '../../paxos/outbox.ts';
-import { recoverCommit } from '../../paxos/recovery.ts';
+import { recoverCommit, recoverLearned } from '../../paxos/recovery.ts';
 import { Replica } from '../../paxos/replica.ts';
 import type { ReplicaOptions } from '../../paxos/replica-state.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
@@ -162,6 +162,7 @@ export class GroupDriver {
   /** Ends recovery. All recovered records are durable, and slots below the commit watermark may now be applied. */
   finishRecovery(leadershipSerial: number): void {
     const { state } = this.replica;
+    recoverLearned(state);
     state.persistedSequence = state.lastSequence;
     state.leadershipSerial = leadershipSerial;
     this.#ledger = new PersistTracker(PENDING_RECORDS_MAX, state.lastSequence);

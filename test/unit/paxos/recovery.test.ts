@@ -7,6 +7,7 @@ import { STOP_SIGN } from '../../../src/paxos/message.ts';
 import {
   recoverCommit,
   recoverEpoch,
+  recoverLearned,
   recoverLostState,
   recoverMark,
   recoverPromise,
@@ -113,6 +114,18 @@ test('W5, M5, M14, M16: an epoch record voids older votes, but keeps the promise
   assert.equal([state.configuration.epoch, state.outbox.epoch, state.nextEpochSlot], [2, 2, 0]);
   assert.equal([state.commitWatermark, state.window.nextSlot, state.window.voteBallot[1]], [1, 1, 0]);
   assert.equal([state.promisedBallot, state.promiseSequence, state.isRejoining], [7, 3, true]);
+});
+
+test('T21: recovery ends at the first slot that is not known to be chosen, or after a stop-sign', () => {
+  const endAfter = (values: [ballot: number, length: number][]): number[] => {
+    const state = makeState();
+    for (const [slot, [ballot, length]] of values.entries()) recoverValue(state, slot, ballot, slot + 1, length, 1);
+    recoverLearned(state);
+    return [state.commitWatermark, state.nextEpochSlot];
+  };
+  const fetched: [number, number] = [0, 8];
+  assert.equal(endAfter([fetched, fetched, [7, 8], fetched]), [2, 0]);
+  assert.equal(endAfter([fetched, [0, STOP_SIGN + 8], fetched]), [2, 2]);
 });
 
 test.run();

@@ -28,7 +28,12 @@ function notice(links: Link[], path?: string, isRolledBack = false, isUnverified
       },
     };
     const doubt = 'its directory is a copy';
-    const end = warnWhileRejoining(node, { isUnverified, isRolledBack, unverifiedReason: doubt }, path, 1);
+    const end = warnWhileRejoining(
+      node,
+      { isUnverified, isRolledBack, unverifiedReason: doubt, isReplacement: !isUnverified },
+      path,
+      1,
+    );
   });
 }
 
@@ -57,6 +62,13 @@ test('the warning explains that no leader is possible if most disks were rolled 
 test('a node that lost its log names the members that it waits for', async () => {
   const text = await notice([{ node: 4, state: 'down', reason: 'unreachable' }], './data', false, false);
   assert.match(text, /lost its log .* waits for node 4. Start node 4 .*synod recover/);
+});
+
+test('a node that lost its log and has all its links says what two such voters must do', async () => {
+  assert.match(
+    await notice([{ node: 4, state: 'up', reason: '' }], './data', false, false),
+    /wait for each other; use synod member replace/,
+  );
 });
 
 test('shards are not inspected while all members are up', async () => {
