@@ -55,6 +55,12 @@ test('pipelines keep their order on every node, share keys with the store, and s
       reads?.map(([error, value]) => error ?? value === large),
       new Array(40).fill(true),
     );
+    assert.ok((await clients[0].mget(new Array(40).fill('large'))).every((value) => value === large));
+    const sizes = Array.from({ length: 20 }, async (_, i) => {
+      await clients[1].set(`{l}${i}`, large);
+      return clients[1].eval("return redis.call('STRLEN', KEYS[1])", 1, `{l}${i}`);
+    });
+    assert.equal(await Promise.all(sizes), new Array(20).fill(large.length));
     await clients[0].set('brief', '1', 'PX', 50);
     await until(async () => (await clients[1].exists('brief')) === 0);
 

@@ -30,7 +30,7 @@ export async function serve(
   const read = target.read.bind(target);
   target.read = async (...call) => {
     const reply = await read(...call);
-    if (reply.length >= REPLY_BYTES_MAX) throw new SynodError('ERR_SYNOD_REPLY_EVICTED', 'The reply is too large.');
+    if (reply.length >= REPLY_BYTES_MAX) throw new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', 'The reply is too large.');
     return reply;
   };
   const server = new RespServer({ target, payloadBytesMax: 1 << 16, timeoutMs: 30_000, ...options });

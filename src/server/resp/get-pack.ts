@@ -38,6 +38,9 @@ export class GetPack {
   readonly bounds: number[] = [];
   /** The total size in bytes of the GET requests in this batch. */
   size = 0;
+  /** The request number of the pack's replies, and how many of its keys have been read again one by one. */
+  slot = 0;
+  reread = 0;
   #queryBytes: number;
   readonly #queryBytesMax: number;
   readonly #mark: Uint8Array;

@@ -7,7 +7,7 @@
 import type { Socket } from 'node:net';
 import type { Receiver } from '../../api/calls.ts';
 import { REQUEST_SLACK_BYTES } from '../../api/resp-runs.ts';
-import type { SynodError } from '../../base/errors.ts';
+import { REPLY_BYTES_MAX } from '../../base/limits.ts';
 import { type ItemResult, readAtomic } from '../../machine/kv/protocol/decode.ts';
 import { isReadOnly } from '../../machine/kv/protocol/encode.ts';
 import { ITEM_GET } from '../../machine/kv/protocol/layout.ts';
@@ -34,6 +34,7 @@ import {
   CommandError,
   errorLine,
   errorReply,
+  isReplyTooLarge,
   LOADING,
   latin1,
   nilOf,
@@ -53,8 +54,7 @@ const WINDOW = 1000;
 const WINDOW_BYTES = 1 << 22;
 /** An estimate of the memory that one argument needs while its command runs. */
 const ARGUMENT_BYTES = 256;
-/** The size that is expected of a value until the connection has read some. Each smaller one lowers it by this factor. */
-const FIRST_VALUE_BYTES = 1 << 16;
+/** A connection first expects values of the largest size. Each smaller one lowers the estimate by this factor. */
 const VALUE_BYTES_DECAY = 7 / 8;
 /** The database of a connection whose SELECT was refused. */
 const NO_DATABASE = -1;
@@ -94,15 +94,12 @@ export class RedisConnection extends Connection implements Client {
    * single entry. They still count toward the limit on unanswered commands.
    */
   #packed = 0;
-  /**
-   * Whether consecutive GETs may be combined into one query. It becomes false once a combined query has failed, usually
-   * because its reply was too large. Otherwise this connection could keep reading large values twice: first combined,
-   * then key by key.
-   */
-  #mayPack = true;
+  /** The packs whose reply was too large for the engine or for this connection, by request number. */
+  readonly #unpacked = new Map<number, GetPack>();
+  #isRereading = false;
   /** The number of values that unanswered commands will return, and the size that is expected of each. */
   #values = 0;
-  #valueBytes = FIRST_VALUE_BYTES;
+  #valueBytes = this.payloadBytesMax;
   /** The consecutive scripts that have been accepted, by shard. Those of one shard will be committed together. */
   readonly #scriptPack = new Map<number | undefined, Request[]>();
   #runningScripts = 0;
@@ -111,9 +108,26 @@ export class RedisConnection extends Connection implements Client {
   readonly #retry = (): void => this.wake();
   #isHeld = false;
   #transaction = new Transaction();
-  readonly #onSet = this.#shortReceiver(true, true);
-  readonly #onLoggedGet = this.#shortReceiver(false, true);
-  readonly #onGet = this.#shortReceiver(false, false);
+  readonly #onSet = this.#shortReceiver<number>(true, true, (slot, reply) => this.#fill(slot, reply, true));
+  readonly #onLoggedGet = this.#shortReceiver<number>(false, true, (slot, reply) => {
+    this.#countValues(1, reply.length);
+    this.#fill(slot, reply, false);
+  });
+  readonly #onGet = this.#shortReceiver<GetPack>(false, false, (pack, reply) => this.#fillPack(pack, reply));
+  readonly #onReread = this.#shortReceiver<GetPack>(false, false, (pack, reply) => this.#takeReread(pack, reply));
+  readonly #onPack: Receiver<GetPack> = {
+    reply: (pack, bytes, offset, length) => {
+      this.#queries -= 1;
+      // Version 1 of the kv machine rejects a multi-key read.
+      if (bytes[offset] !== KV_OK) this.#unpack(pack);
+      else this.#fillPack(pack, formatValues(bytes, offset, length, this.nil));
+    },
+    fail: (pack, error) => {
+      this.#queries -= 1;
+      if (isReplyTooLarge(error)) this.#unpack(pack);
+      else this.#fillPack(pack, errorReply(error, false).repeat(pack.count));
+    },
+  };
 
   constructor(context: RespContext, socket: Socket, backend: RedisBackend, scripts: ScriptQueue) {
     super(context, socket, undefined);
@@ -190,7 +204,8 @@ export class RedisConnection extends Connection implements Client {
     const [from, to] = [starts[1], ends[1]];
     checkKey(bytes, from, to);
     const shard = shardOfBytes(bytes, from, to, backend.routing);
-    if (this.#pack?.shard === shard && this.#pack.add(from, to, size)) {
+    const pack = this.#pack;
+    if (pack?.shard === shard && pack.count * this.#valueBytes < REPLY_BYTES_MAX / 2 && pack.add(from, to, size)) {
       this.#values += 1;
       this.#packed += 1;
       return true;
@@ -198,9 +213,8 @@ export class RedisConnection extends Connection implements Client {
     this.#sendPack();
     const payload = backend.encodeShort(KV_GET, bytes, from, to, 0, 0);
     this.#values += 1;
-    const isLogged = this.#logged > 0;
-    if (isLogged || !this.#mayPack) {
-      this.#send(shard, payload, isLogged, isLogged ? this.#onLoggedGet : this.#onGet, this.#reserve(size));
+    if (this.#logged > 0) {
+      this.#send(shard, payload, true, this.#onLoggedGet, this.#reserve(size));
       return true;
     }
     this.#pack = backend.newPack(shard, bytes);
@@ -217,68 +231,64 @@ export class RedisConnection extends Connection implements Client {
     const pack = this.#pack;
     if (pack === undefined) return;
     this.#pack = undefined;
-    const slot = this.#reserve(pack.size);
-    if (pack.count === 1) {
-      this.#sendKey(pack, 0, this.#onGet, slot);
-      return;
-    }
-    const receiver: Receiver<number> = {
-      reply: (_slot, bytes, offset, length) => {
-        // Version 1 of the key-value state machine rejects a multi-key read. In that case, read the keys one by one.
-        if (bytes[offset] !== KV_OK) this.#unpack(pack, slot);
-        else if (this.canHoldReply(length)) this.#fillPack(pack, slot, formatValues(bytes, offset, length, this.nil));
-        else receiver.fail(slot, replyDropped(false));
-      },
-      fail: (_slot, error) => {
-        // The combined values may exceed the size limit of a reply although each alone fits, so retry key by key.
-        if ((error as SynodError).retryable === false) this.#unpack(pack, slot);
-        else this.#fillPack(pack, slot, errorReply(error, false).repeat(pack.count));
-      },
-    };
-    this.#send(pack.shard, pack.encode(), false, receiver, slot);
+    pack.slot = this.#reserve(pack.size);
+    if (pack.count === 1) this.#sendKey(pack, 0, this.#onGet);
+    else this.#send(pack.shard, pack.encode(), false, this.#onPack, pack);
   }
 
-  #sendKey({ shard, input, bounds }: GetPack, index: number, receiver: Receiver<number>, context: number): void {
+  #sendKey(pack: GetPack, index: number, receiver: Receiver<GetPack>): void {
+    const { shard, input, bounds } = pack;
     const payload = this.#backend.encodeShort(KV_GET, input, bounds[2 * index], bounds[2 * index + 1], 0, 0);
-    this.#send(shard, payload, false, receiver, context);
+    this.#send(shard, payload, false, receiver, pack);
+  }
+
+  #fillPack(pack: GetPack, replies: Reply): void {
+    if (!this.canHoldReply(replies.length)) {
+      this.#unpack(pack);
+      return;
+    }
+    this.#countValues(pack.count, replies.length);
+    this.#packed -= pack.count - 1;
+    this.#store(pack.slot, replies);
   }
 
   /**
-   * Retries a failed batch of GETs with one query per key. The batch counts as unanswered until all these queries
-   * return, so later writes still wait for it.
+   * Has the keys of a pack read again, one by one, when its replies are next and the client has room for them. The pack
+   * counts as an unanswered query until then, so later writes still wait for it.
    */
-  #unpack(pack: GetPack, slot: number): void {
-    this.#mayPack = false;
-    const replies = new Array<Buffer>(pack.count);
-    let [left, held] = [pack.count, 0];
-    const receiver = this.#shortReceiver(false, false, (index, reply) => {
-      const kept = this.#affordable(reply, false);
-      replies[index] = typeof kept === 'string' ? Buffer.from(kept, 'latin1') : kept;
-      held += replies[index].length;
-      this.replyBytes += replies[index].length;
-      if (--left > 0) return;
-      this.replyBytes -= held;
-      this.#fillPack(pack, slot, Buffer.concat(replies));
-    });
-    for (let index = 0; index < pack.count; index++) this.#sendKey(pack, index, receiver, index);
+  #unpack(pack: GetPack): void {
+    this.#queries += 1;
+    this.#unpacked.set(pack.slot, pack);
+    this.wake();
   }
 
-  #fillPack(pack: GetPack, slot: number, replies: Reply): void {
-    this.#countAnswer(false);
-    this.#countValues(pack.count, replies.length);
+  #reread(): void {
+    const pack = this.#unpacked.get(this.#first);
+    if (pack === undefined || this.#isRereading || this.output.bytes >= this.context.limits.connectionBytesMax) return;
+    this.#isRereading = true;
+    if (this.socket.destroyed) this.#takeReread(pack, '-');
+    else this.#sendKey(pack, pack.reread, this.#onReread);
+  }
+
+  #takeReread(pack: GetPack, reply: Reply): void {
+    // An error answers the remaining keys too, because each of them would wait for the same timeout.
+    const count = reply[0] === '-' ? pack.count - pack.reread : 1;
+    this.#isRereading = false;
+    this.#countValues(count, reply.length);
+    pack.reread += count;
+    if (pack.reread < pack.count) {
+      this.output.write([reply], reply.length);
+      this.wake();
+      return;
+    }
+    this.#queries -= 1;
     this.#packed -= pack.count - 1;
-    this.#store(slot, replies);
+    this.#unpacked.delete(pack.slot);
+    this.#store(pack.slot, typeof reply === 'string' ? reply.repeat(count) : reply);
   }
 
-  #shortReceiver(
-    isSet: boolean,
-    isLogged: boolean,
-    take = (slot: number, reply: Reply): void => {
-      if (!isSet) this.#countValues(1, reply.length);
-      this.#fill(slot, reply, isSet);
-    },
-  ): Receiver<number> {
-    const done = (slot: number, reply: Reply): void => {
+  #shortReceiver<C>(isSet: boolean, isLogged: boolean, take: (slot: C, reply: Reply) => void): Receiver<C> {
+    const done = (slot: C, reply: Reply): void => {
       this.#countAnswer(isLogged);
       take(slot, reply);
     };
@@ -507,7 +517,7 @@ export class RedisConnection extends Connection implements Client {
       else finish(errorReply(failure, isWrite));
     };
     const fail = ({ shard, indexes = [] }: Part, error: unknown): void => {
-      const isTooLarge = (error as SynodError).code === 'ERR_SYNOD_REPLY_EVICTED' && !isLogged && indexes.length > 1;
+      const isTooLarge = isReplyTooLarge(error) && !isLogged && indexes.length > 1;
       if (isTooLarge && failure === undefined) {
         left += 2;
         for (const half of [indexes.slice(0, indexes.length >> 1), indexes.slice(indexes.length >> 1)]) {
@@ -559,12 +569,9 @@ export class RedisConnection extends Connection implements Client {
     return this.#first + this.#replies.push(size) - 1;
   }
 
-  #affordable(reply: Reply, isWrite: boolean): Reply {
-    return this.canHoldReply(reply.length) || reply[0] === '-' ? reply : errorReply(replyDropped(isWrite), isWrite);
-  }
-
   #fill(slot: number, reply: Reply, isWrite: boolean): void {
-    this.#store(slot, this.#affordable(reply, isWrite));
+    const isKept = this.canHoldReply(reply.length) || reply[0] === '-';
+    this.#store(slot, isKept ? reply : errorReply(replyDropped(isWrite), isWrite));
   }
 
   #store(slot: number, reply: Reply): void {
@@ -608,6 +615,7 @@ export class RedisConnection extends Connection implements Client {
     this.#first += ready;
     this.replyBytes -= bytes;
     if (bytes > 0) this.output.write(parts, bytes);
+    if (this.#unpacked.size > 0) this.#reread();
     if (this.#largeBytes > 0 && this.isIdle) {
       this.context.budget.releaseLarge(this.#largeBytes);
       this.#largeBytes = 0;

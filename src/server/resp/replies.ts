@@ -53,6 +53,12 @@ export class CommandError extends Error {}
 /** A command was not sent, or not answered, because of its size. A smaller one may succeed. */
 export class TooLarge extends CommandError {}
 
+/** True if the engine could not return a reply because of its size. Queries and commands report that differently. */
+export function isReplyTooLarge(error: unknown): boolean {
+  const { code } = error as SynodError;
+  return code === 'ERR_SYNOD_PAYLOAD_TOO_LARGE' || code === 'ERR_SYNOD_REPLY_EVICTED';
+}
+
 export function reject(message: string): never {
   throw new CommandError(message);
 }

@@ -16,7 +16,7 @@ import { type Item, item } from '../../../machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../../machine/kv/protocol/single-key.ts';
 import { shardOfStored } from '../key-routing.ts';
 import type { ReadPath, RedisBackend } from '../redis-backend.ts';
-import { CommandError, errorLine, errorReply, TooLarge } from '../replies.ts';
+import { CommandError, errorLine, errorReply, isReplyTooLarge, TooLarge } from '../replies.ts';
 import { absent, guarded, isOk } from '../string-commands.ts';
 import type { ScriptCache } from './cache.ts';
 import type { Entry, Job, Outcome, Write } from './protocol.ts';
@@ -129,7 +129,7 @@ export class Batch {
     if (keys.length === 0) return entries;
     const operations = keys.map(bytesOf).flatMap((key) => [item.get(key), item.inspect(key)]);
     const { results } = await this.#send(this.#path, [], operations).catch((error: SynodError) => {
-      if (error.code !== 'ERR_SYNOD_REPLY_EVICTED') throw error;
+      if (!isReplyTooLarge(error)) throw error;
       throw new TooLarge(`ERR the keys of the script hold more than ${REPLY_BYTES_MAX} bytes`);
     });
     for (const [i, key] of keys.entries()) {

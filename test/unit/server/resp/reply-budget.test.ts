@@ -92,11 +92,15 @@ test('a pipeline that is written completely before it is read gets every reply',
   assert.ok(peak() > 1 << 22, `the replies fit in the socket's buffers: ${peak()}`);
 });
 
-test('a reader of more than its limit gets every value', async () => {
-  const { port } = await serve(1, { limits: { connectionBytesMax: 1 << 23 } });
-  await exchange(port, pipeline(`SET big ${BIG}`));
-  const replies = await exchange(port, pipeline(...new Array(500).fill('GET big')));
-  assert.ok(replies === `${`$60000\r\n${BIG}\r\n`.repeat(500)}+OK\r\n`);
+test('a reader of more than its limit gets every value, also if small ones made it expect less', async () => {
+  const { port, server } = await serve(2, { limits: { connectionBytesMax: 1 << 20 } });
+  const keys = ['a', 'a', 'a', 'b', 'c', 'd', 'e'];
+  await exchange(port, pipeline(...keys.map((key) => `SET ${key} ${key}${BIG}`)));
+  const gets = Array.from({ length: 300 }, (_, i) => keys[i % 7]);
+  const input = pipeline(...new Array(500).fill('GET none'), ...gets.map((key) => `GET ${key}`), 'DEL a b c d e');
+  const values = gets.map((key) => `$60001\r\n${key}${BIG}\r\n`).join('');
+  assert.ok((await exchange(port, input)) === `${'$-1\r\n'.repeat(500)}${values}:5\r\n+OK\r\n`);
+  await until(() => server.heldBytes === 0);
 });
 
 test('KEYS reserves its memory before it starts, so concurrent ones take turns', async () => {
