@@ -3,7 +3,8 @@
  * the CPU time and the disk of the members that serve those commands.
  *
  * A slot costs its bytes plus SLOT_COST. The replica fetches SPEED_UP times as much as the group adds, and so catches
- * up in a part of the time for which it was away. An idle group has no limit.
+ * up in a part of the time for which it was away. The load may have fallen since, so there is also a base rate, which
+ * is higher the lighter the load is and the longer the catch-up has taken. An idle group has no limit.
  * @hot
  */
 import type { Slot } from '../base/types.ts';
@@ -11,8 +12,12 @@ import type { Slot } from '../base/types.ts';
 export const SPEED_UP = 3;
 /** Handling a slot costs about as much as moving this many bytes of its value. */
 export const SLOT_COST = 2048;
-/** What may be fetched in one tick under a light load. */
-export const COST_PER_TICK = 1 << 16;
+/** The lowest and the highest base rate, per tick. */
+const BASE_COST_MIN = 1 << 16;
+export const BASE_COST_MAX = 1 << 20;
+/** The base rate rises in proportion once the group adds less than this per tick, or after this many ticks. */
+const LIGHT_COST = 1 << 14;
+const PATIENT_TICKS = 500;
 /** The group counts as idle once no slot has been chosen for this many ticks. */
 const IDLE_TICKS = 20;
 /** The weight of a new sample in the moving averages. */
@@ -26,6 +31,7 @@ export class FetchPace {
   /** Moving averages of the slots chosen per tick, and of the size of their values. */
   #growth = 0;
   #proposedBytes = 0;
+  #ticks = 0;
   #idleTicks = IDLE_TICKS;
   #allowance = Number.POSITIVE_INFINITY;
 
@@ -38,6 +44,7 @@ export class FetchPace {
   end(): void {
     this.#head = -1;
     this.#growth = 0;
+    this.#ticks = 0;
     this.#idleTicks = IDLE_TICKS;
     this.#allowance = Number.POSITIVE_INFINITY;
   }
@@ -48,7 +55,10 @@ export class FetchPace {
     this.#head = head;
     this.#growth += (grown - this.#growth) * WEIGHT;
     this.#idleTicks = grown > 0 ? 0 : this.#idleTicks + 1;
-    const quota = Math.max(COST_PER_TICK, SPEED_UP * this.#growth * (SLOT_COST + this.#proposedBytes));
+    this.#ticks += 1;
+    const load = this.#growth * (SLOT_COST + this.#proposedBytes);
+    const base = BASE_COST_MIN * Math.max(1, LIGHT_COST / load, this.#ticks / PATIENT_TICKS);
+    const quota = Math.max(Math.min(base, BASE_COST_MAX), SPEED_UP * load);
     if (this.#idleTicks >= IDLE_TICKS) this.#allowance = Number.POSITIVE_INFINITY;
     else this.#allowance = Math.min(this.#allowance + quota, ALLOWANCE_TICKS * quota);
   }

@@ -35,7 +35,7 @@ test("synod node replaces its node's thread, which locks the directory again and
   const [peers, clients] = await freePorts(2);
   const options: NodeOptions = { id: 1, members: `1@127.0.0.1:${peers}`, directory, bootstrap: true, workers: 1 };
   const config = validateNodeOptions({ ...options, client: { listen: clients } });
-  const others = [{ resp: { listen: clients } }, { machine: 'counter' }, { workers: 2 }, { shards: 1000 }];
+  const others = [{ machine: 'counter' }, { workers: 2 }, { shards: 1000 }];
   assert.ok(servesOnWorker(config));
   assert.not.ok(others.some((other) => servesOnWorker(validateNodeOptions({ ...options, ...other }))));
   const errors: string[] = [];

@@ -23,13 +23,13 @@ export function sharesThread({ machine }: Pick<CommonConfig, 'machine'>, { isNod
 }
 
 /**
- * True if `synod node` serves its clients on that thread too. Redis clients rule it out, because their scripts are user
- * code. So does a log in memory, which must outlive the thread.
+ * True if `synod node` serves its clients on that thread too. A log in memory rules it out, because it must outlive the
+ * thread. Redis scripts do not, because they have a thread of their own.
  */
 export function servesOnWorker(config: NodeConfig): boolean {
   const isSmall = workersAsked(config) === 1 && config.shards <= SERVING_SHARDS_MAX;
   const isDurable = config.durability !== 'memory' && config.directory !== undefined;
-  return isSmall && isDurable && KV_MACHINES.includes(config.machine) && config.resp?.listen === undefined;
+  return isSmall && isDurable && KV_MACHINES.includes(config.machine);
 }
 
 /** What the supervisor of a node's only thread needs in order to keep the directory locked, and to clean up. */

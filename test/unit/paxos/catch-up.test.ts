@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { Acceptor } from '../../../src/paxos/acceptor.ts';
 import { makeBallot } from '../../../src/paxos/ballot.ts';
 import { CatchUp, FAR_SLOTS, SKIPPED_SLOTS_MIN, SNAPSHOT_BYTES_PER_SLOT } from '../../../src/paxos/catch-up.ts';
-import { COST_PER_TICK, SLOT_COST, SPEED_UP } from '../../../src/paxos/fetch-pace.ts';
+import { BASE_COST_MAX, FetchPace, SLOT_COST, SPEED_UP } from '../../../src/paxos/fetch-pace.ts';
 import { FETCH_SLOTS_MAX } from '../../../src/paxos/fetch-window.ts';
 import { Learner } from '../../../src/paxos/learner.ts';
 import { ACCEPT, FETCH, FETCH_VOTE, LEARNED } from '../../../src/paxos/message.ts';
@@ -159,17 +159,35 @@ test('a distant member is asked for more at once, so that few round trips are ne
   assert.ok(values < 20_100, `${values} values for 20,000 slots`);
 });
 
-test('under load it fetches a few times what the group adds, at any distance, and at least a base rate', () => {
+test('under load it fetches a few times what the group adds, at any distance', () => {
   for (const { way, growth, old, proposed, perTick } of [
-    { way: 1, growth: 2, old: 300, proposed: 300, perTick: COST_PER_TICK / (SLOT_COST + 300) },
     { way: 1, growth: 20, old: 300, proposed: 300, perTick: 20 * SPEED_UP },
     { way: 5, growth: 20, old: 300, proposed: 300, perTick: 20 * SPEED_UP },
     { way: 1, growth: 5, old: 30_000, proposed: 30_000, perTick: 5 * SPEED_UP },
-    { way: 1, growth: 1, old: 30_000, proposed: 300, perTick: COST_PER_TICK / (SLOT_COST + 30_000) },
   ]) {
     const { ticks, values } = catchUpOver(way, 30_000, old, growth, proposed);
     assert.ok(values / ticks > 0.85 * perTick && values / ticks < 1.05 * perTick, `${values} values in ${ticks} ticks`);
   }
+});
+
+test('a load that has fallen since the absence does not slow the catch-up down', () => {
+  const ticksFor = (slots: number, bytes: number, slotsPerTick: number): number => {
+    const pace = new FetchPace();
+    let tick = 0;
+    for (let fetched = 0; fetched < slots + slotsPerTick * tick; tick++) {
+      pace.onTick(Math.floor(slots + slotsPerTick * tick));
+      for (; pace.allowance > 0 && Number.isFinite(pace.allowance); fetched++) {
+        pace.onRequest(1);
+        pace.onValue(bytes);
+      }
+    }
+    return tick;
+  };
+  const fastest = (3000 * (SLOT_COST + 60_000)) / BASE_COST_MAX;
+  const trickle = ticksFor(3000, 60_000, 0.2);
+  assert.ok(trickle >= fastest && trickle < 1.1 * fastest, `${trickle} ticks`);
+  // The backlog of 2,000 ticks at 230 slots each.
+  for (const load of [1, 5, 10, 50]) assert.ok(ticksFor(460_000, 100, load) < 5000, `at ${load} slots per tick`);
 });
 
 test('K8: a large gap is fetched with several requests, each within the limit of one response', () => {
