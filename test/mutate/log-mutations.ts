@@ -102,8 +102,8 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/catch-up',
-    'const end = first + size < limit ? first + size : limit;',
-    'const end = limit;',
+    'Math.min(first + size, limit,',
+    'Math.min(limit,',
     'catch-up requests all missing slots at once',
     ['unit/paxos/catch-up', 'property/catch-up'],
   ),
