@@ -8,10 +8,12 @@ import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../base/limits.ts';
 import type { CommonConfig } from './types.ts';
 
 const MIB = 2 ** 20;
-/** Node.js itself, the application thread with its garbage, and the threads for the network and for snapshots. */
-const PROCESS_BYTES = 128 * MIB;
+/** Node.js itself, the application thread with its garbage, and the thread for snapshots. */
+const PROCESS_BYTES = 96 * MIB;
+/** A machine other than kv is loaded in every thread, and the network gets a thread of its own. */
+const MACHINE_BYTES = 32 * MIB;
 /** A worker's heap, code and rings. */
-const WORKER_BYTES = 32 * MIB;
+const WORKER_BYTES = 64 * MIB;
 const SHARD_BYTES = 160 * 1024;
 /** A shard's history of changes grows to this size. Deletes do not free it, so it does not count as state. */
 const HISTORY_BYTES = 4 * MIB;
@@ -57,7 +59,7 @@ export function budgetBytes(setting: Setting, constrained = process.constrainedM
 }
 
 export function planMemory(
-  config: Pick<CommonConfig, 'memoryBytesMax' | 'durability' | 'shards'>,
+  config: Pick<CommonConfig, 'memoryBytesMax' | 'durability' | 'shards' | 'machine'>,
   { replicas, workers, logs }: Hosted,
 ): MemoryPlan {
   const budget = budgetBytes(config.memoryBytesMax);
@@ -65,8 +67,8 @@ export function planMemory(
     return { budgetBytes: 0, stateBytes: 0, logChunks: ENTRY_CHUNKS, heapBytes: HEAP_BYTES_WITHOUT_BUDGET };
   const chunkOfEachLog = replicas * logs * LOG_SEGMENT_BYTES;
   const logChunks = clamp(Math.floor((CACHE_SHARE_MAX * budget) / chunkOfEachLog), CHUNKS_MIN, ENTRY_CHUNKS);
-  const fixed =
-    PROCESS_BYTES + logChunks * chunkOfEachLog + replicas * (workers * WORKER_BYTES + config.shards * SHARD_BYTES);
+  const base = PROCESS_BYTES + (config.machine === 'kv' ? 0 : MACHINE_BYTES);
+  const fixed = base + logChunks * chunkOfEachLog + replicas * (workers * WORKER_BYTES + config.shards * SHARD_BYTES);
   const histories = Math.min(replicas * config.shards * HISTORY_BYTES, HISTORY_SHARE_MAX * budget);
   const free = Math.max(budget - fixed - histories, STATE_SHARE_MIN * budget);
   return {

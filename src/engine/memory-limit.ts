@@ -70,14 +70,18 @@ export class MemoryLimit {
     this.#adoptSmallest();
     const gauge = this.#gauge;
     const share = gauge.limitBytes === 0 ? 0 : gauge.usedBytes / gauge.limitBytes;
-    if (gauge.isFull) {
-      if (this.#warned !== 'full')
-        this.#ports.warn(`${describeUse(gauge)} Commands that may grow the state are rejected. ${REMEDY}`);
-      this.#warned = 'full';
-    } else if (share >= WARN_SHARE && this.#warned === 'nothing') {
+    if (gauge.isFull) this.onFull();
+    else if (share >= WARN_SHARE && this.#warned === 'nothing') {
       this.#ports.warn(`${describeUse(gauge)} At the limit, commands that may grow it are rejected. ${REMEDY}`);
       this.#warned = 'near';
     } else if (share < CALM_SHARE) this.#warned = 'nothing';
+  }
+
+  /** Warns that commands are rejected, unless that is known. */
+  onFull(): void {
+    if (this.#warned === 'full') return;
+    this.#warned = 'full';
+    this.#ports.warn(`${describeUse(this.#gauge)} Commands that may grow the state are rejected. ${REMEDY}`);
   }
 
   #adoptSmallest(): void {

@@ -55,9 +55,10 @@ test('a full store serves reads and deletes in every thread, and deletes lift th
   assert.match(cluster.metrics(), /^synod_memory_full 1$/m);
   assert.is(await codeOf(kv(other).put('more', 'x')), FULL);
   assert.is((await store.get('key-0'))?.value, VALUE);
-  await until(() => lines.some((line) => line.includes('are rejected')));
+  assert.is(lines.filter((line) => line.includes('are rejected')).length, 1);
   await kv(other).clear('key-');
   assert.is(await codeOf(store.put('more', VALUE)), 'none');
+  assert.ok(cluster.status().memory.usedBytes < MIB, 'nothing counts that deletes cannot free');
 });
 
 test('the smallest member sets the limit, and a full node stays ready and answers Redis clients with OOM', async () => {

@@ -110,7 +110,7 @@ class KvMachine {
   bool open() { return records_.open(); }
   KvUsage usage() const {
     const KvStore& store = records_.store;
-    const int64_t bytes = store.bytes() + (records_.isUpgraded() ? records_.history.bytes() : 0);
+    const int64_t bytes = store.bytes();
     return {store.memoryShare(), static_cast<double>(bytes), static_cast<double>(store.count())};
   }
 

@@ -95,6 +95,8 @@ export class Router {
   readonly memory: MemoryGauge;
   /** Tells which commands are rejected while the state is full. */
   mayGrow = growthTest(false);
+  /** Called whenever a command is rejected at the memory limit. */
+  onFull: (() => void) | undefined;
   /** True in the handle of a port. Its thread may make a call before it has read that the engine is closing. */
   isInOtherThread = false;
   readonly #groups: GroupView[];
@@ -197,7 +199,9 @@ export class Router {
     const { isFull } = this.memory;
     if (!(isFull || this.#groups[group].isStateFull) || (command !== undefined && !this.mayGrow(command)))
       return undefined;
-    return isFull ? budgetExhausted(this.memory) : shardFull(group);
+    if (!isFull) return shardFull(group);
+    if (command !== undefined) this.onFull?.();
+    return budgetExhausted(this.memory);
   }
 
   /** Returns why the group rejects commands, for the status. The text becomes a metric's label, so it has no figures. */

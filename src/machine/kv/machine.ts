@@ -418,7 +418,7 @@ export class KvMachine implements StateMachine {
   }
 
   storeBytes(): number {
-    return this.#store.bytes + (this.#records.history?.bytes ?? 0);
+    return this.#store.bytes;
   }
 
   storeKeys(): number {

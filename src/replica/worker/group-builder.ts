@@ -480,9 +480,7 @@ export class GroupBuilder {
   #reportGroup({ groupId, driver, snapshots, isRunning }: GroupRunner): void {
     const status = this.#status.get(groupId) as StatusWriter;
     if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
-    const store = this.#stores.get(groupId) as StoreMeter;
-    if (store.wantsSnapshot) snapshots?.request();
-    store.wantsSnapshot = false;
+    if ((this.#stores.get(groupId) as StoreMeter).tick()) snapshots?.request();
     if (status.setStateFull(isStateFull(this.#machines.get(groupId) as StateMachine))) this.#notifyClient();
     const { leaderHint } = driver.replica.state;
     if (status.leaderHint !== leaderHint) {

@@ -16,8 +16,15 @@ import { GAUGE_UNIT_BYTES, type MemoryGauge } from '../../platform/memory/memory
 
 /** Freeing less than this is not worth a snapshot. */
 const SHRUNK_BYTES_MIN = 1 << 22;
+/**
+ * The snapshot waits until the store has lost less than this share in this many ticks. Keys that are deleted during a
+ * snapshot are copied first, which would need the most memory just when the user is freeing some.
+ */
+const SETTLED_SHARE = 1 / 16;
+const SETTLED_TICKS = 25;
 const BYTES = 0;
 const PEAK = 1;
+const SETTLING = 2;
 
 type Store = Pick<StateMachine, 'storeBytes' | 'storeKeys'>;
 
@@ -26,10 +33,10 @@ export class StoreMeter {
   readonly #words: Int32Array;
   readonly #gauge: MemoryGauge;
   readonly #takesSnapshots: boolean;
-  /** The store's size now, and its largest size since it last shrank. */
-  readonly #sizes = new Float64Array(2).fill(-1);
-  /** Set when the store has shrunk. Whoever requests the snapshot clears it. */
-  wantsSnapshot = false;
+  /** The store's size now, its largest size since it last shrank, and its size when `#waitTicks` was last set. */
+  readonly #sizes = new Float64Array(3).fill(-1);
+  /** The ticks until a snapshot is due, or 0 if none is wanted. */
+  #waitTicks = 0;
 
   /** `takesSnapshots` is false if snapshots are taken only on request. */
   constructor(machine: Store, status: SharedArrayBuffer, gauge: MemoryGauge, takesSnapshots: boolean) {
@@ -51,8 +58,19 @@ export class StoreMeter {
     if (bytes > sizes[PEAK]) sizes[PEAK] = bytes;
     if (2 * bytes > sizes[PEAK] || sizes[PEAK] - bytes < SHRUNK_BYTES_MIN || !this.#takesSnapshots) return;
     sizes[PEAK] = bytes;
-    this.wantsSnapshot = true;
+    sizes[SETTLING] = bytes;
+    this.#waitTicks = SETTLED_TICKS;
     storeNumber(this.#words, STATUS_SHRUNK_WORD, appliedWatermark);
+  }
+
+  /** Call it once per tick. Returns true if the group should take a snapshot now. */
+  tick(): boolean {
+    const sizes = this.#sizes;
+    if (this.#waitTicks === 0) return false;
+    if (sizes[BYTES] >= (1 - SETTLED_SHARE) * sizes[SETTLING]) return --this.#waitTicks === 0;
+    sizes[SETTLING] = sizes[BYTES];
+    this.#waitTicks = SETTLED_TICKS;
+    return false;
   }
 
   get bytes(): number {

@@ -6,7 +6,7 @@ import { budgetBytes, planMemory, replyBudgetBytes } from '../../../src/config/m
 const MIB = 2 ** 20;
 const NODE = { replicas: 1, workers: 1, logs: 1 };
 const plan = (memoryBytesMax: number, hosted = NODE, durability: 'auto' | 'memory' = 'auto') =>
-  planMemory({ memoryBytesMax, durability, shards: 4 }, hosted);
+  planMemory({ memoryBytesMax, durability, shards: 4, machine: 'kv' }, hosted);
 
 const test = suite('config/memory-budget');
 

@@ -16,7 +16,12 @@ test('the estimate grows with the state (memory, snapshots) and with the workers
   ];
   assert.equal([none.threads, workers.threads], [4, 6]);
   assert.is(state.diskBytes - none.diskBytes, 3 * 1.28e9 + 3 * (1.28e9 - 2 ** 28), 'the snapshot interval grows too');
-  const budget = { memoryBytesMax: Math.ceil(state.memoryBytes), durability: 'auto', shards: 64 } as const;
+  const budget = {
+    memoryBytesMax: Math.ceil(state.memoryBytes),
+    durability: 'auto',
+    shards: 64,
+    machine: 'kv',
+  } as const;
   assert.ok(planMemory(budget, { replicas: 1, workers: 1, logs: 1 }).stateBytes >= 1.28e9);
   assert.ok(state.memoryBytes - none.memoryBytes >= 1.28e9);
   assert.is(workers.diskBytes, 2 * none.diskBytes);

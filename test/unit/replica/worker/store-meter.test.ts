@@ -10,14 +10,14 @@ function make(gauge = new MemoryGauge(new SharedArrayBuffer(128)), block = creat
   let bytes = 0;
   let slot = 0;
   const meter = new StoreMeter({ storeBytes: () => bytes, storeKeys: () => 7 }, block, gauge, takesSnapshots);
-  /** Measures a store of this many MiB, and returns whether a snapshot is wanted. */
-  const resize = (mebibytes: number): boolean => {
+  /** Measures a store of this many MiB for some ticks, and returns whether a snapshot became due. */
+  const hold = (mebibytes: number, ticks: number): boolean => {
     bytes = mebibytes * MIB;
-    meter.wantsSnapshot = false;
     meter.measure(++slot);
-    return meter.wantsSnapshot;
+    return Array.from({ length: ticks }, () => meter.tick()).includes(true);
   };
-  return { gauge, block, resize, status: new StatusReader(block) };
+  const resize = (mebibytes: number): boolean => hold(mebibytes, 50);
+  return { gauge, block, hold, resize, status: new StatusReader(block) };
 }
 
 const test = suite('replica/worker/store-meter');
@@ -38,6 +38,12 @@ test('a snapshot is wanted each time that the store halves, unless little is fre
   assert.equal([50, 30, 25, 0, 3, 0].map(resize), [true, false, true, true, false, false]);
   assert.ok(status.isShrunk);
   assert.equal([100, 0].map(make(undefined, undefined, false).resize), [false, false]);
+});
+
+test('the snapshot waits until a mass deletion has ended', () => {
+  const { hold } = make();
+  for (const mebibytes of [100, 50, 45, 40, 35, 30]) assert.not(hold(mebibytes, 20));
+  assert.equal([hold(29.5, 20), hold(29, 100)], [true, false]);
 });
 
 test.run();
