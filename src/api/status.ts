@@ -64,7 +64,7 @@ export interface MemoryStatus {
   isFull: boolean;
 }
 
-/** A shard's `refusal` while `memory.isFull` is true. */
+/** A shard's `refusal` while the memory budget keeps it from growing. */
 export const AT_MEMORY_LIMIT = 'The state has reached its memory limit, so only reads and deletes are served.';
 
 /** The snapshots of a shard on one replica. Counts start when the worker starts. */

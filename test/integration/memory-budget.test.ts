@@ -61,6 +61,24 @@ test('a full store serves reads and deletes in every thread, and deletes lift th
   assert.ok(cluster.status().memory.usedBytes < MIB, 'nothing counts that deletes cannot free');
 });
 
+test('memory that one shard has freed is not promised to another before a restart', async () => {
+  using directory = scratch();
+  const options = { ...SMALL, directory: directory.path, replicas: 1, shards: 2 };
+  await using cluster = await openCluster(options);
+  const other = [...'bcdefgh'].find((tag) => cluster.shardOf(`{${tag}}`) !== cluster.shardOf('{a}'));
+  await fill((index) => kv(cluster).put(`{a}${index}`, VALUE));
+  await kv(cluster).clear('{a}');
+  assert.match(
+    (await fill((index) => kv(cluster).put(`{${other}}${index}`, VALUE))).message,
+    /other shards still hold/,
+  );
+  assert.ok(cluster.status().memory.usedBytes < 2 * MIB);
+  assert.is(await codeOf(kv(cluster).put('{a}', VALUE)), 'none');
+  await cluster.close();
+  await using reopened = await openCluster(options);
+  assert.is(await codeOf(kv(reopened).put(`{${other}}`, VALUE)), 'none');
+});
+
 test('the smallest member sets the limit, and a full node stays ready and answers Redis clients with OOM', async () => {
   using directory = scratch();
   const members = (await freePorts(2)).map((port, index) => ({ id: index + 1, host: '127.0.0.1', port }));

@@ -33,7 +33,7 @@ import type { WorkerSlot } from '../workers/supervisor.ts';
 import { isWhole, type Topology } from '../workers/topology.ts';
 import { closed } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
-import { budgetExhausted, growthTest, shardFull } from './state-full.ts';
+import { budgetExhausted, growthTest, heldByOthers, shardFull } from './state-full.ts';
 
 /**
  * The router's callbacks. A `member` argument is an index among the group's members, and a `replica` argument is an
@@ -196,19 +196,24 @@ export class Router {
 
   /** Returns an error if the command could enlarge a state that has reached the memory budget or a shard's limit. */
   growthRefusalOf(group: GroupId, command?: Uint8Array): SynodError | undefined {
-    const { isFull } = this.memory;
-    if (!(isFull || this.#groups[group].isStateFull) || (command !== undefined && !this.mayGrow(command)))
+    const isAtLimit = this.#isAtMemoryLimit(group);
+    if (!(isAtLimit || this.#groups[group].isStateFull) || (command !== undefined && !this.mayGrow(command)))
       return undefined;
-    if (!isFull) return shardFull(group);
+    if (!isAtLimit) return shardFull(group);
+    if (!this.memory.isFull) return heldByOthers(group);
     if (command !== undefined) this.onFull?.();
     return budgetExhausted(this.memory);
   }
 
+  #isAtMemoryLimit(group: GroupId): boolean {
+    return this.memory.isFull || (this.memory.isSpent && !this.#groups[group].statuses.every(hasFreedMemory));
+  }
+
   /** Returns why the group rejects commands, for the status. The text becomes a metric's label, so it has no figures. */
   describeRefusal(group: GroupId): string | undefined {
-    return (
-      this.refusalOf(group)?.message ?? (this.memory.isFull ? AT_MEMORY_LIMIT : this.growthRefusalOf(group)?.message)
-    );
+    const refusal = this.refusalOf(group);
+    if (refusal === undefined && this.#isAtMemoryLimit(group)) return AT_MEMORY_LIMIT;
+    return (refusal ?? this.growthRefusalOf(group))?.message;
   }
 
   statusOf(group: GroupId, replica: number): StatusReader {
@@ -346,6 +351,10 @@ export class Router {
     view.stopped &= ~(1 << replica);
     if (this.#hasQuorum(view)) view.failure = undefined;
   }
+}
+
+function hasFreedMemory(status: StatusReader): boolean {
+  return status.hasFreedMemory;
 }
 
 function isAnyStateFull(statuses: readonly StatusReader[]): boolean {

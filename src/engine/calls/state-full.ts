@@ -33,6 +33,14 @@ export function budgetExhausted(gauge: MemoryGauge): SynodError {
   return new SynodError('ERR_SYNOD_STATE_FULL', `${describeUse(gauge)} The command had no effect. ${REMEDY}`);
 }
 
+export function heldByOthers(group: GroupId): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_STATE_FULL',
+    `Shard ${group} cannot grow within memoryBytesMax, because other shards still hold the memory of their deleted keys. ` +
+      'The command had no effect. Delete keys of this shard, or restart every member to return that memory.',
+  );
+}
+
 export function shardFull(group: GroupId): SynodError {
   return new SynodError(
     'ERR_SYNOD_STATE_FULL',

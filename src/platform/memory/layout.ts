@@ -222,6 +222,7 @@ export const DOORBELL_LOOP_OFFSET = 3;
  * The second cache line of the opening thread's doorbell is read by every application thread (platform/memory/memory-gauge).
  *
  *   MEMORY_USED         workers: the memory of the state
+ *   MEMORY_FREED        workers: the memory of deleted keys that their shards keep
  *   MEMORY_FULL_HEAPS   workers: how many of their heaps are nearly full
  *   MEMORY_LIMIT, _LIMITER, _BUDGET   opening thread: the state's limit, the node that sets it, the process's budget
  *   CLOSING             opening thread: 1 once the engine is closing
@@ -232,6 +233,7 @@ export const CLIENT_MEMORY_LIMIT_WORD = 18;
 export const CLIENT_MEMORY_LIMITER_WORD = 19;
 export const CLIENT_MEMORY_BUDGET_WORD = 20;
 export const CLIENT_CLOSING_WORD = 21;
+export const CLIENT_MEMORY_FREED_WORD = 22;
 export const DOORBELL_AWAKE = 0;
 export const DOORBELL_ASLEEP = 1;
 
@@ -349,6 +351,7 @@ export const STATUS_SHRUNK_WORD = STATUS_KEYS_WORD + 4;
 export const STATUS_HEAP_BYTES_WORD = STATUS_KEYS_WORD + 6;
 export const STATUS_HEAP_SHARE_WORD = STATUS_KEYS_WORD + 8;
 export const STATUS_HEAP_FULL_WORD = STATUS_KEYS_WORD + 9;
+export const STATUS_FREED_SHARE_WORD = STATUS_KEYS_WORD + 10;
 export const STATUS_WORDS = STATUS_KEYS_WORD + LINE_WORDS;
 export const ROLE_STARTING = 0;
 export const ROLE_FOLLOWER = 1;

@@ -5,6 +5,7 @@
  */
 import {
   CLIENT_MEMORY_BUDGET_WORD,
+  CLIENT_MEMORY_FREED_WORD,
   CLIENT_MEMORY_FULL_HEAPS_WORD,
   CLIENT_MEMORY_LIMIT_WORD,
   CLIENT_MEMORY_LIMITER_WORD,
@@ -15,6 +16,9 @@ import {
 export const GAUGE_UNIT_BYTES = 1 << 14;
 /** A heap counts this many times, because the garbage collector needs as much room again. */
 export const HEAP_WEIGHT = 2;
+
+/** Used and freed memory together may exceed the limit by this share, so that a few deletes make room in any shard. */
+const FREED_SLACK = 1 / 16;
 
 export class MemoryGauge {
   readonly #words: Int32Array;
@@ -28,6 +32,16 @@ export class MemoryGauge {
   get isFull(): boolean {
     const limit = this.#words[CLIENT_MEMORY_LIMIT_WORD];
     return (limit > 0 && this.#words[CLIENT_MEMORY_USED_WORD] >= limit) || this.isHeapFull;
+  }
+
+  /**
+   * True if no shard may take further memory from the system. A shard keeps the memory of its deleted keys until a
+   * restart, and only that shard can reuse it.
+   */
+  get isSpent(): boolean {
+    const words = this.#words;
+    const limit = words[CLIENT_MEMORY_LIMIT_WORD];
+    return limit > 0 && words[CLIENT_MEMORY_USED_WORD] + words[CLIENT_MEMORY_FREED_WORD] >= (1 + FREED_SLACK) * limit;
   }
 
   /** True if the heap of some worker is close to V8's limit. */
@@ -68,14 +82,21 @@ export class MemoryGauge {
    * replaces the contribution of its predecessor.
    */
   setShare(shares: Int32Array, share: number, units: number): void {
-    if (shares[share] !== units)
-      Atomics.add(this.#words, CLIENT_MEMORY_USED_WORD, units - Atomics.exchange(shares, share, units));
+    this.#contribute(CLIENT_MEMORY_USED_WORD, shares, share, units);
   }
 
-  /** Sets whether a worker's heap is full. `flags[flag]` remembers it, as in `setShare`. */
+  /** Sets how much memory a shard has freed and not reused, as in `setShare`. */
+  setFreed(shares: Int32Array, share: number, units: number): void {
+    this.#contribute(CLIENT_MEMORY_FREED_WORD, shares, share, units);
+  }
+
+  /** Sets whether a worker's heap is full, as in `setShare`. */
   setHeapFull(flags: Int32Array, flag: number, isFull: boolean): void {
-    const word = isFull ? 1 : 0;
-    Atomics.add(this.#words, CLIENT_MEMORY_FULL_HEAPS_WORD, word - Atomics.exchange(flags, flag, word));
+    this.#contribute(CLIENT_MEMORY_FULL_HEAPS_WORD, flags, flag, isFull ? 1 : 0);
+  }
+
+  #contribute(total: number, shares: Int32Array, share: number, value: number): void {
+    if (shares[share] !== value) Atomics.add(this.#words, total, value - Atomics.exchange(shares, share, value));
   }
 
   #bytes(word: number): number {

@@ -30,6 +30,7 @@ import {
   STATUS_FAILURE_WORD,
   STATUS_FLUSH_US_WORD,
   STATUS_FLUSHES_WORD,
+  STATUS_FREED_SHARE_WORD,
   STATUS_HEAP_BYTES_WORD,
   STATUS_KEYS_WORD,
   STATUS_LEADER_COMMIT_WORD,
@@ -243,6 +244,11 @@ export class StatusReader {
 
   get storeBytes(): number {
     return loadNumber(this.words, STATUS_STORE_BYTES_WORD);
+  }
+
+  /** True if the kv store can grow into memory that its deleted keys have left. */
+  get hasFreedMemory(): boolean {
+    return Atomics.load(this.words, STATUS_FREED_SHARE_WORD) > 0;
   }
 
   get heapBytes(): number {

@@ -7,6 +7,7 @@ import type { StateMachine } from '../../api/state-machine.ts';
 import type { Slot } from '../../base/types.ts';
 import { storeNumber } from '../../platform/memory/counters.ts';
 import {
+  STATUS_FREED_SHARE_WORD,
   STATUS_KEYS_WORD,
   STATUS_SHRUNK_WORD,
   STATUS_STORE_BYTES_WORD,
@@ -37,6 +38,8 @@ export class StoreMeter {
   readonly #sizes = new Float64Array(3).fill(-1);
   /** The ticks until a snapshot is due, or 0 if none is wanted. */
   #waitTicks = 0;
+  /** The most that the store has ever used, in units of the gauge. Its allocator keeps that much. */
+  #heldUnits = 0;
 
   /** `takesSnapshots` is false if snapshots are taken only on request. */
   constructor(machine: Store, status: SharedArrayBuffer, gauge: MemoryGauge, takesSnapshots: boolean) {
@@ -54,7 +57,10 @@ export class StoreMeter {
     if (bytes === sizes[BYTES]) return;
     sizes[BYTES] = bytes;
     storeNumber(this.#words, STATUS_STORE_BYTES_WORD, bytes);
-    this.#gauge.setShare(this.#words, STATUS_STORE_SHARE_WORD, Math.floor(bytes / GAUGE_UNIT_BYTES));
+    const units = Math.floor(bytes / GAUGE_UNIT_BYTES);
+    if (units > this.#heldUnits) this.#heldUnits = units;
+    this.#gauge.setShare(this.#words, STATUS_STORE_SHARE_WORD, units);
+    this.#gauge.setFreed(this.#words, STATUS_FREED_SHARE_WORD, this.#heldUnits - units);
     if (bytes > sizes[PEAK]) sizes[PEAK] = bytes;
     if (2 * bytes > sizes[PEAK] || sizes[PEAK] - bytes < SHRUNK_BYTES_MIN || !this.#takesSnapshots) return;
     sizes[PEAK] = bytes;
