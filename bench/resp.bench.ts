@@ -18,6 +18,7 @@ const ROUNDS = 3;
 const NODES = 3;
 const IN_FLIGHT = 50 * 64;
 const LOCKS = 64;
+const LOCK_WARM_UP_SECONDS = 5;
 const RELEASE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
 
 type Test = 'set' | 'get' | 'lock';
@@ -48,6 +49,8 @@ async function compare({ settings, scratch }: Context, test: Test): Promise<Figu
       const synod = `${ports[leader - 1]}`;
       // The first run fills the keys for GET and warms up both servers.
       for (const port of [redis, synod]) await run(port, test === 'get' ? 'set' : test);
+      // Locks run at a hundredth of the rate of pipelines, so their code takes longer to be optimized.
+      if (test === 'lock') await runLocks(synod, { ...load, seconds: LOCK_WARM_UP_SECONDS });
       while (rounds.length < ROUNDS) rounds.push({ peer: await run(redis, test), own: await run(synod, test) });
     });
   } finally {

@@ -10,8 +10,8 @@ import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { SynodError } from '../../../base/errors.ts';
 import { REPLY_BYTES_MAX } from '../../../base/limits.ts';
-import { recipeKeys } from '../../../client/store/keyspace.ts';
-import { type AtomicAnswer, readInspection } from '../../../machine/kv/protocol/decode.ts';
+import { type Keyspace, recipeKeys } from '../../../client/store/keyspace.ts';
+import { type AtomicAnswer, type ItemResult, readInspection } from '../../../machine/kv/protocol/decode.ts';
 import { type Item, item } from '../../../machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../../machine/kv/protocol/single-key.ts';
 import { shardOfStored } from '../key-routing.ts';
@@ -46,7 +46,11 @@ const TURN_MS = 1000;
 /** The most keys of one commit whose turn is checked or claimed. */
 const TURNS_MAX = 64;
 const TURN_WAIT_MS = 1;
+const NO_EXPIRY = { expiry: 0, remainingMs: -1 };
 const NOTHING = new Uint8Array(0);
+
+/** The keys of the turns in each shard, by the shard's routing key. */
+const turnKeys = new Map<string, Keyspace>();
 
 const bytesOf = (key: string): Buffer => Buffer.from(key, 'latin1');
 
@@ -127,17 +131,26 @@ export class Batch {
   async #read(keys: string[]): Promise<Map<string, Entry>> {
     const entries = new Map<string, Entry>();
     if (keys.length === 0) return entries;
-    const operations = keys.map(bytesOf).flatMap((key) => [item.get(key), item.inspect(key)]);
-    const { results } = await this.#send(this.#path, [], operations).catch((error: SynodError) => {
+    const hasClock = this.#path === 'log';
+    const results = await this.#fetch(keys.map(bytesOf), hasClock).catch((error: SynodError) => {
       if (!isReplyTooLarge(error)) throw error;
       throw new TooLarge(`ERR the keys of the script hold more than ${REPLY_BYTES_MAX} bytes`);
     });
     for (const [i, key] of keys.entries()) {
-      const found = results[2 * i];
-      const { expiry, remainingMs } = isOk(found) ? readInspection(results[2 * i + 1]) : { expiry: 0, remainingMs: -1 };
+      const found = results[i];
+      const { expiry, remainingMs } = hasClock && isOk(found) ? readInspection(results[keys.length + i]) : NO_EXPIRY;
       entries.set(key, { value: isOk(found) ? found.value : undefined, revision: found.revision, expiry, remainingMs });
     }
     return entries;
+  }
+
+  /** Returns the values, followed by the expiries if `hasClock`. A plain get can be answered without a thread switch. */
+  async #fetch(keys: Buffer[], hasClock: boolean): Promise<ItemResult[]> {
+    const { backend } = this.#context;
+    if (keys.length === 1 && this.#path === 'session')
+      return [await backend.getLocally(this.#shard as number, keys[0])];
+    const operations = [...keys.map((key) => item.get(key)), ...(hasClock ? keys.map((key) => item.inspect(key)) : [])];
+    return (await this.#send(this.#path, [], operations)).results;
   }
 
   /** Returns false if the outcome is based on entries that have changed, or another batch has the turn. */
@@ -145,7 +158,9 @@ export class Batch {
     const checked: string[] = [];
     const checks = reads.flatMap((name) => {
       const [key, { revision, expiry }] = [bytesOf(name), entries.get(name) as Entry];
-      checked.push(name, name);
+      checked.push(name);
+      if (this.#path !== 'log') return [item.revision(key, revision)];
+      checked.push(name);
       return [item.revision(key, revision), item.expiryIs(key, expiry)];
     });
     if (writes.length === 0) {
@@ -185,7 +200,9 @@ export class Batch {
 
   #turnKey(key: string): Uint8Array {
     const route = this.#context.backend.routeOf(this.#shard as number);
-    return recipeKeys('turn', route).encode(key.length <= 64 ? key : createHash('sha1').update(key).digest('hex'));
+    const keys = turnKeys.get(route) ?? recipeKeys('turn', route);
+    turnKeys.set(route, keys);
+    return keys.encode(key.length <= 64 ? key : createHash('sha1').update(key).digest('hex'));
   }
 
   #send(path: ReadPath, checks: Item[], operations: Item[], others: Item[] = []): Promise<AtomicAnswer> {

@@ -41,7 +41,7 @@ export interface Entry {
 export interface Task {
   jobs: Job[];
   entries: Map<string, Entry>;
-  /** True if the entries were read through the log, so that their remaining times are exact. */
+  /** True if the entries were read through the log, with their expiries. Otherwise those are unknown. */
   hasClock: boolean;
   /** Undefined if no job has named a key yet. */
   shard: number | undefined;

@@ -76,6 +76,7 @@ export class View {
 
   isUnchanged([key, revision, expiry]: Watched): boolean {
     const slot = this.#read(Buffer.from(key, 'latin1'));
+    this.#useClock(slot);
     return !slot.hasNewValue && slot.ttl === TTL_KEPT && slot.revision === revision && slot.expiry === expiry;
   }
 
@@ -136,18 +137,18 @@ export class View {
     return slot;
   }
 
-  #useClock({ expiry, ttl }: Slot): void {
-    if (expiry !== 0 && ttl === TTL_KEPT && !this.#task.hasClock) this.needsClock = true;
+  #useClock({ value, ttl }: Slot): void {
+    if (value !== undefined && ttl === TTL_KEPT && !this.#task.hasClock) this.needsClock = true;
   }
 
   #holds({ kind, key, value, operand = 0 }: Item): boolean {
     const slot = this.#read(key);
     const check = kind & ~(ITEM_GUARD | CHECK_NOT);
+    if (check === CHECK_EXPIRY || check === CHECK_EXPIRES_WITHIN) this.#useClock(slot);
     if (check === CHECK_EXPIRY) return slot.expiry === operand;
     if (slot.value === undefined || check === CHECK_PRESENT) return slot.value !== undefined;
     if (check === CHECK_EQUALS) return Buffer.compare(slot.value, value as Uint8Array) === 0;
     if (check !== CHECK_EXPIRES_WITHIN) throw new JobFailure(`ERR a script cannot run the kv check ${check}`);
-    this.#useClock(slot);
     return slot.expiry !== 0 && slot.remainingMs < operand;
   }
 
