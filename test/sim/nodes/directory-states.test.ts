@@ -153,6 +153,8 @@ transition('member', 'restored', 'by recover', async (operator, cutAt) => {
   const recover = (): Promise<unknown> => forceNewCluster(DIRECTORY);
   await host.tool(recover, cutAt).catch(async (error: unknown) => {
     if (!(error instanceof Killed)) throw error;
+    // The folder for the replaced data is named after the time, which passes while a real machine restarts.
+    await operator.around.world.sleep(10);
     if (stateOf(host) !== 'restored') await host.tool(recover);
   });
   const recovered = host.copy();
