@@ -2,6 +2,7 @@
  * Makes the calls of the simulated clients. A call and its outcome are plain data, so the same call can go to an
  * embedded handle, to a remote client, or to a node in another process.
  */
+import { setTimeout as delay } from 'node:timers/promises';
 import type { Codec } from '../../../src/api/codecs.ts';
 import { lock } from '../../../src/client/recipes/lock.ts';
 import { queue } from '../../../src/client/recipes/queue.ts';
@@ -89,6 +90,8 @@ const CALLS = {
   get: ({ store, key, options }: Context) => store.get(key, options),
   getMany: ({ store, keys, options }: Context) => store.getMany(keys, options),
   list: ({ store, key, options }: Context) => store.list(key, options).toArray(),
+  /** Resolves with whether the key expires. */
+  ttl: async ({ store, key, options }: Context) => store.ttl(key, options).then((ms) => ms && ms < Infinity),
   count: ({ store, key, options }: Context) => store.count(key, options),
   put: ({ store, key, value, options }: Context) => store.put(key, value, options),
   delete: ({ store, key, options }: Context) => store.delete(key, options),
@@ -134,10 +137,19 @@ const CALLS = {
     return { token: held.token, revision };
   },
 
-  /** Writes a key under a lease, and releases the lease. */
-  async lease({ store, key, value }: Context) {
+  /** Writes a key under a lease, reads it after `count` milliseconds, and releases the lease. */
+  async lease({ store, key, value, count }: Context) {
     const lease = await store.lease({ ttlMs: HOLD_MS, timeout });
-    await store.put(key, value, { lease, timeout }).finally(() => lease.release());
+    try {
+      await store.put(key, value, { lease, timeout });
+      await delay(count);
+      const entry = await store.get(key, { timeout });
+      // A paused process learns of a loss only when its timers run.
+      await delay(1);
+      return { isPresent: entry !== undefined, isHeld: !lease.signal.aborted };
+    } finally {
+      await lease.release();
+    }
   },
 
   addJob: ({ handle, key, value, options }: Context) => queue<string>(handle, key).add(value, options),

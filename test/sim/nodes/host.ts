@@ -21,7 +21,7 @@ const CALL_ERRORS = /^ERR_SYNOD_(TIMEOUT|OUTCOME_UNKNOWN|NO_LEADER|CLOSED|UPGRAD
 /** The errors of a start that a service manager repeats until another member answers. */
 const START_ERRORS = /^ERR_SYNOD_(DIRECTORY_MISMATCH|UNREACHABLE|MEMBERS)$/;
 /** Log lines that no fault of the simulator may cause. */
-const ALARMS = /stopped on replica|different states|differ from|in the log, but could not/;
+const ALARMS = /stopped on replica|different states|differ from|histories differ|in the log, but could not/;
 
 export type Stop = 'close' | 'kill' | 'power cut';
 

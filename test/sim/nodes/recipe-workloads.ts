@@ -1,8 +1,9 @@
 /** The smaller workloads, each with its model: locks, a queue, keys that expire, and stale reads. */
+import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Entry } from '../../../src/client/store/types.ts';
-import type { Call } from './calls.ts';
-import { type Clients, isAnswered, nameOf } from './clients.ts';
+import { type Call, HOLD_MS } from './calls.ts';
+import { type Clients, isAnswered, isRefused, nameOf } from './clients.ts';
 import { KEYS } from './host.ts';
 import { releaseOf } from './ledger.ts';
 import type { LedgerWorkload } from './ledger-workload.ts';
@@ -49,11 +50,12 @@ export class LockWorkload implements Workload {
   }
 }
 
-/** Every job that was added must be done in the end, and no other. */
+/** Every job that was added must be done in the end, and none that was refused. A job may run twice. */
 export class QueueWorkload implements Workload {
   readonly #clients: Clients;
   readonly #prng: Prng;
   #added: { value: string; time: number }[] = [];
+  readonly #refused: string[] = [];
   #jobs = 0;
 
   constructor(clients: Clients, prng: Prng) {
@@ -71,6 +73,7 @@ export class QueueWorkload implements Workload {
     const [began, value] = [operator.timeline.now(), `${++this.#jobs}`];
     const call: Call = { name: this.#prng.chance(0.7) ? 'addJob' : 'work', keys: [QUEUE], values: [value] };
     const [outcome] = await coverage.during('queues', () => this.#clients.send(this.#clients.pick(), [call]));
+    if (call.name === 'addJob' && isRefused(outcome)) this.#refused.push(QUEUE + value);
     if (call.name === 'addJob' && isAnswered(outcome) && operator.timeline.isIntactSince(began))
       this.#added.push({ value, time: operator.timeline.now() });
   }
@@ -78,6 +81,8 @@ export class QueueWorkload implements Workload {
   async finish({ host }: Dump): Promise<void> {
     await this.#clients.operator.until('every job is done', async () => {
       const done = await this.#clients.insist<{ key: string }[]>(host, { name: 'list', keys: [QUEUE] });
+      if (done.some(({ key }) => this.#refused.includes(key)))
+        this.#clients.operator.around.world.fail('a job has run that was reported as not added');
       if (this.#added.every(({ value }) => done.some(({ key }) => key === QUEUE + value))) return true;
       await this.#clients.send(host, [{ name: 'work', keys: [QUEUE] }]);
       return false;
@@ -85,7 +90,7 @@ export class QueueWorkload implements Workload {
   }
 }
 
-/** Keys of released leases must disappear. */
+/** A key must exist while its lease is held, also after renewals, and disappear afterwards. */
 export class LeaseWorkload implements Workload {
   readonly #clients: Clients;
 
@@ -94,8 +99,14 @@ export class LeaseWorkload implements Workload {
   }
 
   async round(): Promise<void> {
-    const call: Call = { name: 'lease', keys: [`${EXPIRING}leased`], values: ['1'] };
-    await this.#clients.coverage.during('leases', () => this.#clients.send(this.#clients.pick(), [call]));
+    const { operator, coverage } = this.#clients;
+    const { world } = operator.around;
+    const [began, endpoint] = [operator.timeline.now(), this.#clients.pick()];
+    const count = world.prng.pick([1, 1, 1.5 * HOLD_MS]);
+    const call: Call = { name: 'lease', keys: [`${EXPIRING}leased-${began}`], values: ['1'], count };
+    const [{ result }] = await coverage.during('leases', () => this.#clients.send(endpoint, [call]));
+    if (isDeepStrictEqual(result, { isPresent: false, isHeld: true }) && operator.timeline.isIntactSince(began))
+      world.fail(`a key is gone although ${nameOf(endpoint)} holds its lease`);
   }
 
   finish(dump: Dump): Promise<void> {

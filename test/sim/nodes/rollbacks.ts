@@ -197,8 +197,11 @@ class Walk {
         else await around.world.sleep(100);
     };
     await Promise.all(hosts.map(call));
+    // A sole voter that has served from an old directory reports itself as excluded.
+    const mayBeExcluded = (host: Host): boolean =>
+      this.#absent.has(host) || (operator.voters.length === 1 && operator.voters[0] === host);
     for (const host of hosts)
-      if (host.node?.status().isExcluded === true && !this.#absent.has(host))
+      if (host.node?.status().isExcluded === true && !mayBeExcluded(host))
         around.world.fail(`node ${host.id} is excluded, although it was running and reachable`);
     if (serving.size === 0) return [];
     // What is written now distinguishes this phase from the others.
@@ -245,17 +248,19 @@ class Walk {
     timeline.close();
   }
 
-  /** The members that do not serve rejoin. That needs three voters, so a smaller cluster removes its standbys. */
+  /** The members that do not serve rejoin. That needs three voters and an answer from each, so some are removed instead. */
   async #rebuild(serving: readonly Host[]): Promise<void> {
     const operator = this.#operator;
     const { voters, standbys } = operator;
     const broken = this.#members.filter((host) => !serving.includes(host));
     await operator.stop(broken);
-    if (voters.length >= 3) for (const host of broken) await operator.rejoin(host);
-    else if (broken.length > 0) {
-      await operator.change(serving[0], { voters, standbys: standbys.filter((host) => !broken.includes(host)) });
-      operator.removed = operator.removed.filter((host) => !broken.includes(host));
+    const isKept = (host: Host): boolean => !removed.includes(host);
+    const removed = voters.length < 3 ? broken : broken.filter((host) => voters.includes(host)).slice(1);
+    if (removed.length > 0) {
+      await operator.change(serving[0], { voters: voters.filter(isKept), standbys: standbys.filter(isKept) });
+      operator.removed = operator.removed.filter(isKept);
     }
+    for (const host of broken.filter(isKept)) await operator.rejoin(host);
   }
 }
 

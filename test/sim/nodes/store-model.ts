@@ -20,15 +20,18 @@ type Claimed = any;
 export class StoreModel {
   /** All changes in order. */
   readonly changes: Version[];
+  /** The keys that have an expiry. It is too far away to pass during a run. */
+  readonly #expiring: Set<string>;
   #revision: number;
 
-  constructor(changes: readonly Version[] = [], revision = 0) {
+  constructor(changes: readonly Version[] = [], revision = 0, expiring: Iterable<string> = []) {
+    this.#expiring = new Set(expiring);
     this.changes = [...changes];
     this.#revision = revision;
   }
 
   clone(): StoreModel {
-    return new StoreModel(this.changes, this.#revision);
+    return new StoreModel(this.changes, this.#revision, this.#expiring);
   }
 
   /** The last change of a key, unless the key does not exist. */
@@ -59,18 +62,26 @@ export class StoreModel {
       }
       case 'count':
         return this.#keys().length;
+      case 'ttl':
+        return old === undefined ? undefined : this.#expiring.has(key);
       case 'put':
-        return holds ? this.#write([[key, value]], claimed) : undefined;
+        return holds
+          ? this.#write([[key, value]], claimed, (options.ttlMs ?? options.expiresAt) !== undefined)
+          : undefined;
       case 'delete':
         if (holds && old !== undefined) this.#write([[key, undefined]]);
         return holds && old !== undefined;
       case 'increment':
-        if (holds) this.#write([[key, `${sum}`]]);
+        if (holds) this.#write([[key, `${sum}`]], undefined, this.#expiring.has(key));
         return holds ? sum : undefined;
       case 'touch':
+        if (holds && old !== undefined) this.#expiring.add(key);
         return holds && old !== undefined;
       case 'update':
-        return { value: `${sum}`, revision: this.#write([[key, `${sum}`]], claimed?.revision) };
+        return {
+          value: `${sum}`,
+          revision: this.#write([[key, `${sum}`]], claimed?.revision, this.#expiring.has(key)),
+        };
       case 'clear': {
         const cleared = this.#keys();
         this.#write(cleared.map((one) => [one, undefined]));
@@ -103,10 +114,13 @@ export class StoreModel {
     return expected === undefined || (expected === 'present') === (found !== undefined);
   }
 
-  #write(writes: readonly [string, string | undefined][], claimed?: unknown): number | string {
+  #write(writes: readonly [string, string | undefined][], claimed?: unknown, expires = false): number | string {
     const above = this.#revision;
     const revision = typeof claimed === 'number' && claimed > above ? claimed : undefined;
-    for (const [key, value] of writes) this.changes.push({ key, value, revision, above });
+    for (const [key, value] of writes) {
+      this.changes.push({ key, value, revision, above });
+      this.#expiring[expires ? 'add' : 'delete'](key);
+    }
     this.#revision = revision ?? above;
     return revision ?? `a revision above ${above}`;
   }

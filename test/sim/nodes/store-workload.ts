@@ -20,14 +20,14 @@ const DAY_MS = 86_400_000;
 
 /** The calls of each feature. `store` is always in use. */
 const CALLS: Readonly<Record<string, readonly Call['name'][]>> = {
-  store: ['put', 'put', 'delete', 'increment', 'touch', 'get', 'list', 'count', 'clear'],
+  store: ['put', 'put', 'delete', 'increment', 'touch', 'ttl', 'ttl', 'get', 'list', 'count', 'clear'],
   batches: ['putMany', 'putMany', 'deleteMany', 'getMany'],
   transactions: ['atomic', 'atomic', 'transaction', 'update'],
   watches: ['watch'],
 };
 /** The writes that take their place in the handle's order at once. */
 const ORDERED = new Set(['put', 'delete', 'increment', 'touch', 'putMany', 'deleteMany', 'atomic']);
-const READS = new Set(['get', 'getMany', 'list', 'count', 'watch']);
+const READS = new Set(['get', 'ttl', 'getMany', 'list', 'count', 'watch']);
 
 const show = (value: unknown): string => inspect(value, { depth: 4, breakLength: Infinity, compact: true });
 
@@ -187,7 +187,20 @@ export class StoreWorkload implements Workload {
     );
   }
 
+  /** A watch may end early during a fault. In a healthy cluster it must deliver a write that follows its start. */
+  #auditWatch({ host }: Dump): Promise<void> {
+    return this.#clients.operator.until(`a watch at node ${host.id} delivers`, async () => {
+      const keys = [`{w}${++this.#values}`];
+      const [{ result: changes }, { result: revision }] = await this.#clients.send(host, [
+        { name: 'watch', keys, count: 1 },
+        { name: 'put', keys, values: ['1'] },
+      ]);
+      return isDeepStrictEqual(changes, [{ type: 'put', key: keys[0], value: '1', revision }]);
+    });
+  }
+
   async audit(dump: Dump): Promise<void> {
+    if (this.#clients.features.has('watches')) await this.#auditWatch(dump);
     for (const { keys, unknown, possible } of this.#sequences) {
       const known = keys.filter((key) => !unknown.has(key));
       const entryOf = (key: string): Entry<string> | undefined => dump.entries.get(key);
