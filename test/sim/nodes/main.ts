@@ -21,6 +21,13 @@ const PORTS_PER_EPISODE = 40;
 const STEPS_SHOWN = 40;
 
 const flag = (name: string, doc: string) => ({ name, default: false, allowed: 'no value', doc });
+const list = (name: string, doc: string) => ({
+  name,
+  default: undefined,
+  allowed: 'a list with commas',
+  doc,
+  parse: String,
+});
 const FLAGS = [
   whole('seeds', 100, 1, SEEDS_MAX, 'number of seeds'),
   {
@@ -29,10 +36,8 @@ const FLAGS = [
   },
   whole('seconds', undefined, 1, 1_000_000, 'start no further seed after this time'),
   whole('episodes', EPISODES_PER_SEED, 1, 1000, 'episodes per seed'),
-  {
-    ...{ name: 'without', default: undefined, allowed: 'names and numbers, separated by commas' },
-    ...{ doc: 'features and episodes to leave out', parse: (text: string) => text },
-  },
+  list('without', 'features, and episodes by name or number, to leave out'),
+  list('only', 'the episodes to draw from'),
   flag('processes', 'run on real processes'),
   flag('first', 'stop at the first violation'),
   flag('trace', "print the operator's steps and the nodes' logs"),
@@ -87,11 +92,12 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
     values['brief'] === true,
   ];
   const omitted = (values['without'] as string | undefined)?.split(',') ?? [];
-  const options = { episodes, without: omitted };
+  const only = (values['only'] as string | undefined)?.split(',');
+  const options = { episodes, only, without: omitted };
   const totals = new Totals();
   const failures: NodesResult[] = [];
   const printReplay = (seed: number, without: readonly string[]): void => {
-    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${isReal ? ' --processes' : ''}`;
+    const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${isReal ? ' --processes' : ''}`;
     console.log(`  replay: npm run verify -- nodes --from ${seed} --seeds 1 --episodes ${episodes}${flags} --trace`);
   };
   function* seeds(): Generator<number> {
@@ -118,14 +124,14 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
   if (!isBrief) totals.print();
   for (const failure of isBrief || isReal ? [] : failures) {
     const { result, without } = await shrink(failure, omitted, (parts) =>
-      simulateOne(failure.seed, { episodes, without: parts }),
+      simulateOne(failure.seed, { ...options, without: parts }),
     );
     console.log(`\nThe smallest story of seed ${failure.seed} fails at ${result.violation}`);
     printStory(result);
     printReplay(failure.seed, without);
   }
   const { ran, missingPairs } = totals;
-  const lacksPairs = ran >= LONG_RUN_SEEDS && omitted.length === 0 && missingPairs.length > 0;
+  const lacksPairs = ran >= LONG_RUN_SEEDS && omitted.length === 0 && only === undefined && missingPairs.length > 0;
   console.log(
     `${missingPairs.length} possible pairs never overlapped${lacksPairs ? `: ${missingPairs.join('; ')}` : ''}`,
   );

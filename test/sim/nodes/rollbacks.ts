@@ -122,15 +122,15 @@ class Walk {
       host.putBack(directory, isVolume);
       this.#held.set(host, held);
       this.#rolledBack.add(host);
-      if (isVolume && voters.includes(host)) this.#admit(taken);
+      if (isVolume && voters.includes(host)) this.#admit(taken, true);
     }
   }
 
-  #admit(kept: Mark): void {
+  /** Only after a rollback that the nodes cannot detect in time may members find that their histories differ. */
+  #admit(kept: Mark, isUndetected: boolean): void {
     this.#operator.timeline.open(kept);
     this.#operator.copies = [];
-    // Members may now stop, or refuse calls, because their histories differ.
-    for (const host of this.#members) host.isFaulty = true;
+    if (isUndetected) for (const host of this.#members) host.isFaulty = true;
   }
 
   /** Makes exactly these members run. Rolled-back ones start last, as the runbook says. */
@@ -142,7 +142,7 @@ class Walk {
     const isAccepted = hosts.some((host) => this.#accepted.has(host));
     if (isAccepted) for (const host of others) this.#absent.add(host);
     const lostVotes = operator.voters.filter((host) => this.#rolledBack.has(host)).length;
-    if (isAccepted || lostVotes >= this.#majority) this.#admit(this.#heldBy(hosts));
+    if (isAccepted || lostVotes >= this.#majority) this.#admit(this.#heldBy(hosts), operator.voters.length <= 2);
     for (const isLate of [false, true])
       for (const host of hosts)
         if (host.process === undefined && this.#rolledBack.has(host) === isLate)

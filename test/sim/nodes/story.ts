@@ -101,6 +101,8 @@ export interface StoryOptions {
   episodes?: number;
   /** The parts to leave out: features, episodes by name or by number, `machine` and `standbys`. */
   without?: readonly string[];
+  /** The episodes to draw from, whenever one of them is possible. */
+  only?: readonly string[] | undefined;
 }
 
 export function createStage(operator: Operator, coverage: Coverage, features: ReadonlySet<string>, prng: Prng): Stage {
@@ -118,8 +120,10 @@ export class Story {
   readonly #prng: Prng;
   readonly #episodes: number;
   readonly #without: readonly string[];
+  readonly #only: readonly string[];
 
-  constructor(prng: Prng, { episodes = EPISODES_PER_SEED, without = [] }: StoryOptions) {
+  constructor(prng: Prng, { episodes = EPISODES_PER_SEED, without = [], only = [] }: StoryOptions) {
+    this.#only = only;
     this.#prng = prng;
     this.#episodes = episodes;
     this.#without = without;
@@ -180,15 +184,23 @@ export class Story {
     return stage;
   }
 
+  /** Draws from all episodes until one fits, so that the choice changes little if another one becomes possible. */
+  #drawEpisode(stage: Stage): string {
+    const names = Object.keys(STORY_EPISODES);
+    const possible = names.filter((name) => STORY_EPISODES[name].isPossible(stage) && !this.#without.includes(name));
+    const wanted = possible.filter((name) => this.#only.includes(name));
+    const fitting = [wanted, possible].find(({ length }) => length > 0) ?? ['restart'];
+    const weighted = names.flatMap((name) => new Array<string>(STORY_EPISODES[name].weight).fill(name));
+    for (;;) {
+      const name = stage.operator.prng.pick(weighted);
+      if (fitting.includes(name)) return name;
+    }
+  }
+
   async #playEpisode(stage: Stage, number: number): Promise<void> {
     const { operator } = stage;
     const { prng } = operator;
-    const weighted = Object.keys(STORY_EPISODES).flatMap((name) =>
-      new Array<string>(STORY_EPISODES[name].weight).fill(name),
-    );
-    let name = prng.pick(weighted);
-    while (!STORY_EPISODES[name].isPossible(stage) || (this.#without.includes(name) && name !== 'restart'))
-      name = prng.pick(weighted);
+    const name = this.#drawEpisode(stage);
     const wasMixed = stage.endMixedVersions !== undefined;
     const { voters, standbys, hasMachine, machine } = operator;
     this.summary.push(

@@ -13,6 +13,7 @@ import v8 from 'node:v8';
 import workerThreads from 'node:worker_threads';
 import { LOG_SEGMENT_BYTES, RING_BYTES_MIN } from '../../../src/base/limits.ts';
 import { installEnvironment } from '../../../src/machine/determinism.ts';
+import { collectGarbage } from '../../../src/platform/memory/gc-pressure.ts';
 import { RING_DATA_BYTES } from '../../../src/platform/memory/layout.ts';
 import { ROOT } from './disk.ts';
 import { FIRST_DESCRIPTOR, FileCalls } from './file-calls.ts';
@@ -45,6 +46,10 @@ function reclaim(hasEnded: (process: Process) => boolean): void {
     lent.delete(process);
   }
 }
+
+/** V8 does not count shared buffers when it decides to collect garbage, so they would pile up over many runs. */
+const RUNS_PER_COLLECTION = 4;
+let runs = 0;
 
 function forgetRun(): void {
   ReplicaOracle.current = undefined;
@@ -89,6 +94,8 @@ export class System {
   /** Starts a run, and returns its network. Nothing of the previous run may execute afterwards. */
   begin(world: World): Network {
     reclaim(() => true);
+    runs += 1;
+    if (runs % RUNS_PER_COLLECTION === 0) collectGarbage();
     forgetRun();
     const files = new FileCalls(world) as unknown as Run['files'];
     this.#run = { world, files, network: new Network(world), waits: new Waits(world) };
