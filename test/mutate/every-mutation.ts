@@ -7,6 +7,7 @@ import type { Mutation } from './mutation.ts';
 import { MUTATIONS } from './mutations.ts';
 import { OUTDATED_MUTATIONS } from './outdated-mutations.ts';
 import { REST_MUTATIONS } from './rest-mutations.ts';
+import { STORY_MUTATIONS } from './story-mutations.ts';
 import { TRANSPORT_MUTATIONS } from './transport-mutations.ts';
 
 export const EVERY_MUTATION: readonly Mutation[] = [
@@ -18,4 +19,5 @@ export const EVERY_MUTATION: readonly Mutation[] = [
   ...DISTANCE_MUTATIONS,
   ...REST_MUTATIONS,
   ...OUTDATED_MUTATIONS,
+  ...STORY_MUTATIONS,
 ];

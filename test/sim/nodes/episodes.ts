@@ -279,11 +279,9 @@ async function accept(operator: Operator): Promise<void> {
   accepted.putBack(directory, false);
   operator.timeline.lose(kept, 'rollback');
   operator.copies = [];
-  for (const standby of standbys) standby.isFaulty = true;
   await acceptUntilItVotes(operator, accepted, [witness, ...standbys]);
-  // A standby may hold abandoned writes.
+  // A standby that was down for too long has been excluded.
   for (const standby of standbys) await operator.rejoin(standby);
-  for (const standby of standbys) standby.isFaulty = false;
   if (standbys.length === 0 && prng.chance(0.5)) {
     operator.count('member added after accept');
     await operator.change(accepted, { voters: [accepted, absent, await operator.offer()], standbys });

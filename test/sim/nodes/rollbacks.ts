@@ -66,10 +66,10 @@ class Walk {
     if (how !== undefined) await Promise.all(this.#members.map((host) => host.stop(how)));
     for (const host of this.#members) this.#save(host);
     await this.#phase(this.#drawQuorum());
-    if (prng.chance(0.6)) await this.#phase(this.#drawSubset());
+    if (prng.chance(0.7)) await this.#phase(this.#drawSubset());
     do {
       await this.#rollBack();
-      if (prng.chance(0.8)) await this.#phase(prng.chance(0.7) ? this.#mostOutdated() : this.#drawSubset());
+      if (prng.chance(0.7)) await this.#phase(prng.chance(0.7) ? this.#mostOutdated() : this.#drawSubset());
     } while (prng.chance(0.25));
     await this.#repair();
   }
@@ -82,7 +82,7 @@ class Walk {
   /** Any members, but preferably one that runs with one that does not, so that data takes detours. */
   #drawSubset(): Host[] {
     const hosts = this.#operator.shuffled(this.#members);
-    if (this.#operator.prng.chance(0.4)) return hosts.slice(this.#operator.prng.range(0, hosts.length));
+    if (this.#operator.prng.chance(0.25)) return hosts.slice(this.#operator.prng.range(0, hosts.length));
     return [true, false].flatMap((isUp) => hosts.find(({ process }) => (process !== undefined) === isUp) ?? []);
   }
 
@@ -107,13 +107,14 @@ class Walk {
     });
   }
 
-  /** Rolls back one or more directories, preferably those that lose most by it. */
+  /** Rolls back one or more directories, preferably of voters that lose writes by it and are down. */
   async #rollBack(): Promise<void> {
     const operator = this.#operator;
     const { prng, voters } = operator;
-    const loses = (host: Host): number =>
-      Number(this.#heldBy([host]) !== this.#saved.get(host)?.held && voters.includes(host));
-    const hosts = operator.shuffled(this.#members).sort((a, b) => (prng.chance(0.1) ? 0 : loses(b) - loses(a)));
+    const isChanged = (host: Host): boolean => this.#heldBy([host]) !== this.#saved.get(host)?.held;
+    const rank = (host: Host): number => (voters.includes(host) && isChanged(host) ? (host.process ? 1 : 2) : 0);
+    const hosts = operator.shuffled(this.#members);
+    if (prng.chance(0.8)) hosts.sort((a, b) => rank(b) - rank(a));
     const victims = hosts.slice(0, prng.pick([1, 1, 1, 1, 2, hosts.length]));
     await operator.stop(prng.chance(0.7) ? this.#members : victims);
     for (const host of victims) {
@@ -165,7 +166,7 @@ class Walk {
   async #maybeSlowly<T>(hosts: readonly Host[], action: () => Promise<T>): Promise<T> {
     const { prng, network, around } = this.#operator;
     const slow = hosts.find((host) => this.#heldBy([host]) === this.#heldBy(hosts)) as Host;
-    if (this.#rolledBack.size === 0 || prng.chance(0.6)) return action();
+    if (this.#rolledBack.size === 0 || prng.chance(0.5)) return action();
     around.trace(`node ${slow.id} sends slowly`);
     network.slow.set(slow.id, SLOW_RATE);
     return this.#stage.coverage.during('slow link', action).finally(() => network.slow.clear());
@@ -205,7 +206,7 @@ class Walk {
         around.world.fail(`node ${host.id} is excluded, although it was running and reachable`);
     if (serving.size === 0) return [];
     // What is written now distinguishes this phase from the others.
-    await Promise.all([this.#stage.workloads.write([...serving][0], prng.chance(0.4)), operator.idle(300)]);
+    await Promise.all([this.#stage.workloads.write([...serving][0], prng.chance(0.7)), operator.idle(300)]);
     const written = timeline.mark();
     for (const host of serving) this.#hold(host, mark);
     await Promise.all([...serving].map(async (host) => (await operator.serves(host)) && this.#hold(host, written)));

@@ -1,0 +1,70 @@
+/** Faults that an outside review once found, and that the random stories of the node simulator must find again. */
+import { type Mutation, m } from './mutation.ts';
+
+const STORIES = ['sim/nodes/nodes.long.test'];
+
+export const STORY_MUTATIONS: readonly Mutation[] = [
+  m(
+    'replica/group/driver',
+    '!this.history.admits(message, words, offset >> 2)',
+    'false',
+    'story: a rollback that is detected late leaves a silent fork (T20)',
+    STORIES,
+  ),
+  m(
+    'storage/datadir/excluded-members',
+    'function toExclusion({ id, incarnation, decision = 0, known }) {',
+    'function toExclusion({ id, incarnation, decision = 0, known, isVoter }) { if (!isVoter) return { id, incarnation, decision, isLifted: true };',
+    'story: a standby with abandoned writes is admitted again after `synod accept` (T16)',
+    STORIES,
+  ),
+  m(
+    'paxos/replica-state',
+    'commit < 0 || commit > this.commitWatermark',
+    'false',
+    'story: a sole voter on an old copy leads before it has caught up with its standbys (T21)',
+    STORIES,
+  ),
+  m(
+    'engine/membership/peer-watch',
+    'lastMs - firstMs >= ABSENT_MS',
+    'true',
+    'story: `synod accept` excludes a member that is running (T16)',
+    STORIES,
+  ),
+  m(
+    'engine/machine-deployment',
+    'beganAsKv: isAddedToKv(stored, machine), machineOptions: recorded',
+    'beganAsKv: recorded?.beganAsKv, machineOptions: recorded',
+    'story: an offline replay gives kv commands to a machine that is still being added',
+    STORIES,
+  ),
+  m(
+    'engine/backup/offline-replica',
+    'digests.has(slot + 1)',
+    'false',
+    'story: an offline backup with changed code succeeds',
+    STORIES,
+  ),
+  m(
+    'replica/apply/machine-version',
+    'ignoredVersion ? this.code.version',
+    'false ? this.code.version',
+    'story: a migration step runs twice after a failed migration',
+    STORIES,
+  ),
+  m(
+    'machine/kv-port',
+    'words[0] !== KV_OK || readInfo(bytes).version < version',
+    'true',
+    'story: a restored replica of a store-backed machine applies one more kv command',
+    STORIES,
+  ),
+  m(
+    'machine/kv/bump-revisions',
+    '[sidecarPrefix(), emptyImage(least)]',
+    '[]',
+    'story: fencing tokens repeat after a restore of a shard without kv state',
+    STORIES,
+  ),
+];
