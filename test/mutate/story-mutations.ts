@@ -13,8 +13,8 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'storage/datadir/excluded-members',
-    'function toExclusion({ id, incarnation, decision = 0, known }) {',
-    'function toExclusion({ id, incarnation, decision = 0, known, isVoter }) { if (!isVoter) return { id, incarnation, decision, isLifted: true };',
+    '[...givenUp, ...awaited.map(',
+    '[...givenUp, ...awaited.map((one) => (one.isVoter ? one : { ...one, incarnation: 1 })).map(',
     'story: a standby with abandoned writes is admitted again after `synod accept` (T16)',
     STORIES,
   ),

@@ -144,7 +144,7 @@ export class MassExpiry implements Workload {
     const { around, timeline, hasMachine, machine, network } = clients.operator;
     const { world } = around;
     const isStoreBacked = hasMachine && releaseOf(machine).kind === 'store';
-    const [holds, ttlMs] = [isStoreBacked ? this.#prng.range(2000, 6000) : 1200, this.#prng.range(200, 900)];
+    const [holds, ttlMs] = [isStoreBacked ? this.#prng.range(5000, 10_000) : 1200, this.#prng.range(200, 900)];
     const [began, startMs, endpoint] = [timeline.now(), world.now, clients.pick()];
     const keys = (): string[] => Array.from({ length: holds }, (_, at) => `${EXPIRING}${at}`);
     this.#isDone = isStoreBacked
@@ -159,7 +159,7 @@ export class MassExpiry implements Workload {
       world.fail(`keys have expired early: ${result} of ${holds} are left`);
     await world.sleep(Math.max(0, startMs + ttlMs - network.latencyMs - world.now));
     const calls: Promise<unknown>[] = [];
-    for (let left = 12; left > 0; left--) {
+    for (let left = 16; left > 0; left--) {
       if (clients.operator.hasMachine) calls.push(this.#ledger.call(clients.pick(), KEYS[0], true));
       else calls.push(clients.send(clients.pick(), [{ name: 'put', keys: [`{${KEYS[0]}}late`], values: ['1'] }]));
       await world.sleep(Math.max(0.3, network.latencyMs / 2));

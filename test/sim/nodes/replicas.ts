@@ -146,7 +146,7 @@ export class ReplicaOracle {
     if (replica.copy !== undefined) applyValue.apply(replica.copy.applier, value);
     if (replica.openImages > 0 || !applier.isComparable) return;
     // Work that is spread over several slots, such as expiry, is the hardest to continue after a restore.
-    const isInterrupted = applier.dueMs <= applier.logTimeMs && replica.copy === undefined;
+    const isInterrupted = applier.dueMs <= applier.logTimeMs;
     const isRestored = isFirst && this.#prng.chance(isInterrupted ? 0.7 : 0.5 / replica.slotsPerImage);
     if (slot % replica.slotsPerImage !== 0 && !isRestored) return;
     const chunks = imageOf(applier);
