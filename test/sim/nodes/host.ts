@@ -215,7 +215,11 @@ export class Host {
     const process = this.#spawn();
     this.process = process;
     this.cutPowerAt(cutAt);
-    return this.execute(action, process).finally(() => this.kill());
+    // Tools name files after the time, so the next one must not run in the same millisecond.
+    return this.execute(action, process).finally(() => {
+      this.kill();
+      return this.around.world.sleep(1);
+    });
   }
 
   /** Runs one of the runbooks' tools, as `tool` does. */

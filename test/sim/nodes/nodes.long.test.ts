@@ -1,20 +1,39 @@
-/** Random stories of the whole product. The mutations of `outdated-mutations.ts` must fail here. */
+/** A fixed share of the random stories. The mutations of `story-mutations.ts` and `outdated-mutations.ts` must fail here. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { freePorts } from '../../support/node-process.ts';
 import { pairOf } from './coverage.ts';
 import { expectToPass } from './expect.ts';
+import { runOnProcesses } from './real-world.ts';
 import { seedsFrom } from './simulate.ts';
 import { FEATURES } from './story.ts';
 
-const SEEDS = 30;
-const without = ['request ids', 'rollbacks'];
-
 const test = suite('sim nodes');
 
-test('random stories pass every oracle, and use most features', async () => {
-  const results = await expectToPass(seedsFrom(1, SEEDS), { without });
-  const used = FEATURES.filter((name) => results.some(({ pairs }) => pairs[pairOf(name, name)] !== undefined));
-  assert.ok(used.length > 0.8 * FEATURES.length);
+/** A search among random seeds has selected these, because each fails under a mutation. */
+const SELECTED: readonly [seeds: number[], episodes: number, only: string[]][] = [
+  [[12, 65, 82, 230, 1230, 2213], 1, ['rollbacks']],
+  [[71], 2, ['added machine', 'offline backup']],
+  [[2, 7, 51], 1, ['failing migration', 'offline backup', 'older backup']],
+  [[499, 963], 2, ['outage', 'restart']],
+];
+
+for (const [seeds, episodes, only] of SELECTED)
+  test(`stories of ${only.join(' and ')} pass every oracle`, async () => {
+    await expectToPass(seeds, { episodes, only });
+  });
+
+test('random stories pass every oracle, and use nearly every feature', async () => {
+  const results = await expectToPass(seedsFrom(1, 24));
+  const unused = FEATURES.filter((name) => results.every(({ pairs }) => pairs[pairOf(name, name)] === undefined));
+  assert.ok(unused.length < FEATURES.length / 5, `unused: ${unused}`);
+});
+
+test('a story runs on real processes', async () => {
+  const story = { episodes: 1, only: ['offline backup'] };
+  const { violation, trace, counts } = await runOnProcesses(2, story, await freePorts(40));
+  assert.is(violation, '', `${trace.join('\n')}\n${violation}`);
+  assert.ok(counts['writes'] > 0);
 });
 
 test.run();

@@ -11,7 +11,6 @@ import type { Tool } from './tools.ts';
 /** How long any step may take while a majority is healthy, in virtual milliseconds. */
 const PATIENCE_MS = 30_000;
 const POLL_MS = 50;
-const RESTART_MS = 10;
 const STOPS: readonly Stop[] = ['close', 'kill', 'power cut'];
 
 export interface Members {
@@ -169,7 +168,6 @@ export class Operator implements Members {
     await host.runTool(tool, cutAt).catch(async (error: unknown) => {
       if (!(error instanceof Killed)) throw error;
       this.count('power cut in a tool');
-      await this.around.world.sleep(RESTART_MS);
       if (tool.name === 'restore') host.wipe();
       await host.runTool(tool).catch((again: SynodError) => {
         // The retry may fail because the first run had already completed before the power cut.

@@ -256,7 +256,9 @@ class Walk {
     const broken = this.#members.filter((host) => !serving.includes(host));
     await operator.stop(broken);
     const isKept = (host: Host): boolean => !removed.includes(host);
-    const removed = voters.length < 3 ? broken : broken.filter((host) => voters.includes(host)).slice(1);
+    const isWaiting = serving.some(({ node }) => node?.status().withoutVote?.length !== 0);
+    const removed =
+      voters.length < 3 ? broken : broken.filter((host) => voters.includes(host)).slice(isWaiting ? 0 : 1);
     if (removed.length > 0) {
       await operator.change(serving[0], { voters: voters.filter(isKept), standbys: standbys.filter(isKept) });
       operator.removed = operator.removed.filter(isKept);
