@@ -2,7 +2,7 @@
  * The timers of a `defineMachine` machine. They are keys of the shard's kv machine, so that its expiry, calendar,
  * snapshots and resharding apply to them.
  *
- *   set    timer key ─▶ due time;   parked(due key) ─▶ value, with an expiry
+ *   set    timer key ─▶ due time, and its date if it has one;   parked(due key) ─▶ value, with an expiry
  *   due    the kv machine renames the expired parked key to the due key, which sorts by due time
  *   fire   the first due key and its timer key are deleted, and the machine handles the timer
  */
@@ -47,7 +47,9 @@ const TIMERS_PER_BATCH = 500;
 const REVISIONS_PER_BATCH = 4000;
 const FIRST_DUE = encodeRange(DUE_RANGE.from, DUE_RANGE.to, 1);
 
-const encodeTime = (ms: number): Uint8Array => new Uint8Array(Float64Array.of(ms).buffer);
+const encodeTimes = (times: number[]): Uint8Array => new Uint8Array(Float64Array.from(times).buffer);
+const decodeTimes = (bytes: Uint8Array | undefined): Partial<number[]> =>
+  bytes === undefined || bytes.length % 8 !== 0 ? [] : [...new Float64Array(bytes.buffer)];
 
 export class Timers {
   readonly #port: (mayCreate: boolean) => KvPort | undefined;
@@ -61,18 +63,18 @@ export class Timers {
   change({ route, name, value, delayMs, isDate }: TimerChange, { logTimeMs, calendarMs = 0 }: SlotTime): number {
     const port = this.#port(delayMs > 0);
     const key = timerKey(route, name);
-    const before = port?.read(key, logTimeMs);
+    const [dueBeforeMs] = decodeTimes(port?.read(key, logTimeMs));
     const operations: Item[] = [];
-    if (before?.length === Float64Array.BYTES_PER_ELEMENT) {
+    if (dueBeforeMs !== undefined) {
       // The parked key comes first. If it has just expired, naming it makes the kv machine rename it to the due key.
-      const due = dueKey(new Float64Array(before.buffer)[0], route, name);
+      const due = dueKey(dueBeforeMs, route, name);
       operations.push(item.delete(parkedKey(PARKED_TIMER, due)), item.delete(due), item.delete(key));
     }
     if (delayMs > 0) {
       const parked = parkedKey(PARKED_TIMER, dueKey(logTimeMs + delayMs, route, name));
       // A busy shard has no empty batches, which would otherwise tell the kv machine the date.
       if (isDate) operations.push(item.clock(calendarMs));
-      operations.push(item.put(key, encodeTime(logTimeMs + delayMs)));
+      operations.push(item.put(key, encodeTimes([logTimeMs + delayMs, ...(isDate ? [calendarMs + delayMs] : [])])));
       operations.push(item.put(parked, value, isDate ? calendar(calendarMs + delayMs) : delayMs));
     }
     if (operations.length > 0) port?.write(operations, logTimeMs);
@@ -90,7 +92,7 @@ export class Timers {
   }
 
   /** Removes and yields the timers that one batch handles, beginning with the one that has been due longest. */
-  *takeDue(logTimeMs: number): Generator<StoredTimer> {
+  *takeDue(logTimeMs: number, calendarMs: number): Generator<StoredTimer> {
     let lastRevision: number | undefined;
     for (let count = 0; count < TIMERS_PER_BATCH && this.hasDue(logTimeMs); count++) {
       const port = this.#port(false) as KvPort;
@@ -100,9 +102,13 @@ export class Timers {
       if (revision > lastRevision) return;
       const [{ key, value }] = entries;
       const parts = readRoutedKey(key);
-      const named = parts === undefined ? [] : [item.delete(timerKey(parts.route, parts.name))];
-      port.write([item.delete(key), ...named], logTimeMs);
-      if (parts !== undefined) yield { ...parts, value };
+      const named = parts === undefined ? [] : [timerKey(parts.route, parts.name)];
+      const [, dateMs = 0] = decodeTimes(named[0] && port.read(named[0], logTimeMs));
+      port.write([item.delete(key), ...named.map((one) => item.delete(one))], logTimeMs);
+      if (parts === undefined) continue;
+      // The kv machine derives the date from log time, so it can be ahead of the calendar that the handler would see.
+      if (dateMs <= calendarMs) yield { ...parts, value };
+      else this.change({ ...parts, value, delayMs: dateMs - calendarMs, isDate: true }, { logTimeMs, calendarMs });
     }
   }
 }

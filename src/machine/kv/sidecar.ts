@@ -196,7 +196,7 @@ export class KvSidecar implements StateMachine {
     if (!this.hasTimers || !this.#isInstalled || calendarMs === 0) return 0;
     if (!this.#timers.hasDue(logTimeMs)) return 0;
     let [digest, number] = [0, 0];
-    for (const timer of this.#timers.takeDue(logTimeMs) /* reason: only batches with due timers get here */) {
+    for (const timer of this.#timers.takeDue(logTimeMs, calendarMs) /* reason: only if timers are due */) {
       number += 1;
       this.#timerCall ??= emptyCommand();
       const call = Object.assign(this.#timerCall, { logTimeMs, calendarMs, slot, version, number });
