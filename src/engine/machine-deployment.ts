@@ -92,6 +92,9 @@ export class MachineDeployment {
       },
     };
     if (machine.definition === undefined) return;
+    const { migrate, migrations } = machine.definition as { migrate?: unknown; migrations?: unknown };
+    if (migrate !== undefined && migrations !== undefined)
+      this.warnings.push('The machine has migrate, so Synod does not run its migrations. Keep only one of the two.');
     // A node that has logged commands of the machine keeps the zone in which it applied them.
     const isNew = stored === undefined || !this.#isInstalled || isJustRestored;
     const isZoneOpen = isNode && (stored?.timeZone === undefined ? isNew : stored.isZoneOpen === true);

@@ -202,6 +202,12 @@ export function checkDefinition(definition: AnyDefinition): void {
       if (types.isAsyncFunction(handler)) fail(`${table}.${type} is async, but a machine must be synchronous`);
     }
   }
+  const resumable = 'is a generator, which only a step in the migrations of a store-backed machine may be';
+  if (types.isGeneratorFunction(definition.migrate)) fail(`migrate ${resumable}`);
+  if (state !== 'store' && hasSteps(definition)) {
+    for (const [step, convert] of Object.entries(definition.migrations ?? {}))
+      if (types.isGeneratorFunction(convert)) fail(`migrations.${step} ${resumable}`);
+  }
   if (typeof definition.apply !== 'function' && !isTable(definition.apply))
     fail('apply must be a function, or an object with a function for each type of command');
   if (state !== 'store' && typeof definition.init !== 'function') fail("give either init() or state: 'store'");
