@@ -184,9 +184,9 @@ test('a real process is killed while it reshards, and the directory opens whole'
   const points = effort(
     ['linkSync .snap 2', 'renameSync group-1 2'],
     [
-      ...['renameSync stamp.tmp 2', 'renameSync cluster.json.tmp 1', 'mkdirSync group-1 1', 'linkSync .snap 2'],
-      ...['renameSync cluster.json.tmp 2', 'rmSync .seg 3', 'renameSync group-1 2', 'renameSync cluster.json.tmp 3'],
-      ...['renameSync identity.json.tmp 8', 'renameSync cluster.json.tmp 4'],
+      ...['renameSync stamp.tmp 2', 'renameSync starts.tmp 4', 'mkdirSync group-1 1', 'linkSync .snap 2'],
+      ...['renameSync cluster.json.tmp 1', 'rmSync .seg 3', 'renameSync group-1 2', 'renameSync cluster.json.tmp 2'],
+      ...['renameSync identity.json.tmp 5', 'renameSync cluster.json.tmp 3'],
     ],
   );
   const counts = new Set<number>();
