@@ -22,7 +22,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     command: [SWARM, '--from', 'commit', '--seeds', '400', '--ticks', '6000'],
   },
   nodes: {
-    summary: 'simulates whole nodes: joins, old copies, accept, restore',
+    summary: 'plays random stories of the whole product',
     command: ['sim/nodes/main.js'],
     nodeFlags: ['--single-threaded-gc', '--max-semi-space-size=64', '--min-semi-space-size=64'],
     contracts: true,
