@@ -6,6 +6,7 @@ import { integerIn } from '../../../src/cli/args/flags.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { runCommand, whole } from '../arguments.ts';
 import { gitCommit, seedOfCommit } from '../git-commit.ts';
+import { simulateInBatches } from './batches.ts';
 import { formatPairs, pairOf } from './coverage.ts';
 import { runOnProcesses } from './real-world.ts';
 import { shrink } from './shrink.ts';
@@ -100,27 +101,23 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
     const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${isReal ? ' --processes' : ''}`;
     console.log(`  replay: npm run verify -- nodes --from ${seed} --seeds 1 --episodes ${episodes}${flags} --trace`);
   };
-  function* seeds(): Generator<number> {
-    for (let seed = from; seed < from + Number(values['seeds']); seed++)
-      if (process.uptime() < Number(values['seconds'] ?? Infinity)) yield seed;
-      else return;
-  }
+  const seeds = Number(values['seeds']);
+  const hasTime = (): boolean => process.uptime() < Number(values['seconds'] ?? Infinity);
   const onResult = (result: NodesResult): boolean => {
     totals.add(result);
     const isFailure = result.violation !== '';
     // A run on real processes cannot be repeated exactly, so its trace is the only evidence.
     if (values['trace'] === true || (isReal && isFailure)) console.log(result.trace.join('\n'));
-    if (!isFailure) return true;
+    if (!isFailure) return hasTime();
     console.log(`VIOLATION seed ${result.seed}, at ${result.violation}\n  ${result.summary.at(-1)}`);
     printReplay(result.seed, omitted);
     if (failures.length === 0) failures.push(result);
-    return values['first'] !== true;
+    return values['first'] !== true && hasTime();
   };
   if (isReal) {
     const ports = await freePorts(PORTS_PER_EPISODE * (episodes + 1));
-    for (const seed of seeds()) if (!onResult(await runOnProcesses(seed, options, ports))) break;
-  } else await simulateNodes(seeds(), onResult, options);
-  const { user, system } = process.cpuUsage();
+    for (let seed = from; seed < from + seeds; seed++) if (!onResult(await runOnProcesses(seed, options, ports))) break;
+  } else await simulateInBatches(from, seeds, onResult, options);
   if (!isBrief) totals.print();
   for (const failure of isBrief || isReal ? [] : failures) {
     const { result, without } = await shrink(failure, omitted, (parts) =>
@@ -135,8 +132,7 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
   console.log(
     `${missingPairs.length} possible pairs never overlapped${lacksPairs ? `: ${missingPairs.join('; ')}` : ''}`,
   );
-  const cost = `${Math.round((user + system) / 1000 / ran)} ms of CPU each, ${Math.round(process.memoryUsage.rss() / 2 ** 20)} MiB`;
-  console.log(`${ran} seeds from ${from} at commit ${gitCommit()}${isReal ? '' : `: ${cost}`}`);
+  console.log(`${ran} seeds from ${from} at commit ${gitCommit()}, in ${Math.round(process.uptime())} s`);
   const failed = totals.failed + Number(lacksPairs);
   console.log(`${ran - totals.failed} passed, ${failed} failed`);
   // A story that ended early leaves its remote client open.

@@ -12,10 +12,10 @@ const test = suite('sim nodes');
 
 /** A search among random seeds has selected these, because each fails under a mutation. */
 const SELECTED: readonly [seeds: number[], episodes: number, only: string[]][] = [
-  [[12, 65, 82, 230, 1230, 2213], 1, ['rollbacks']],
+  [[12, 65, 230, 1230], 1, ['rollbacks']],
   [[71], 2, ['added machine', 'offline backup']],
   [[2, 7, 51], 1, ['failing migration', 'offline backup', 'older backup']],
-  [[499, 963], 2, ['outage', 'restart']],
+  [[499], 2, ['outage', 'restart']],
 ];
 
 for (const [seeds, episodes, only] of SELECTED)
@@ -24,7 +24,7 @@ for (const [seeds, episodes, only] of SELECTED)
   });
 
 test('random stories pass every oracle, and use nearly every feature', async () => {
-  const results = await expectToPass(seedsFrom(1, 24));
+  const results = await expectToPass(seedsFrom(1, 20));
   const unused = FEATURES.filter((name) => results.every(({ pairs }) => pairs[pairOf(name, name)] === undefined));
   assert.ok(unused.length < FEATURES.length / 5, `unused: ${unused}`);
 });

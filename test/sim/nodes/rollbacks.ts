@@ -225,8 +225,10 @@ class Walk {
     await this.#runOnly(members);
     let serving = await this.#maybeSlowly(members, () => this.#serve(members, LONG_MS));
     if (serving.length < members.length) serving = await this.#serve(members, LONG_MS);
-    const waiting = [...this.#rolledBack].filter((host) => !isShutOut(host));
-    if (serving.length === 0 && waiting.length > 0) {
+    const lacksVote = (host: Host): boolean => serving.length === 0 || host.node?.status().withoutVote?.length !== 0;
+    const waiting = [...this.#rolledBack].filter((host) => !isShutOut(host) && lacksVote(host));
+    // Beside a majority that serves, two rolled-back voters still wait for each other.
+    if (waiting.length > (serving.length === 0 ? 0 : 1)) {
       await this.#accept(waiting, members);
       serving = await this.#serve(members, LONG_MS);
     }
