@@ -38,6 +38,8 @@ export const PAYLOAD_BYTES_MAX = 1 << 20;
 export const PAYLOAD_BYTES_SMALL = 1 << 16;
 export const KEY_BYTES_MAX = 1024;
 export const REPLY_BYTES_MAX = 1 << 20;
+/** The largest kv command. A reply has longer headers than a put, and must hold whatever was written. */
+export const KV_COMMAND_BYTES_MAX = REPLY_BYTES_MAX - 64;
 /**
  * FORMAT: the largest value in one slot of the replicated log. A value is a batch of commands, so it must have room for
  * the largest command with its headers.

@@ -12,12 +12,14 @@ import type { EngineEvents } from '../../api/events.ts';
 import type { CommandOptions, LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { type Routing, SESSION_KEY, shardOf } from '../../api/routing.ts';
 import type { CallStatus } from '../../api/status.ts';
-import type { SynodError } from '../../base/errors.ts';
+import { SynodError } from '../../base/errors.ts';
+import { KV_COMMAND_BYTES_MAX } from '../../base/limits.ts';
 import type { GroupId } from '../../base/types.ts';
 import { proposeBytes } from '../../client/machine-call.ts';
 import { watchOf } from '../../client/store/open.ts';
 import type { Store } from '../../client/store/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
+import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { Spinner } from '../../platform/addon/spinning-waker.ts';
 import { AtomicsWaker, type Doorbell, LocalSleeper, Sleeper } from '../../platform/memory/doorbell.ts';
@@ -412,6 +414,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     if (this.#closing !== undefined) return closed();
     try {
       const group = this.shardOf(key);
+      if ((command?.length ?? 0) > KV_COMMAND_BYTES_MAX) this.#checkReadable(command as Uint8Array);
       const tooNew = command === undefined ? undefined : this.versionRefusalOf(command);
       const refusal = tooNew ?? this.router.refusalFor(group, kind, command);
       if (refusal !== undefined) return refusal;
@@ -424,6 +427,16 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     } catch (error) {
       return error as SynodError;
     }
+  }
+
+  /** Rejects a kv command that fits `payloadBytesMax`, but whose value would not fit the reply to a read. */
+  #checkReadable(command: Uint8Array): void {
+    const isKv = this.#routing.isKvBeside ? startsWithMark(command) : this.#config.machine === 'kv';
+    if (!isKv || command.length > this.#config.payloadBytesMax) return;
+    throw new SynodError(
+      'ERR_SYNOD_PAYLOAD_TOO_LARGE',
+      `The command has ${command.length} bytes, and a kv command may have at most ${KV_COMMAND_BYTES_MAX}. Split the value.`,
+    );
   }
 
   /** Drops a lane whose session ended or whose shard failed. The next call opens a new session. */
