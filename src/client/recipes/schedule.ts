@@ -11,7 +11,7 @@ import { isPassing, withRetries } from '../store/change-feed.ts';
 import { checkFunction, checkInteger, checkOptions, show } from '../store/check-options.ts';
 import type { KeepAlive } from '../store/keep-alive.ts';
 import { type Host, limitOptions } from '../store/kv-calls.ts';
-import { type RecipeStore, recipeStore, ttlOf } from './namespace.ts';
+import { aborted, type RecipeStore, recipeStore, ttlOf } from './namespace.ts';
 import { type Period, type PeriodOf, type PeriodOptions, periodsOf } from './periods.ts';
 import { enter, leave, type QueueTicket } from './wait-queue.ts';
 
@@ -105,11 +105,25 @@ class Scheduler {
     const { closeSignal } = this.#lock.calls.host;
     while (!this.#signal?.aborted) {
       if (closeSignal?.aborted) throw new SynodError('ERR_SYNOD_CLOSED', 'The handle of the schedule was closed.');
-      const next = await this.#runIfDue().catch((error) => {
+      const next = await this.#whenNotFull(() => this.#runIfDue()).catch((error) => {
         if (!isPassing(error)) throw error;
         return Date.now() + Math.min(this.#retryMs, 1000);
       });
       await sleep(Math.min(next - Date.now(), SLEEP_MS_MAX), [this.#signal, closeSignal]);
+    }
+  }
+
+  /** Repeats `step` while the state is at its memory limit, which a delete can lift at any time. */
+  async #whenNotFull<Result>(step: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      try {
+        return await step();
+      } catch (error) {
+        if ((error as SynodError)?.code !== 'ERR_SYNOD_STATE_FULL') throw error;
+        this.#onError(error);
+        await sleep(Math.min(this.#retryMs, SLEEP_MS_MAX), [this.#signal, this.#lock.calls.host.closeSignal]);
+        if (this.#signal?.aborted) throw aborted(this.#signal);
+      }
     }
   }
 
@@ -174,7 +188,7 @@ class Scheduler {
     const keepLater = (last?: number): number =>
       last !== undefined && last > start && last !== this.#reported ? last : start;
     await withRetries(
-      () => store.update(LAST, keepLater),
+      () => this.#whenNotFull(() => store.update(LAST, keepLater)),
       () => this.#signal?.aborted === true,
     );
     if (await held.confirm(() => ({ timeout: this.#ttlMs })).catch(() => false)) return;

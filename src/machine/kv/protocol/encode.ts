@@ -53,6 +53,7 @@ import {
   ONCE_HEADER_BYTES,
   RANGE_KEYS,
   RESERVED_LEASE,
+  RESERVED_PARKED,
   RUN_HEADER_BYTES,
   SIDECAR_PREFIX_BYTES,
   SPLICE_BYTES_MAX,
@@ -323,8 +324,9 @@ export function mayGrow(command: Uint8Array): boolean {
     if (at + ITEM_HEADER_BYTES > command.length) return true;
     const sizes = words.getUint32(at, true);
     const kind = sizes & 0xff;
-    const isRenewal = kind === ITEM_PUT && isLeaseRecord(command, at);
-    if (i >= checks && !isReadingKind(kind) && !NOT_GROWING.includes(kind) && !isRenewal) return true;
+    const isRenewal = kind === ITEM_PUT && keyStartsWith(command, at, LEASE_PREFIX);
+    const isJobDelay = kind === ITEM_MOVE && keyStartsWith(command, at, PARKED_PREFIX);
+    if (i >= checks && !isReadingKind(kind) && !NOT_GROWING.includes(kind) && !isRenewal && !isJobDelay) return true;
     at += ITEM_HEADER_BYTES + padded(sizes >>> 8) + padded(words.getUint32(at + 4, true));
   }
   return false;
@@ -333,10 +335,11 @@ export function mayGrow(command: Uint8Array): boolean {
 /** CLAIM only moves jobs, and a full store could never drain its queues without it. */
 const NOT_GROWING: readonly number[] = [ITEM_DELETE, ITEM_CLEAR, ITEM_TOUCH, ITEM_CLOCK, ITEM_CLAIM];
 const LEASE_PREFIX = reservedKey(RESERVED_LEASE, 0);
+const PARKED_PREFIX = reservedKey(RESERVED_PARKED, 0);
 
-/** True if the item at byte `at` names a lease's key. */
-const isLeaseRecord = (command: Uint8Array, at: number): boolean =>
-  LEASE_PREFIX.every((byte, i) => command[at + ITEM_HEADER_BYTES + i] === byte);
+/** True if the key of the item at byte `at` starts with `prefix`. */
+const keyStartsWith = (command: Uint8Array, at: number, prefix: Uint8Array): boolean =>
+  prefix.every((byte, i) => command[at + ITEM_HEADER_BYTES + i] === byte);
 
 function mayRunGrow(run: Uint8Array): boolean {
   for (let at = RUN_HEADER_BYTES; at < run.length; ) {
