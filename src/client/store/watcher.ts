@@ -11,6 +11,7 @@
 
 import { onAbort } from '../../api/deadline.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
+import { textFormOf } from '../../api/text-form.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { HistoryChange, RangeAnswer } from '../../machine/kv/protocol/decode.ts';
 import { CHANGE_EXPIRY, CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';
@@ -419,7 +420,9 @@ export class Watcher implements Watch<Event> {
   #eventOf({ kind, key: name, value, revision }: HistoryChange): Event {
     const key = this.#store.keys.decode(name);
     if (kind !== CHANGE_PUT) return { type: 'delete', key, revision, isExpired: kind === CHANGE_EXPIRY };
-    return { type: 'put', key, value: decodeValue(this.#store, key, value), revision };
+    // All watches of the key share `value`, and a codec such as `bytes` hands its input to the application.
+    const own = textFormOf(this.#store.codecOf(key)) === undefined ? new Uint8Array(value) : value;
+    return { type: 'put', key, value: decodeValue(this.#store, key, own), revision };
   }
 
   async *#list(): AsyncGenerator<Event> {
