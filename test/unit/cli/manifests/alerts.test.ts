@@ -29,15 +29,8 @@ test('the rules file contains every alert', () => {
 
 /** Formats the alerts as the manual's table. */
 function alertsTable(): string {
-  const rows = ALERTS.map(
-    ({ name, expression, for: held, severity, meaning, command }) =>
-      `| \`${name}\` | \`${expression}\`${held === '0s' ? '' : ` for ${held}`} | ${severity} | ${meaning} | \`${command}\` |`,
-  );
-  return [
-    '| alert | condition | severity | meaning | first command |',
-    '| --- | --- | --- | --- | --- |',
-    ...rows,
-  ].join('\n');
+  const rows = ALERTS.map(({ name, severity, meaning }) => `| \`${name}\` | ${severity} | ${meaning} |`);
+  return ['| alert | severity | meaning |', '| --- | --- | --- |', ...rows].join('\n');
 }
 
 test('the table of alerts in the manual matches the rules', () => {
