@@ -38,6 +38,12 @@ export class KvAgreement {
     return this.#own.kvVersion ?? KV_VERSION_REQUIRED;
   }
 
+  /** True until `version` rests on what peers have said. A founder waits for the other founders or an older member. */
+  get isOpen(): boolean {
+    if (this.version === KV_VERSION_LATEST) return false;
+    return this.#own.beganLatest === true || !this.#ports.others().some((id) => this.#heard.has(id));
+  }
+
   /** The members that have not announced the latest version. */
   get missing(): number[] {
     return this.#ports.others().filter((id) => this.#heard.get(id)?.isLatest !== true);

@@ -114,7 +114,7 @@ export class Node extends Engine {
 
   /** @internal */
   override get routing(): Routing | Promise<Routing> {
-    return this.#negotiation.routing;
+    return this.rollout?.formKnown?.then(() => this.#negotiation.routing) ?? this.#negotiation.routing;
   }
 
   override shardOf(key: string): number {

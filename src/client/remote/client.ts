@@ -332,9 +332,12 @@ export class Client implements ByteHost, AsyncDisposable {
 
   /** @internal Asks a node about the user's machine. Resolves with undefined if the cluster runs only the kv machine. */
   async machineStatus(options?: ProposeOptions): Promise<MachineStatus | undefined> {
-    if (this.#transport.routing?.isKvBeside === false) return undefined;
+    const limits = this.#limits(options);
+    // A new node reports its routing only once it knows whether the cluster takes routing keys.
+    const routing = this.#transport.routing ?? (await this.#fetchRouting(limits));
+    if (routing.isKvBeside === false) return undefined;
     const request = { method: 'GET', kind: 'read', path: '/status', parameters: {} } as const;
-    const status = await this.#http.send({ ...request, ...remaining(this.#limits(options)) });
+    const status = await this.#http.send({ ...request, ...remaining(limits) });
     return parse<{ machine?: MachineStatus }>(status).machine;
   }
 
