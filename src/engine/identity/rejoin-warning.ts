@@ -67,6 +67,12 @@ function unverifiedWarning(
   if (away.length === 0 && !isStalled) return '';
   const why = `This node does not vote yet: ${unverifiedReason}.`;
   const knowing = away.filter(({ reason }) => reason === 'wrongIncarnation');
+  // Both ends of a refused link report this reason. Only a new directory shows that this node is the one that changed.
+  if (knowing.length > 0 && unverifiedReason !== FIRST_START)
+    return (
+      `${why} It has no link to ${namesOf(knowing)}, because one side has another directory than before. Stop the ` +
+      'node that the log calls refused, and keep the data of the others. Follow "A node lost its disk" in recovery.md.'
+    );
   if (knowing.length > 0)
     return (
       `${why} This node was known to ${namesOf(knowing)} with another directory. Restore that directory, or ` +

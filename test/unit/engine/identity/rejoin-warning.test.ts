@@ -3,13 +3,20 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { LinkStatus } from '../../../../src/api/status.ts';
 import { warnWhileRejoining } from '../../../../src/engine/identity/rejoin-warning.ts';
+import { FIRST_START } from '../../../../src/storage/datadir/node-metadata.ts';
 
 const test = suite('engine/identity/rejoin-warning');
 
 type Link = Pick<LinkStatus, 'node' | 'state' | 'reason'>;
 
 /** The first notice. */
-function notice(links: Link[], path?: string, isRolledBack = false, isUnverified = true): Promise<string> {
+function notice(
+  links: Link[],
+  path?: string,
+  isRolledBack = false,
+  isUnverified = true,
+  doubt = 'its directory is a copy',
+): Promise<string> {
   // The notice itself keeps no process alive.
   const alive = setInterval(() => {}, 1000);
   return new Promise((resolve) => {
@@ -27,7 +34,6 @@ function notice(links: Link[], path?: string, isRolledBack = false, isUnverified
         resolve(text);
       },
     };
-    const doubt = 'its directory is a copy';
     const end = warnWhileRejoining(
       node,
       { isUnverified, isRolledBack, unverifiedReason: doubt, isReplacement: !isUnverified },
@@ -50,8 +56,20 @@ test('the warning names the absent members and synod accept', async () => {
 });
 
 test('members that know this node with another directory get a different remedy', async () => {
-  const text = await notice([{ node: 3, state: 'down', reason: 'wrongIncarnation' }]);
+  const text = await notice(
+    [{ node: 3, state: 'down', reason: 'wrongIncarnation' }],
+    './data',
+    false,
+    true,
+    FIRST_START,
+  );
   assert.match(text, /known to node 3 with another directory. .*lostReplicas: 'rejoin'/);
+});
+
+test('a copy is not told to empty its own directory, because the peer may be the one that was refused', async () => {
+  const text = await notice([{ node: 3, state: 'down', reason: 'wrongIncarnation' }], './data');
+  assert.match(text, 'Stop the node that the log calls refused');
+  assert.not.match(text, 'start with an empty one');
 });
 
 test('the warning explains that no leader is possible if most disks were rolled back', async () => {
