@@ -1,5 +1,5 @@
 /** A client whose `propose` and `read` take and return the values of a `defineMachine` machine. */
-import { proposeMany } from '../../api/batch.ts';
+import { listOf, proposeMany } from '../../api/batch.ts';
 import { callQuery, PromiseReceiver, type Sender } from '../../api/calls.ts';
 import type { CommandOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { SESSION_KEY } from '../../api/routing.ts';
@@ -28,6 +28,28 @@ interface ByteClient extends Sender {
 /** While a cluster has members of an earlier release, a client asks this often whether they have been upgraded. */
 const STATUS_KEPT_MS = 1000;
 
+type Form = 'basic' | 'extended';
+
+/** The value of a call that waits for a node's status, in each encoding. An error is thrown when its encoding is used. */
+class Encoded {
+  readonly #results = new Map<Form | 'input', () => Uint8Array>();
+
+  add(form: Form | 'input', encode: () => Uint8Array): void {
+    try {
+      const bytes = new Uint8Array(encode());
+      this.#results.set(form, () => bytes);
+    } catch (error) {
+      this.#results.set(form, () => {
+        throw error;
+      });
+    }
+  }
+
+  get(form: Form | 'input'): Uint8Array {
+    return (this.#results.get(form) as () => Uint8Array)();
+  }
+}
+
 /** Encodes a client's calls in the form that the cluster reports. Calls are sent in the order in which they were made. */
 export class ValueCalls {
   readonly #client: ByteClient;
@@ -50,21 +72,26 @@ export class ValueCalls {
   }
 
   propose(key: string, command: unknown, options?: CommandOptions): Promise<unknown> {
+    const kept = this.#keep('encodeCommand', key, command, options?.id !== undefined);
     return this.#call(command, options, (rest) =>
-      proposeValue(this.#client, this.#protocol(), this.#receiver, key, command, rest),
+      proposeValue(this.#client, this.#protocol(), this.#receiver, key, kept, rest),
     );
   }
 
-  proposeMany(entries: Iterable<readonly [string, unknown]>, options?: ProposeOptions): Promise<unknown[]> {
+  async proposeMany(entries: Iterable<readonly [string, unknown]>, options?: ProposeOptions): Promise<unknown[]> {
+    const keep = (entry: readonly [string, unknown]): readonly [string, unknown] =>
+      Array.isArray(entry) && entry.length === 2 ? [entry[0], this.#keep('encodeCommand', entry[0], entry[1])] : entry;
+    const kept = this.isExtended ? entries : listOf(entries).map(keep);
     return this.#call(entries, options, (rest) =>
-      proposeMany(this.#client, entries, rest, this.#protocol().encodeCommand, this.#receiver.decode),
+      proposeMany(this.#client, kept, rest, this.#protocol().encodeCommand, this.#receiver.decode),
     );
   }
 
   async read(key: string, query: unknown, options?: ReadOptions): Promise<unknown> {
     checkCallOptions(options);
+    const kept = this.#keep('encodeQuery', key, query);
     return this.#call(query, options, (rest) =>
-      callQuery(this.#client, key, this.#protocol().encodeQuery(key, query), this.#receiver, rest),
+      callQuery(this.#client, key, this.#protocol().encodeQuery(key, kept), this.#receiver, rest),
     );
   }
 
@@ -76,15 +103,26 @@ export class ValueCalls {
     send: (bytes: Uint8Array, options: ProposeOptions | undefined) => Promise<Uint8Array>,
   ): Promise<unknown> {
     const key = opened?.key ?? (opened?.token === undefined ? SESSION_KEY : '');
+    const kept = this.#keep('encodeCommand', key, command);
     return this.#call(command, options, async (rest) => {
       // A session that was resumed without its key cannot tell the machine the key.
       const { encodeCommand, decodeReply } = this.#protocol(key === '' ? 'basic' : 'extended');
-      return decodeReply(await send(encodeCommand(key, command), rest));
+      return decodeReply(await send(encodeCommand(key, kept), rest));
     });
   }
 
-  #protocol(form: 'basic' | 'extended' = 'extended'): TypedProtocol {
-    return this.#protocols?.[form] as TypedProtocol;
+  #protocol(form: Form = 'extended'): TypedProtocol {
+    return this.#protocols?.[this.isExtended ? form : 'basic'] as TypedProtocol;
+  }
+
+  /** Encodes the value now if its call may have to wait, because the caller may change it meanwhile. */
+  #keep(method: 'encodeCommand' | 'encodeQuery', key: string, value: unknown, hasId = false): unknown {
+    const protocols = this.#protocols;
+    if (this.isExtended || protocols === undefined) return value;
+    const encoded = new Encoded();
+    for (const form of ['basic', 'extended'] as const) encoded.add(form, () => protocols[form][method](key, value));
+    if (hasId) encoded.add('input', () => protocols.basic.encodeInput(value));
+    return encoded;
   }
 
   /** Runs `send` once the form of the payload is known. The time spent waiting is taken off the call's timeout. */
@@ -97,11 +135,12 @@ export class ValueCalls {
       const since = performance.now();
       const isKnown = this.isExtended || (this.#protocols !== undefined && since - this.#askedAtMs < STATUS_KEPT_MS);
       if (isKnown && this.#waiting.size === 0) return resolve(send(options));
+      const given = typeof options === 'object' && options !== null ? { ...options } : options;
       const resume = (): void => {
         try {
           if (this.#protocols === undefined) checkPayload(value as Uint8Array);
-          const left = options?.timeout && Math.max(1, options.timeout - (performance.now() - since));
-          resolve(send(left ? { ...(options as Options), timeout: left } : options));
+          const left = given?.timeout && Math.max(1, given.timeout - (performance.now() - since));
+          resolve(send(left ? { ...(given as Options), timeout: left } : given));
         } catch (error) {
           reject(error);
         }
@@ -130,17 +169,23 @@ export class ValueCalls {
   }
 
   #adopt(definition: CallerDefinition): void {
-    const protocolOf = (cluster: { isExtended: boolean }): TypedProtocol => {
-      const protocol = typedProtocol(definition, false, cluster);
+    const protocolOf = (form: Form): TypedProtocol => {
+      const protocol = typedProtocol(definition, false, { isExtended: form === 'extended' });
       // Validate the command locally, but send the original input instead of the schema's output. The node applies the
       // schema too, so a transform would otherwise run twice.
       const encodeCommand = (key: string, command: unknown): Uint8Array => {
+        if (command instanceof Encoded) return command.get(form);
         const checked = protocol.encodeCommand(key, command);
         return this.#given?.command === undefined ? checked : protocol.encodeQuery(key, command);
       };
-      return { ...protocol, encodeCommand };
+      return {
+        ...protocol,
+        encodeCommand,
+        encodeQuery: (key, query) => (query instanceof Encoded ? query.get(form) : protocol.encodeQuery(key, query)),
+        encodeInput: (command) => (command instanceof Encoded ? command.get('input') : protocol.encodeInput(command)),
+      };
     };
-    this.#protocols = { extended: protocolOf(this), basic: protocolOf({ isExtended: false }) };
+    this.#protocols = { extended: protocolOf('extended'), basic: protocolOf('basic') };
   }
 }
 
