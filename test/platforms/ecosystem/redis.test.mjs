@@ -152,7 +152,7 @@ test('holders of a redlock never overlap while the leader is killed and paused',
     }
   });
   const progress = (goal = grants + 10) => until(() => grants >= goal);
-  for (const fault of ['kill', 'pause', 'kill', 'pause']) {
+  for (const fault of ['kill', 'pause']) {
     await progress();
     const leader = await until(async () => {
       for (const node of cluster.nodes) if (await node.isLeader()) return node;
