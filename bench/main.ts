@@ -43,6 +43,9 @@ const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<Bench
   limits: async () => (await import('./limits.bench.ts')).limitsCases(),
 };
 
+/** A smoke run skips these cases, which take seconds at any size and differ little from another case. */
+const SLOW_VARIANTS = ['catch-up-slow-reads', 'catch-up-one-process', 'written-10m', 'client-4096', 'lane-rdma-shm'];
+
 async function main(args: readonly string[]): Promise<number> {
   const settings = parseFlags(args);
   if (settings.help) {
@@ -55,7 +58,8 @@ async function main(args: readonly string[]): Promise<number> {
   const rows: Row[] = [];
   for (const suite of settings.suites) {
     for (const benchCase of await casesOf(suite, settings)) {
-      if (!benchCase.name.includes(settings.only)) continue;
+      if (!benchCase.name.includes(settings.only) || (settings.smoke && SLOW_VARIANTS.includes(benchCase.name)))
+        continue;
       const row = await runCase(benchCase, settings, machine);
       rows.push(row);
       console.log(settings.json ? toJson(row) : toText(row));
