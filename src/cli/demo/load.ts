@@ -191,11 +191,13 @@ export class DemoLoad {
   #advance(nowMs: number): void {
     const elapsed = (nowMs - this.#startMs) / 1e3;
     const { seconds, commandsMax } = this.#plan;
-    if (this.#phase === 'warm-up' && elapsed >= seconds * WARM_UP_SHARE) {
+    // A fast machine reaches `commandsMax` before `seconds`, and its run must still include the fail-over.
+    const progress = Math.max(elapsed / seconds, this.#issued / commandsMax);
+    if (this.#phase === 'warm-up' && progress >= WARM_UP_SHARE) {
       this.#phase = 'steady';
       this.#events.onSteady();
     }
-    if (this.#phase === 'steady' && elapsed >= seconds * KILL_SHARE) this.#endSteady(nowMs);
+    if (this.#phase === 'steady' && progress >= KILL_SHARE) this.#endSteady(nowMs);
     if (this.#phase === 'measured' && (this.#isMeasured || nowMs >= this.#measuredByMs)) {
       this.#phase = 'killed';
       this.#kill();

@@ -103,6 +103,14 @@ test('the load ends early after exactly the number of commands that fit the spac
   assert.ok(load.seconds < 1);
 });
 
+test('a load that ends early still kills a leader', async () => {
+  const { clients } = makeClients(2, 8);
+  let kills = 0;
+  const events: LoadEvents = { ...QUIET, onKill: () => void kills++ };
+  await new DemoLoad(clients, 2, { ...PLAN, seconds: 3600, commandsMax: 20_000 }, events, makeClock()).run();
+  assert.is(kills, 1);
+});
+
 test('commands that are not answered in time are counted as unknown', async () => {
   const { lanes, clients } = makeClients(2, 8);
   (lanes[1] as EchoLane).isSilent = true;
