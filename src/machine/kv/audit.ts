@@ -155,6 +155,14 @@ export class AuditMachine implements StateMachine {
     return this.#kv.snapshotBytesKept?.() ?? 0;
   }
 
+  storeBytes(): number {
+    return this.#kv.storeBytes?.() ?? 0;
+  }
+
+  storeKeys(): number {
+    return this.#kv.storeKeys?.() ?? 0;
+  }
+
   dueMs(): number {
     return this.#kv.dueMs?.() ?? Number.POSITIVE_INFINITY;
   }
