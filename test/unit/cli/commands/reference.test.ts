@@ -34,8 +34,16 @@ function settingsTable(isCommon: boolean): string {
   return [...ROWS_BEFORE, ...SETTINGS.filter(({ name }) => COMMON.includes(name) === isCommon).map(row)].join('\n');
 }
 
+/** Leaves out what the page says once above its tables. */
+function brief(allowed: string): string {
+  return allowed
+    .replace('a whole number, ', '')
+    .replace(/^one of /, '')
+    .replace('host:port, [IPv6]:port, or a port of 127.0.0.1; ports 0 to 65535', 'an address');
+}
+
 function row({ name, default: preset, allowed, scope, doc }: Setting): string {
-  const cells = [`\`${name}\``, preset === undefined ? '' : `\`${preset}\``, allowed, CONCERNS[scope], doc];
+  const cells = [`\`${name}\``, preset === undefined ? '' : `\`${preset}\``, brief(allowed), CONCERNS[scope], doc];
   return `| ${cells.join(' | ')} |`;
 }
 
