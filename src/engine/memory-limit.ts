@@ -6,6 +6,9 @@
 import type { MemoryGauge } from '../platform/memory/memory-gauge.ts';
 import { describeUse, REMEDY } from './calls/state-full.ts';
 
+/** The protocol level from which a peer understands the announcement of limits. */
+export const MEMORY_LIMIT_LEVEL = 4;
+
 const PREFIX = Buffer.from('{"stateLimits":');
 const CHECK_MS = 1000;
 /** A warning is given above the first share of the limit, and not again until the state was below the second. */

@@ -2,6 +2,7 @@
  * The handle that `openNode` returns. A node hosts one replica of every group and reaches the other nodes through its
  * transport worker. It has the same calls as a cluster.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AnnouncedMachine } from '../api/machine-identity.ts';
 import type { ProposeOptions } from '../api/options.ts';
@@ -24,6 +25,7 @@ import { checkBytes } from './calls/validate.ts';
 import { Engine, type EngineParts } from './engine.ts';
 import type { ChangeOptions, MembersHost, MembershipChanges, MembersWanted } from './membership/changes.ts';
 import type { FeatureNegotiation } from './membership/feature-negotiation.ts';
+import { MEMORY_LIMIT_LEVEL } from './memory-limit.ts';
 import { describeLinks, describeNode } from './status.ts';
 import type { Inspection } from './workers/inspections.ts';
 import type { SharedMemory } from './workers/shared-memory.ts';
@@ -377,7 +379,8 @@ export class Node extends Engine {
     this.tell('link', change);
     this.#availability.onLink(change);
     // A node below protocol version 4 would take the message for a status report.
-    if (isUp && !this.#negotiation.before(4).includes(change.node)) this.memoryLimit.announce(change.node);
+    if (isUp && !this.#negotiation.before(MEMORY_LIMIT_LEVEL).includes(change.node))
+      this.memoryLimit.announce(change.node);
     if (isUp) return;
     for (const slot of this.workers.slots) slot.post({ kind: 'suspect', memberIndex });
   }

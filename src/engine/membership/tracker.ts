@@ -53,11 +53,11 @@ export class MembershipTracker {
   readonly #founded: boolean[];
   #newest: MemberSet;
   /**
-   * `#behind` counts the groups that have not reached the newest epoch. `#unfounded` counts the groups that have not
+   * `#groupsBehind` counts the groups that have not reached the newest epoch. `#unfounded` counts the groups that have not
    * yet chosen a slot in their current epoch. These counters avoid scanning all groups each time one group reports its
    * epoch, which thousands may do in a row.
    */
-  #behind: number;
+  #groupsBehind: number;
   #unfounded: number;
   /** The number of epoch reports received from groups since reconfiguration requests were last sent. */
   #reports = 0;
@@ -75,8 +75,8 @@ export class MembershipTracker {
     this.#newest = ports.present;
     this.#epochs = new Array<number>(ports.shards).fill(1);
     this.#founded = new Array<boolean>(ports.shards).fill(ports.present.epoch === 1);
-    this.#behind = ports.present.epoch > 1 ? ports.shards : 0;
-    this.#unfounded = this.#behind;
+    this.#groupsBehind = ports.present.epoch > 1 ? ports.shards : 0;
+    this.#unfounded = this.#groupsBehind;
     if (ports.present.epoch > 1) this.#watch();
   }
 
@@ -95,18 +95,18 @@ export class MembershipTracker {
 
   /** The number of local shards in the newest epoch. */
   get arrived(): number {
-    return this.#epochs.length - this.#behind;
+    return this.#epochs.length - this.#groupsBehind;
   }
 
   /** False while a change is in progress or a local group has not learned the newest set. */
   get isSettled(): boolean {
-    return this.#newest.wanted === undefined && this.#behind === 0 && this.#unfounded === 0;
+    return this.#newest.wanted === undefined && this.#groupsBehind === 0 && this.#unfounded === 0;
   }
 
   /** Adopts a member set that another node has announced, and that is newer than any that a local shard has learned. */
   adopt(set: MemberSet): void {
     this.#newest = set;
-    this.#behind = this.#epochs.length;
+    this.#groupsBehind = this.#epochs.length;
     this.#late = undefined;
     this.#ports.onMembers(set);
     this.#answer();
@@ -118,19 +118,19 @@ export class MembershipTracker {
    */
   onGroup({ groupId, set, isFounded }: Extract<WorkerMessage, { kind: 'members' }>): void {
     const { epoch } = this.#newest;
-    this.#behind += Number(set.epoch < epoch) - Number(this.#epochs[groupId] < epoch);
+    this.#groupsBehind += Number(set.epoch < epoch) - Number(this.#epochs[groupId] < epoch);
     this.#unfounded += Number(this.#founded[groupId]) - Number(isFounded);
     this.#epochs[groupId] = set.epoch;
     this.#founded[groupId] = isFounded;
     if (set.epoch > epoch) {
       this.#newest = set;
-      this.#behind = this.#epochs.length - 1;
+      this.#groupsBehind = this.#epochs.length - 1;
       this.#late = undefined;
       this.#ports.onMembers(set);
     }
     this.#answer();
     this.#reports += 1;
-    const isDue = set.epoch > epoch || this.#reports >= Math.min(GROUPS_AT_ONCE, this.#behind);
+    const isDue = set.epoch > epoch || this.#reports >= Math.min(GROUPS_AT_ONCE, this.#groupsBehind);
     if (isDue || this.#timer === undefined) this.#watch();
   }
 
@@ -200,7 +200,7 @@ export class MembershipTracker {
   #turn(): void {
     const request = this.#request;
     const { epoch } = this.#newest;
-    const haveArrived = this.#behind === 0;
+    const haveArrived = this.#groupsBehind === 0;
     this.#reports = 0;
     const steps = dueSteps(this.#newest, haveArrived ? [] : this.#epochs, MEMBERS_MAX);
     // Every node, not only the leader's, requests a group's next reconfiguration step. The leader's node might never

@@ -259,7 +259,7 @@ export class LaneWriter {
 
   /** Returns true if `test` is true for the payload of any record that is reserved and not yet published. */
   hasClaimed(test: (payload: Uint8Array) => boolean): boolean {
-    for (let position = this.tail; position !== this.cursor; position = this.behind(position)) {
+    for (let position = this.tail; position !== this.cursor; position = this.afterRecord(position)) {
       const word = this.wordOf(this.pastPadding(position));
       const from = 4 * word + COMMAND_HEADER_BYTES;
       // reason: allocating a view is acceptable, because this runs only when the state machine's memory is nearly full
@@ -294,11 +294,11 @@ export class LaneWriter {
     // `taken` is the ring position up to which workers have read. Round it up to a record boundary: a worker that raced
     // with an earlier withdrawal may have set it to a position inside a record that was written since.
     let first = this.oldest;
-    while (first !== end && ((taken - first) | 0) > 0) first = this.behind(first);
+    while (first !== end && ((taken - first) | 0) > 0) first = this.afterRecord(first);
     this.tail = first;
     this.cursor = first;
     Atomics.store(words, LANE_TAIL_WORD, first);
-    for (let position = first; position !== end; position = this.behind(position)) {
+    for (let position = first; position !== end; position = this.afterRecord(position)) {
       const word = this.wordOf(this.pastPadding(position));
       assert(!isUnnumbered(words[word + 1] >>> RECORD_TYPE_SHIFT), 'a session record must not be withdrawn');
       onRecord(4 * word + COMMAND_HEADER_BYTES, words[word] - COMMAND_HEADER_BYTES);
@@ -315,7 +315,7 @@ export class LaneWriter {
   }
 
   /** Returns the position after the record at `position`. */
-  private behind(position: number): number {
+  private afterRecord(position: number): number {
     const record = this.pastPadding(position);
     return (record + align(this.words[this.wordOf(record)], RECORD_ALIGNMENT)) | 0;
   }
@@ -341,7 +341,7 @@ export class LaneWriter {
     const word = this.wordOf(this.pastPadding(this.oldest));
     if (isUnnumbered(this.words[word + 1] >>> RECORD_TYPE_SHIFT)) this.unnumbered -= 1;
     else this.numbers[OLDEST] = this.numbers[OLDEST] + 1;
-    this.oldest = this.behind(this.oldest);
+    this.oldest = this.afterRecord(this.oldest);
   }
 
   /** Makes later reads on this lane wait until the replica that serves them has applied all slots below `slot`. */

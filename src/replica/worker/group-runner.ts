@@ -230,7 +230,7 @@ export class GroupRunner {
       this.#writers.splice(writer, 1);
       this.#sources.splice(this.#sources.indexOf((laneServer as LaneServer).reader), 1);
     }
-    const reads = this.#reads.findIndex((queue) => queue.tap === laneServer);
+    const reads = this.#reads.findIndex((queue) => queue.laneServer === laneServer);
     if (reads >= 0) this.#reads.splice(reads, 1);
   }
 
@@ -513,7 +513,7 @@ export class GroupRunner {
     let answered = 0;
     for (let i = 0; i < this.#reads.length; i++) {
       const queue = this.#reads[i] as ReadQueue;
-      answered += this.#answered(queue.tap, queue.work());
+      answered += this.#answered(queue.laneServer, queue.work());
     }
     return answered;
   }
