@@ -1,73 +1,48 @@
 /**
- * `npm run mutate [-- PART…]` applies each mutation to a copy of the compiled tree, and runs the tests that must detect
- * it. It exits with 1 if a mutation survives, if its text no longer exists, or if its tests also fail without it. PART
- * filters by file or description.
+ * `npm run mutate [-- --jobs=N PART…]` applies each mutation to a copy of the compiled tree, and runs the tests that
+ * must detect it. It exits with 1 if a mutation survives, if its text no longer exists, or if the test that detects it
+ * also fails without it. PART filters by file or description.
  */
-import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, rmSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
 import { EVERY_MUTATION } from './every-mutation.ts';
-import type { Mutation } from './mutation.ts';
+import { Judge } from './judge.ts';
 
-/** Some mutations show up in only one of forty seeds. The search stops at the first seed that fails. */
-const SEEDS = 300;
-const SIM_TICKS = 3000;
-/** The timeout for one suite, in case a mutation makes a test hang. The runner then kills its child. */
-const SUITE_MS = 120_000;
-const KILL_MS = 5 * SUITE_MS;
+/** A test that takes less time than this never counts as hanging. */
+const PATIENCE_MS = 10_000;
+const COPIED = ['package.json', 'dist', 'test', 'src', 'workers', 'bench', 'native'];
 
+const { values, positionals } = parseArgs({ options: { jobs: { type: 'string' } }, allowPositionals: true });
+const jobs = Number(values.jobs ?? availableParallelism());
+if (!Number.isInteger(jobs) || jobs < 1) throw new Error(`--jobs must be a positive integer, not ${values.jobs}`);
 const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
-const copy = join(root, '.mutants');
-const parts = process.argv.slice(2);
-const wanted = EVERY_MUTATION.filter(({ file, why }) => parts.every((part) => `${file} ${why}`.includes(part)));
+const copies = join(root, '.mutants');
+const waiting = EVERY_MUTATION.filter(({ file, why }) => positionals.every((part) => `${file} ${why}`.includes(part)));
+const judge = new Judge(root, PATIENCE_MS);
+const failures = waiting.length === 0 ? [`no mutation matches ${JSON.stringify(positionals)}`] : [];
+let detected = 0;
 
-rmSync(copy, { recursive: true, force: true });
-mkdirSync(copy);
-cpSync(join(root, 'package.json'), join(copy, 'package.json'));
-cpSync(join(root, 'dist'), join(copy, 'dist'), { recursive: true });
-const sources = ['test', 'src', 'workers', 'bench', 'native'];
-for (const folder of sources) cpSync(join(root, folder), join(copy, folder), { recursive: true });
+// Trials have their own process groups, which the terminal's signal does not reach. They are killed on exit.
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
+rmSync(copies, { recursive: true, force: true });
+await Promise.all(Array.from({ length: Math.min(jobs, waiting.length) }, (_, job) => work(join(copies, `${job}`))));
+rmSync(copies, { recursive: true, force: true });
+for (const failure of failures) console.log(failure);
+console.log(`${detected} passed, ${failures.length} failed`);
+process.exitCode = failures.length > 0 ? 1 : 0;
 
-/** Whether each test passes without a mutation. If it does not, its failure proves nothing. */
-const isSound = new Map<string, boolean>();
-let killed = 0;
-const survivors: string[] = [];
-for (const mutation of wanted) {
-  const verdict = tryOut(mutation);
-  console.log(`${verdict.padEnd(9)} ${mutation.file.padEnd(34)} ${mutation.why}`);
-  if (verdict === 'killed') killed += 1;
-  else survivors.push(`${verdict}: ${mutation.file}: ${mutation.why}`);
-}
-rmSync(copy, { recursive: true, force: true });
-for (const survivor of survivors) console.log(survivor);
-console.log(`${killed} passed, ${survivors.length} failed`);
-process.exitCode = survivors.length > 0 ? 1 : 0;
-
-function tryOut(mutation: Mutation): 'killed' | 'survived' | 'stale' | 'unsound' {
-  const path = join(copy, 'dist', mutation.file);
-  const original = readFileSync(path, 'utf8');
-  if (original.split(mutation.find).length !== 2) return 'stale';
-  writeFileSync(
-    path,
-    original.replace(mutation.find, () => mutation.replace),
-  );
-  const killer = mutation.killers.find((one) => !passes(one));
-  writeFileSync(path, original);
-  if (killer === undefined) return 'survived';
-  if (!isSound.has(killer)) isSound.set(killer, passes(killer));
-  return isSound.get(killer) === true ? 'killed' : 'unsound';
-}
-
-function passes(killer: string): boolean {
-  const args =
-    killer === 'sim'
-      ? [join(copy, 'dist/test/mutate/some-seeds.js'), String(SEEDS), String(SIM_TICKS)]
-      : [join(copy, 'dist/test/run.js'), `--suite-ms=${SUITE_MS}`, killer];
-  const run = spawnSync(process.execPath, args, {
-    env: { ...process.env, SYNOD_CONTRACTS: '1', TEST_EFFORT: 'long' },
-    timeout: KILL_MS,
-    stdio: 'ignore',
-  });
-  return run.status === 0;
+async function work(copy: string): Promise<void> {
+  for (const name of COPIED) cpSync(join(root, name), join(copy, name), { recursive: true });
+  for (let mutation = waiting.shift(); mutation !== undefined; mutation = waiting.shift()) {
+    const begunAt = performance.now();
+    const { kind, killer } = await judge.judge(mutation, copy);
+    const seconds = ((performance.now() - begunAt) / 1000).toFixed(1);
+    const what = `${mutation.file}: ${mutation.why}${killer === undefined ? '' : ` (${killer})`}`;
+    console.log(`${kind.padEnd(8)} ${seconds.padStart(5)} s  ${what}`);
+    if (kind === 'killed' || kind === 'hung') detected += 1;
+    else failures.push(`${kind}: ${what}`);
+  }
 }

@@ -1,4 +1,4 @@
-/** Runs a bounded number of seeds in this process; exits 1 at the first violation. */
+/** Runs a bounded number of seeds in this process, and prints a mark for each. Exits with 1 at the first violation. */
 import { Simulator } from '../sim/simulator.ts';
 import { swarmShape } from '../sim/swarm-shape.ts';
 
@@ -9,4 +9,5 @@ for (let seed = 1; seed <= seeds; seed++) {
     console.log(`seed ${seed}: ${violation}`);
     process.exit(1);
   }
+  process.stdout.write('• ');
 }

@@ -1,0 +1,95 @@
+/** Decides whether a mutation is detected: a test must fail or hang with it, and the same test must pass without it. */
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join, sep } from 'node:path';
+import type { Mutation } from './mutation.ts';
+import { type Outcome, trial } from './trial.ts';
+
+/** The killer that stands for seeds of the simulator. Some mutations show up in only one of forty seeds. */
+const SIM = 'sim';
+const SEEDS = 300;
+const SIM_TICKS = 3000;
+/** A test hangs if it takes this many times as long as the slowest test of the original, and at least `patienceMs`. */
+const HANG_FACTOR = 5;
+const ORIGINAL_TEST_MS_MAX = 600_000;
+/** The folders whose tests are tried first, cheapest first. */
+const CHEAP = ['unit/', 'interaction/', 'property/'];
+
+export interface Verdict {
+  /** `hung` is also a detection. `stale`: the text to change is gone. `unsound`: the test also fails without it. */
+  kind: 'killed' | 'hung' | 'survived' | 'stale' | 'unsound';
+  /** The file of the test that failed or hung. */
+  killer?: string;
+}
+
+export class Judge {
+  private readonly root: string;
+  private readonly patienceMs: number;
+  private readonly files: readonly string[];
+  /** The furthest trial of each file without a mutation. */
+  private readonly originals = new Map<string, { tests: number; outcome: Promise<Outcome> }>();
+
+  /** `root` holds the original `dist`, which is never changed. */
+  constructor(root: string, patienceMs: number) {
+    this.root = root;
+    this.patienceMs = patienceMs;
+    this.files = readdirSync(join(root, 'dist', 'test'), { recursive: true, encoding: 'utf8' })
+      .filter((file) => file.endsWith('.test.js'))
+      .map((file) => file.replaceAll(sep, '/'))
+      .sort();
+  }
+
+  /** `copy` is a copy of the root that nothing else uses meanwhile. */
+  async judge(mutation: Mutation, copy: string): Promise<Verdict> {
+    const path = join(copy, 'dist', mutation.file);
+    const parts = readFileSync(path, 'utf8').split(mutation.find);
+    if (parts.length !== 2) return { kind: 'stale' };
+    writeFileSync(path, parts.join(mutation.replace));
+    try {
+      return await this.tryKillers(mutation, copy);
+    } finally {
+      writeFileSync(path, parts.join(mutation.find));
+    }
+  }
+
+  private async tryKillers(mutation: Mutation, copy: string): Promise<Verdict> {
+    for (const killer of this.killersOf(mutation)) {
+      const { end, passed } = await trial(argumentsOf(killer), copy, {
+        tests: Infinity,
+        testMs: this.patienceMs,
+        extend: async (before) => HANG_FACTOR * (await this.original(killer, before + 1)).slowestMs,
+      });
+      if (end === 'passed') continue;
+      const original = await this.original(killer, passed + 1);
+      if (original.end !== 'passed' && original.passed <= passed) return { kind: 'unsound', killer };
+      return { kind: end === 'hung' ? 'hung' : 'killed', killer };
+    }
+    return { kind: 'survived' };
+  }
+
+  /** Returns the test files that the mutation names: the changed file's own test first, and slow kinds last. */
+  private killersOf({ file, killers }: Mutation): string[] {
+    const own = file.replace(/^src/, 'unit').replace(/\.js$/, '.test.js');
+    const rank = (killer: string): number => {
+      const cheap = CHEAP.findIndex((folder) => killer.startsWith(folder));
+      return killer === own ? -1 : cheap >= 0 ? cheap : CHEAP.length + Number(killer.includes('.long.'));
+    };
+    const named = killers.flatMap((part) => (part === SIM ? SIM : this.files.filter((one) => one.includes(part))));
+    return [...new Set(named)].sort((a, b) => rank(a) - rank(b));
+  }
+
+  /** Runs at least the first `tests` tests of a file without a mutation. */
+  private original(killer: string, tests: number): Promise<Outcome> {
+    let known = this.originals.get(killer);
+    if (known === undefined || known.tests < tests) {
+      known = { tests, outcome: trial(argumentsOf(killer), this.root, { tests, testMs: ORIGINAL_TEST_MS_MAX }) };
+      this.originals.set(killer, known);
+    }
+    return known.outcome;
+  }
+}
+
+function argumentsOf(killer: string): string[] {
+  return killer === SIM
+    ? ['dist/test/mutate/some-seeds.js', String(SEEDS), String(SIM_TICKS)]
+    : ['dist/test/run-files.js', `dist/test/${killer}`];
+}
