@@ -15,6 +15,11 @@ import { READ_PENDING, type WalDevice } from './wal.ts';
 
 export const CACHE_BLOCK_BYTES = 1 << 19;
 const BLOCKS = 16;
+/**
+ * A block whose read failed is dropped, and so read again, after this many records were read singly instead. Counting
+ * reads that succeeded keeps a block that always fails from being retried in a loop.
+ */
+export const RETRY_READS = 16;
 const NONE = -1;
 
 export class BlockCache {
@@ -36,6 +41,7 @@ export class BlockCache {
   #expected = NONE;
   /** The block that the device is reading. */
   #loading = NONE;
+  #singleReads = 0;
 
   constructor(device: WalDevice, tail: TailCache, checksum: Checksum) {
     this.#device = device;
@@ -82,6 +88,17 @@ export class BlockCache {
   loadNow(position: LogPosition): void {
     const block = Math.floor(position / CACHE_BLOCK_BYTES);
     if (this.#entryOf(block) === NONE) this.#read(block, true);
+  }
+
+  /** Notes that the device has supplied a record of `size` bytes which the cache could not. */
+  onSingleRead(position: LogPosition, size: number): void {
+    for (let block = Math.floor(position / CACHE_BLOCK_BYTES); block * CACHE_BLOCK_BYTES < position + size; block++) {
+      const entry = this.#entryOf(block);
+      if (entry === NONE || this.#sizes[entry] === CACHE_BLOCK_BYTES || ++this.#singleReads < RETRY_READS) continue;
+      this.#singleReads = 0;
+      this.#blocks[entry] = NONE;
+      this.#uses[entry] = 0;
+    }
   }
 
   /** Reads a block into the least recently used entry. Returns false while the device is still working. */

@@ -149,10 +149,12 @@ export class RecordReader {
     this.#useScratch(offset);
     this.#device.read(block, this.bytes, 0, LOG_BLOCK_BYTES);
     if (!isRecordHeaderValid(this.words, offset >> 2, position)) this.#refuse(position);
-    const end = align(offset + this.words[(offset >> 2) + ENTRY_SIZE_WORD], LOG_BLOCK_BYTES);
+    const size = this.words[(offset >> 2) + ENTRY_SIZE_WORD];
+    const end = align(offset + size, LOG_BLOCK_BYTES);
     if (end > LOG_BLOCK_BYTES) {
       this.#device.read(block + LOG_BLOCK_BYTES, this.bytes, LOG_BLOCK_BYTES, end - LOG_BLOCK_BYTES);
     }
+    this.#cache?.onSingleRead(position, size);
   }
 
   #useScratch(offset: number): void {

@@ -1,7 +1,7 @@
 /** Old records are read in large blocks, in the background, and each block only once. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { CACHE_BLOCK_BYTES } from '../../../../src/storage/wal/block-cache.ts';
+import { CACHE_BLOCK_BYTES, RETRY_READS } from '../../../../src/storage/wal/block-cache.ts';
 import { ENTRY_HEADER_BYTES } from '../../../../src/storage/wal/format.ts';
 import { withOldRecords } from './old-records.ts';
 
@@ -54,6 +54,17 @@ test('a block that cannot be read falls back to single reads, and a damaged valu
   };
   while (!damaged.log.isLoaded(damaged.positions[1])) damaged.log.readAhead();
   assert.throws(() => damaged.log.locate(damaged.positions[1]), /The log is damaged/);
+});
+
+test('a block whose read failed is read again, but only after records were read singly', () => {
+  const { log, device, positions } = withOldRecords(sizes(5 * RETRY_READS, 100));
+  for (const [slot, position] of positions.entries()) {
+    device.change = (block) => (slot < 2 * RETRY_READS ? 0 : block.length);
+    while (!log.isLoaded(position)) log.readAhead();
+    log.locate(position);
+  }
+  assert.equal(device.blocks, [0, 0, 0]);
+  assert.ok(device.blockingReads <= 2 * RETRY_READS + 1, `${device.blockingReads} reads`);
 });
 
 test.run();
