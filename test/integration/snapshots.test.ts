@@ -40,9 +40,9 @@ const options = (): ClusterOptions => ({
     error: () => {},
   },
 });
-/** Lists a replica's files, except for retired segments that are waiting to be reused. */
+/** Lists a replica's files, except for those that only hold space for later segments. */
 const filesOf = (replica: number, folder: string): string[] =>
-  readdirSync(join(root, 'data', `replica-${replica}`, folder)).filter((name) => !name.startsWith('spare-'));
+  readdirSync(join(root, 'data', `replica-${replica}`, folder)).filter((name) => !/^(spare-|reserve)/.test(name));
 
 /** Writes enough to fill the segments, using only a few keys. */
 async function fill(cluster: Cluster, round: number): Promise<void> {

@@ -19,6 +19,7 @@ import { type OpenedDevice, openDevice } from '../../storage/wal/open-device.ts'
 import type { LogDamage } from '../../storage/wal/recovery.ts';
 import { damageText } from '../../storage/wal/recovery.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
+import { StartReserve } from '../../storage/wal/start-reserve.ts';
 import type { RecoveredRecord, Wal, WalDevice } from '../../storage/wal/wal.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { GroupDriver } from '../group/driver.ts';
@@ -238,6 +239,7 @@ function openDurable(
   const { log, recovery } = openWal({
     device: options.device,
     reader: new FileSegmentReader(options.directory),
+    reserve: new StartReserve(options.directory),
     chunks: options.chunks,
     checksum: options.checksum,
     identity: { clusterId: options.clusterId, nodeId: options.nodeId, logNumber: options.logNumber },

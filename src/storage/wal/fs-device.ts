@@ -11,7 +11,7 @@ import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { FSYNC_STRATEGY, type FsyncStrategy } from '../../platform/os.ts';
 import { deviceError, errnoOf, isTransient } from './device-errors.ts';
-import { type FileCalls, SegmentPool, syncDirectory } from './segment-pool.ts';
+import { FILL_NAME, type FileCalls, SegmentPool, syncDirectory } from './segment-pool.ts';
 import { segmentFileName } from './segment-reader.ts';
 import type { WalDevice } from './wal.ts';
 
@@ -22,8 +22,6 @@ const ZEROS = new Uint8Array(1 << 20);
  * The maximum number of segment files that are kept open. A few suffice, because old segments are read one at a time.
  */
 const OPEN_FILES_MAX = 8;
-/** A new segment is zeroed under this name and then renamed, so recovery never sees a partly created one. */
-const FILL_NAME = 'fill.tmp';
 
 export class FsDevice implements WalDevice {
   readonly name = 'fs';

@@ -13,6 +13,7 @@ import type { LogIdentity } from './headers.ts';
 import { damageText, type LogDamage, type RecoveryReport, recoverWal, type ScanProgress } from './recovery.ts';
 import type { SegmentReader } from './segment-reader.ts';
 import type { RecordVisitor } from './segment-scan.ts';
+import type { StartReserve } from './start-reserve.ts';
 import { TailCache } from './tail-cache.ts';
 import type { WalDevice } from './wal.ts';
 import { WalWriter } from './writer.ts';
@@ -20,6 +21,7 @@ import { WalWriter } from './writer.ts';
 export interface OpenLogOptions {
   device: WalDevice;
   reader: SegmentReader;
+  reserve?: Pick<StartReserve, 'keep' | 'release'>;
   /**
    * The memory buffers, of LOG_SEGMENT_BYTES each, in which the newest segments are built and from which the device
    * writes. Recovery temporarily uses the first one as its read buffer.
@@ -74,10 +76,12 @@ export function openWal(options: OpenLogOptions): OpenedLog {
     cut: recovery.endPosition,
     hasLostState,
   });
+  options.reserve?.release();
   log.open();
   // The new segment header durably records where the old records end, so no recovery will read past that point. Release
   // the unused space after it; otherwise every restart would waste most of a segment.
   if (!hasLostState) for (const { base, usedBytes } of recovery.unusedTails) reader.trim?.(base, usedBytes);
+  options.reserve?.keep();
   return { log, recovery };
 }
 

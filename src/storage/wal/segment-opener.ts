@@ -53,11 +53,11 @@ const NUMBERS = 3;
 
 const NONE = -1;
 
-export const FIRST_STEP_BYTES = 1 << 22;
+export const FIRST_STEP_BYTES = 1 << 21;
 /** The first segment starts to grow once it is filled to this offset. Any value that starts below it still fits. */
-export const GROW_OFFSET = 1 << 20;
+export const GROW_OFFSET = 1 << 19;
 /** If it cannot grow, values must end below this offset. The rest is the reserve for hard state. */
-export const FIRST_VALUES_END = 5 << 19;
+export const FIRST_VALUES_END = 3 << 18;
 
 export class SegmentOpener {
   /** True until the first segment has its full size. No later segment is opened before that. */

@@ -28,6 +28,11 @@ export type FileCalls = Pick<
   | 'writeSync'
 >;
 
+/**
+ * Every device zeroes a new segment under this name and then renames it, so recovery never sees a partly created one.
+ * The space of an existing file is reused.
+ */
+export const FILL_NAME = 'fill.tmp';
 const NAME = /^spare-.*\.tmp$/;
 
 export class SegmentPool {

@@ -64,7 +64,7 @@ test('if it cannot grow, values are refused and promises are still written, unti
   const { log, device, flush } = make('full');
   let slot = 0;
   while (appendVote(log, slot, VALUE) > 0) slot += 1;
-  assert.equal([slot, log.isFull], [4, true]);
+  assert.equal([slot, log.isFull], [2, true]);
   for (let ballot = 1; ballot < 300; ballot++) {
     appendPromise(log, ballot);
     assert.ok(flush());
