@@ -9,6 +9,9 @@ import type { TlsCertificates } from '../tls/certificates.ts';
 import { namesNode, nodeName } from '../tls/identity.ts';
 import { describeError, isLoopback, type PeerSocket, reasonOfError } from './peer-socket.ts';
 
+/** The part of a node's certificates that a connection needs. It can be copied to another thread. */
+export type Credentials = Pick<TlsCertificates, 'options' | 'clusterName'>;
+
 export interface Target {
   nodeId: number;
   host: string;
@@ -49,7 +52,7 @@ export type Dial = (target: Target, events: DialEvents) => () => void;
  * Returns a function that opens connections to peers. Without certificates (`material`), connections are unencrypted,
  * and are allowed only to loopback addresses unless `isInsecure` is set.
  */
-export function makeDial(material: TlsCertificates | undefined, isInsecure: boolean): Dial {
+export function makeDial(material: Credentials | undefined, isInsecure: boolean): Dial {
   return (target, events) => {
     const socket = material === undefined ? openPlain(target) : openTls(target, material);
     let isOver = false;
@@ -88,7 +91,7 @@ function openPlain({ host, port }: Target): Socket {
 }
 
 /** Opens a TLS connection. The TLS handshake fails unless the server's certificate names the node that was dialed. */
-function openTls({ host, port, nodeId }: Target, material: TlsCertificates): TLSSocket {
+function openTls({ host, port, nodeId }: Target, material: Credentials): TLSSocket {
   return connectTls({
     ...material.options,
     host,
@@ -110,7 +113,7 @@ class WrongNode extends Error {
 }
 
 /** Wraps a connected socket as a `PeerSocket`. Both the dialing and the accepting node use this function. */
-export function lineOf(socket: Socket | TLSSocket, material: TlsCertificates | undefined, address: string): PeerSocket {
+export function lineOf(socket: Socket | TLSSocket, material: Credentials | undefined, address: string): PeerSocket {
   return {
     stream: socket,
     kind: material === undefined ? 'tcp' : 'tls',

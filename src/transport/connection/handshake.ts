@@ -33,6 +33,8 @@ const MAGIC_BYTES = 4;
 /** How long a connection stays open so that the peer can read a rejection or the response to a probe. */
 const LINGER_MS = 500;
 const ANNOUNCEMENT_BYTES_MAX = 1 << 16;
+/** A probe belongs to no stream, so this value of its `lane` marks a sign of life (worker/stand-in.ts). */
+export const SIGN_OF_LIFE_LANE = 1;
 
 /**
  * What the dialing node puts in its first hello (handshake message): the id of the node that it wants to reach, the
@@ -68,6 +70,8 @@ export interface HandshakePorts {
    * request for this node's identity and member list).
    */
   onAnnouncement?(nodeId: number, text: string): void;
+  /** Called when an authenticated node of this cluster reports that it is running, although its transport is blocked. */
+  onSignOfLife?(hello: Hello): void;
   /**
    * If true, this node only answers probes (requests for its identity and member list). A peer that wants to establish
    * a link is rejected, and retries later.
@@ -191,11 +195,15 @@ export class Handshake {
    * Answers a probe (a connection that only asks for information) with this node's identity and its description of the
    * cluster, and then closes the connection. This close is not logged as a rejection.
    */
-  #answer({ lane, linkNumber, nodeId, clusterId }: Hello): void {
+  #answer(hello: Hello): void {
+    const { lane, linkNumber, nodeId, clusterId } = hello;
     const { stream } = this.line;
     const isKnown = this.line.isNode(nodeId);
     this.#fail(isKnown ? 'stopping' : 'certificate', `the certificate does not name node ${nodeId}`, false);
-    if (isKnown && clusterId === this.#ports.self.clusterId) this.#readAnnouncement(nodeId, linkNumber);
+    if (isKnown && clusterId === this.#ports.self.clusterId) {
+      if (lane === SIGN_OF_LIFE_LANE) this.#ports.onSignOfLife?.(hello);
+      this.#readAnnouncement(nodeId, linkNumber);
+    }
     stream.write(this.#hello(2, nodeId, lane, linkNumber, 'stopping'));
     stream.end(isKnown ? (this.#ports.about?.() ?? '') : '');
     const timer = setTimeout(() => stream.destroy(), LINGER_MS);

@@ -10,7 +10,7 @@ import { REASONS, type Reason } from '../../api/link-reasons.ts';
 import { HANDSHAKE_MS_MAX } from '../../base/limits.ts';
 import type { TlsCertificates } from '../tls/certificates.ts';
 import { type Dial, makeDial, type Target } from './dialer.ts';
-import { Handshake } from './handshake.ts';
+import { Handshake, SIGN_OF_LIFE_LANE } from './handshake.ts';
 import { decodeHello, encodeHello, HELLO_BYTES, type Hello, type Identity } from './hello.ts';
 import { Listener } from './listener.ts';
 
@@ -65,6 +65,12 @@ export function createProber(
     probeNode(dial, target, self, withinMs, announcement);
 }
 
+/** Tells a peer that this node is running, although its link is silent. To earlier releases it is an ordinary probe. */
+export function sendSignOfLife(dial: Dial, target: Target, self: Identity, withinMs: number): void {
+  // reason: a peer that cannot be reached times the link out, which is correct.
+  probeNode(dial, target, self, withinMs, '', SIGN_OF_LIFE_LANE).catch(() => {});
+}
+
 /**
  * Asks one node for its identity and its description of the cluster. Resolves to the response, or rejects with
  * NoAnswer. `announcement` is optional text that is sent after the hello. A probe establishes no link, so the hello's
@@ -76,6 +82,7 @@ export function probeNode(
   self: Identity,
   withinMs: number,
   announcement = '',
+  lane = 0,
 ): Promise<ProbeResult> {
   return new Promise((resolve, reject) => {
     let end = (): void => {};
@@ -108,7 +115,7 @@ export function probeNode(
           clearTimeout(timer);
           resolve({ hello, about: bytes.subarray(HELLO_BYTES).toString() });
         });
-        const request = { ...self, step: 1, lane: 0, linkNumber: 0, receiverId: target.nodeId, refusal: undefined };
+        const request = { ...self, step: 1, lane, linkNumber: 0, receiverId: target.nodeId, refusal: undefined };
         const body = Buffer.from(announcement);
         stream.write(Buffer.concat([encodeHello({ ...request, linkNumber: body.length, isProbe: true }), body]));
       },

@@ -18,11 +18,12 @@ import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import type { ChannelUpgrader } from '../channel/channel.ts';
 import { Backoff } from '../connection/backoff.ts';
 import { DialAttempt } from '../connection/dial-attempt.ts';
-import { type Dial, type Elsewhere, turnElsewhere } from '../connection/dialer.ts';
+import { type Dial, type Elsewhere, type Target, turnElsewhere } from '../connection/dialer.ts';
 import { Handshake, type HandshakeFailure } from '../connection/handshake.ts';
 import {
   type Expected,
   type Hello,
+  type Identity,
   type KeyRule,
   noteHello,
   type ReportedStamp,
@@ -145,6 +146,17 @@ export class LinkManager {
     return this.#handshakes.size === 0 && this.#peers.every(({ link, attempt }) => link.isUp && attempt === undefined);
   }
 
+  /** This node's identity, and every known address of the peers whose links are up. */
+  get linked(): { self: Identity; targets: Target[] } {
+    const { clusterId, nodeId, incarnation, bootCounter, shards } = this.#self;
+    const targets: Target[] = [];
+    for (const { member, link } of this.#peers) {
+      for (const at of link.isUp ? [member, member.elsewhere] : [])
+        if (at !== undefined) targets.push({ nodeId: member.nodeId, host: at.host, port: at.port });
+    }
+    return { self: { clusterId, nodeId, incarnation, bootCounter, shards }, targets };
+  }
+
   housekeep(nowMs: number): void {
     if (this.#isClosed) return;
     const wasHeldUp = nowMs - this.#housekeptMs > HELD_UP_MS;
@@ -193,6 +205,7 @@ export class LinkManager {
       expect: (nodeId) => this.#expect(nodeId),
       about: () => this.#ports.about?.() ?? '',
       onAnnouncement: (nodeId, text) => this.#ports.reports.onAnnouncement?.(nodeId, text),
+      onSignOfLife: (hello) => this.#onSignOfLife(hello),
       onDone: (done, hello) => {
         over();
         this.#onAccepted(done, hello);
@@ -402,6 +415,12 @@ export class LinkManager {
     if (peer === undefined || this.admission.isHeld) return;
     this.#hangUp('wentBack');
     this.#ports.reports.onRollbackDetected(peer.member.memberIndex, reported, stamp?.isVerified === true);
+  }
+
+  /** A sign of life from another start of the member says nothing about the link to this one. */
+  #onSignOfLife({ nodeId, incarnation, bootCounter }: Hello): void {
+    const peer = this.#peers.find(({ member }) => member.nodeId === nodeId);
+    if (peer?.member.incarnation === incarnation && peer.member.bootCounter === bootCounter) peer.link.forgive();
   }
 
   #onStampCounter({ member }: Peer, beat: number): void {

@@ -195,8 +195,8 @@ export class PeerLink {
   }
 
   /**
-   * Restarts the idle timeout of both sockets. Call it after this thread has stalled, so that the peer is not blamed
-   * for the silence.
+   * Restarts the idle timeout of both sockets. Call it if the silence has a harmless cause: this thread has stalled, or
+   * the peer has sent a sign of life.
    */
   forgive(): void {
     for (const socket of this.#connection?.sockets ?? []) socket.forgive();

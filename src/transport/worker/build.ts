@@ -31,6 +31,7 @@ import type {
 } from '../link/worker-protocol.ts';
 import { TlsCertificates } from '../tls/certificates.ts';
 import { TransportLoop } from './event-loop.ts';
+import type { StandIn } from './stand-in.ts';
 
 /** On a machine with spare cores, a thread that waits for shared memory first spins for this long. */
 const SPIN_NS = 5000;
@@ -60,6 +61,7 @@ export async function buildTransport(
   data: TransportData,
   post: Post,
   onLoaded = (): void => {},
+  standIn?: Pick<StandIn, 'report'>,
 ): Promise<BuiltTransport> {
   refusePlainText(data);
   const binding = loadNative(data.native).binding;
@@ -98,7 +100,14 @@ export async function buildTransport(
     sleeper: new Sleeper(data.block, WORKER_DOORBELL_WORD, new AtomicsWaker(data.block)),
     isThreadShared: data.isThreadShared,
     now,
-    onHousekeeping: (nowMs) => tls.onHousekeeping(nowMs),
+    onHousekeeping: (nowMs) => {
+      tls.onHousekeeping(nowMs);
+      standIn?.report({
+        ...links.linked,
+        credentials: material && { options: material.options, clusterName: material.clusterName },
+        isInsecure: data.insecureTransport,
+      });
+    },
   });
   late.agent = agent;
   if (data.isThreadShared === true) listenLocally(new Int32Array(data.block), WORKER_DOORBELL_WORD, agent.sendNow);

@@ -10,6 +10,7 @@ import { WORKER_READY_WORD } from '../../platform/memory/layout.ts';
 import { beginTask, noteLoaded } from '../../platform/memory/task-startup.ts';
 import type { TransportControl, TransportData, TransportMessage } from '../link/worker-protocol.ts';
 import { buildTransport } from './build.ts';
+import type { StandIn } from './stand-in.ts';
 
 /** The connect timeout for each address of a host. Node's default of 250 ms is too short for distant hosts. */
 const ADDRESS_MS_MAX = 1500;
@@ -18,13 +19,13 @@ const ADDRESS_MS_MAX = 1500;
  * Runs the transport worker until it is told to stop. The piscina thread pool calls this function as a single long
  * task.
  */
-export async function run(data: TransportData): Promise<void> {
+export async function run(data: TransportData, standIn?: StandIn): Promise<void> {
   const words = new Int32Array(data.block);
   beginTask(words, data.ownerEpoch);
   setDefaultAutoSelectFamilyAttemptTimeout(ADDRESS_MS_MAX);
   const post = (message: TransportMessage): void => data.control.postMessage(message);
   try {
-    const transport = await buildTransport(data, post, () => noteLoaded(words, data.ownerEpoch));
+    const transport = await buildTransport(data, post, () => noteLoaded(words, data.ownerEpoch), standIn);
     data.control.on('message', transport.control);
     Atomics.store(words, WORKER_READY_WORD, 1);
     post(transport.ready);

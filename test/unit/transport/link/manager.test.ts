@@ -4,9 +4,10 @@ import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { HANDSHAKE_MS_MAX, PING_MS, RECONNECT_MS_MAX, SILENT_MS_MAX } from '../../../../src/base/limits.ts';
 import { makePortableBulk } from '../../../../src/platform/memory/bulk-copy.ts';
-import type { DialEvents } from '../../../../src/transport/connection/dialer.ts';
+import type { Dial, DialEvents } from '../../../../src/transport/connection/dialer.ts';
 import { Handshake } from '../../../../src/transport/connection/handshake.ts';
 import type { Self } from '../../../../src/transport/connection/hello.ts';
+import { probeNode, sendSignOfLife } from '../../../../src/transport/connection/probe.ts';
 import { LinkManager } from '../../../../src/transport/link/manager.ts';
 import { createLinkStatus, readLinkStatus, STRANGERS_LINE } from '../../../../src/transport/link-status.ts';
 import { duplexPair, lineOver, type PairEnd } from '../../../support/duplex-pair.ts';
@@ -216,6 +217,36 @@ test('one-way silence is detected by the receiver and reported to the sender', a
   assert.ok(net.log[1].includes('down 0 silent'));
   await until(() => net.link(0, 1).state !== 'up');
 });
+
+for (const [name, change, state] of [
+  ['a sign of life keeps a silent link up', {}, 'up'],
+  ['a sign of life from another start does not', { bootCounter: 4 }, 'down'],
+  ['a sign of life from another directory does not', { incarnation: 7 }, 'down'],
+  ['a sign of life from another cluster does not', { clusterId: 2 }, 'down'],
+  ['an ordinary probe does not', undefined, 'down'],
+] as const) {
+  test(name, async () => {
+    const net = await linked();
+    const [blocked, peer] = net.managers;
+    const { self, targets } = blocked.linked;
+    for (const stream of net.streams) stream.isHeld = true;
+    for (let ms = 0; ms < 2 * SILENT_MS_MAX; ms += PING_MS) {
+      const [near, far] = duplexPair();
+      await new Promise<void>((answered) => {
+        const dial: Dial = (_target, events) => {
+          peer.accept(lineOver(far), answered);
+          events.onLine(lineOver(near));
+          return () => {};
+        };
+        if (change === undefined) void probeNode(dial, targets[0], self, HANDSHAKE_MS_MAX).catch(() => {});
+        else sendSignOfLife(dial, targets[0], { ...self, ...change }, HANDSHAKE_MS_MAX);
+      });
+      net.ms += PING_MS;
+      peer.housekeep(net.ms);
+    }
+    assert.is(net.link(1, 0).state, state);
+  });
+}
 
 test('a node that was stalled itself restarts its idle timeouts', async () => {
   const net = await linked();

@@ -1,0 +1,55 @@
+/**
+ * Keeps a node's links up while its transport is blocked, which any file call of a group worker on the same thread can
+ * cause. Peers would otherwise take the missing pings for a dead node, and elect new leaders for its quiesced groups.
+ *
+ *   housekeeping ── report ──▶ stand-in thread ── no report for BLOCKED_MS ──▶ a probe to each linked peer, every PING_MS
+ *
+ * The stand-in opens connections of its own, because the TLS state of a link belongs to the blocked thread. A paused
+ * process stops the stand-in too, so peers still detect it. Active groups have their own heartbeats and timeouts.
+ */
+import { Worker } from 'node:worker_threads';
+import { moduleUrl } from '../../platform/module-url.ts';
+import type { Credentials, Target } from '../connection/dialer.ts';
+import type { Identity } from '../connection/hello.ts';
+
+/** What the stand-in needs in order to reach the peers. */
+export interface StandInReport {
+  self: Identity;
+  targets: Target[];
+  credentials: Credentials | undefined;
+  isInsecure: boolean;
+}
+
+export class StandIn {
+  readonly #onWarning: (text: string) => void;
+  #thread: Worker | undefined;
+  #exit: Promise<unknown> | undefined;
+
+  constructor(onWarning: (text: string) => void) {
+    this.#onWarning = onWarning;
+  }
+
+  /** Call it at every housekeeping. The thread starts with the first link, and ends with the calling thread at the latest. */
+  report(report: StandInReport): void {
+    if (this.#thread === undefined && report.targets.length > 0) this.#start();
+    this.#thread?.postMessage(report);
+  }
+
+  async close(): Promise<void> {
+    this.#thread?.postMessage(undefined);
+    await this.#exit;
+  }
+
+  #start(): void {
+    const thread = new Worker(moduleUrl('workers/stand-in-worker'), {
+      resourceLimits: { maxYoungGenerationSizeMb: 2 },
+    });
+    thread.on('error', (error) =>
+      this.#onWarning(
+        `The transport's stand-in thread exited, so a stalled disk may cause elections: ${String(error)}`,
+      ),
+    );
+    this.#thread = thread;
+    this.#exit = new Promise((resolve) => thread.once('exit', resolve));
+  }
+}
