@@ -39,6 +39,8 @@ export interface AnnouncedMachine extends MachineIdentity {
   kvVersion?: number | undefined;
   /** True if the node has known only members that support the latest kv version since its directory was empty. */
   beganLatest?: boolean | undefined;
+  /** True if the node joined with an empty directory, and has met no member that could tell it `kvVersion`. */
+  isNew?: boolean | undefined;
 }
 
 /** The maximum length of a machine's name in UTF-16 code units. The name must fit in the handshake message. */

@@ -14,6 +14,7 @@
  */
 import { ERROR_CODES, type ErrorCode, SynodError } from '../base/errors.ts';
 import type { Routing } from './routing.ts';
+import type { MachineStatus } from './status.ts';
 
 /**
  * A client sends this value in the HTTP `Upgrade` header of `GET /routing` to switch the connection to Synod's
@@ -50,6 +51,8 @@ export interface NodeHello {
   node: number;
   /** How keys map to shards. Null until a new node has completed its first handshakes with the other members. */
   routing: Routing | null;
+  /** The user's machine, if there is one. */
+  machine?: MachineStatus | undefined;
   payloadBytesMax: number;
   /** The timeout that the node applies to SYNOD.RUN requests whose `timeoutMs` argument is 0. */
   timeoutMs: number;

@@ -175,8 +175,11 @@ export interface MachineStatus {
    * until then.
    */
   isInstalled: boolean;
-  /** True once every member accepts calls that carry their routing key for `context.key`. */
-  takesKeys: boolean;
+  /**
+   * True once every member accepts calls that carry their routing key for `context.key`. Null while a new node has not
+   * learned that from its peers.
+   */
+  takesKeys: boolean | null;
   /** The version of the machine's code that this process has loaded. */
   version: number;
   /**

@@ -76,8 +76,9 @@ export class MachineDeployment {
     const { bootstrap, lostReplicas } = config as Partial<NodeConfig>;
     const isJustRestored = isNode && directory !== '' && this.#written === undefined && isRestored(directory);
     const isFounding = isJustRestored || (bootstrap === true && lostReplicas !== 'rejoin' && stored === undefined);
-    const { kvVersion, beganLatest } = this.#written ?? { beganLatest: isFounding };
-    this.#kvSupport = kvVersion !== undefined ? { kvVersion } : beganLatest ? { beganLatest } : {};
+    const isJoining = isNode && stored === undefined && machine.definition !== undefined;
+    const { kvVersion, beganLatest, isNew } = this.#written ?? { beganLatest: isFounding, isNew: isJoining };
+    this.#kvSupport = kvVersion !== undefined ? { kvVersion } : beganLatest ? { beganLatest } : isNew ? { isNew } : {};
     this.setup = {
       beganAsKv: isAddedToKv(stored, machine),
       beganVersioned: stored?.beganVersioned === true || (stored === undefined && identity.version > 0),
@@ -96,8 +97,8 @@ export class MachineDeployment {
     if (migrate !== undefined && migrations !== undefined)
       this.warnings.push('The machine has migrate, so Synod does not run its migrations. Keep only one of the two.');
     // A node that has logged commands of the machine keeps the zone in which it applied them.
-    const isNew = stored === undefined || !this.#isInstalled || isJustRestored;
-    const isZoneOpen = isNode && (stored?.timeZone === undefined ? isNew : stored.isZoneOpen === true);
+    const isUnused = stored === undefined || !this.#isInstalled || isJustRestored;
+    const isZoneOpen = isNode && (stored?.timeZone === undefined ? isUnused : stored.isZoneOpen === true);
     this.noteZone({ timeZone: stored?.timeZone ?? processTimeZone(), isZoneOpen });
   }
 

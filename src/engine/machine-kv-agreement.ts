@@ -12,7 +12,10 @@ import type { AnnouncedMachine } from '../api/machine-identity.ts';
 import { KV_VERSION_LATEST, KV_VERSION_REQUIRED } from '../machine/kv/protocol/layout.ts';
 import { KV_LATEST_LEVEL } from '../transport/connection/machine-block.ts';
 
-export type KvSupport = Pick<AnnouncedMachine, 'kvVersion' | 'beganLatest'>;
+export type KvSupport = Pick<AnnouncedMachine, 'kvVersion' | 'beganLatest' | 'isNew'>;
+
+/** False for a founder or a new member, whose silence about the latest version means nothing. */
+export const knowsCluster = ({ beganLatest, isNew }: KvSupport): boolean => beganLatest !== true && isNew !== true;
 
 export interface KvAgreementPorts {
   others(): readonly number[];
@@ -38,10 +41,11 @@ export class KvAgreement {
     return this.#own.kvVersion ?? KV_VERSION_REQUIRED;
   }
 
-  /** True until `version` rests on what peers have said. A founder waits for the other founders or an older member. */
+  /** True until `version` rests on a handshake in which at least one side knew the cluster. */
   get isOpen(): boolean {
     if (this.version === KV_VERSION_LATEST) return false;
-    return this.#own.beganLatest === true || !this.#ports.others().some((id) => this.#heard.has(id));
+    const heard = this.#ports.others().flatMap((id) => this.#heard.get(id) ?? []);
+    return !heard.some((peer) => knowsCluster(peer) || knowsCluster(this.#own));
   }
 
   /** The members that have not announced the latest version. */
@@ -68,12 +72,13 @@ export class KvAgreement {
     if (this.version === KV_VERSION_LATEST) return;
     const others = this.#ports.others();
     const heard = others.flatMap((id) => this.#heard.get(id) ?? []);
+    const isReported = heard.some(({ kvVersion = 0 }) => kvVersion >= KV_VERSION_LATEST);
+    if (this.#own.isNew === true && !isReported && heard.some(knowsCluster)) this.#record({});
     if (heard.some(({ isLatest }) => !isLatest)) {
       if (this.#own.beganLatest === true) this.#record({});
       return;
     }
     const founders = [this.#own, ...heard].filter(({ beganLatest }) => beganLatest === true).length;
-    const isReported = heard.some(({ kvVersion = 0 }) => kvVersion >= KV_VERSION_LATEST);
     if (heard.length < others.length && !isReported && 2 * founders <= others.length + 1) return;
     this.#record({ kvVersion: KV_VERSION_LATEST });
     for (const id of others) if (this.#heard.has(id)) this.#ports.send(id, AGREED);

@@ -196,7 +196,7 @@ export class CallContext {
       );
     if (route.length === 0 && !this.#hasWarned) {
       this.#hasWarned = true;
-      this.timerFailure ??= `the timer ${JSON.stringify(text)} was changed by a command that was sent as bytes, without its routing key. All such commands of a shard share their timers. Use a typed handle or client.`;
+      this.timerFailure ??= `the timer ${JSON.stringify(text)} was changed by a command that has no routing key. All such commands of a shard share their timers. Send it with propose, not through a lane or session.`;
     }
     this.#changes ??= [];
     this.#changes.push({ route, name, value, delayMs, isDate });

@@ -4,7 +4,7 @@
  * key is added.
  */
 import { readUtf8 } from '../api/calls.ts';
-import { type Codec, json } from '../api/codecs.ts';
+import { json } from '../api/codecs.ts';
 import type { MachineStatus } from '../api/status.ts';
 import {
   type CallerDefinition,
@@ -19,6 +19,7 @@ import {
 import { SynodError } from '../base/errors.ts';
 import { isRequest, REQUEST_HEADER_BYTES, withoutId } from './kv/protocol/request.ts';
 import { startsWithMark } from './kv/protocol/sidecar-mark.ts';
+import { lacksKey, type MachineForm, withKey } from './kv/protocol/with-key.ts';
 
 export interface GatedDefinition extends CallerDefinition {
   requiredVersion?(command: unknown): number;
@@ -36,7 +37,7 @@ export class CommandGate {
   readonly #cluster: { readonly isExtended: boolean };
   readonly #protocol: TypedProtocol;
   readonly #extendedProtocol: TypedProtocol;
-  readonly #hasBuiltinCodec: boolean;
+  readonly form: MachineForm;
 
   /** `cluster.isExtended` is true once every member reads payloads in the extended form (api/typed-protocol). */
   constructor(
@@ -49,7 +50,7 @@ export class CommandGate {
     const codec = codecName === 'json' ? json : (definition.codec ?? json);
     this.#definition = Object.create(definition, { codec: { value: codec } }) as GatedDefinition;
     this.#cluster = cluster;
-    this.#hasBuiltinCodec = codecName !== null;
+    this.form = { kind: definition.state === 'store' ? 'store' : 'plain', codec: codecName };
     this.#protocol = typedProtocol(this.#definition);
     this.#extendedProtocol = typedProtocol(this.#definition, false, { isExtended: true });
   }
@@ -62,6 +63,13 @@ export class CommandGate {
    * is invalid or belongs to another shard.
    */
   admit(payload: Uint8Array, isCommand: boolean, destination: Destination): Uint8Array {
+    const checked = this.#check(payload, isCommand, destination);
+    // The handle would otherwise add the key by which the server addresses the shard.
+    const isKeyless = this.#cluster.isExtended && lacksKey(this.form, checked);
+    return isKeyless ? withKey(destination.key ?? '', checked) : checked;
+  }
+
+  #check(payload: Uint8Array, isCommand: boolean, destination: Destination): Uint8Array {
     if (isCommand && isRequest(payload)) {
       const command = this.#admitOwn(withoutId(payload), true, destination);
       return new Uint8Array(Buffer.concat([payload.subarray(0, REQUEST_HEADER_BYTES), command]));
@@ -78,14 +86,13 @@ export class CommandGate {
       const text = 'This call needs this release of Synod on every node. Nothing was done.';
       throw new SynodError('ERR_SYNOD_UPGRADING', text);
     }
-    if (key === undefined && isStore && (destination.key === undefined || !this.#hasBuiltinCodec)) return payload;
-    const addsKey = key === undefined && destination.key !== undefined && (isStore || this.#cluster.isExtended);
+    if (key === undefined && isStore && (destination.key === undefined || this.form.codec === null)) return payload;
+    const addsKey = key === undefined && isStore;
     const isChecked = isCommand && this.#definition.command !== undefined;
-    if (addsKey && !isStore && !isChecked) return extend(destination.key as string, payload);
     const decoded = addsKey || isChecked ? decode(this.#definition, payload, from) : undefined;
     if (decoded === undefined) return payload;
     // A store-backed machine's caller may not understand the error code in the reply to an extended command.
-    const protocol = isExtended || (addsKey && !isStore) ? this.#extendedProtocol : this.#protocol;
+    const protocol = isExtended ? this.#extendedProtocol : this.#protocol;
     const encode = isCommand ? protocol.encodeCommand : protocol.encodeQuery;
     return new Uint8Array(encode(key ?? destination.key ?? '', decoded.value));
   }
@@ -131,7 +138,3 @@ function decode({ codec = json }: GatedDefinition, payload: Uint8Array, from: nu
     return undefined;
   }
 }
-
-const UNCHANGED: Codec<unknown> = { encode: (bytes) => bytes as Uint8Array, decode: (bytes) => bytes };
-/** Puts a routing key in front of an encoded value. */
-const extend = typedProtocol({ codec: UNCHANGED }, false, { isExtended: true }).encodeQuery;

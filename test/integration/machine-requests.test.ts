@@ -1,8 +1,9 @@
 /** Remote callers of a `defineMachine` machine: ids, routing keys, error codes and batches. */
+import { writeFileSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient } from '../../src/client/index.ts';
-import { type Node, openNode, type SynodError } from '../../src/index.ts';
+import { json, type Node, openNode, type SynodError } from '../../src/index.ts';
 import { codeOf } from '../support/code-of.ts';
 import { openLocalNodes } from '../support/local-nodes.ts';
 import { MachineModules, type UntypedMachine } from '../support/machine-modules.ts';
@@ -43,6 +44,18 @@ for (const [kind, fields] of Object.entries(MACHINES)) {
       assert.is((await errorOf(11, { Id: 'q' })).code, 'ERR_SYNOD_CONFIG');
       if (kind === 'store') assert.is((await errorOf(-1)).machineCode, 402);
     }
+    if (kind === 'plain')
+      for (const [n, { inBytes }] of [byValue, third as unknown as typeof byValue].entries()) {
+        const replies = [
+          await inBytes.propose('dee', json.encode(1)),
+          await inBytes.propose('dee', json.encode(1), { id: `bytes-${n}` }),
+          await inBytes.read('dee', json.encode(0)),
+        ];
+        assert.equal(
+          replies.map((reply) => json.decode(reply.subarray(1))),
+          [1, 2, 2].map((sum) => ['dee', 2 * n + sum]),
+        );
+      }
     const session = await byType.machineSession({ key: 'cy' });
     assert.equal(await session.propose(1, 4), ['cy', 4]);
     const response = await fetch(`${first.clientUrl}/propose?key=cy`, {
@@ -53,6 +66,23 @@ for (const [kind, fields] of Object.entries(MACHINES)) {
     assert.is(await response.text(), '\0["cy",7]');
   });
 }
+
+test('a raw machine takes an id from a client, and tryPropose refuses one', async () => {
+  using modules = new MachineModules();
+  const machine = `${modules.root}/raw.mjs`;
+  const apply = 'apply(_, reply) { reply.bytes[reply.offset] = ++count; reply.length = 1; }';
+  const rest = 'query() {}, snapshot: () => [Uint8Array.of(count)], restore() {}';
+  writeFileSync(machine, `export function createMachine() { let count = 0; return { ${apply}, ${rest} }; }`);
+  const members = (await freePorts(1)).map((port) => ({ id: 1, host: '127.0.0.1', port }));
+  const options = { ...NODES, id: 1, members, machine, bootstrap: true, directory: modules.data, timeoutMs: 120_000 };
+  await using node = await openNode(options);
+  await using client = openClient({ url: node.clientUrl as string, timeout: 120_000 });
+  const command = new Uint8Array(4);
+  for (const caller of [client, client, node]) assert.is((await caller.propose('k', command, { id: 'p' }))[0], 1);
+  const tried = Reflect.apply(node.tryPropose, node, ['k', command, { id: 'p' }]);
+  assert.is(await codeOf(tried), 'ERR_SYNOD_CONFIG');
+  assert.is((await client.propose('k', command))[0], 2);
+});
 
 test('calls that a new node gets before it has met its peers keep their keys and their order', async () => {
   using modules = new MachineModules();

@@ -18,6 +18,7 @@ import { KV_RUN, KV_UPGRADE, SIDECAR_PREFIX_BYTES } from '../../machine/kv/proto
 import { isRequest } from '../../machine/kv/protocol/request.ts';
 import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
+import { lacksKey, withKey } from '../../machine/kv/protocol/with-key.ts';
 import { proposeBytes } from '../machine-call.ts';
 import type { ByteHost } from '../store/kv-calls.ts';
 import { watchOf } from '../store/open.ts';
@@ -203,7 +204,8 @@ export class Client implements ByteHost, AsyncDisposable {
       if (kind === 'raw') checkNamedKey(key, bytes, routing);
       const mode = kind === 'query' ? readMode(options?.consistency) : 'write';
       const delivery = kind === 'query' ? 'repeatable' : deliveryOf(bytes, routing);
-      const payload = delivery === 'run' && routing.isKvBeside === true ? bytes.subarray(SIDECAR_PREFIX_BYTES) : bytes;
+      const keyed = lacksKey(this.#transport.keyedMachine, bytes) ? withKey(key, bytes) : bytes;
+      const payload = delivery === 'run' && routing.isKvBeside === true ? bytes.subarray(SIDECAR_PREFIX_BYTES) : keyed;
       const timeoutMs = checkTimeout(options?.timeout ?? this.timeoutMs);
       this.#batcher
         .batchFor(this.#targetOf(key, routing), mode, delivery, payload, timeoutMs, checkSignal(options?.signal))
@@ -333,9 +335,10 @@ export class Client implements ByteHost, AsyncDisposable {
   /** @internal Asks a node about the user's machine. Resolves with undefined if the cluster runs only the kv machine. */
   async machineStatus(options?: ProposeOptions): Promise<MachineStatus | undefined> {
     const limits = this.#limits(options);
-    // A new node reports its routing only once it knows whether the cluster takes routing keys.
+
     const routing = this.#transport.routing ?? (await this.#fetchRouting(limits));
     if (routing.isKvBeside === false) return undefined;
+    if (this.#transport.keyedMachine !== undefined) return this.#transport.keyedMachine;
     const request = { method: 'GET', kind: 'read', path: '/status', parameters: {} } as const;
     const status = await this.#http.send({ ...request, ...remaining(limits) });
     return parse<{ machine?: MachineStatus }>(status).machine;

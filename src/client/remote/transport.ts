@@ -8,6 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Limits } from '../../api/deadline.ts';
 import { RUN_RECORDS_MAX, type RunMode, readRunReplies, UPGRADE_PROTOCOL } from '../../api/resp-runs.ts';
 import type { Routing } from '../../api/routing.ts';
+import type { MachineStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type HttpClient, NODE_SHARE } from './http-client.ts';
 import { asNodeFailure, RespLink } from './link.ts';
@@ -64,6 +65,8 @@ export class Transport {
    * changes.
    */
   routing: Routing | undefined;
+  /** The user's machine, if the last handshake said that every member reads routing keys. */
+  keyedMachine: MachineStatus | undefined;
   protocol: 'resp' | 'http' | undefined;
   readonly #http: HttpClient;
   readonly #routes = new Map<PoolNode, Route>();
@@ -293,18 +296,22 @@ export class Transport {
       let routing: Routing | null;
       let id: number | undefined;
       let payloadBytesMax = Number.POSITIVE_INFINITY;
-      if (answer instanceof Uint8Array) routing = parseRouting(answer, node.url);
-      else {
+      let machine: MachineStatus | undefined;
+      if (answer instanceof Uint8Array) {
+        routing = parseRouting(answer, node.url);
+        if (routing.isKvBeside === true) machine = await this.#machineOf(node, controller.signal);
+      } else {
         link = new RespLink(answer, node.url.origin);
-        ({ routing, payloadBytesMax, node: id } = await link.hello(controller.signal));
+        ({ routing, machine, payloadBytesMax, node: id } = await link.hello(controller.signal));
         await this.#refuseDuplicate(node, id);
       }
-      if (routing === null || this.#http.pool.isClosed)
+      if (routing === null || machine?.takesKeys === null || this.#http.pool.isClosed)
         throw new SynodError(
           'ERR_SYNOD_NO_LEADER',
           `${node.url.origin} is a new node that has not connected to its peers yet. Try again.`,
         );
       if (JSON.stringify(routing) !== JSON.stringify(this.routing)) this.routing = routing;
+      this.keyedMachine = machine?.takesKeys === true ? machine : undefined;
       const route = { node, link, id, routing, payloadBytesMax, openedAt: performance.now() };
       this.#routes.set(node, route);
       this.protocol = link === undefined ? 'http' : 'resp';
@@ -315,6 +322,12 @@ export class Transport {
     } finally {
       clearTimeout(timer);
     }
+  }
+
+  async #machineOf(node: PoolNode, signal: AbortSignal): Promise<MachineStatus | undefined> {
+    const request = { method: 'GET', kind: 'read', path: '/status', timeoutMs: 0, isBackground: true } as const;
+    const status = await this.#http.attempt(node, request, signal);
+    return (JSON.parse(Buffer.from(status).toString()) as { machine?: MachineStatus }).machine;
   }
 
   /**

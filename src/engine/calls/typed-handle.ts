@@ -35,7 +35,7 @@ interface ByteCalls {
   readonly isExtended?: boolean;
   readonly routing?: ByteHost['routing'];
   propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
-  tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined;
+  tryPropose(key: string, command: Uint8Array, options?: unknown): Promise<Uint8Array> | undefined;
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
 }
 
@@ -101,10 +101,10 @@ function callsOf(handle: ByteCalls, definition: CallerDefinition): Record<string
       proposeValue(sender, protocol, receiver, key, command, options),
     proposeMany: (entries: Iterable<readonly [string, unknown]>, options?: ProposeOptions) =>
       proposeMany(sender, entries, options, encodeCommand, receiver.decode),
-    tryPropose: (key: string, command: unknown) =>
+    tryPropose: (key: string, command: unknown, options?: unknown) =>
       handle.isExtended !== true && handle.routing instanceof Promise
         ? undefined
-        : handle.tryPropose(key, current.encodeCommand(key, command))?.then(decodeReply),
+        : handle.tryPropose(key, current.encodeCommand(key, command), options)?.then(decodeReply),
     read(key: string, query: unknown, options?: ReadOptions) {
       try {
         return callQuery(sender, key, encodeQuery(key, query), receiver, options);

@@ -5,6 +5,7 @@
 
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
+import type { MachineStatus } from '../../api/status.ts';
 import type { HttpSessions, OpenSession } from './sessions.ts';
 
 export interface RouteContext {
@@ -80,6 +81,7 @@ export interface TargetStatus {
   id?: number;
   /** The shards in which this node is a voting member but cannot vote yet. */
   withoutVote?: readonly number[];
+  machine?: MachineStatus;
   shards: readonly {
     shard: number;
     leader: number;

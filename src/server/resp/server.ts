@@ -107,7 +107,7 @@ export class RespServer implements RespContext {
   hello(): NodeHello {
     const now = performance.now();
     if (this.#hello?.routing != null && now < this.#helloAt + HELLO_CACHE_MS) return this.#hello;
-    const { id, shards } = this.target.status();
+    const { id, shards, machine } = this.target.status();
     const { routing } = this.target;
     // Node ids start at 1, and the replica indexes of an in-process cluster at 0. A shard's `leader` below that first
     // value means that the shard has no leader.
@@ -118,6 +118,7 @@ export class RespServer implements RespContext {
       protocol: 1,
       node: id ?? 0,
       routing: routing instanceof Promise ? null : routing,
+      ...(machine !== undefined && { machine }),
       payloadBytesMax: this.payloadBytesMax,
       timeoutMs: this.timeoutMs,
       leads: shards.filter(({ leader }) => leader >= firstId && (id === undefined || leader === id)).length,

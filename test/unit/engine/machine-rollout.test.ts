@@ -10,6 +10,7 @@ import { prepareMachine } from '../../../src/engine/machine-deployment.ts';
 import { MachineRollout } from '../../../src/engine/machine-rollout.ts';
 import { encodeUpgrade } from '../../../src/machine/kv/protocol/encode.ts';
 import { MachineExchange, ownMachine } from '../../../src/transport/connection/machine-block.ts';
+import { MachineModules } from '../../support/machine-modules.ts';
 
 const test = suite('engine/machine-rollout');
 
@@ -39,6 +40,20 @@ test('kv version 3 is always allowed, and version 4 once every member has announ
   assert.match(refusal(4), /node 3 /);
   rollout.onHandshake(3, 4, announced);
   assert.equal([setup.agreement.kvVersion, refusal(4)], [4, '']);
+});
+
+test('a new member knows the form of payloads only after a member that is not new, also across a restart', async () => {
+  for (const fields of ['init: () => 0', "state: 'store'"]) {
+    using modules = new MachineModules();
+    const machine = modules.define(`${fields}, apply() {}, query() {}`);
+    const settings = { machine, directory: modules.root, durability: 'auto' };
+    const other = await rolloutOf(settings);
+    const { rollout, deployment } = await rolloutOf(settings);
+    rollout.onHandshake(1, 4, other.announced);
+    assert.is(rollout.status.machine?.takesKeys, null);
+    rollout.onHandshake(3, 3, { ...other.announced, isNew: undefined });
+    assert.equal([rollout.status.machine?.takesKeys, deployment.announced.isNew], [false, undefined]);
+  }
 });
 
 test('the agreed kv version survives a restart, and reaches peers by handshake and by message', async () => {

@@ -151,7 +151,7 @@ test('a command of an earlier release sees the same fields in its context, and i
   assert.match(replica.propose('k', 0) as string, /key,setTimer/);
   assert.is(replica.applier.takeTimerFailure(), undefined);
   assert.is(replica.protocol.decodeReply(replica.apply(json.encode(0))[0]), 'logTimeMs,random,version,options');
-  assert.match(replica.applier.takeTimerFailure() ?? '', /without its routing key/);
+  assert.match(replica.applier.takeTimerFailure() ?? '', /has no routing key/);
 });
 
 test.run();

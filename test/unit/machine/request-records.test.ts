@@ -3,11 +3,13 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PromiseReceiver, type Sender } from '../../../src/api/calls.ts';
 import type { CommandOptions } from '../../../src/api/options.ts';
+import { extend } from '../../../src/api/typed-protocol.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { proposeValue } from '../../../src/client/machine-call.ts';
 import { CommandGate, commandMayGrow } from '../../../src/machine/command-gate.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import { encodeRequest } from '../../../src/machine/kv/protocol/request.ts';
+import { KV_PUT } from '../../../src/machine/kv/protocol/single-key.ts';
 import { AppliedMachine } from '../../support/applied-machine.ts';
 import { codeOf } from '../../support/code-of.ts';
 
@@ -106,6 +108,17 @@ test('the schema, requiredVersion and mayGrow see the command inside a request',
   assert.throws(() => new CommandGate(definition, 'json').admit(request(2), true, anywhere), /every node/);
   assert.is(gate.requiredVersion(request(2)), 2);
   assert.equal([commandMayGrow(definition, request(2)), commandMayGrow(definition, request(3))], [false, true]);
+});
+
+test('the gate gives a key to payloads for plain state, and leaves an unmarked kv command alone', () => {
+  const gate = new CommandGate({}, 'json', { isExtended: true });
+  const admit = (payload: Uint8Array, key?: string) =>
+    gate.admit(payload, true, { isShardOf: () => true, ...(key && { key }) });
+  const value = new TextEncoder().encode('\n1');
+  assert.equal(admit(value, 'a'), extend('a', value));
+  assert.equal(admit(value), extend('', value));
+  const put = Uint8Array.of(KV_PUT, 1, 0, 0, 107, 0, 0, 0);
+  assert.is(admit(put, 'k'), put);
 });
 
 test.run();
