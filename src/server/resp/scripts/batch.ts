@@ -183,8 +183,9 @@ export class Batch {
     );
     // The holder gives up its turn even if it loses, which it can only to plain commands.
     const release = this.#turns.map(item.delete);
+    const operations = [...writes.map(toItem), ...release];
     this.#isWriting = true;
-    const answer = await this.#send('log', checks, [...writes.map(toItem), ...release], [...release, ...claim]);
+    const answer = await this.#send('log', checks, operations, [...release, ...claim]).catch(asUnknownIfEvicted);
     this.#isWriting = false;
     if (answer.status === KV_OK) {
       [this.#turns, this.#losses] = [[], 0];
@@ -208,6 +209,14 @@ export class Batch {
   #send(path: ReadPath, checks: Item[], operations: Item[], others: Item[] = []): Promise<AtomicAnswer> {
     return this.#context.backend.transact(this.#shard as number, path, checks, operations, others);
   }
+}
+
+/** Only its reply tells whether a commit passed its checks, so without it the script must not be reported as applied. */
+function asUnknownIfEvicted(error: SynodError): never {
+  if (error.code !== 'ERR_SYNOD_REPLY_EVICTED') throw error;
+  throw new CommandError(
+    'UNKNOWN the script may or may not have taken effect, because the reply to its commit was lost',
+  );
 }
 
 function toItem([name, value, ttl]: Write): Item {

@@ -10,7 +10,7 @@ import { decimalSum } from '../decimal-sum.ts';
 import { array, bulk, CommandError, errorLine, latin1, nilOf, reject, textOf } from '../replies.ts';
 import { isOk } from '../string-commands.ts';
 import { conflictReply } from '../transaction.ts';
-import { Lua, LuaCrash, NeedsPrelude } from './lua.ts';
+import { Lua, LuaCrash } from './lua.ts';
 import {
   type Bundle,
   type Call,
@@ -44,7 +44,7 @@ export class Executor {
     return outcomes;
   }
 
-  /** Returns undefined if the task must be repeated, for example after a crash that earlier scripts may have caused. */
+  /** Returns undefined if the task must be repeated, after a crash that earlier scripts may have caused. */
   #runTask(task: Task, lua: Lua, progress: Int32Array): Outcome | undefined {
     const view = new View(task);
     const [replies, unloadable]: [string[], string[]] = [[], []];
@@ -59,7 +59,6 @@ export class Executor {
         replies.push(new JobRun(task.jobs[index], view, lua, task.payloadBytesMax, unloadable).run());
         bytes += replies[index].length;
       } catch (error) {
-        if (error instanceof NeedsPrelude) return undefined;
         message = (error as Error).message;
         if (!(error instanceof JobFailure)) {
           this.#lua = undefined;

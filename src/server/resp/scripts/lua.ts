@@ -5,6 +5,7 @@
 import { type LuaEngine, load, type ReplyValue } from 'lua-redis-wasm';
 import { REPLY_BYTES_MAX } from '../../../base/limits.ts';
 import { array, bulk, errorLine, integer, latin1, nilOf } from '../replies.ts';
+import { correctLibraries, memoryOf } from './lua-library.ts';
 import { JobFailure } from './view.ts';
 
 /** The instructions that one script may execute. They take about 50 ms. */
@@ -19,26 +20,6 @@ const STACK_END = [32 << 10, 48 << 10] as const;
 const UNTOUCHED = Buffer.alloc(STACK_END[1] - STACK_END[0]);
 /** Placed before a script, so that it is compiled but not run. It is on the first line to keep the line numbers. */
 const COMPILE_ONLY = 'do return end ';
-/**
- * The engine passes a number to a command with 14 digits, which would round a time in microseconds, whereas Redis uses
- * 17. This prelude corrects that. Compiling it doubles the cost of a call, so only scripts that pass numbers get it.
- */
-const PRELUDE = `local redis = (function(base)
-  local function try(...)
-    local args, count = {...}, select('#', ...)
-    for i = 1, count do if type(args[i]) == 'number' then args[i] = ('%.17g'):format(args[i]) end end
-    return base.pcall(unpack(args, 1, count))
-  end
-  local function call(...)
-    local reply = try(...)
-    if type(reply) == 'table' and reply.err then error(reply.err, 2) end
-    return reply
-  end
-  return setmetatable({call = call, pcall = try}, {__index = base})
-end)(redis);`.replace(/\n */g, ' ');
-const NUMBER = /^-?\d[\d.e+-]*$/;
-const NUMBER_BYTES_MAX = 24;
-const NUMERIC_SCRIPTS_MAX = 10_000;
 const REDIS_FIELDS = {
   REDIS_VERSION: { value: '7.0.0' },
   REDIS_VERSION_NUM: { value: 0x070000 },
@@ -47,12 +28,6 @@ const REDIS_FIELDS = {
 
 /** The instance has run out of memory or stack, and cannot be used again. */
 export class LuaCrash extends Error {}
-
-/** The script has passed a number to a command for the first time. The task must be repeated. */
-export class NeedsPrelude extends Error {}
-
-/** The digests of the scripts that need the prelude. */
-const numericScripts = new Set<string>();
 
 /** Runs a command for a script, and returns its Redis reply. */
 export type HostCall = (args: Buffer[]) => string;
@@ -64,6 +39,8 @@ export class Lua {
   isFresh = true;
   readonly #engine: LuaEngine;
   #call: HostCall | undefined;
+  /** The line of the last command that raised an error, unless that was a tail call. */
+  #failedLine: string | undefined;
 
   static async open(): Promise<Lua> {
     return new Lua(await load({ limits: { maxFuel: STEPS_MAX }, profile: 'redis-7.0', redisProps: REDIS_FIELDS }));
@@ -74,8 +51,11 @@ export class Lua {
     this.#engine = (module as Awaited<ReturnType<typeof load>>).create({
       redisCall: call,
       redisPcall: call,
-      log: () => {},
+      log: (_level, position) => {
+        this.#failedLine = /:(\d+):/.exec(latin1(position))?.[1];
+      },
     });
+    correctLibraries(this.#engine);
   }
 
   /** Returns the error reply for a script that does not compile. */
@@ -88,7 +68,6 @@ export class Lua {
    * Runs a script and returns its reply.
    *
    * @throws {JobFailure} If it exceeds the limit on steps or on the size of a reply.
-   * @throws {NeedsPrelude} If it must be run again.
    * @throws {LuaCrash} If it exhausts the memory or the stack.
    */
   run(
@@ -96,35 +75,24 @@ export class Lua {
     protocol: 2 | 3,
     call: HostCall,
   ): string {
-    let rejection = '';
-    const hasPrelude = numericScripts.has(script.sha);
-    let needsPrelude = false;
-    const isComputed = (text: string): boolean => NUMBER.test(text) && !script.args.includes(text);
+    let rejection: string | undefined;
     this.#call = (args): string => {
-      needsPrelude ||= !hasPrelude && args.some((arg) => arg.length <= NUMBER_BYTES_MAX && isComputed(latin1(arg)));
-      if (needsPrelude) return errorLine('ERR the script is repeated');
       const reply = call(args);
       if (reply[0] === '-') rejection = reply.slice(1, -2);
       return reply;
     };
-    const source = hasPrelude ? PRELUDE + script.source : script.source;
-    const value = this.#eval(source, script.keys.map(bytesOf), script.args.map(bytesOf));
-    if (needsPrelude) {
-      if (numericScripts.size === NUMERIC_SCRIPTS_MAX) numericScripts.clear();
-      numericScripts.add(script.sha);
-      throw new NeedsPrelude();
-    }
+    const value = this.#eval(script.source, script.keys.map(bytesOf), script.args.map(bytesOf));
     if (!isError(value) || value.meta === undefined) return formatReply(value, protocol, { bytes: 0 });
     let { kind, name, line } = value.meta;
     let message = `${value.code} ${latin1(value.err.subarray(0, MESSAGE_BYTES_MAX)).replace(/\0$/, '')}`;
     if (message.endsWith(OUT_OF_STEPS)) throw new JobFailure(`ERR the script exceeded ${STEPS_MAX} steps`);
+    // If a corrected library function raises the error, the engine reports that function's line.
+    if (kind === 'command-arg-type' || message === rejection)
+      line = Number(this.#failedLine ?? lineOfTailCall(script.source));
+    else line = Number(/^ERR user_script:(\d+): /.exec(message)?.[1] ?? line);
     if (kind === 'command-arg-type') message = 'ERR Lua redis lib command arguments must be strings or integers';
     else if (kind === 'global-read')
       message = `ERR user_script:${line}: Script attempted to access nonexistent global variable '${name}'`;
-    else if (hasPrelude && rejection !== '' && message.endsWith(rejection)) {
-      line = Number(/^ERR user_script:(\d+): /.exec(message)?.[1] ?? lineOfTailCall(script.source));
-      message = rejection;
-    }
     return this.checkSyntax(script.source) ?? errorLine(`${message} script: ${script.sha}, on @user_script:${line}.`);
   }
 
@@ -136,7 +104,7 @@ export class Lua {
     } catch (cause) {
       throw new LuaCrash('The Lua instance aborted.', { cause });
     }
-    const memory = (this.#engine as unknown as { exports: { HEAPU8: Uint8Array } }).exports.HEAPU8;
+    const memory = memoryOf(this.#engine);
     if (UNTOUCHED.compare(memory, STACK_END[0], STACK_END[1]) !== 0) throw new LuaCrash('The Lua stack overflowed.');
     return value;
   }

@@ -42,6 +42,23 @@ redis.call('GET','none')==false|redis.call('SET','a',1).ok|error('boo')|+`
     .split(/\|\n?/)
     .map((expression) => `return ${expression}`),
   'x = 1',
+  ...['_G.tonumber', 'redis.call', 'string.format', 'struct.pack'].map((name) => `${name} = nil`),
+  `local r = {}
+  for _, spec in ipairs({'', '20', '-20', '020', '+', ' ', '#', '.16', '+020.16', '-#020'}) do
+    for kind in ('diuxXo'):gmatch('.') do
+      for _, n in ipairs({7, 2^31, 2^32 + 10, '1700000000123', 2^53 + 2.5}) do
+        r[#r + 1] = ('%%%s<%' .. spec .. kind .. '>'):format('s', n)
+      end
+    end
+    r[#r + 1] = string.format('%' .. spec .. 'd', -1700000000123.5)
+  end
+  return r`,
+  "return {tonumber('ffffffffff', 16), tonumber(' 0xFFFFFFFF ', 16), tonumber('zzzzzzzzz', 36), tonumber('4294967295')}",
+  "return redis.error_reply('My error')",
+  ...["string.format('%d', nil)", 'tonumber()', "struct.pack('i')"].map((call) => `local a = 1\n${call}`),
+  "return {pcall(function() redis.call('INCRBY', 'a', 0.5) end)}",
+  "local a = 1\nredis.call('INCRBY', 'a', 0.5)\nreturn redis.call('PING')",
+  "local a = 1\nredis.call('GET', {})",
   "redis.call('SET', 'a', '9223372036854775807') return redis.pcall('INCR', 'a')",
   'redis.setresp(3) return {{double=1.5}, {map={a=1}}, {set={a=true}}, true, false}',
   "return {pcall(redis.call, 'GET')}",
@@ -101,6 +118,17 @@ withRedis('seeded scripts get the same replies as from redis-server', async () =
   }
 });
 
+test('a script never stores a rounded or truncated number', async () => {
+  const { port } = await serve();
+  const scripts = [
+    "return redis.call('ECHO', ARGV[1] + 2^-20)",
+    "return string.format('%d', ARGV[1] * 1000)",
+    "return struct.pack('>I8', ARGV[1] * 1000)",
+  ];
+  const replies = await exchange(port, pipeline(...scripts.map((one) => [...run(one), '1700000000'])));
+  assert.match(replies, /^\$17\r\n1700000000.000001\r\n\$13\r\n1700000000000\r\n-ERR .*at most 4 bytes/);
+});
+
 test('INCRBYFLOAT adds decimals exactly, and keeps the expiry', async () => {
   const sums = [decimalSum('0.1', '0.2'), decimalSum('5.0e3', '2e2'), decimalSum('-1', '1'), decimalSum('0', '-1e-17')];
   assert.equal(sums, ['0.3', '5200', '0', '-0.00000000000000001']);
@@ -156,6 +184,19 @@ test('a script starts again if a key or its expiry changes before the commit', a
   assert.is(await exchange(port, pipeline(run(copyTtl, 'n'), 'GET ttl')), '$-1\r\n$1\r\n7\r\n+OK\r\n');
   target.lostAnswers = 1;
   assert.match(await exchange(port, pipeline(run(INCREMENT, 'n'), 'GET n')), /^-UNKNOWN .*\r\n\$2\r\n12\r\n/);
+});
+
+test('a script whose commit lost both its race and its reply is not reported as applied', async () => {
+  const { port, target, cluster } = await serve();
+  const other = await serve(cluster);
+  await exchange(port, pipeline('SET n 1'));
+  const propose = target.propose.bind(target);
+  target.propose = async (...call) => {
+    await exchange(other.port, pipeline('SET n 10'));
+    await propose(...call);
+    throw new SynodError('ERR_SYNOD_REPLY_EVICTED', 'The reply is no longer stored.');
+  };
+  assert.match(await exchange(port, pipeline(run(INCREMENT, 'n'), 'GET n')), /^-UNKNOWN .*\r\n\$2\r\n10\r\n/);
 });
 
 test('a script that only reads does not answer from a stale replica', async () => {

@@ -1,0 +1,109 @@
+/**
+ * Corrects the libraries of a new Lua instance where the WebAssembly build computes something other than Redis. The
+ * build passes a number to a command with 14 digits instead of 17, and its C `long` has 32 bits, which cannot hold a
+ * time in milliseconds.
+ */
+import type { LuaEngine } from 'lua-redis-wasm';
+
+/** The offset of the read-only flag in a Lua table. The engine has no other way to change its libraries. */
+const READ_ONLY_BYTE = 8;
+const ADDRESSES = 'return {tostring(_G), tostring(redis), tostring(string), tostring(struct)}';
+
+/** A command that raises an error first logs its caller's position, which the error itself must not contain. */
+const CORRECTIONS = `
+local format, native_tonumber, log = string.format, tonumber, redis.log
+local error, pcall, select, type, unpack = error, pcall, select, type, unpack
+
+for _, name in ipairs({'call', 'pcall'}) do
+  local send = redis[name]
+  redis[name] = function(...)
+    local args, count = {...}, select('#', ...)
+    for i = 1, count do
+      if type(args[i]) == 'number' then args[i] = format('%.17g', args[i]) end
+    end
+    local ok, reply = pcall(send, unpack(args, 1, count))
+    if ok then return reply end
+    log(redis.LOG_DEBUG, 'at ' .. select(2, pcall(error, '', 3)))
+    error(reply, 0)
+  end
+end
+
+function redis.log() end
+
+local error_reply = redis.error_reply
+function redis.error_reply(text)
+  if type(text) == 'string' and text:find(' ', 1, true) then return {err = (text:gsub('^%-', ''))} end
+  return error_reply(text)
+end
+
+-- Returns the results of a protected call, or raises its error at the script's line. It must be called as a tail call.
+local function results_of(name, ok, ...)
+  if ok then return ... end
+  error(((...):gsub("'%?'", "'" .. name .. "'")), 3)
+end
+
+local BASES = {d = 10, i = 10, u = 10, o = 8, x = 16, X = 16}
+
+local function digits_of(n, base)
+  if base == 10 then return format('%.0f', n) end
+  local text = ''
+  while n > 0 do text, n = format('%x', n % base) .. text, math.floor(n / base) end
+  return text
+end
+
+local function format_long(n, flags, width, precision, kind)
+  local head, digits = '', digits_of(math.floor(math.abs(n)), BASES[kind])
+  if n < 0 then head = '-'
+  elseif kind == 'd' or kind == 'i' then head = flags:match('%+') or flags:match(' ') or ''
+  elseif flags:find('#') then head = kind == 'o' and '0' or kind == 'u' and '' or '0x' end
+  local is_padded = precision == '' and flags:find('0') and not flags:find('%-')
+  local least = is_padded and (native_tonumber(width) or 0) - #head or native_tonumber(precision:sub(2)) or 0
+  local text = head .. ('0'):rep(least - #digits) .. digits
+  return kind == 'X' and text:upper() or text
+end
+
+function string.format(pattern, ...)
+  if type(pattern) ~= 'string' then return results_of('format', pcall(format, pattern, ...)) end
+  local args, i = {...}, 0
+  pattern = pattern:gsub('%%([-+ #0]*)(%d?%d?)(%.?%d?%d?)(.)', function(flags, width, precision, kind)
+    if kind == '%' then return end
+    i = i + 1
+    local n = BASES[kind] and native_tonumber(args[i] or '')
+    if not n or not (n >= 2^31 and n < 2^64 or n <= -2^31 and n >= -2^63 and kind:find('[di]')) then return end
+    args[i] = format_long(n, flags, width, precision, kind)
+    return '%' .. (flags:match('%-') or '') .. width .. 's'
+  end)
+  return results_of('format', pcall(format, pattern, unpack(args, 1, select('#', ...))))
+end
+
+function tonumber(...)
+  local text, base = ...
+  local ok, n = pcall(native_tonumber, ...)
+  if not ok then return results_of('tonumber', ok, n) end
+  if n ~= 2^32 - 1 or native_tonumber(base or 10) == 10 then return n end
+  local digits = tostring(text):lower():match('%w+')
+  if native_tonumber(base) == 16 then return native_tonumber('0x' .. digits:gsub('^0x', '')) end
+  n = 0
+  for digit in digits:gmatch('.') do n = n * base + native_tonumber(digit, base) end
+  return n
+end
+
+for name, convert in pairs(struct) do
+  struct[name] = function(layout, ...)
+    if type(layout) == 'string' and (layout:find('[lLT]') or layout:find('[iI][5-9]') or layout:find('[iI]%d%d')) then
+      error('struct supports integers of at most 4 bytes; use d or cmsgpack', 2)
+    end
+    return results_of(name, pcall(convert, layout, ...))
+  end
+end`;
+
+export const memoryOf = (engine: LuaEngine): Uint8Array =>
+  (engine as unknown as { exports: { HEAPU8: Uint8Array } }).exports.HEAPU8;
+
+export function correctLibraries(engine: LuaEngine): void {
+  const tables = (engine.eval(ADDRESSES) as Buffer[]).map((text) => Number(text.toString().slice('table: '.length)));
+  for (const table of tables) memoryOf(engine)[table + READ_ONLY_BYTE] = 0;
+  const failure = engine.eval(CORRECTIONS) as { err: Buffer } | null;
+  if (failure !== null) throw new Error(`The Lua libraries could not be corrected: ${failure.err}`);
+  for (const table of tables) memoryOf(engine)[table + READ_ONLY_BYTE] = 1;
+}
