@@ -10,7 +10,7 @@ import { REQUEST_SLACK_BYTES } from '../../api/resp-runs.ts';
 import { REPLY_BYTES_MAX } from '../../base/limits.ts';
 import { type ItemResult, readAtomic } from '../../machine/kv/protocol/decode.ts';
 import { isReadOnly } from '../../machine/kv/protocol/encode.ts';
-import { ITEM_GET } from '../../machine/kv/protocol/layout.ts';
+import { ITEM_COPY, ITEM_GET, ITEM_SPLICE } from '../../machine/kv/protocol/layout.ts';
 import {
   KV_CONFLICT,
   KV_GET,
@@ -488,7 +488,7 @@ export class RedisConnection extends Connection implements Client {
     if (isLogged && this.#queries > 0) return false;
     const parts = this.#backend.split(plan);
     if (!parts.every(({ shard }) => this.#isUpgraded(shard))) return false;
-    const slot = this.#reserve(size);
+    const slot = this.#reserve(size + this.#impliedBytes(plan));
     this.#values += values;
     const receiver = this.#planReceiver(plan, parts.length, isWrite, isLogged, (reply) => {
       if (values > 0) this.#countValues(values, reply.length);
@@ -496,6 +496,19 @@ export class RedisConnection extends Connection implements Client {
     });
     for (const part of parts) this.#send(part.shard, part.payload, isLogged, receiver, part);
     return true;
+  }
+
+  /**
+   * The most bytes that a plan stores beyond those of its request. They count toward the connection's window, because
+   * the memory limit is checked when a command is sent, and so does not see the commands in flight.
+   */
+  #impliedBytes({ operations }: Plan): number {
+    let bytes = 0;
+    for (const { kind, operand = 0 } of operations) {
+      if (kind === ITEM_COPY) bytes += this.payloadBytesMax;
+      else if (kind === ITEM_SPLICE) bytes += Math.max(0, operand);
+    }
+    return Math.min(bytes, WINDOW_BYTES);
   }
 
   #planReceiver(

@@ -130,6 +130,19 @@ test('MGET and DEL are split by the size of the reply and by the number of keys'
   await until(() => server.heldBytes === 0);
 });
 
+test('a pipeline of short commands that store large values has few of them in flight', async () => {
+  const { port, target } = await serve(1, { payloadBytesMax: 1 << 20 });
+  const propose = target.propose.bind(target);
+  let [open, peak] = [0, 0];
+  target.propose = (...call) => {
+    peak = Math.max(peak, ++open);
+    return propose(...call).finally(() => (open -= 1));
+  };
+  for (const form of ['SETRANGE a 1000000 x', 'COPY a b REPLACE'])
+    assert.not.match(await exchange(port, pipeline(...new Array(12).fill(form))), '-');
+  assert.ok(peak <= 5, `${peak}`);
+});
+
 test('a client that closes its side after a long pipeline still gets the queued replies', async () => {
   const { port } = await serve();
   await exchange(port, pipeline(`SET big ${BIG}`));
