@@ -65,6 +65,8 @@ async function get(exchange: HttpExchange, { target, timeoutMs }: RouteContext, 
 
 async function put(exchange: HttpExchange, context: RouteContext, key: string): Promise<void> {
   const { target, timeoutMs, payloadBytesMax } = context;
+  if (exchange.request.headers['content-range'] !== undefined)
+    throw new HttpError(400, 'Content-Range is not supported, because a PUT replaces the value. Send all of it.');
   const ttlMs = exchange.integer('ttlMs', 1, TTL_MS_MAX, 0);
   const call = { timeout: exchange.timeout(timeoutMs), signal: exchange.signal };
   const value = await exchange.body(payloadBytesMax);
@@ -107,9 +109,10 @@ async function conditionsOf(
   const id = String(request.headers['idempotency-key'] ?? '');
   const named = (attempt: number) => (id === '' ? {} : { id: attempt === 0 ? id : `${id}\n${attempt}` });
   if (noneMatch === '*') return match === undefined ? [{ if: 'absent', ...named(0) }] : [];
-  if (noneMatch !== undefined) {
-    const entry = await store.get(key, call);
-    if (entry !== undefined && matches(noneMatch, entry.revision)) return [];
+  // The checks have ids too, so that a repeat of a refused request is refused again.
+  for (const revision of noneMatch ?? []) {
+    const options = id === '' ? call : { ...call, id: `${id}\nnot ${revision}` };
+    if ((await store.atomic().check(key, revision).commit(options)).ok) return [];
   }
   if (match === undefined) return [named(0)];
   if (match === '*') return [{ if: 'present', ...named(0) }];

@@ -85,6 +85,24 @@ test('a request that is repeated with its Idempotency-Key gets the first respons
     assert.equal(await send('DELETE', 'a', 'order-18'), [200, { deleted: true }]);
   }));
 
+test('a repeat of a write that If-None-Match refused is refused again', () =>
+  withServer(async (url) => {
+    const put = (body: string, headers = {}) => fetch(`${url}/kv/a`, { method: 'PUT', headers, body });
+    const headers = { 'idempotency-key': 'order-17', 'if-none-match': `${(await put('x')).headers.get('etag')}` };
+    const responses = [await put('mine', headers), await put('y'), await put('mine', headers)];
+    assert.equal(
+      responses.map(({ status }) => status),
+      [412, 200, 412],
+    );
+    assert.is((await put('mine', { ...headers, 'idempotency-key': 'order-18' })).status, 200);
+  }));
+
+test('a PUT of part of a value is rejected', () =>
+  withServer(async (url) => {
+    const headers = { 'content-range': 'bytes 2-3/6' };
+    assert.is((await fetch(`${url}/kv/a`, { method: 'PUT', headers, body: 'cd' })).status, 400);
+  }));
+
 test('an Idempotency-Key that is reused for a different request gets 422 and changes nothing', async () => {
   const cluster = new KvCluster(1);
   cluster.apply('a', encodeUpgrade(3));
