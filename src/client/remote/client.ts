@@ -230,12 +230,9 @@ export class Client implements ByteHost, AsyncDisposable {
       queue.add(batch);
       return;
     }
-    void this.#transport
-      .read(target, mode, payloads, batch)
-      .catch((error: SynodError) => payloads.map(() => error))
-      .then((results) => {
-        for (let i = 0; i < payloads.length; i++) this.#settle(batch, i, results[i]);
-      });
+    void this.#transport.read(target, mode, payloads, batch).then((results) => {
+      for (let i = 0; i < payloads.length; i++) this.#settle(batch, i, results[i]);
+    });
   }
 
   readonly #settle = (batch: Batch, i: number, result: Result): void => {

@@ -17,6 +17,7 @@ import { SynodError } from '../../base/errors.ts';
 import { encodeAtomic, encodeOnce, item } from '../../machine/kv/protocol/encode.ts';
 import { ONCE_KEY, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
 import { type Host, KvCalls } from '../store/kv-calls.ts';
+import { checkPayload } from './check-options.ts';
 
 const TOKEN = /^synod-client\.([0-9a-f]{16})\.([\w-]+)$/;
 const NONCE_BYTES = 8;
@@ -95,12 +96,15 @@ export class ClientSession {
   }
 
   /** Proposes a kv command in the session's shard. Commands are applied once and in call order, across restarts. */
-  propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    if (this.#isOver) return Promise.reject(this.#failure);
+  async propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+    if (this.#isOver) throw this.#failure;
+    checkPayload(command);
     const generation = this.#generation;
+    // The caller may reuse its buffer before the earlier commands have ended.
+    const copy = new Uint8Array(command);
     this.lastNumber += 1;
     const number = this.lastNumber;
-    const reply = this.#last.then(() => this.#sendInOrder(generation, number, command, options));
+    const reply = this.#last.then(() => this.#sendInOrder(generation, number, copy, options));
     this.#last = reply.catch(() => {});
     return reply;
   }

@@ -117,25 +117,37 @@ export class Transport {
   }
 
   /**
-   * Sends a batch of queries. Those that fail with a retryable error are sent again, to another node if there is one.
+   * Sends a batch of queries, and resolves with a result for each. Those that fail with a retryable error are sent
+   * again, to another node if there is one. A node that has no room for all answers computes the others only to drop
+   * them, so it is then asked for as many at a time as it has delivered.
    */
-  read(target: Target, mode: RunMode, queries: readonly Uint8Array[], limits: Limits): Promise<Result[]> {
+  async read(target: Target, mode: RunMode, queries: readonly Uint8Array[], limits: Limits): Promise<Result[]> {
     const results: Result[] = new Array(queries.length);
-    const send: PoolRequest<Result[]>['send'] = async (node, signal, remainingMs) => {
+    let portion = queries.length;
+    const send: PoolRequest<Result[]>['send'] = async (node, signal) => {
       const route = await this.#route(node);
-      const open: number[] = [];
-      for (let i = 0; i < queries.length; i++) if (results[i] === undefined) open.push(i);
-      if (open.length === 0) return results;
-      const payloads = open.map((index) => queries[index]);
-      let failure: SynodError | undefined;
-      (await this.#send(route, target, mode, payloads, signal, remainingMs)).forEach((result, i) => {
-        if (result instanceof Uint8Array || !result.retryable) results[open[i]] = result;
-        else failure = result;
-      });
-      if (failure !== undefined) throw failure;
-      return results;
+      for (;;) {
+        const open: number[] = [];
+        for (let i = 0; i < queries.length && open.length < portion; i++) if (results[i] === undefined) open.push(i);
+        if (open.length === 0) return results;
+        const payloads = open.map((index) => queries[index]);
+        const answers = await this.#send(route, target, mode, payloads, signal, remaining(limits).timeoutMs);
+        let failure: SynodError | undefined;
+        let delivered = 0;
+        for (const [i, answer] of answers.entries()) {
+          if (answer instanceof Uint8Array || !answer.retryable) {
+            results[open[i]] = answer;
+            delivered += 1;
+          } else failure = answer;
+        }
+        if (failure === undefined) portion = 2 * open.length;
+        else if (failure.code === 'ERR_SYNOD_FULL' && open.length > 1) portion = Math.max(1, delivered);
+        else throw failure;
+      }
     };
-    return this.#http.pool.run({ kind: 'read', send, ...remaining(limits) });
+    return this.#http.pool
+      .run({ kind: 'read', send, ...remaining(limits) })
+      .catch((error: SynodError) => Array.from(results, (result) => result ?? error));
   }
 
   /**

@@ -10,6 +10,7 @@ import { lock } from '../../../../src/client/recipes/lock.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import type { ByteHost } from '../../../../src/client/store/kv-calls.ts';
 import { kv } from '../../../../src/client/store/open.ts';
+import { RespServer } from '../../../../src/server/resp/server.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
@@ -35,6 +36,30 @@ test('a command whose answer was lost is sent again, and counted once', async ()
   } finally {
     await endpoint.close(10);
     await other.endpoint.close(10);
+  }
+});
+
+test('reads whose answers exceed the reply budget are not all repeated in each round', async () => {
+  const cluster = new KvCluster(1);
+  const target = Object.assign(cluster.process(), { status: () => ({ shards: [] }) });
+  const limits = { connectionBytesMax: 1 << 18 };
+  const upgrade = new RespServer({ target, payloadBytesMax: 1 << 16, timeoutMs: 60_000, limits });
+  const { endpoint, url } = await serve(cluster, { upgrade });
+  try {
+    await using client = openClient({ url, timeout: 60_000 });
+    const store = kv(client);
+    await store.put('large', 'x'.repeat(30_000));
+    const read = target.read.bind(target);
+    let reads = 0;
+    target.read = (...call) => {
+      reads += 1;
+      return read(...call);
+    };
+    const entries = await Promise.all(Array.from({ length: 256 }, () => store.get('large')));
+    assert.ok(entries.every((entry) => entry?.value.length === 30_000));
+    assert.ok(reads < 6 * 256, `${reads} reads`);
+  } finally {
+    await endpoint.close(10);
   }
 });
 

@@ -38,6 +38,20 @@ test('a session resumed in another process reports the last applied command', as
   }
 });
 
+test('the caller may reuse the buffer of a command at once', async () => {
+  const { endpoint, url } = await serve();
+  try {
+    await using client = openClient({ url });
+    const session = await client.session();
+    const buffer = Buffer.from(kv.increment('n', 1));
+    const reply = session.propose(buffer);
+    buffer.set(kv.increment('n', 9));
+    assert.is(numberIn(await reply), 1);
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
 test('only one of several concurrent resumes can continue the session', async () => {
   const { endpoint, url } = await serve();
   try {
