@@ -22,13 +22,17 @@ import { EVENTS_FD, type RunEvent } from './run-files.ts';
 const SUITE_MS_MAX = 600_000;
 /** How long a child may take to exit after its last result. It is then killed and named, but its results count. */
 const EXIT_MS_MAX = 20_000;
-/** Files with this suffix run only with `--long`, or if an argument names them. */
+/** Files with this suffix run only with `--long` or `--all`, or if an argument names them. */
 const LONG_SUFFIX = '.long.test.js';
-/** Files that import this do more with `--long`. */
+/** Files that import this do more with `--long` and `--all`. */
 const EFFORT = 'support/effort.js';
 /** Short files in these folders share a process, and thus V8's compiled code. Other files get a process each. */
 const SHARING = ['property', 'sim', 'unit'];
 const FILES_PER_BATCH = 16;
+/** These folders start first, because their files run longest and would otherwise keep one CPU busy at the end. */
+const FIRST = ['sim', 'model', 'native'];
+/** Each child has less than one CPU, so more helper threads for V8 would only wait for each other. */
+const CHILD_FLAGS = ['--v8-pool-size=1'];
 /**
  * Freed blocks of at least this size are returned to the system. Otherwise the C library would keep one cluster's
  * memory, and spend time clearing it for the next.
@@ -41,8 +45,8 @@ interface Options {
   root: string;
   suiteMs: number;
   filters: string[];
-  /** Runs only the long files, and those that scale with the effort. */
-  isLong: boolean;
+  /** `long` is the long files and those that scale with the effort. `all` adds the other files to them. */
+  scope: 'short' | 'long' | 'all';
   /** The number of parallel processes. */
   jobs: number;
 }
@@ -101,7 +105,7 @@ function parseArguments(args: string[]): Options {
     root: dirname(fileURLToPath(import.meta.url)),
     suiteMs: SUITE_MS_MAX,
     filters: [],
-    isLong: false,
+    scope: 'short',
     // There are more jobs than CPUs, because many tests wait for disks or other processes.
     jobs: availableParallelism() + 2,
   };
@@ -109,32 +113,34 @@ function parseArguments(args: string[]): Options {
     if (arg.startsWith('--root=')) options.root = resolve(arg.slice('--root='.length));
     else if (arg.startsWith('--suite-ms=')) options.suiteMs = Number(arg.slice('--suite-ms='.length));
     else if (/^--jobs=[1-9]\d*$/.test(arg)) options.jobs = Number(arg.slice('--jobs='.length));
-    else if (arg === '--long') options.isLong = true;
+    else if (arg === '--long') options.scope = 'long';
+    else if (arg === '--all') options.scope = 'all';
     else if (arg.startsWith('--'))
-      throw new Error(`unknown flag ${arg}: use --long, --root=DIR, --suite-ms=N, --jobs=N or parts of paths`);
+      throw new Error(`unknown flag ${arg}: use --long, --all, --root=DIR, --suite-ms=N, --jobs=N or parts of paths`);
     else options.filters.push(arg);
   }
   return options;
 }
 
-function findFiles({ root, filters, isLong }: Options): string[] {
+function findFiles({ root, filters, scope }: Options): string[] {
   const hasMore = (path: string): boolean =>
     path.endsWith(LONG_SUFFIX) || readFileSync(join(root, path), 'utf8').includes(EFFORT);
+  const rank = (path: string): number => (FIRST.includes(path.split('/')[0]) ? 0 : 1);
   return readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.test.js') && !isStale(join(root, path)))
     .map((path) => path.split(sep).join('/'))
     .filter((path) =>
-      filters.length === 0 ? isLong || !path.endsWith(LONG_SUFFIX) : filters.some((part) => path.includes(part)),
+      filters.length === 0
+        ? scope !== 'short' || !path.endsWith(LONG_SUFFIX)
+        : filters.some((part) => path.includes(part)),
     )
-    .filter((path) => !isLong || hasMore(path))
+    .filter((path) => scope !== 'long' || hasMore(path))
     .sort()
+    .sort((a, b) => rank(a) - rank(b))
     .map((path) => join(root, path));
 }
 
-/**
- * Splits the files into one batch per child. Long files come first, and unit tests, which sort last, fill the remaining
- * time.
- */
+/** Splits the files into one batch per child. Unit tests, which sort last, fill the remaining time. */
 function batchesOf(files: readonly string[], root: string): string[][] {
   const isShort = (file: string): boolean =>
     !file.endsWith(LONG_SUFFIX) && SHARING.includes(relative(root, file).split(sep)[0]);
@@ -159,7 +165,7 @@ function isStale(file: string): boolean {
  */
 function runFiles(files: string[], options: Options, totals: Totals, output: 'inherit' | 'pipe'): Promise<number> {
   const program = fileURLToPath(new URL('./run-files.js', import.meta.url));
-  const child = spawn(process.execPath, [...process.execArgv, program, ...files], {
+  const child = spawn(process.execPath, [...CHILD_FLAGS, ...process.execArgv, program, ...files], {
     stdio: ['inherit', output, output, 'pipe'],
     env: {
       ...process.env,
@@ -167,7 +173,7 @@ function runFiles(files: string[], options: Options, totals: Totals, output: 'in
       NODE_EXTRA_CA_CERTS: undefined,
       SYNOD_CONTRACTS: '1',
       MALLOC_MMAP_THRESHOLD_: `${MAPPED_BYTES}`,
-      ...(options.isLong && { TEST_EFFORT: 'long' }),
+      ...(options.scope !== 'short' && { TEST_EFFORT: 'long' }),
     },
   });
   // The output of parallel children is buffered, so that it is not interleaved.

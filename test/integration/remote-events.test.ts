@@ -16,21 +16,25 @@ const withNginx = hasNginx() ? test : test.skip;
 
 // Beyond about 500 shards, ids refer to positions that are stored in the cluster. `npm run verify -- events` sets the
 // largest shard count.
-const shards = Number(process.env['SYNOD_TEST_SHARDS'] ?? effort(2, 600));
-const WAIT_MS = 170_000 + 50 * shards;
+const asked = process.env['SYNOD_TEST_SHARDS'];
+for (const shards of asked === undefined ? effort([2], [2, 600]) : [Number(asked)])
+  withNginx(`an EventSource gets every change of ${shards} shards once, across restarts (needs nginx)`, () =>
+    followAcrossRestarts(shards),
+  );
 
-withNginx(`an EventSource gets every change of ${shards} shards once, across restarts (needs nginx)`, async () => {
+async function followAcrossRestarts(shards: number): Promise<void> {
+  const waitMs = 170_000 + 50 * shards;
   const directory = mkdtempSync(join(tmpdir(), 'synod-events-'));
   const [peer, listen] = await freePorts(2);
   const options = { id: 1, members: `1@127.0.0.1:${peer}`, directory, shards, workers: 1, client: { listen } };
   const location = `location / { proxy_pass http://127.0.0.1:${listen}; }`;
   await using nginx = await startNginx((port) => `server { listen 127.0.0.1:${port}; ${location} }`);
   let node = await NodeProcess.open({ ...options, bootstrap: true });
-  await node.ready(WAIT_MS);
+  await node.ready(waitMs);
   // An EventSource gives up on the 502 of a proxy without a node, so the reconnect is held until the node is back.
   let isBack = true;
   const source = new EventSource(`${nginx.url}/watch?prefix=k`, {
-    fetch: (url, init) => until(() => isBack, WAIT_MS).then(() => fetch(url, init as RequestInit)),
+    fetch: (url, init) => until(() => isBack, waitMs).then(() => fetch(url, init as RequestInit)),
   });
   const [seen, written, ids]: string[][] = [[], [], []];
   for (const type of ['cursor', 'put']) source.addEventListener(type, ({ lastEventId }) => ids.push(lastEventId));
@@ -39,20 +43,20 @@ withNginx(`an EventSource gets every change of ${shards} shards once, across res
     const keys = Array.from({ length: 150 }, (_, i) => `k${written.length + i}`);
     written.push(...keys);
     const host = { routing: await node.routing(), propose: node.propose.bind(node), read: node.read.bind(node) };
-    await Promise.all(keys.map((key) => kv(host).put(key, 'v', { timeout: WAIT_MS })));
+    await Promise.all(keys.map((key) => kv(host).put(key, 'v', { timeout: waitMs })));
   };
   try {
-    await until(() => ids.length > 0, WAIT_MS);
+    await until(() => ids.length > 0, waitMs);
     // The first restart comes before the first change.
     for (let restart = 0; restart < 2; restart++) {
       isBack = false;
       await node.close();
       node = await NodeProcess.open(options);
-      await node.ready(WAIT_MS);
+      await node.ready(waitMs);
       await write();
       isBack = true;
       await write();
-      await until(() => seen.length >= written.length, WAIT_MS);
+      await until(() => seen.length >= written.length, waitMs);
     }
     assert.equal(seen.toSorted(), written.toSorted());
     assert.ok(ids.every((id) => id.length <= 4096 && id.startsWith('~') === shards > 500));
@@ -62,6 +66,6 @@ withNginx(`an EventSource gets every change of ${shards} shards once, across res
     await node.close();
     rmSync(directory, { recursive: true });
   }
-});
+}
 
 test.run();

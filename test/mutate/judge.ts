@@ -1,4 +1,5 @@
 /** Decides whether a mutation is detected: a test must fail or hang with it, and the same test must pass without it. */
+import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import type { Mutation } from './mutation.ts';
@@ -15,7 +16,10 @@ const ORIGINAL_TEST_MS_MAX = 600_000;
 const CHEAP = ['unit/', 'interaction/', 'property/'];
 
 export interface Verdict {
-  /** `hung` is also a detection. `stale`: the text to change is gone. `unsound`: the test also fails without it. */
+  /**
+   * `killed` and `hung` are detections. `stale` means that the text to change is gone, or that the changed addon does
+   * not compile. `unsound` means that the test also fails without the mutation.
+   */
   kind: 'killed' | 'hung' | 'survived' | 'stale' | 'unsound';
   /** The file of the test that failed or hung. */
   killer?: string;
@@ -44,10 +48,13 @@ export class Judge {
     const parts = readFileSync(path, 'utf8').split(mutation.find);
     if (parts.length !== 2) return { kind: 'stale' };
     writeFileSync(path, parts.join(mutation.replace));
+    const isNative = !path.endsWith('.js');
     try {
+      if (isNative && !(await buildDouble(copy))) return { kind: 'stale' };
       return await this.tryKillers(mutation, copy);
     } finally {
       writeFileSync(path, parts.join(mutation.find));
+      if (isNative) await buildDouble(copy);
     }
   }
 
@@ -86,6 +93,14 @@ export class Judge {
     }
     return known.outcome;
   }
+}
+
+/** Compiles the addon of the tests. A test would otherwise do so itself, and seem to hang meanwhile. */
+export function buildDouble(root: string): Promise<boolean> {
+  const options = { cwd: root, env: { ...process.env, NATIVE: 'required' } };
+  return new Promise((settle) => {
+    execFile(process.execPath, ['dist/native/build.js', '--double'], options, (error) => settle(error === null));
+  });
 }
 
 function argumentsOf(killer: string): string[] {

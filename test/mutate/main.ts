@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { EVERY_MUTATION } from './every-mutation.ts';
-import { Judge } from './judge.ts';
+import { buildDouble, Judge } from './judge.ts';
 
 /** A test that takes less time than this never counts as hanging. */
 const PATIENCE_MS = 10_000;
@@ -28,6 +28,7 @@ let detected = 0;
 // Trials have their own process groups, which the terminal's signal does not reach. They are killed on exit.
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
 rmSync(copies, { recursive: true, force: true });
+await buildDouble(root);
 await Promise.all(Array.from({ length: Math.min(jobs, waiting.length) }, (_, job) => work(join(copies, `${job}`))));
 rmSync(copies, { recursive: true, force: true });
 for (const failure of failures) console.log(failure);
@@ -35,7 +36,8 @@ console.log(`${detected} passed, ${failures.length} failed`);
 process.exitCode = failures.length > 0 ? 1 : 0;
 
 async function work(copy: string): Promise<void> {
-  for (const name of COPIED) cpSync(join(root, name), join(copy, name), { recursive: true });
+  // The timestamps tell the addon's build that its objects are up to date.
+  for (const name of COPIED) cpSync(join(root, name), join(copy, name), { recursive: true, preserveTimestamps: true });
   for (let mutation = waiting.shift(); mutation !== undefined; mutation = waiting.shift()) {
     const begunAt = performance.now();
     const { kind, killer } = await judge.judge(mutation, copy);

@@ -29,7 +29,7 @@ export interface Limits {
 export function trial(args: readonly string[], cwd: string, limits: Limits): Promise<Outcome> {
   const scratch = mkdtempSync(join(tmpdir(), 'synod-'));
   const env = { SYNOD_CONTRACTS: '1', TEST_EFFORT: 'long', TMPDIR: scratch, NODE_EXTRA_CA_CERTS: undefined };
-  const child = spawn(process.execPath, args, {
+  const child = spawn(process.execPath, ['--v8-pool-size=1', ...args], {
     cwd,
     env: { ...process.env, ...env },
     stdio: ['ignore', 'pipe', 'ignore', 'pipe'],

@@ -23,6 +23,7 @@ import { NativeDevice } from '../../src/storage/wal/native-device.ts';
 import { openWal } from '../../src/storage/wal/open.ts';
 import { recoverWal } from '../../src/storage/wal/recovery.ts';
 import { FileSegmentReader, type SegmentReader, segmentFileName } from '../../src/storage/wal/segment-reader.ts';
+import type { RecordVisitor } from '../../src/storage/wal/segment-scan.ts';
 import type { WalDevice } from '../../src/storage/wal/wal.ts';
 import type { WalWriter } from '../../src/storage/wal/writer.ts';
 import { appendVote, IDENTITY } from '../support/log-fixture.ts';
@@ -60,6 +61,8 @@ interface Watched {
 type Watch = (directory: string, chunks: readonly SharedArrayBuffer[]) => Watched;
 
 const chunks = Array.from({ length: CHUNKS }, () => alignedMemory(LOG_SEGMENT_BYTES));
+/** Lent to every recovery, because a fresh buffer costs more than reading the image. */
+const readBuffer = new SharedArrayBuffer(LOG_SEGMENT_BYTES);
 const nobodyStoresHere = new Int32Array(new SharedArrayBuffer(4));
 
 class CrashedLog {
@@ -203,10 +206,11 @@ function verifyImage(
   checksum: Checksum,
 ): void {
   const slots: number[] = [];
-  const report = recoverWal(image, IDENTITY, checksum, (record, bytes, _words, offset) => {
+  const visit: RecordVisitor = (record, bytes, _words, offset) => {
     slots.push(record.slot);
     assert.is(bytes[offset + ENTRY_HEADER_BYTES], record.slot & 255, `the value of slot ${record.slot} after ${where}`);
-  });
+  };
+  const report = recoverWal(image, IDENTITY, checksum, visit, undefined, undefined, readBuffer);
   assert.is(report.damage, undefined, `${where}: ${report.damage?.reason}`);
   const last = slots.at(-1) ?? 0;
   assert.ok(

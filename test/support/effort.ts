@@ -1,6 +1,6 @@
 /**
  * Scales a test: `short` in `npm test`, which has four minutes, and `long` in `npm run ci` and in mutation runs. CI
- * runs every file that imports this one again with `--long`.
+ * runs only `long`, which must therefore cover everything that `short` does.
  */
 export function effort<T>(short: T, long: T): T {
   return process.env['TEST_EFFORT'] === 'long' ? long : short;

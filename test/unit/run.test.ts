@@ -92,10 +92,11 @@ test('arguments filter by part of the path; long files run only when named', ({ 
   assert.is(run(root, fixtures, 'one', 'three').last, '2 passed, 0 failed');
 });
 
-test('--long runs the long files and those that scale with the effort', ({ root }) => {
+test('--long runs the long files and those that scale with the effort, and --all every file', ({ root }) => {
   const asks = `// support/effort.js\n${HEAD}s('long', () => { if (process.env.TEST_EFFORT !== 'long') throw new Error('short'); });\ns.run();\n`;
   const fixtures = { 'one.test.js': PASSING, 'two.test.js': asks, 'three.long.test.js': PASSING };
   assert.is(run(root, fixtures, '--long').last, '2 passed, 0 failed');
+  assert.is(run(root, {}, '--all').last, '3 passed, 0 failed');
   assert.is(run(root, {}, 'two').last, '0 passed, 1 failed');
 });
 
