@@ -255,6 +255,8 @@ export interface Migrated {
 export interface PlainState {
   /** Set by the worker. If true, a snapshot must fail if some part of the state cannot be serialized. */
   mustBeExact: boolean;
+  /** True if the codec is a built-in one, which restores no function, getter or class instance. */
+  readonly keepsOnlyData?: boolean;
   /**
    * Set by the machine to describe the part of the state that its last snapshot could not preserve. It stays set until
    * the worker has reported the loss.

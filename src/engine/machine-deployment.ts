@@ -13,13 +13,14 @@ import { SynodError } from '../base/errors.ts';
 import type { CommonConfig, Config, NodeConfig } from '../config/index.ts';
 import { KV_VERSION_LATEST, KV_VERSION_REQUIRED } from '../machine/kv/protocol/layout.ts';
 import { describeMachine, type HostingOptions, type MachineDescription } from '../machine/load.ts';
+import { isAccessorProblem } from '../machine/state-image.ts';
 import { processTimeZone } from '../machine/time-zone.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../platform/memory/layout.ts';
 import type { StatusReader } from '../platform/memory/status-block.ts';
 import type { Agreement, MachineSetup } from '../replica/worker/protocol.ts';
 import type { OpenedDirectory } from '../storage/datadir/cluster-directory.ts';
 import { mismatch, readJson, writeDurably } from '../storage/datadir/files.ts';
-import { isRestored } from '../storage/datadir/restored-directory.ts';
+import { isRestored, restoredTimeZone } from '../storage/datadir/restored-directory.ts';
 import { type Detected, detectMachine } from './backup/detect-machine.ts';
 import type { KvSupport } from './machine-kv-agreement.ts';
 import { shareNewestSnapshots } from './machine-snapshot-sharing.ts';
@@ -65,8 +66,6 @@ export class MachineDeployment {
     this.#written = directory !== '' && existsSync(path) ? readJson<MachineFile>(path) : undefined;
     const stored = directory === '' ? undefined : checkDirectory(directory, this.#written, machine);
     this.machine = machine;
-    if (machine.stateProblem !== undefined)
-      this.warnings.push(`The machine's state does not survive a snapshot: ${machine.stateProblem}.`);
     this.#directory = directory;
     this.#stored = stored;
     this.#optionHashes = hashOptions(machineOptions);
@@ -76,6 +75,13 @@ export class MachineDeployment {
     const { bootstrap, lostReplicas } = config as Partial<NodeConfig>;
     const isJustRestored = isNode && directory !== '' && this.#written === undefined && isRestored(directory);
     const isFounding = isJustRestored || (bootstrap === true && lostReplicas !== 'rejoin' && stored === undefined);
+    if (machine.stateProblem !== undefined) {
+      const text = `The machine's state does not survive a snapshot: ${machine.stateProblem}.`;
+      // Existing data must stay accessible, and so must its cluster to a new member.
+      const isFirstUse = directory !== '' && stored === undefined && (!isNode || (isFounding && !isJustRestored));
+      if (isFirstUse && isAccessorProblem(machine.stateProblem)) throw new SynodError('ERR_SYNOD_MACHINE_MODULE', text);
+      this.warnings.push(text);
+    }
     const isJoining = isNode && stored === undefined && machine.definition !== undefined;
     const { kvVersion, beganLatest, isNew } = this.#written ?? { beganLatest: isFounding, isNew: isJoining };
     this.#kvSupport = kvVersion !== undefined ? { kvVersion } : beganLatest ? { beganLatest } : isNew ? { isNew } : {};
@@ -98,8 +104,9 @@ export class MachineDeployment {
       this.warnings.push('The machine has migrate, so Synod does not run its migrations. Keep only one of the two.');
     // A node that has logged commands of the machine keeps the zone in which it applied them.
     const isUnused = stored === undefined || !this.#isInstalled || isJustRestored;
-    const isZoneOpen = isNode && (stored?.timeZone === undefined ? isUnused : stored.isZoneOpen === true);
-    this.noteZone({ timeZone: stored?.timeZone ?? processTimeZone(), isZoneOpen });
+    const timeZone = stored?.timeZone ?? (directory === '' ? undefined : restoredTimeZone(directory));
+    const isZoneOpen = isNode && (timeZone === undefined ? isUnused : stored?.isZoneOpen === true);
+    this.noteZone({ timeZone: timeZone ?? processTimeZone(), isZoneOpen });
   }
 
   /** The description of the state machine that this node sends in its handshakes. */

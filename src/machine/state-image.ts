@@ -13,7 +13,7 @@ import { structured } from '../api/structured-codec.ts';
 import { readJsonState } from './state-json-reader.ts';
 import { readState } from './state-reader.ts';
 import { finishSteps, walkState } from './state-walk.ts';
-import { BinaryWriter, CHUNK_BYTES, JsonWriter } from './state-writers.ts';
+import { ACCESSOR, BinaryWriter, CHUNK_BYTES, JsonWriter } from './state-writers.ts';
 
 const MARK = new TextEncoder().encode('\0synod.state.1\0');
 /** An image is loaded into one `Buffer`, and Node.js 20 has none that is longer. */
@@ -90,6 +90,7 @@ function* encodeExactly(
 /**
  * Encodes a state that the binary format cannot store, using the machine's codec. A custom codec may preserve the
  * user's classes. JSON turns them into plain objects, as in earlier releases, and the result then reports the loss.
+ * A getter would become a constant, which gives wrong results without an error, so that loss is never accepted.
  */
 function* encodeUnstorable(
   state: unknown,
@@ -99,6 +100,7 @@ function* encodeUnstorable(
   const exact = isBuiltinCodec(codec) ? undefined : yield* encodeExactly(state, codec, hasAccessor);
   if (exact !== undefined) return { chunks: exact };
   const loss = `the state contains ${what}, which the machine's codec does not restore. Use plain objects, arrays, Map, Set, Date, bigint and typed arrays. A machine that has no data yet can also have a codec that does`;
+  if (hasAccessor) throw new Error(loss);
   try {
     const image = codec.encode(state).slice();
     if (!isBuiltinCodec(codec)) codec.decode(image.slice());
@@ -116,6 +118,9 @@ export function stateProblem(state: unknown, codec: Codec<unknown>): string | un
     return (error as Error).message;
   }
 }
+
+/** True if a result of `stateProblem` is about a getter or setter. No snapshot accepts such a state. */
+export const isAccessorProblem = (problem: string): boolean => problem.includes(ACCESSOR);
 
 function inChunks(image: Uint8Array): Uint8Array[] {
   const chunks: Uint8Array[] = [];

@@ -15,6 +15,7 @@ import { SHORT_LENGTH } from '../base/utf8.ts';
 import { ARRAY, bytesOfView, OBJECT, type StateVisitor } from './state-walk.ts';
 
 export const CHUNK_BYTES = 1 << 18;
+export const ACCESSOR = 'the getter or setter';
 /** The buffer and view types that can be stored. Snapshots refer to them by index, so the order must not change. */
 export const VIEW_TYPES = [
   ...[ArrayBuffer, DataView, Buffer, Int8Array, Uint8ClampedArray, Int16Array, Uint16Array, Int32Array, Uint32Array],
@@ -185,8 +186,8 @@ export class JsonWriter extends ChunkWriter implements StateVisitor {
 export class BinaryWriter extends ChunkWriter implements StateVisitor {
   isDone = false;
   /**
-   * If serialization stopped at a value that the format cannot store, a description of that value, such as "a
-   * function".
+   * Describes a value that the format cannot store, such as "a function". The output is then useless, but the walk
+   * continues until it finds an accessor.
    */
   unstorable: string | undefined;
   /** True if the output uses features that the `structured` codec cannot read. */
@@ -257,8 +258,7 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
   }
 
   #refuse(what: string): void {
-    this.unstorable = what;
-    this.isDone = true;
+    this.unstorable ??= what;
   }
 
   primitive(value: unknown): void {
@@ -274,7 +274,8 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
 
   accessor(key: string): void {
     this.hasAccessor = true;
-    this.#refuse(`the getter or setter '${key}'`);
+    this.unstorable = `${ACCESSOR} '${key}'`;
+    this.isDone = true;
   }
 
   /** If the object was written before, writes a reference to it and returns true. */

@@ -103,6 +103,11 @@ test('a log is replayed in the time zone that wrote it, at a start and offline, 
   assert.match(await messageOf(open(at('binary.mjs'))), 'codec cannot change');
   await using restored = await open(machine);
   assert.is(await restored.read('k', 0), 9);
+  await restored.backup(at('second'));
+  await restore(at('second'), at('third'));
+  await using third = await open(machine, { directory: at('third') });
+  await third.propose('k', 7_200_000);
+  assert.is(await third.read('k', 0), 11, 'offline and live backups carry the zone');
   await using node = await (await nodeOpener(1))(1, { machine });
   await node.propose('k', 3_600_000);
   assert.is(await node.read('k', 0), 10);
@@ -169,7 +174,7 @@ test('a restarted worker reports a changed file instead of running it, and recov
 });
 
 test('a getter that a command adds is reported before any snapshot, and still works after a restart', async () => {
-  const machine = define(`version: 1, init: () => ({ cart: undefined }), query: (s) => s.cart.total,
+  const machine = define(`init: () => ({ cart: undefined }), query: (s) => s.cart.total,
     apply(s, price) { (s.cart ??= { prices: [], get total() { return this.prices.length; } }).prices.push(price); }`);
   const said: unknown[] = [];
   const say = (...parts: unknown[]): void => void said.push(...parts);
@@ -181,6 +186,22 @@ test('a getter that a command adds is reported before any snapshot, and still wo
   await using cluster = await open(machine);
   await cluster.propose('k', 7);
   assert.is(await cluster.read('k', 0), 2);
+});
+
+test('a getter in the initial state is refused for new data, and opens existing data with a warning', async () => {
+  const fields = 'query: (s) => s.total, apply: (s, price) => s.prices.push(price)';
+  const getter = `init: () => ({ prices: [], get total() { return this.prices.length; } }), ${fields}`;
+  assert.match(await messageOf(open(define(getter))), "getter or setter 'total'");
+  {
+    await using cluster = await open(define(`init: () => ({ prices: [] }), ${fields}`));
+    await cluster.propose('k', 5);
+  }
+  const said: unknown[] = [];
+  const logger = { debug() {}, info() {}, error() {}, warn: (...parts: unknown[]) => void said.push(...parts) };
+  await using cluster = await open(define(`${getter}, migrate: (s) => s, migrations: {}`), { logger });
+  assert.is(await cluster.propose('k', 7), 2);
+  assert.match(said.join(), "getter or setter 'total'");
+  assert.match(said.join(), 'does not run its migrations');
 });
 
 test('another codec is refused by the directory, and the same bytes from a wrapped codec are not', async () => {

@@ -7,6 +7,7 @@
  * The old data is kept in a subfolder, and `recovered.log` records the action. Members that return still belong to the
  * old cluster, and cannot vote in the new one.
  */
+
 import { connect } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
@@ -20,6 +21,7 @@ import {
 } from '../../storage/datadir/offline-directory.ts';
 import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
+import { timeZoneOf } from '../machine-deployment.ts';
 import { NewDirectory, rewriteImageForRestore, takeBackMove } from './new-directory.ts';
 import { enterEnvironment, OfflineReplica, type ShardReach } from './offline-replica.ts';
 import type { BackupProgress } from './take.ts';
@@ -137,7 +139,7 @@ async function begin(
     }
     const { routesByTag, clusterId: from } = member.home;
     const origin = { recovered: new Date().toISOString(), clusterId: from, node, members };
-    dataDir.finish({ clusterId, shards: shards.length, routesByTag, origin });
+    dataDir.finish({ clusterId, shards: shards.length, routesByTag, timeZone: timeZoneOf(directory), origin });
   } catch (error) {
     dataDir.abandon();
     throw error;

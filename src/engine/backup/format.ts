@@ -31,6 +31,8 @@ export interface BackupHead {
   /** The name of the built-in state machine, or '' for a user machine. */
   machine: string;
   madeAt: string;
+  /** The time zone of a `defineMachine` machine. */
+  timeZone?: string | undefined;
 }
 
 export interface BackupPart {

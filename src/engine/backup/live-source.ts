@@ -16,6 +16,7 @@ import type { BackupSource } from './take.ts';
 export interface LiveBackupPort extends BarrierPort {
   clusterId: number;
   machine: Parameters<typeof machineInHead>[0];
+  timeZone?: string | undefined;
   /**
    * The mapping of keys to shards at startup. It may be provisional, because a new node still has to agree with its
    * peers on whether a key's hash tag selects the shard.
@@ -34,6 +35,7 @@ export function liveBackupSource(port: LiveBackupPort): BackupSource {
     shards: keys.length,
     routesByTag: Promise.resolve(port.routing).then(({ byTag }) => byTag),
     machine: machineInHead(port.machine),
+    timeZone: port.timeZone,
     settle: (shard, timeout) => awaitApplied(port, shard, keys[shard] as string, timeout),
     requestSnapshot: (shard) => {
       if (!failuresBefore.has(shard)) failuresBefore.set(shard, snapshotFailures(port, shard));

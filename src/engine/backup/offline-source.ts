@@ -2,12 +2,14 @@
  * Takes a backup of a stopped node. Each shard is replayed from its snapshots and log (offline-replica.ts), to its end
  * or to an earlier slot.
  */
+
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { lockOfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { type Crc, snapshotBytes, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
 import { encodeImage } from '../capture/snapshot-file.ts';
+import { timeZoneOf } from '../machine-deployment.ts';
 import { enterEnvironment, OfflineReplica } from './offline-replica.ts';
 import { type BackupProgress, type BackupSource, takeBackup } from './take.ts';
 
@@ -48,7 +50,7 @@ function stoppedSource(member: OfflineReplica, until: ReadonlyMap<number, Slot>)
   const reach = member.reach();
   const crc = snapshotChecksum(undefined);
   return {
-    ...{ clusterId, shards, routesByTag, machine },
+    ...{ clusterId, shards, routesByTag, machine, timeZone: timeZoneOf(dataDir.directory) },
     settle: async (shard) => {
       const held = reach[shard]?.held ?? 0;
       const end = until.get(shard) ?? Math.max(1, held);

@@ -125,7 +125,7 @@ async function restoreAll(
   owner: ImageOwner | undefined,
   { onProgress, minRevision = 0 }: RestoreOptions,
 ): Promise<Restored> {
-  const { id, clusterId: oldId, shards: from, routesByTag, madeAt, machine } = reader.head;
+  const { id, clusterId: oldId, shards: from, routesByTag, madeAt, machine, timeZone } = reader.head;
   const clusterId = restoredClusterId(id, owner && shards);
   const crc = snapshotChecksum(loadNative('auto').binding);
   const dataDir = new NewDirectory(directory, clusterId, crc);
@@ -149,7 +149,7 @@ async function restoreAll(
         await runner.run(dataDir.add(shard, latestSlot, await runner.run(repartition.image(shard))));
     }
     onProgress?.({ ...progress, bytes: dataDir.bytes });
-    dataDir.finish({ clusterId, shards, routesByTag, origin: { backup: id, clusterId: oldId, madeAt } });
+    dataDir.finish({ clusterId, shards, routesByTag, timeZone, origin: { backup: id, clusterId: oldId, madeAt } });
   } catch (error) {
     dataDir.abandon();
     throw isDamage(error) ? reader.damaged(error) : error;

@@ -17,7 +17,7 @@ const POLL_MS = 10;
 const ASK_MS = 5000;
 
 /** The cluster, node or stopped directory from which a backup is taken. */
-export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'shards' | 'machine'> {
+export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'shards' | 'machine' | 'timeZone'> {
   /**
    * True if a key's hash tag selects its shard. A new node that has not yet agreed on this with its peers supplies a
    * promise, which resolves before any shard answers a call.
@@ -51,7 +51,7 @@ export interface BackupOptions {
 
 export async function* takeBackup(source: BackupSource, options: BackupOptions = {}): AsyncGenerator<Uint8Array> {
   const { signal, timeout, onProgress } = options;
-  const { clusterId, shards, machine } = source;
+  const { clusterId, shards, machine, timeZone } = source;
   const slots: Slot[] = [];
   for (let first = 0; first < shards; first += SETTLED_AT_ONCE) {
     const some = Array.from({ length: Math.min(SETTLED_AT_ONCE, shards - first) }, (_, i) => first + i);
@@ -69,7 +69,7 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
     return part;
   };
   const head = { synod: 'backup', format: BACKUP_FORMAT, id, clusterId, shards, routesByTag, machine, madeAt } as const;
-  yield pass(lineOf(head), 0);
+  yield pass(lineOf({ ...head, timeZone }), 0);
   for (const [shard, slot] of slots.entries()) {
     const image = await nextImage(source, shard, slot, signal);
     try {

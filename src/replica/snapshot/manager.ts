@@ -171,7 +171,13 @@ export class SnapshotManager {
     const { driver, store, warn } = this.#options;
     const isWhole = driver.continuesFrom(0);
     const found = store.list();
-    const blank = isWhole && found.length > 0 ? copyOf(driver.applier.image()) : [];
+    let blank: Uint8Array[] | { failure: unknown } = [];
+    try {
+      if (isWhole && found.length > 0) blank = copyOf(driver.applier.image());
+    } catch (failure) {
+      // An initial state that no snapshot accepts must not keep the stored state from loading.
+      blank = { failure };
+    }
     for (const watermark of found.reverse()) {
       if (!driver.continuesFrom(watermark)) continue;
       try {
@@ -185,7 +191,9 @@ export class SnapshotManager {
     }
     if (isWhole) {
       // A damaged snapshot may have been partly restored, so reset the machine before the log is replayed.
-      if (driver.applier.isRestoring) for (const _step of driver.applier.restore(blank.values()));
+      if (!driver.applier.isRestoring) return;
+      if (!Array.isArray(blank)) throw blank.failure;
+      for (const _step of driver.applier.restore(blank.values()));
       return;
     }
     const text = `The log of shard ${driver.groupId} was truncated, and no snapshot covers the missing slots`;

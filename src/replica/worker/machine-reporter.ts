@@ -7,7 +7,7 @@ import type { SnapshotManager } from '../snapshot/manager.ts';
 import type { WorkerMessage } from './protocol.ts';
 
 const UNSTORABLE =
-  'contains a function, a getter or a class instance. Until a command removes it, snapshots and backups fail and the log grows.';
+  'contains a function, a getter or a class instance. Until a command removes it, snapshots and backups fail or are incomplete.';
 
 export class MachineReporter {
   readonly #driver: GroupDriver;
@@ -44,7 +44,7 @@ export class MachineReporter {
     }
     if (applier.isComparable && scanner.hasFallenIdle(appliedWatermark, clockMs)) scanner.hash(appliedWatermark);
     // What cannot be hashed cannot be stored by a built-in codec either, and the next snapshot may be hours away.
-    if (this.#wasHashable && !scanner.isHashable && plainState.mustBeExact)
+    if (this.#wasHashable && !scanner.isHashable && (plainState.keepsOnlyData ?? plainState.mustBeExact))
       this.#post({ kind: 'warning', message: `The state of shard ${groupId} ${UNSTORABLE}` });
     this.#wasHashable = scanner.isHashable;
     if (scanner.result !== undefined) this.#post({ kind: 'stateHash', groupId, ...scanner.result });

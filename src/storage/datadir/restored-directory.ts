@@ -24,6 +24,8 @@ export interface RestoredDirectory {
   clusterId: number;
   shards: number;
   routesByTag: boolean;
+  /** The time zone of the user's machine, if the source recorded one. */
+  timeZone?: string | undefined;
   /** Where the state came from. It is informational only. */
   origin: object;
 }
@@ -45,6 +47,12 @@ export function writeRestored(directory: string, dataDir: RestoredDirectory): vo
 
 export function isRestored(directory: string): boolean {
   return existsSync(join(directory, FILE));
+}
+
+/** Returns the time zone that a restore brought along, also after the first start has begun. */
+export function restoredTimeZone(directory: string): string | undefined {
+  const path = [FILE, ORIGIN].map((name) => join(directory, name)).find((one) => existsSync(one));
+  return path === undefined ? undefined : readJson<RestoredDirectory>(path).timeZone;
 }
 
 /**

@@ -130,6 +130,11 @@ test('a getter or setter is reported like a function, unless the codec restores 
   for (const codec of [json, structured, flat])
     assert.match(stateProblem([withTotal([])], codec) ?? '', "getter or setter 'total'");
   assert.match(stateProblem({ set limit(_: number) {} }, json) ?? '', "'limit'");
+  assert.throws(
+    () => finishSteps(encodeState([new URL('a:b'), withTotal([])], json)),
+    /'total'/,
+    'it is never flattened',
+  );
   const exact = {
     ...flat,
     decode: (bytes: Uint8Array) => withTotal((json.decode(bytes) as { prices: number[] }).prices),
