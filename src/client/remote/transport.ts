@@ -10,6 +10,7 @@ import { RUN_RECORDS_MAX, type RunMode, readRunReplies, UPGRADE_PROTOCOL } from 
 import type { Routing } from '../../api/routing.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
+import { KV_RUN, SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { type HttpClient, NODE_SHARE } from './http-client.ts';
 import { asNodeFailure, RespLink } from './link.ts';
 import { type Cancellation, DuplicateConnection, type PoolNode, type PoolRequest } from './node-pool.ts';
@@ -90,7 +91,7 @@ export class Transport {
       onAttempt?.();
       const [result] = await send([command]);
       if (result instanceof Uint8Array) return result;
-      throw result;
+      throw result.code === 'ERR_SYNOD_REPLY_EVICTED' && isRun(target, command) ? runReplyLost(result) : result;
     });
   }
 
@@ -358,6 +359,15 @@ export class Transport {
     this.#duplicates.set(node, { twin, waitMs, until: performance.now() + waitMs });
     throw new DuplicateConnection(node.url);
   }
+}
+
+const isRun = ({ routing }: Target, command: Uint8Array): boolean =>
+  command[routing.isKvBeside === true ? SIDECAR_PREFIX_BYTES : 0] === KV_RUN;
+
+/** A run that has passed through the log may have been skipped there. A repeat finds out, and recovers the replies. */
+function runReplyLost(cause: SynodError): SynodError {
+  const message = 'The node has lost the reply. The command may or may not have taken effect.';
+  return new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', message, { cause });
 }
 
 function parseRouting(body: Uint8Array, url: URL): Routing {

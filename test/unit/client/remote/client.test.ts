@@ -39,6 +39,31 @@ test('a command whose answer was lost is sent again, and counted once', async ()
   }
 });
 
+test('a run whose reply was evicted is sent again, whether it had been applied or had expired', async () => {
+  const { cluster, target, endpoint, url } = await serve(new KvCluster(1));
+  try {
+    await using client = openClient({ url, timeout: 60_000 });
+    const store = kv(client);
+    await store.increment('n');
+    const propose = target.propose.bind(target);
+    const evictNext = (): void => {
+      target.propose = async (...call) => {
+        target.propose = propose;
+        await propose(...call);
+        throw new SynodError('ERR_SYNOD_REPLY_EVICTED', 'The reply is no longer stored.');
+      };
+    };
+    evictNext();
+    assert.is(await store.increment('n'), 2);
+    cluster.advance(3_600_000);
+    evictNext();
+    assert.is(await codeOf(store.increment('n')), 'ERR_SYNOD_OUTCOME_UNKNOWN');
+    assert.is((await store.get('n'))?.value, '2');
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
 test('reads whose answers exceed the reply budget are not all repeated in each round', async () => {
   const cluster = new KvCluster(1);
   const target = Object.assign(cluster.process(), { status: () => ({ shards: [] }) });
