@@ -8,7 +8,7 @@
  */
 import { types } from 'node:util';
 import type { Command } from '../api/state-machine.ts';
-import { processTimeZone, type Replace, TimeZone } from './time-zone.ts';
+import { isProcessZone, type Replace, TimeZone } from './time-zone.ts';
 
 interface Sources {
   /**
@@ -34,7 +34,7 @@ export const deterministicSources = (): Sources => globals[SOURCES] ?? new Borro
 export function installEnvironment(timeZone: string | undefined): () => void {
   globals[SOURCES]?.uninstall?.();
   const sources: Sources = { nowMs: 0, random: undefined };
-  const isForeign = timeZone !== undefined && timeZone !== processTimeZone();
+  const isForeign = timeZone !== undefined && !isProcessZone(timeZone);
   const restore = replaceGlobals(sources, isForeign ? new TimeZone(timeZone) : undefined);
   globals[SOURCES] = sources;
   sources.uninstall = () => {

@@ -19,10 +19,38 @@ type Method = (this: Date, ...args: unknown[]) => unknown;
 /** Replaces a property, in a way that the caller can undo. */
 export type Replace = (target: object, name: string, value: unknown) => void;
 
-/** The IANA name of the process's time zone, or undefined if it has none. */
-export function processTimeZone(): string | undefined {
-  const zone: string | undefined = new Intl.DateTimeFormat().resolvedOptions().timeZone;
-  return zone === 'Etc/Unknown' ? undefined : zone;
+/** What `Intl` reports for a zone that is only an offset. Its sign is the opposite of the one that `Date` uses. */
+const NOT_A_NAME = /^(Etc\/Unknown$|(GMT)?[+-]\d\d:)/;
+/** Zones without daylight saving time for the offsets, in minutes, that `Etc/GMT` lacks. */
+const ODD_OFFSETS: Readonly<Record<number, string>> = {
+  210: 'Asia/Tehran',
+  270: 'Asia/Kabul',
+  330: 'Asia/Calcutta',
+  345: 'Asia/Katmandu',
+  390: 'Asia/Rangoon',
+  570: 'Australia/Darwin',
+};
+
+const reportedZone = (): string | undefined => new Intl.DateTimeFormat().resolvedOptions().timeZone;
+
+/**
+ * The IANA name of the process's time zone. If `TZ` is not a name, such as `:/etc/localtime` or `JST-9`, Node.js uses a
+ * fixed offset, and the result is a zone with that offset, or UTC if there is none.
+ */
+export function processTimeZone(): string {
+  const zone = reportedZone();
+  if (zone !== undefined && !NOT_A_NAME.test(zone)) return zone;
+  const minutes = -new Date().getTimezoneOffset();
+  const hours = minutes / 60;
+  if (hours === 0 || !Number.isInteger(hours) || hours < -12 || hours > 14) return ODD_OFFSETS[minutes] ?? 'UTC';
+  return `Etc/GMT${hours < 0 ? '+' : '-'}${Math.abs(hours)}`;
+}
+
+/** True if the process's own local times are those of the recorded zone, so that it need not be emulated. */
+export function isProcessZone(name: string): boolean {
+  if (name === reportedZone()) return true;
+  const isWholeHours = new Date().getTimezoneOffset() % 60 === 0;
+  return isWholeHours && name === processTimeZone();
 }
 
 export class TimeZone {
