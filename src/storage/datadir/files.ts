@@ -28,14 +28,14 @@ export function prepareDirectory(directory: string): void {
   try {
     makeDirectory(directory);
     accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
+    // The permission model of Node.js may forbid fsync even where it allows writing.
+    if (process.permission !== undefined) syncDirectory(directory);
   } catch (cause) {
-    throw new SynodError(
-      'ERR_SYNOD_DIRECTORY',
-      `${directory} cannot be created or written. Check its path and permissions.`,
-      {
-        cause,
-      },
-    );
+    const remedy =
+      (cause as NodeJS.ErrnoException).code === 'ERR_ACCESS_DENIED'
+        ? `Run Node.js without --permission (${(cause as Error).message})`
+        : 'Check its path and permissions';
+    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be created or written. ${remedy}.`, { cause });
   }
 }
 

@@ -9,7 +9,7 @@
  * Each thread checks the lock before it does any work. After its last successful check, a thread therefore keeps
  * writing and sending for at most LOCK_HEARTBEAT_MS plus one iteration of its event loop.
  */
-import { closeSync, fstatSync, openSync, readFileSync, utimesSync } from 'node:fs';
+import { closeSync, existsSync, fstatSync, openSync, readFileSync, utimesSync } from 'node:fs';
 import { SynodError } from '../../base/errors.ts';
 import { pause } from '../../platform/os.ts';
 
@@ -43,11 +43,11 @@ export class LockHeartbeat {
   check(nowMs: number): void {
     if (nowMs - this.#touchedAtMs < LOCK_HEARTBEAT_MS) return;
     if (!this.show()) {
-      throw new SynodError(
-        'ERR_SYNOD_DIRECTORY_LOCKED',
-        `Another process took over ${this.#name.path} while this one was paused, so this one has stopped ` +
-          'writing. Close it.',
-      );
+      const { path } = this.#name;
+      const loss = existsSync(path)
+        ? `Another process took over ${path} while this one was paused`
+        : `${path} was deleted or moved, or another process took over and released it`;
+      throw new SynodError('ERR_SYNOD_DIRECTORY_LOCKED', `${loss}, so this process has stopped writing. Close it.`);
     }
     this.#touchedAtMs = nowMs;
   }

@@ -66,10 +66,11 @@ export function lockOfflineDirectory(path: string): OfflineDirectory {
 
 function describeNonNodeDirectory(directory: string): string {
   if (isRestored(directory)) return 'was restored or recovered, and has not started yet: start it';
-  const isCluster = existsSync(join(directory, 'cluster.json'));
-  return isCluster
-    ? 'holds all replicas of an in-process cluster: open it with openCluster'
-    : 'is not the directory of a node: check the path';
+  if (existsSync(join(directory, 'cluster.json')))
+    return 'holds all replicas of an in-process cluster: open it with openCluster';
+  if (existsSync(join(directory, 'identity.json')))
+    return 'is one replica of an in-process cluster: open the directory above it with openCluster';
+  return 'is not the directory of a node: check the path';
 }
 
 /** Appends a line to the audit log of manual operations on the directory. */

@@ -60,7 +60,8 @@ export class Listener {
           'stop the process that uses it.';
         reject(new SynodError('ERR_SYNOD_LISTEN', message, { cause }));
       });
-      server.listen({ host, port }, () => {
+      // Without `exclusive`, a worker of node:cluster would listen through its primary, and share the port.
+      server.listen({ host, port, exclusive: true }, () => {
         server.removeAllListeners('error');
         server.on('error', (error) => this.#events.onRefused('closed', describeError(error), ''));
         const address = server.address() as AddressInfo;

@@ -42,7 +42,7 @@ test('check() throws after another process has taken over the lock', () => {
     (error: SynodError) => error.code === 'ERR_SYNOD_DIRECTORY_LOCKED' && /took over/.test(error.message),
   );
   rmSync(path);
-  assert.throws(() => pulse.check(LOCK_HEARTBEAT_MS), /took over/);
+  assert.throws(() => pulse.check(LOCK_HEARTBEAT_MS), /was deleted or moved, or another process took over/);
 });
 
 test('a lock file that does not change, or disappears, has no heartbeat', () => {

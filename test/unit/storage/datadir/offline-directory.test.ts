@@ -40,6 +40,7 @@ test('other kinds of directory are rejected with a description', ({ root }) => {
   assert.throws(() => lockOfflineDirectory(root), /has not started yet: start it/);
   openDirectory({ directory: root, replicas: 1, shards: 1, workers: 1, lostReplicas: 'refuse' }).release();
   assert.throws(() => lockOfflineDirectory(root), /holds all replicas of an in-process cluster/);
+  assert.throws(() => lockOfflineDirectory(join(root, 'replica-0')), /open the directory above it with openCluster/);
 });
 
 test.run();
