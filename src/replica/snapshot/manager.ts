@@ -191,9 +191,10 @@ export class SnapshotManager {
     }
     if (isWhole) {
       // A damaged snapshot may have been partly restored, so reset the machine before the log is replayed.
-      if (!driver.applier.isRestoring) return;
-      if (!Array.isArray(blank)) throw blank.failure;
-      for (const _step of driver.applier.restore(blank.values()));
+      if (driver.applier.isRestoring) {
+        if (!Array.isArray(blank)) throw blank.failure;
+        for (const _step of driver.applier.restore(blank.values()));
+      }
       return;
     }
     const text = `The log of shard ${driver.groupId} was truncated, and no snapshot covers the missing slots`;
