@@ -14,6 +14,7 @@ const KEYS = Array.from({ length: 60 }, (_, index) => `key-${index}`);
 const SHARDS = 3;
 
 const test = suite<{ root: string; file: string }>('backup');
+const more = effort(test.skip, test);
 
 test.before.each((context) => {
   context.root = mkdtempSync(join(tmpdir(), 'synod-backup-'));
@@ -67,7 +68,7 @@ for (const durability of effort(['auto'] as const, ['auto', 'memory'] as const))
     await node.close();
   });
 
-test('three nodes and an in-process cluster start from one backup and survive restarts', async ({ root, file }) => {
+more('three nodes and an in-process cluster start from one backup and survive restarts', async ({ root, file }) => {
   const [source] = (await startAll(root, 'source', [1], { bootstrap: true })) as [Node];
   await source.ready();
   await Promise.all(KEYS.map((key) => put(source, key, 'old')));
@@ -78,7 +79,7 @@ test('three nodes and an in-process cluster start from one backup and survive re
     ['old', 'new'],
     ['new', 'newer'],
   ] as const;
-  for (const [value, next] of starts.slice(0, effort(1, 2))) {
+  for (const [value, next] of starts) {
     const nodes = await startAll(root, 'three', [1, 2, 3]);
     const [first, second, third] = nodes as [Node, Node, Node];
     await third.ready();

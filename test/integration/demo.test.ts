@@ -60,7 +60,7 @@ more('without a disk it verifies before the end and says that nothing is durable
   assert.match(stdout, /verdict +ok/);
 });
 
-test('SIGINT closes cleanly with exit code 130 and removes the folder', async ({ folder }) => {
+more('SIGINT closes cleanly with exit code 130 and removes the folder', async ({ folder }) => {
   const child = spawn(
     process.execPath,
     [MAIN, 'demo', '--seconds', '600', '--payload', '64', '--durability', 'memory'],

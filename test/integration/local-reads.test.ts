@@ -174,7 +174,7 @@ withAddon('a node answers stale and session gets at once, and lease gets while i
   assert.is(await unanswered, 'ERR_SYNOD_CLOSED', 'a read has no outcome that could be unknown');
 });
 
-withAddon('lease gets at nodes are linearizable under transfers and killed workers', async () => {
+effort(test.skip, withAddon)('lease gets at nodes are linearizable under transfers and killed workers', async () => {
   await using cluster = await openLocalNodes({ shards: 1, timeoutMs: 60_000 });
   const { nodes } = cluster;
   const history: History = { operations: [], tick: 0, writes: 0, localReads: 0 };

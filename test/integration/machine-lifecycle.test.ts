@@ -12,6 +12,7 @@ import { unpackFixture } from '../support/stored-directory.ts';
 import { until } from '../support/until.ts';
 
 const test = suite('integration: machine lifecycle');
+const more = effort(test.skip, test);
 const entry = new URL('../../src/index.js', import.meta.url).href;
 const COUNTER = 'init: () => ({ sum: 0 }), apply: (s, c) => (s.sum += c), query: (s) => s.sum';
 const DICE = `init: () => ({ rolls: [] }), query: (s) => s.rolls,
@@ -249,7 +250,7 @@ test('after a crash, code that answers differently is refused, unless that is ac
   assert.is(await accepted.read('k', 0), -1);
 });
 
-test('after a crash, changed code gives all replicas the same state although their snapshots differ', async () => {
+more('after a crash, changed code gives all replicas the same state although their snapshots differ', async () => {
   const withFee = (fee: number) =>
     define(`init: () => ({ sum: 0 }), query: (s) => s.sum, apply: (s, c) => (s.sum += c + ${fee})`);
   const directory = join(root, 'crashed');
@@ -296,7 +297,7 @@ test('mistakes are explained: an async apply, a command against the schema, a th
   assert.match(message, /slot \d+.*no such account\nCommand: \{ from: 'ann' \}\n {4}at .*machine-\d+\.mjs/s);
 });
 
-for (const native of ['auto', 'off'] as const) {
+for (const native of effort(['auto'] as const, ['auto', 'off'] as const)) {
   test(`a store-backed machine rolls back, lists, and shares its keys with kv (native ${native})`, async () => {
     const machine = define(`state: 'store', query: (s, prefix) => s.list(prefix),
       apply(s, c) { s.put('n/b', 2); s.put('n/a', 1); s.delete('n/b'); s.put('n/' + c.name, s.get('n/a') + 1); return s.list('n/', { limit: 2 }).map(({ key }) => key); }`);
@@ -380,7 +381,7 @@ test('a store-backed machine rejects a value that JSON would change', async () =
   assert.equal(await cluster.read('t', 0), []);
 });
 
-for (const version of [0, 1]) {
+for (const version of effort([1], [0, 1])) {
   test(`a state that differs while replies agree is reported, and stops that replica only with a version (${version})`, async () => {
     // The first worker that applies the command creates the file, and so gets another state than the others.
     const machine = define(`version: ${version}, init: () => ({}), query: () => 0, apply(s) {
@@ -397,7 +398,7 @@ for (const version of [0, 1]) {
   });
 }
 
-test('a large plain state is encoded in steps while commands go on, and the snapshot is that of one slot', async () => {
+more('a large plain state is encoded in steps while commands go on, and the snapshot is that of one slot', async () => {
   const machine = define(`init: () => new Map(), query: (s) => [s.size, s.get('last')],
     apply(s, count) { for (let i = 0; i < count; i++) s.set(i, { i }); return s.set('last', (s.get('last') ?? 0) + 1).get('last'); }`);
   const directory = join(root, 'crashed');
@@ -414,10 +415,10 @@ test('a large plain state is encoded in steps while commands go on, and the snap
   assert.equal(await cluster.read('k', 0), [100_001, last]);
 });
 
-test('commands to a large store-backed state are answered while its snapshot is written', async () => {
+more('commands to a large store-backed state are answered while its snapshot is written', async () => {
   const machine = define(`state: 'store', query: (s, i) => s.get('account-' + i),
     apply(s, [from, count]) { for (let i = from; i < from + count; i++) s.put('account-' + i, { balance: i }); }`);
-  const keys = effort(200_000, 1_000_000);
+  const keys = 1_000_000;
   {
     await using cluster = await open(machine);
     await cluster.proposeMany(Array.from({ length: keys / 500 }, (_, i) => ['k', [500 * i, 500]] as const));

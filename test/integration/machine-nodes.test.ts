@@ -9,10 +9,12 @@ import { kv, type Machine, type NodeOptions, openNode } from '../../src/index.ts
 import { readInfo } from '../../src/machine/kv/protocol/decode.ts';
 import { encodeInfo, encodeUpgrade } from '../../src/machine/kv/protocol/encode.ts';
 import { codeOf } from '../support/code-of.ts';
+import { effort } from '../support/effort.ts';
 import { freePorts } from '../support/node-process.ts';
 import { until } from '../support/until.ts';
 
 const test = suite('integration: machines at nodes');
+const more = effort(test.skip, test);
 const entry = new URL('../../src/index.js', import.meta.url).href;
 const COUNTER = 'init: () => ({ sum: 0 }), apply: (s, c) => (s.sum += c), query: (s) => s.sum';
 
@@ -84,7 +86,7 @@ test('the handshake refuses kv, another name and an older version, and both side
 });
 
 const one = new Uint8Array(Int32Array.of(1, 0).buffer);
-for (const kind of ['store-backed', 'raw']) {
+for (const kind of effort(['store-backed'], ['store-backed', 'raw'])) {
   test(`a ${kind} machine is added to kv nodes one at a time, and a replaced node catches up`, async () => {
     const isRaw = kind === 'raw';
     const machine = isRaw
@@ -136,7 +138,7 @@ test('the leader raises a kv upgrade to version 4, also after a restart with a m
   assert.is(readInfo((await nodes[1].read('k', encodeInfo())) as Uint8Array).version, 4);
 });
 
-test('the leader lowers a kv upgrade that a lane sends before every member has announced the version', async () => {
+more('the leader lowers a kv upgrade that a lane sends before every member has announced the version', async () => {
   await startAll('kv');
   await Promise.all(nodes.map((node) => node.close()));
   // The previous release leaves this file.
@@ -194,7 +196,7 @@ test('the endpoint applies the command schema once, for typed clients, sessions 
   assert.is(await codeOf(typeOnly.propose('t', 'text')), 'ERR_SYNOD_VALUE');
 });
 
-test('nodes compare their plain states', async () => {
+more('nodes compare their plain states', async () => {
   await startAll(define('init: () => ({}), query() {}, apply(s) { s.id = crypto.randomUUID(); }'));
   await nodes[0].propose('k', 0);
   await until(() => warnings.every((texts) => /have different states/.test(texts.join())));

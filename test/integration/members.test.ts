@@ -131,7 +131,7 @@ test('a node is replaced under load: no command fails, and nothing acknowledged 
   await until(() => again[0]?.said.includes('node 1 was removed') === true, 60_000);
 });
 
-test('one node becomes three, and one again', async () => {
+more('one node becomes three, and one again', async () => {
   await bootstrap([1]);
   await done(1, 'put', 'a', 'one');
   const joined: { said: string }[] = [];

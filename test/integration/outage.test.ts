@@ -11,6 +11,7 @@ import { makeCertificates } from '../../src/cli/commands/cert-authority.ts';
 import { ALERTS } from '../../src/cli/manifests/alerts.ts';
 import { kv, type Node, openNode, registerMetrics, type SynodError } from '../../src/index.ts';
 import { type AlertCase, checkAlerts, hasPromtool } from '../support/alert-rules.ts';
+import { effort } from '../support/effort.ts';
 import { freePorts } from '../support/node-process.ts';
 import { runCli } from '../support/run-cli.ts';
 import { until } from '../support/until.ts';
@@ -146,25 +147,28 @@ const FAULTS: Record<string, [RegExp, string]> = {
   SynodSlow: [/^synod_calls_duration_seconds_bucket.*"(?:10|\+Inf)"/, '100+100'],
 };
 
-(hasPromtool ? test : test.skip)('each alert fires for its own cluster, from both sources (needs promtool)', () => {
-  const cases = [0, 1].flatMap((source): AlertCase[] => {
-    const [healthy, degraded, alone] = [3, 2, 1].map((voting) => scrapes.get(voting)?.[source] as string);
-    const full = healthy.replace('log="sound"', 'log="full"');
-    return [
-      { scrapes: [healthy], others: [alone, undefined], firing: [] },
-      { scrapes: [degraded, undefined], firing: ['SynodNoSpare'] },
-      { scrapes: [alone, undefined, undefined], firing: ['SynodNotServing', 'SynodNoSpare'] },
-      { scrapes: [undefined, undefined, undefined], others: [healthy], firing: ['SynodDown'] },
-      { scrapes: [], others: [healthy], firing: ['SynodDown'] },
-      ...Object.entries(FAULTS).map(([name, change]) => ({
-        scrapes: [name === 'SynodLogSick' ? full : healthy],
-        changes: [change],
-        firing: [name],
-      })),
-    ];
-  });
-  assert.is(new Set(cases.flatMap(({ firing }) => firing)).size, ALERTS.length);
-  checkAlerts(home, cases);
-});
+(hasPromtool ? effort(test.skip, test) : test.skip)(
+  'each alert fires for its own cluster, from both sources (needs promtool)',
+  () => {
+    const cases = [0, 1].flatMap((source): AlertCase[] => {
+      const [healthy, degraded, alone] = [3, 2, 1].map((voting) => scrapes.get(voting)?.[source] as string);
+      const full = healthy.replace('log="sound"', 'log="full"');
+      return [
+        { scrapes: [healthy], others: [alone, undefined], firing: [] },
+        { scrapes: [degraded, undefined], firing: ['SynodNoSpare'] },
+        { scrapes: [alone, undefined, undefined], firing: ['SynodNotServing', 'SynodNoSpare'] },
+        { scrapes: [undefined, undefined, undefined], others: [healthy], firing: ['SynodDown'] },
+        { scrapes: [], others: [healthy], firing: ['SynodDown'] },
+        ...Object.entries(FAULTS).map(([name, change]) => ({
+          scrapes: [name === 'SynodLogSick' ? full : healthy],
+          changes: [change],
+          firing: [name],
+        })),
+      ];
+    });
+    assert.is(new Set(cases.flatMap(({ firing }) => firing)).size, ALERTS.length);
+    checkAlerts(home, cases);
+  },
+);
 
 test.run();

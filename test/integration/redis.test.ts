@@ -7,10 +7,12 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, type NodeOptions, openNode } from '../../src/index.ts';
 import { digestOf } from '../../src/server/http/auth.ts';
+import { effort } from '../support/effort.ts';
 import { freePorts } from '../support/node-process.ts';
 import { until } from '../support/until.ts';
 
 const test = suite('integration/redis');
+const INCREMENTS = effort(300, 2000);
 
 async function openNodes(count: number, options: (directory: string) => NodeOptions = () => ({})) {
   const directory = mkdtempSync(join(tmpdir(), 'synod-redis-'));
@@ -41,10 +43,10 @@ test('pipelines keep their order on every node, share keys with the store, and s
           expected.push(i === 1 ? null : `${i - 1}`, 'OK', [`${i}`, null]);
         }
         assert.equal(await Promise.all(replies), expected);
-        await Promise.all(Array.from({ length: 2000 }, () => client.incr('counter')));
+        await Promise.all(Array.from({ length: INCREMENTS }, () => client.incr('counter')));
       }),
     );
-    assert.is((await kv(nodes[0]).get('counter'))?.value, '6000');
+    assert.is((await kv(nodes[0]).get('counter'))?.value, `${3 * INCREMENTS}`);
     await kv(nodes[1]).put('{é}ü', 'from the store');
     assert.is(await clients[2].get('{é}ü'), 'from the store');
     // These replies exceed the size limit of one query.

@@ -85,7 +85,7 @@ test('a node does not start on an empty directory without bootstrap', async () =
   assert.match(stderr, /ERR_SYNOD_DIRECTORY_MISMATCH: .*set bootstrap: true/);
 });
 
-test('a killed node loses no acknowledged write and rejoins, and its probes report its state', async () => {
+more('a killed node loses no acknowledged write and rejoins, and its probes report its state', async () => {
   await writeConfig();
   const nodes = await Promise.all([1, 2, 3].map((id) => start(id, '--bootstrap', '--workers', '2')));
   const [first, second, third] = nodes as [Opened, Opened, Opened];

@@ -66,7 +66,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     '&& state.window.voteBallot[i] === state.heardBallot)',
     ')',
     "small scope: a vote of any ballot below the leader's watermark is learned as chosen (S5)",
-    WALK,
+    ['exhaustive/exhaustive.long'],
   ),
   m(
     'paxos/proposer',

@@ -67,7 +67,7 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
     'this.#election.campaignAt > 0',
     'false',
     'a campaign waits for slots that were already recovered',
-    ['sim/vetoes'],
+    ['unit/paxos/replica.test'],
   ),
   m(
     'replica/snapshot/receiver',

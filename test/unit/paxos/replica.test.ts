@@ -15,8 +15,11 @@ import {
   PROMISE,
   REPLY_BURDENED,
   STATUS_QUERY,
+  STATUS_REPLY,
 } from '../../../src/paxos/message.ts';
+import { recoverValue } from '../../../src/paxos/recovery.ts';
 import { Replica } from '../../../src/paxos/replica.ts';
+import { CANDIDATE } from '../../../src/paxos/replica-state.ts';
 import { drain, message, sent, TIMING } from '../../support/core.ts';
 
 function make(): Replica {
@@ -161,6 +164,20 @@ test('I13, I15: the read index covers what phase 1 found', () => {
   replica.step(message(PROMISE, { from: 2, ballot: replica.state.promisedBallot, slot: 1 }));
   assert.ok(replica.isLeader);
   assert.is(replica.readIndex, 5);
+});
+
+test('a campaign that waits for a slot which is already known to be chosen starts without another message', () => {
+  const replica = make();
+  recoverValue(replica.state, 0, 0, 1, 8, 0);
+  replica.tick();
+  drain(replica.outbox);
+  replica.step(message(STATUS_REPLY, { from: 1, commit: 1 }));
+  assert.not.ok(sent(drain(replica.outbox)).includes('PREPARE'));
+  for (let ticks = 0; ticks < 2; ticks++) {
+    replica.tick();
+    drain(replica.outbox);
+  }
+  assert.equal([replica.state.commitWatermark, replica.state.role], [1, CANDIDATE]);
 });
 
 test('the outbox must be drained between inputs', () => {
