@@ -9,20 +9,25 @@ import { RUN_MODES, RUN_RECORDS_MAX, type RunMode } from '../../api/resp-runs.ts
 import { wordAt } from '../../base/bits.ts';
 import {
   ATOMIC_HEADER_BYTES,
+  IDEMPOTENT_HEADER_BYTES,
+  ITEM_APPEND,
   ITEM_DELETE,
   ITEM_HEADER_BYTES,
   ITEM_INCREMENT,
   ITEM_PUT,
+  ITEM_STAMP,
   ITEM_TAKE,
   ITEM_TOUCH,
   KV_ATOMIC,
+  KV_IDEMPOTENT,
 } from '../../machine/kv/protocol/layout.ts';
 import { KV_GET, KV_INCREMENT, KV_PUT } from '../../machine/kv/protocol/single-key.ts';
 import type { Result, Target } from './transport.ts';
 
 /** The most payload bytes in one batch. A run is a single command, and must fit a `payloadBytesMax` of 64 KiB. */
 export const BATCH_BYTES_MAX = 1 << 15;
-const SHORT_RESULTS = [ITEM_PUT, ITEM_DELETE, ITEM_INCREMENT, ITEM_TOUCH, ITEM_TAKE];
+/** The operations whose result is not much longer than the operation itself. */
+const SHORT_RESULTS = [ITEM_PUT, ITEM_DELETE, ITEM_INCREMENT, ITEM_TOUCH, ITEM_TAKE, ITEM_APPEND, ITEM_STAMP];
 
 /**
  * How a call is sent: as a kv command inside a run, as it is and repeatedly (a query, or a command that has an id), or
@@ -120,6 +125,7 @@ export class Batcher {
 
 function hasShortReply(command: Uint8Array): boolean {
   const op = command[0];
+  if (op === KV_IDEMPOTENT) return hasShortReply(command.subarray(IDEMPOTENT_HEADER_BYTES));
   if (op !== KV_ATOMIC) return op >= KV_PUT && op <= KV_INCREMENT && op !== KV_GET;
   let checks = wordAt(command, 4);
   for (let at = ATOMIC_HEADER_BYTES; at < command.length; checks--) {

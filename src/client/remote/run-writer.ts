@@ -78,9 +78,14 @@ export class RunWriter {
     return this.#usedSlots - this.#freeSlots.length;
   }
 
+  /** False if only one run may be in flight. HTTP requests overtake each other, so most chained runs would be skipped. */
+  get isPipelined(): boolean {
+    return this.#canChain && this.#transport.protocol !== 'http';
+  }
+
   /** True if `write` may be called while earlier runs are in flight. */
   get canOverlap(): boolean {
-    return this.#canChain && this.#clockOffset !== undefined && !this.#isDraining && this.#openRuns < SLOTS;
+    return this.isPipelined && this.#clockOffset !== undefined && !this.#isDraining && this.#openRuns < SLOTS;
   }
 
   /** Sends the commands as one run, and resolves with a result per command. It never rejects. */

@@ -27,6 +27,11 @@ interface Waiting {
 const isOpen = ({ batch, next }: Waiting): boolean => next < batch.payloads.length;
 const isUnknown = (result: Result): boolean => (result as SynodError).code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
 
+function hasLimitsOf(batch: Batch, first: Batch): boolean {
+  const slackMs = batch.deadline - first.deadline;
+  return batch.signal === first.signal && slackMs >= 0 && slackMs <= DEADLINE_SLACK * batch.timeoutMs;
+}
+
 export class WriteQueue {
   readonly #transport: Transport;
   readonly #target: Target;
@@ -96,45 +101,62 @@ export class WriteQueue {
   #take(bytesMax: number): Waiting[] {
     const taken = [this.#waiting[this.#head++]];
     const first = taken[0].batch;
+    const now = performance.now();
     let [count, bytes] = [first.payloads.length, first.bytes];
     for (; this.#head < this.#waiting.length; this.#head++) {
       const entry = this.#waiting[this.#head];
       const { batch } = entry;
       if (!isOpen(entry)) continue;
+      // An expired batch would be applied under the deadline of another.
+      if (batch.deadline <= now || first.deadline <= now) break;
       count += batch.payloads.length;
       bytes += batch.bytes;
       if (batch.delivery !== first.delivery || count > RUN_RECORDS_MAX || bytes > bytesMax) break;
-      const slackMs = batch.deadline - first.deadline;
-      const hasSameLimits =
-        batch.signal === first.signal && slackMs >= 0 && slackMs <= DEADLINE_SLACK * batch.timeoutMs;
-      if (first.delivery === 'run' ? !hasSameLimits : this.#transport.protocol === 'http') break;
+      // Without a pipeline each run costs a round trip, so it takes batches with any limits.
+      const needsOwnRun = this.#runs.isPipelined && !hasLimitsOf(batch, first);
+      if (first.delivery === 'run' ? needsOwnRun : this.#transport.protocol === 'http') break;
       taken.push(entry);
     }
     return taken;
   }
 
-  async #sendRun(entries: Waiting[]): Promise<void> {
-    for (const entry of entries) this.#unguard(entry);
+  /** Returns the limits of the entries' request. An entry with narrower limits ends by its own guard. */
+  #shareLimits(entries: Waiting[]): Limits {
+    const first = entries[0].batch;
+    const isAlike = first.delivery === 'run' && entries.every(({ batch }) => hasLimitsOf(batch, first));
+    const limits: Limits = isAlike
+      ? first
+      : {
+          deadline: Math.max(...entries.map(({ batch }) => batch.deadline)),
+          signal: entries.every(({ batch }) => batch.signal === first.signal) ? first.signal : undefined,
+        };
+    for (const entry of entries) {
+      if (entry.batch.deadline < limits.deadline || entry.batch.signal !== limits.signal) this.#guard(entry);
+      else this.#unguard(entry);
+    }
+    return limits;
+  }
+
+  async #sendRun(taken: Waiting[]): Promise<void> {
+    const limits = this.#shareLimits(taken);
+    const entries = taken.filter(isOpen);
+    for (const entry of entries) entry.doubts += 1;
     const commands = entries.length === 1 ? entries[0].batch.payloads : entries.flatMap(({ batch }) => batch.payloads);
     this.#openRuns += 1;
-    const results = await this.#runs.write(commands, entries[0].batch);
+    const results = await this.#runs.write(commands, limits);
     this.#openRuns -= 1;
     let at = 0;
-    for (const entry of entries) while (isOpen(entry)) this.#answer(entry, results[at++]);
+    for (const entry of entries) {
+      while (isOpen(entry)) this.#answer(entry, results[at + entry.next]);
+      at += entry.batch.payloads.length;
+    }
     this.#advance();
   }
 
   /** Sends commands that no run can hold. A node applies those of one request in order. */
   async #sendGroup(entries: Waiting[]): Promise<void> {
-    const { delivery, signal } = entries[0].batch;
-    const limits: Limits = {
-      deadline: Math.max(...entries.map(({ batch }) => batch.deadline)),
-      signal: entries.every(({ batch }) => batch.signal === signal) ? signal : undefined,
-    };
-    for (const entry of entries) {
-      if (entry.batch.deadline < limits.deadline || entry.batch.signal !== limits.signal) this.#guard(entry);
-      else this.#unguard(entry);
-    }
+    const { delivery } = entries[0].batch;
+    const limits = this.#shareLimits(entries);
     // A command that cannot be repeated stays with a silent node until its deadline. Later writes do not wait for that.
     let isOvertaken = false;
     const onStall = (): void => {

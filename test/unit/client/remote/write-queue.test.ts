@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { queue } from '../../../../src/client/recipes/queue.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { KV_RUN } from '../../../../src/machine/kv/protocol/layout.ts';
@@ -70,17 +71,18 @@ for (const [protocol, options] of [
     await fc.assert(property, { seed: 1, numRuns: effort(8, 60), endOnFailure: true });
   });
 
-  test('runs overlap from kv version 4 on, and a late one is not overtaken', async () => {
-    const cluster = new KvCluster().upgrade();
-    const { store, intercept } = await open(cluster);
-    let runs = 0;
-    intercept(async (key, command) => {
-      if (command[0] === KV_RUN && ++runs === 1) await until(() => runs >= 3);
-      return cluster.apply(key, command);
+  if (protocol === 'pipelined')
+    test('runs overlap from kv version 4 on, and a late one is not overtaken', async () => {
+      const cluster = new KvCluster().upgrade();
+      const { store, intercept } = await open(cluster);
+      let runs = 0;
+      intercept(async (key, command) => {
+        if (command[0] === KV_RUN && ++runs === 1) await until(() => runs >= 3);
+        return cluster.apply(key, command);
+      });
+      await store.putMany(range(600).map((i) => ['key', `${i}`]));
+      assert.is((await store.get('key'))?.value, '599');
     });
-    await store.putMany(range(600).map((i) => ['key', `${i}`]));
-    assert.is((await store.get('key'))?.value, '599');
-  });
 
   test('a write that waits ends at its own limit and is not sent, like one with a negative timeout', async () => {
     const cluster = new KvCluster();
@@ -144,6 +146,27 @@ for (const [protocol, options] of [
     assert.is((await client.propose('k', Uint8Array.of(2)))[0], 2);
     await client.close();
     assert.is(await held, 'ERR_SYNOD_OUTCOME_UNKNOWN');
+  });
+
+  test('without a pipeline, the writes that wait share a run, and each keeps its limits and its result', async () => {
+    const cluster = protocol === 'HTTP' ? new KvCluster().upgrade() : new KvCluster();
+    const { client, store, intercept } = await open(cluster);
+    const controller = new AbortController();
+    let runs = 0;
+    intercept(async (key, command) => {
+      if (command[0] === KV_RUN && ++runs === 2) controller.abort();
+      return cluster.apply(key, command);
+    });
+    const first = store.put('first', '', { timeout: 50_000 });
+    const aborted = codeOf(store.put('aborted', '', { signal: controller.signal }));
+    const jobs = range(20).map((i) => queue(client, 'jobs').add(i));
+    const sums = range(20).map((i) => store.increment('n', 1, { id: `${i}`, signal: new AbortController().signal }));
+    await Promise.all([first, ...jobs]);
+    assert.equal(
+      await Promise.all(sums),
+      range(20).map((i) => i + 1),
+    );
+    assert.equal([await aborted, runs], ['ERR_SYNOD_OUTCOME_UNKNOWN', 2]);
   });
 
   test.run();
