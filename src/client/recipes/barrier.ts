@@ -6,7 +6,7 @@ import { checkInteger, checkOptions } from '../store/check-options.ts';
 import type { KeepAlive } from '../store/keep-alive.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { HoldOptions } from '../store/types.ts';
-import { aborted, type RecipeStore, recipeStore, ttlOf, withDeadline } from './namespace.ts';
+import { aborted, type RecipeStore, recipeStore, throughOutages, ttlOf, withDeadline } from './namespace.ts';
 import { leave, putHeldKey } from './wait-queue.ts';
 
 /** How long a barrier stays open for processes that arrive late. */
@@ -27,18 +27,23 @@ export async function barrier(
   const parties = checkInteger('parties', options?.parties, 1);
   const recipe = recipeStore<string>(host, 'barrier', name);
   const ttlMs = ttlOf(options);
-  return withDeadline(recipe.calls, options, (signal) => waitForParties(recipe, parties, ttlMs, signal));
+  // Every attempt writes the same key, so that one left over from an outage does not count as another party.
+  const key = `party/${crypto.randomUUID()}`;
+  return withDeadline(recipe.calls, options, (signal) =>
+    throughOutages(() => waitForParties(recipe, key, parties, ttlMs, signal), signal),
+  );
 }
 
 async function waitForParties(
   recipe: RecipeStore<string>,
+  key: string,
   parties: number,
   ttlMs: number,
   signal?: AbortSignal,
 ): Promise<void> {
   const { store } = recipe;
   while (!signal?.aborted) {
-    const { hold } = await putHeldKey(recipe, { key: `party/${crypto.randomUUID()}`, value: '' }, { ttlMs, signal });
+    const { hold } = await putHeldKey(recipe, { key, value: '' }, { ttlMs, signal });
     const party = hold as KeepAlive;
     const isOver = AbortSignal.any([party.signal, ...(signal === undefined ? [] : [signal])]);
     const present = new Set<string>();

@@ -1,7 +1,7 @@
 /** Elects a leader among the application's processes. It is independent of the leaders of the shards. */
 import { json } from '../../api/codecs.ts';
 import type { ReadOptions } from '../../api/options.ts';
-import { checkOptions } from '../store/check-options.ts';
+import { checkOptions, withDefaults } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { HoldOptions, Lock } from '../store/types.ts';
 import { type RecipeStore, recipeStore } from './namespace.ts';
@@ -44,7 +44,8 @@ export function election(host: Host, name: string, given?: Partial<HoldOptions>)
       checkOptions('election.campaign', waiting);
       const signals = [options.signal, waiting?.signal].filter((one) => one != null);
       const any = signals.length === 0 ? {} : { signal: AbortSignal.any(signals) };
-      return (await enter(recipe, { mode: 'exclusive', value }, { ...options, ...waiting, ...any })) as Lock;
+      const holding = { ...options, ...withDefaults(waiting, options), ...any };
+      return (await enter(recipe, { mode: 'exclusive', value }, holding)) as Lock;
     },
     async leader(reading) {
       checkOptions('election.leader', reading);

@@ -37,7 +37,6 @@ export class LiveConfig<Value extends object>
   readonly #controller = new AbortController();
   #value: Value;
   #revision = 0;
-  #isReloading = false;
   readonly #codec: Codec<Value>;
 
   constructor(store: Store<{ [key: string]: Uint8Array }>, defaults: Value, codec: Codec<Value>) {
@@ -70,14 +69,17 @@ export class LiveConfig<Value extends object>
 
   async #follow(onReady: () => void): Promise<void> {
     const { signal } = this.#controller;
+    // After a restore or a recreation of the cluster, a reload may find a lower revision, or no stored settings.
+    let reloaded: { value?: Uint8Array; revision: number } | undefined;
     for await (const change of this.#store.watch({ key: KEY }, { initial: true, signal })) {
-      // A `reset` event may mean that the cluster was recreated, so accept lower revisions until the reload has
-      // finished.
-      if (change.type === 'reset') this.#isReloading = true;
-      if (change.type === 'put') this.#receive(change.value, change.revision);
-      if (change.type !== 'ready') continue;
-      this.#isReloading = false;
-      onReady();
+      if (change.type === 'reset') reloaded = { revision: 0 };
+      else if (change.type === 'put' && reloaded !== undefined) reloaded = change;
+      else if (change.type === 'put' && change.revision > this.#revision) this.#receive(change.value, change.revision);
+      else if (change.type === 'ready' && reloaded !== undefined) {
+        if (reloaded.revision !== this.#revision) this.#receive(reloaded.value, reloaded.revision);
+        reloaded = undefined;
+        onReady();
+      }
     }
   }
 
@@ -85,11 +87,10 @@ export class LiveConfig<Value extends object>
    * Adopts a stored value and notifies the `change` listeners. Errors from decoding or from a listener are reported
    * instead of thrown, so that they do not end the watch.
    */
-  #receive(bytes: Uint8Array, revision: number): void {
-    if (this.#isReloading ? revision === this.#revision : revision <= this.#revision) return;
+  #receive(bytes: Uint8Array | undefined, revision: number): void {
     this.#revision = revision;
     try {
-      this.#value = { ...this.#defaults, ...this.#codec.decode(bytes) };
+      this.#value = { ...this.#defaults, ...(bytes && this.#codec.decode(bytes)) };
     } catch (error) {
       this.#report(error);
       return;

@@ -7,9 +7,11 @@ import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/cod
 import { onLimit } from '../../api/deadline.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
+import { withRetries } from '../store/change-feed.ts';
 import { checkInteger, show } from '../store/check-options.ts';
 import { HALF_PAIR, recipeKeys } from '../store/keyspace.ts';
 import { type Host, KvCalls } from '../store/kv-calls.ts';
+import { wholeMs } from '../store/operations.ts';
 import { StoreHandle } from '../store/store.ts';
 import type { HoldOptions, Store } from '../store/types.ts';
 
@@ -51,7 +53,7 @@ export function recipeStore<Value>(
 }
 
 export function ttlOf({ ttlMs = TTL_MS_DEFAULT }: Partial<HoldOptions>): number {
-  return checkInteger('ttlMs', ttlMs, TTL_MS_MIN);
+  return wholeMs('ttlMs', checkInteger('ttlMs', ttlMs, TTL_MS_MIN));
 }
 
 export function aborted(signal: AbortSignal): SynodError {
@@ -87,6 +89,15 @@ export async function withDeadline<Result>(
   } finally {
     cancel();
   }
+}
+
+/**
+ * Repeats `wait` when one of its calls gives up during an outage, so that only `signal` limits it. Wrong TLS settings
+ * are reported, because waiting would not help.
+ */
+export function throughOutages<Result>(wait: () => Promise<Result>, signal: AbortSignal | undefined): Promise<Result> {
+  const isOver = (error: unknown): boolean => signal?.aborted === true || 'isHandshake' in (error as SynodError);
+  return withRetries(wait, isOver);
 }
 
 /** Returns the latest revision of the shard that stores the keys of this lock, queue or other recipe. */

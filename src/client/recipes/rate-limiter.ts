@@ -7,9 +7,9 @@ import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import { checkInteger, checkOptions, invalid, show, withDefaults } from '../store/check-options.ts';
+import { checkInteger, checkOptions, checkRecipeId, invalid, show, withDefaults } from '../store/check-options.ts';
 import { recipeKeys } from '../store/keyspace.ts';
-import { type Host, KvCalls, limitOptions } from '../store/kv-calls.ts';
+import { type Host, KvCalls, limitOptions, type NamedOptions } from '../store/kv-calls.ts';
 
 export interface RateLimiter {
   /** Takes `count` tokens (default 1). If there are too few, it resolves with `ok: false` and takes none. */
@@ -48,7 +48,8 @@ export function rateLimiter(
   return {
     async take(given, count = 1, own) {
       checkOptions('rateLimiter.take', own);
-      const taking = withDefaults(own, defaults);
+      const taking: NamedOptions | undefined = withDefaults(own, defaults);
+      if (taking?.id !== undefined) checkRecipeId(taking.id);
       const next = calls.steps(limitOptions(taking));
       // Reject keys of other types. They would be converted to a string such as '[object Object]', so unrelated callers
       // would share one token bucket.

@@ -4,6 +4,7 @@
  */
 import { onAbort } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
+import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { readInspection } from '../../machine/kv/protocol/decode.ts';
 import { calendar, item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
@@ -105,11 +106,11 @@ class Scheduler {
     const { closeSignal } = this.#lock.calls.host;
     while (!this.#signal?.aborted) {
       if (closeSignal?.aborted) throw new SynodError('ERR_SYNOD_CLOSED', 'The handle of the schedule was closed.');
-      const next = await this.#whenNotFull(() => this.#runIfDue()).catch((error) => {
+      const pauseMs = await this.#whenNotFull(() => this.#runIfDue()).catch((error) => {
         if (!isPassing(error)) throw error;
-        return Date.now() + Math.min(this.#retryMs, 1000);
+        return Math.min(this.#retryMs, 1000);
       });
-      await sleep(Math.min(next - Date.now(), SLEEP_MS_MAX), [this.#signal, closeSignal]);
+      await sleep(pauseMs, [this.#signal, closeSignal]);
     }
   }
 
@@ -127,25 +128,25 @@ class Scheduler {
     }
   }
 
-  /** Runs the job unless it has completed in the current period. Returns the Unix time at which to check again. */
+  /** Runs the job unless it has completed in the current period. Returns the pause before the next check. */
   async #runIfDue(): Promise<number> {
     const signal = this.#signal;
     let period = this.#periodOf(Date.now());
-    if (await this.#isDone(period)) return period.end;
+    if (await this.#isDone(period)) return pauseAfter(period);
     const holding = { ttlMs: this.#ttlMs, ...(signal && { signal }) };
     const held = (await enter(this.#lock, { mode: 'exclusive' }, holding)) as KeepAlive;
     try {
       period = this.#periodOf(Date.now());
-      if (await this.#isDone(period)) return period.end;
-      if (!(await held.confirm(() => signal && { signal }))) return Date.now();
+      if (await this.#isDone(period)) return pauseAfter(period);
+      if (!(await held.confirm(() => signal && { signal }))) return 0;
       try {
         await this.#work({ period: new Date(period.start), token: held.token, signal: held.signal });
       } catch (error) {
         this.#onError(error);
-        return Date.now() + this.#retryMs;
+        return this.#retryMs;
       }
       await this.#complete(period, held);
-      return period.end;
+      return pauseAfter(period);
     } finally {
       await leave(held);
     }
@@ -197,6 +198,8 @@ class Scheduler {
   }
 }
 
+const pauseAfter = ({ end }: Period): number => Math.min(end - Date.now(), SLEEP_MS_MAX);
+
 /** Resolves after `ms`, or as soon as one of the signals is aborted. */
 function sleep(ms: number, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
   return new Promise((resolve) => {
@@ -205,7 +208,7 @@ function sleep(ms: number, signals: readonly (AbortSignal | undefined)[]): Promi
       for (const cancel of cancels) cancel?.();
       resolve();
     };
-    const timer = setTimeout(wake, Math.max(0, ms));
+    const timer = setTimeout(wake, Math.min(Math.max(0, ms), TIMER_MS_MAX));
     const cancels = signals.map((signal) => signal && onAbort(signal, wake));
     if (signals.some((signal) => signal?.aborted)) wake();
   });

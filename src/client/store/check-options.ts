@@ -142,6 +142,11 @@ export function checkInteger(name: string, value: number | undefined, min: numbe
   throw invalid(name, `an integer of at least ${min}`, value);
 }
 
+/** Validates the id of a recipe's call, which may also be a number. */
+export function checkRecipeId(id: unknown): void {
+  if (id === '' || (typeof id !== 'string' && typeof id !== 'number')) throw invalid('id', 'a non-empty string', id);
+}
+
 export function checkFunction(name: string, value: unknown): void {
   if (typeof value !== 'function') throw invalid(name, 'a function', value);
 }

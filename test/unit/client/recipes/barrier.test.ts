@@ -1,6 +1,7 @@
 /** Tests the barrier recipe. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
 import { barrier } from '../../../../src/client/recipes/barrier.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { codeOf } from '../../../support/code-of.ts';
@@ -34,13 +35,16 @@ test('a barrier opens only when all parties wait, and a killed party does not co
   assert.is(await never, 'ERR_SYNOD_ABORTED');
 });
 
-test('a party that retries after a lost reply counts once', async () => {
+test('a party counts once although a reply and its cleanup are lost', async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
   await kv(host).put('x', '');
+  const propose = host.propose.bind(host);
+  let calls = 0;
   host.lostAnswers = 1;
+  host.propose = (...call) =>
+    ++calls === 2 ? Promise.reject(new SynodError('ERR_SYNOD_TIMEOUT', 'Cut off.')) : propose(...call);
   const wait = (process = host) => barrier(process, 'start', { parties: 2, ttlMs: 60_000 });
-  assert.is(await codeOf(wait()), 'ERR_SYNOD_OUTCOME_UNKNOWN');
   let passed = 0;
   const again = wait().then(() => (passed += 1));
   const before = cluster.queries;

@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { limitsOf, waitWithin } from '../../../../src/api/deadline.ts';
 import type { ProposeOptions } from '../../../../src/api/options.ts';
+import { SynodError } from '../../../../src/base/errors.ts';
 import { barrier } from '../../../../src/client/recipes/barrier.ts';
 import { election } from '../../../../src/client/recipes/election.ts';
 import { liveConfig } from '../../../../src/client/recipes/live-config.ts';
@@ -121,6 +122,26 @@ test('a clear that fails after it has deleted keys does not claim that nothing w
   };
   assert.is(await codeOf(store.clear('', { signal: stop.signal })), 'ERR_SYNOD_OUTCOME_UNKNOWN');
   assert.is(await store.count(''), 500);
+});
+
+test('locks, elections and barriers outlast calls that fail during an outage, unless they must not wait', async () => {
+  const waits = ['lock', 'barrier', 'election, then campaign'].map((name) => CALLS[name]);
+  const tryLock = (host: ByteHost) => lock(host, 'l', { ifAvailable: true });
+  const codes = [...waits, tryLock].map(async (call) => {
+    const host = new KvCluster().process();
+    await kv(host).put('warm', '');
+    const propose = host.propose.bind(host);
+    let failures = 1;
+    host.propose = (...sent) =>
+      failures-- > 0 ? Promise.reject(new SynodError('ERR_SYNOD_NO_LEADER', 'No leader.')) : propose(...sent);
+    return codeOf(call(host, { timeout: 60_000, ...(call === CALLS['barrier'] && { parties: 1 }) }));
+  });
+  assert.equal(await Promise.all(codes), ['none', 'none', 'none', 'ERR_SYNOD_NO_LEADER']);
+});
+
+test('an undefined timeout does not replace the default of an election', async () => {
+  const campaign = election(HOSTS[0](), 'e', { timeout: 5 }).campaign('', { timeout: undefined } as never);
+  assert.is(await codeOf(campaign), 'ERR_SYNOD_TIMEOUT');
 });
 
 test.run();

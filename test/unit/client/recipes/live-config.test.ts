@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert';
 import { text } from '../../../../src/api/codecs.ts';
 import { liveConfig } from '../../../../src/client/recipes/live-config.ts';
 import { recipeStore } from '../../../../src/client/recipes/namespace.ts';
+import type { ByteHost } from '../../../../src/client/store/kv-calls.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
@@ -60,6 +61,22 @@ test('an update that throws or returns no object changes neither the settings no
     [{ hosts: ['a'], limit: 2 }, ['a']],
   );
   assert.is(await codeOf(liveConfig(host, 'app', undefined as never)), 'ERR_SYNOD_CONFIG');
+});
+
+test('a recreated cluster without settings brings back the defaults, and its updates arrive', async () => {
+  let cluster = new KvCluster().process();
+  const host: ByteHost = {
+    routing: cluster.routing,
+    propose: (...call) => cluster.propose(...call),
+    read: (...call) => cluster.read(...call),
+  };
+  await using config = await liveConfig(host, 'app', { defaults: { limit: 0 } });
+  const { store } = recipeStore(cluster, 'config', 'app');
+  for (let limit = 1; limit <= 9; limit++) await store.put('value', { limit });
+  await until(() => config.value.limit === 9);
+  cluster = new KvCluster().upgrade().process();
+  await until(() => config.value.limit === 0);
+  assert.equal(await config.update(() => ({ limit: -1 })), { limit: -1 });
 });
 
 test.run();

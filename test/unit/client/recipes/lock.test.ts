@@ -102,4 +102,24 @@ test('null counts as no options', async () => {
   assert.is(held.name, 'job');
 });
 
+test('a write that is repeated with its id gets its first result although its lock or lease is lost', async () => {
+  const cluster = new KvCluster().upgrade();
+  const store = kv(cluster.process());
+  const held = await lock(cluster.process(), 'book', { ttlMs: 1500 });
+  const lease = await store.lease({ ttlMs: 60_000 });
+  const write = (id: string) => [store.put('a', id, { held, id }), store.put('b', id, { lease, id })];
+  const first = await Promise.all(write('first'));
+  await lease.release();
+  cluster.advance(2000);
+  await until(() => held.signal.aborted);
+  assert.equal(await Promise.all(write('first')), first);
+  assert.equal(await Promise.all(write('second').map(codeOf)), ['ERR_SYNOD_LOST', 'ERR_SYNOD_LOST']);
+  assert.equal([(await store.get('a'))?.value, await store.get('b')], ['first', undefined]);
+  assert.ok(await store.put('a', 'second', { id: 'second' }));
+});
+
+test('a time to live that the shard would not take is rejected as an option', async () => {
+  assert.is(await codeOf(lock(new KvCluster().process(), 'book', { ttlMs: 2 ** 52 + 1 })), 'ERR_SYNOD_CONFIG');
+});
+
 test.run();

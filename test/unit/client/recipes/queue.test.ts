@@ -2,7 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Codec, json } from '../../../../src/api/codecs.ts';
+import { SynodError } from '../../../../src/base/errors.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';
+import { mayGrow } from '../../../../src/machine/kv/protocol/encode.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
@@ -88,6 +90,21 @@ test('a job that fails too often is listed as failed with its error, and can be 
   assert.is(await codeOf(mails.process(work, { concurrency: 0 })), 'ERR_SYNOD_CONFIG');
   assert.is(await codeOf(mails.process(undefined as never)), 'ERR_SYNOD_CONFIG');
   assert.throws(() => queue(cluster.process(), 'mails', { attemptsMax: 0 }), /Invalid attemptsMax/);
+});
+
+test('a job fails although the state has no room for its error, and can be retried', async () => {
+  const host = new KvCluster().upgrade().process();
+  const jobs = queue(host, 'jobs', { attemptsMax: 1 });
+  await jobs.add('job', { id: 'one' });
+  const propose = host.propose.bind(host);
+  host.propose = (key, command, options) =>
+    mayGrow(command) ? Promise.reject(new SynodError('ERR_SYNOD_STATE_FULL', 'Full.')) : propose(key, command, options);
+  const stop = new AbortController();
+  await jobs.process(async () => Promise.reject(stop.abort()), { signal: stop.signal });
+  assert.equal(await jobs.status(), { waiting: 0, taken: 0, failed: 1 });
+  for await (const { id, error } of jobs.failed()) assert.match(`${id} ${error}`, /^one .*memory limit/);
+  host.propose = propose;
+  assert.ok(await jobs.retry('one'));
 });
 
 test.run();

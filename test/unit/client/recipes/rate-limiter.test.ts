@@ -54,4 +54,9 @@ test('a limiter needs a name', () => {
   );
 });
 
+test('an empty id is rejected, because all calls with it would count as one', async () => {
+  const limiter = rateLimiter(new KvCluster().process(), 'api', { limit: 1, perMs: 1000 });
+  for (const id of [null, '', {}]) assert.is(await codeOf(limiter.take('ann', 1, { id } as never)), 'ERR_SYNOD_CONFIG');
+});
+
 test.run();

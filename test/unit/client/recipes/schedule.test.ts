@@ -122,4 +122,21 @@ test('an invalid period is rejected', async () => {
     );
 });
 
+test('the pause after a failed run is not cut short by the checks of the clock', async () => {
+  const { setTimeout: original } = globalThis;
+  const stop = new AbortController();
+  const pauses: number[] = [];
+  globalThis.setTimeout = ((call: () => void, ms: number) => {
+    if (ms >= 60_000 && pauses.push(ms)) queueMicrotask(() => stop.abort());
+    return original(call, ms);
+  }) as never;
+  const options = { everyMs: YEAR_MS, retryMs: 3_600_000, onError() {}, signal: stop.signal };
+  await schedule(new KvCluster().process(), 'report', () => Promise.reject(new Error('failed')), options).finally(
+    () => {
+      globalThis.setTimeout = original;
+    },
+  );
+  assert.equal(pauses, [3_600_000]);
+});
+
 test.run();

@@ -98,7 +98,12 @@ test('a lost reply leaves no ticket in the queue', async () => {
   await line(host).store.put('x', { mode: 'shared' });
   await line(host).store.delete('x');
   host.lostAnswers = 1;
-  assert.is(await codeOf(come(host)), 'ERR_SYNOD_OUTCOME_UNKNOWN');
+  const held = await come(host);
+  await standing(cluster, 1);
+  await held?.release();
+  await standing(cluster, 0);
+  host.lostAnswers = 1;
+  assert.is(await codeOf(come(host, { ifAvailable: true })), 'ERR_SYNOD_OUTCOME_UNKNOWN');
   await standing(cluster, 0);
 });
 

@@ -145,4 +145,21 @@ test('a large transaction restarts if a key that it read was written, even if th
   }
 });
 
+test('a transaction writes nothing if a lease ends before its commit', async () => {
+  const store = kv(new KvCluster().process());
+  const lease = await store.lease({ ttlMs: 60_000 });
+  const committed = store.transaction(async (tx) => {
+    tx.put('k', 'v', { lease });
+    await lease.release();
+  });
+  assert.equal([await codeOf(committed), await store.get('k')], ['ERR_SYNOD_LOST', undefined]);
+});
+
+test('a transaction can replace a value that it could not decode', async () => {
+  const host = new KvCluster().process();
+  await kv(host).put('k', '{');
+  await kv(host, { codec: json }).transaction((tx) => tx.get('k').catch(() => tx.put('k', 1)));
+  assert.is((await kv(host).get('k'))?.value, '1');
+});
+
 test.run();
