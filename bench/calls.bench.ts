@@ -7,8 +7,10 @@ import { closing } from './calls/setup.ts';
 import { CALLERS, type CallsCase, get, increment, latency, put, putMany, singlePut } from './calls/store-cases.ts';
 import { httpPut, lanes, threeNodes } from './calls/system-cases.ts';
 import { fourShards, starts } from './everyday.ts';
-import type { Settings } from './flags.ts';
 import type { BenchCase } from './harness.ts';
+
+/** Large values are measured this many times as long, so that every window includes snapshots. */
+const SNAPSHOT_WINDOWS = 10;
 
 const CASES: Readonly<Record<string, CallsCase>> = {
   'put-small': put(CALLERS),
@@ -23,7 +25,7 @@ const CASES: Readonly<Record<string, CallsCase>> = {
   'http-2': httpPut(2),
   'http-64': httpPut(64),
   'lanes-small': lanes(),
-  'lanes-1k': lanes(1024),
+  'lanes-1k': lanes(1024, SNAPSHOT_WINDOWS),
   'three-nodes': threeNodes,
   latency,
   'four-shards-8': fourShards(8),
@@ -31,11 +33,10 @@ const CASES: Readonly<Record<string, CallsCase>> = {
   starts,
 };
 
-/** The benchmark cases that a smoke run skips, because each differs little from another case. */
-const VARIANTS = ['put-many-64', 'put-ttl', 'increment', 'put-1k', 'put-16k', 'http-64', 'lanes-1k', 'four-shards-64'];
-
-export function callsCases({ smoke }: Settings): BenchCase[] {
-  return Object.entries(CASES)
-    .filter(([name]) => !smoke || !VARIANTS.includes(name))
-    .map(([name, run]) => ({ suite: 'calls', name, run: (context) => closing((stack) => run(context, stack)) }));
+export function callsCases(): BenchCase[] {
+  return Object.entries(CASES).map(([name, run]) => ({
+    suite: 'calls',
+    name,
+    run: (context) => closing((stack) => run(context, stack)),
+  }));
 }

@@ -11,13 +11,18 @@ import { freePorts } from '../test/support/node-process.ts';
 import { startServedNodes } from '../test/support/served-nodes.ts';
 import { measureHttpPuts } from './client-http.ts';
 import { CommandNodes } from './command-nodes.ts';
+import { middle } from './compare.ts';
 import type { BenchCase, Context } from './harness.ts';
 import { missingEtcd, startEtcd } from './peers/etcd.ts';
 import { missingRedis } from './peers/redis.ts';
-import { median } from './repeat.ts';
 import type { Figures } from './row.ts';
 
-const ROUNDS = 3;
+const ROUNDS = 7;
+/**
+ * The warm-up of the nodes, as a multiple of the measured time. V8 optimizes code that runs once per consensus round
+ * only after about 10,000 rounds.
+ */
+const WARM_UP_TIMES = 4;
 const KEYS = Array.from({ length: 10_000 }, (_, index) => `key-${index}`);
 
 type Call = (key: string) => PromiseLike<unknown>;
@@ -100,15 +105,19 @@ async function compare({ settings, scratch }: Context, callers: number, name: ke
   await using client = openClient({ url: cluster.urls });
   const store = kv(client);
   const value = 'v'.repeat(settings.payload);
-  // The first round is the warm-up. V8 needs several seconds to compile code that runs only once per consensus round.
+  // Returns both median rates, and the median of their ratios within a round.
   const measure = async (own: Call, other: Call | undefined): Promise<number[]> => {
-    const rates: number[][] = [[], []];
-    for (let round = 0; round <= ROUNDS; round++) {
-      const ms = 1000 * settings.seconds * (round === 0 ? 2 : 1);
-      rates[0].push(await callsPerSecond(own, callers, ms));
-      if (other) rates[1].push(await callsPerSecond(other, callers, ms));
+    const ms = 1000 * settings.seconds;
+    const rounds = settings.smoke ? 1 : ROUNDS;
+    const rateOf = (call: Call | undefined, time: number) => (call ? callsPerSecond(call, callers, time) : 0);
+    await rateOf(own, WARM_UP_TIMES * ms);
+    await rateOf(other, ms);
+    const rates: number[][] = [];
+    for (let round = 0; round < rounds; round++) {
+      const pair = [await rateOf(own, ms / rounds), await rateOf(other, ms / rounds)];
+      rates.push([...pair, pair[0] / pair[1]]);
     }
-    return rates.map((all) => median(all.slice(1).sort((a, b) => a - b)));
+    return rates[0].map((_, column) => middle(rates.map((rate) => rate[column])));
   };
   const puts = await measure((key) => store.put(key, value), peer && ((key) => peer.put(key, value)));
   const gets = await measure((key) => store.get(key), peer?.get);
@@ -117,9 +126,9 @@ async function compare({ settings, scratch }: Context, callers: number, name: ke
   return {
     ...figures,
     [`${name}PerSecond`]: puts[1],
-    [`${name}Times`]: puts[0] / puts[1],
+    [`${name}Times`]: puts[2],
     [`${name}GetsPerSecond`]: gets[1],
-    [`${name}GetTimes`]: gets[0] / gets[1],
+    [`${name}GetTimes`]: gets[2],
   };
 }
 

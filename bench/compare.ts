@@ -1,7 +1,7 @@
 /**
  * Measures Synod and its baselines or competing engines in alternating rounds, so that a slow period of the host
- * affects all of them. The result is the median of each, and the ratio of Synod's median to each of the others. If
- * another engine fails, its error is reported and that round is ignored.
+ * affects all of them. The result is the median of each, and the median of Synod's ratios to each of the others within
+ * a round. If another engine fails, its error is reported and that round is ignored.
  */
 import { median } from './repeat.ts';
 import type { Figures } from './row.ts';
@@ -25,7 +25,7 @@ export interface Rounds {
   unit: 'PerSecond' | 'P50Us';
 }
 
-const middle = (values: number[]): number => median(values.sort((a, b) => a - b));
+export const middle = (values: number[]): number => median(values.toSorted((a, b) => a - b));
 
 /**
  * Returns a one-line description of a failed run: the first line of the child process's stderr, or else of the error
@@ -38,7 +38,12 @@ export function failureOf(error: unknown): string {
 
 export async function compare(own: Measure, others: Others, { rounds, ms, unit }: Rounds): Promise<Figures> {
   const results: number[] = [];
-  const peers = Object.entries(others).map(([name, measure]) => ({ name, measure, results: [] as number[] }));
+  const peers = Object.entries(others).map(([name, measure]) => ({
+    name,
+    measure,
+    results: [] as number[],
+    ratios: [] as number[],
+  }));
   const figures: Figures = {};
   for (let round = 0; round < rounds; round++) {
     results.push(await own(ms));
@@ -46,18 +51,19 @@ export async function compare(own: Measure, others: Others, { rounds, ms, unit }
       if (typeof peer.measure === 'string') figures[`${peer.name}Missing`] = peer.measure;
       if (typeof peer.measure !== 'function') continue;
       try {
-        peer.results.push(await peer.measure(ms));
+        const theirs = await peer.measure(ms);
+        peer.results.push(theirs);
+        peer.ratios.push(results[round] / theirs);
       } catch (error) {
         figures[`${peer.name}Failed`] = failureOf(error);
       }
     }
   }
-  const result = middle(results);
-  figures[unit === 'PerSecond' ? 'opsPerSecond' : 'p50Us'] = result;
-  for (const { name, results: theirs } of peers) {
+  figures[unit === 'PerSecond' ? 'opsPerSecond' : 'p50Us'] = middle(results);
+  for (const { name, results: theirs, ratios } of peers) {
     if (theirs.length === 0) continue;
     figures[`${name}${unit}`] = middle(theirs);
-    figures[`${name}Times`] = result / middle(theirs);
+    figures[`${name}Times`] = middle(ratios);
   }
   return figures;
 }

@@ -6,38 +6,31 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as synod from '../src/index.ts';
 import { closedLoop } from './calls/load.ts';
-import { type Closers, keysOf, textOf } from './calls/setup.ts';
+import { type Closers, inRounds, keysOf, textOf, warmUp } from './calls/setup.ts';
+import { type Measure, middle } from './compare.ts';
 import type { Context } from './harness.ts';
-import { median } from './repeat.ts';
 import type { Figures } from './row.ts';
 
 const ROUNDS = 5;
-/** The time in which the leaders gather and V8 optimizes. */
-const WARM_UP_MS = 5000;
+/** The time in which the leaders gather. */
+const GATHERING_MS = 3000;
 const SECTOR_BYTES = 512;
-
-const middle = (values: number[]): number => median(values.toSorted((left, right) => left - right));
 
 /** Compares the puts of four shards with those of one, in alternating rounds. */
 export function fourShards(callers: number) {
   return async ({ settings, scratch }: Context, stack: Closers): Promise<Figures> => {
     const [keys, value] = [keysOf(settings.keys), textOf(settings.payload)];
-    const measures: ((ms: number) => Promise<number>)[] = [];
+    const measures: Measure[] = [];
     for (const shards of [1, 4]) {
       const cluster = await synod.openCluster({ directory: scratch(), shards });
       stack.push(() => cluster.close());
       const store = synod.kv(cluster);
       measures.push((ms) => closedLoop((n) => store.put(keys.at(n), value), callers, ms));
-      if (!settings.smoke) await measures[measures.length - 1](WARM_UP_MS);
     }
-    const rounds: number[][] = [];
-    const ms = (1000 * settings.seconds) / ROUNDS;
-    for (let round = 0; round < ROUNDS; round++) rounds.push([await measures[0](ms), await measures[1](ms)]);
-    return {
-      ...{ shards: 4, inFlight: callers, opsPerSecond: middle(rounds.map(([, four]) => four)) },
-      oneShardPerSecond: middle(rounds.map(([one]) => one)),
-      oneShardTimes: middle(rounds.map(([one, four]) => four / one)),
-    };
+    const [oneShard, own] = measures;
+    await warmUp(settings, [oneShard]);
+    if (!settings.smoke) await own(GATHERING_MS);
+    return { shards: 4, inFlight: callers, ...(await inRounds(settings, [own], { oneShard })) };
   };
 }
 

@@ -19,7 +19,7 @@ const EXIT_USAGE = 2;
  * needs.
  */
 const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<BenchCase[]>>> = {
-  calls: async (settings) => (await import('./calls.bench.ts')).callsCases(settings),
+  calls: async () => (await import('./calls.bench.ts')).callsCases(),
   ring: async () => (await import('./ring.bench.ts')).ringCases(),
   paxos: async () => (await import('./paxos.bench.ts')).paxosCases(),
   apply: async () => (await import('./apply.bench.ts')).applyCases(),
@@ -43,8 +43,11 @@ const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<Bench
   limits: async () => (await import('./limits.bench.ts')).limitsCases(),
 };
 
-/** A smoke run skips these cases, which take seconds at any size and differ little from another case. */
-const SLOW_VARIANTS = ['catch-up-slow-reads', 'catch-up-one-process', 'written-10m', 'client-4096', 'lane-rdma-shm'];
+/** A smoke run skips these cases, because each differs little from another case. */
+const VARIANTS = [
+  ...['put-many-64', 'put-ttl', 'increment', 'put-1k', 'put-16k', 'http-64', 'lanes-1k', 'four-shards-64'],
+  ...['catch-up-slow-reads', 'catch-up-one-process', 'written-10m', 'client-4096', 'lane-rdma-shm'],
+];
 
 async function main(args: readonly string[]): Promise<number> {
   const settings = parseFlags(args);
@@ -58,8 +61,7 @@ async function main(args: readonly string[]): Promise<number> {
   const rows: Row[] = [];
   for (const suite of settings.suites) {
     for (const benchCase of await casesOf(suite, settings)) {
-      if (!benchCase.name.includes(settings.only) || (settings.smoke && SLOW_VARIANTS.includes(benchCase.name)))
-        continue;
+      if (!benchCase.name.includes(settings.only) || (settings.smoke && VARIANTS.includes(benchCase.name))) continue;
       const row = await runCase(benchCase, settings, machine);
       rows.push(row);
       console.log(settings.json ? toJson(row) : toText(row));

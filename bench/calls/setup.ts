@@ -11,15 +11,11 @@ import type { Context } from '../harness.ts';
 import { buildRaft, type PeerLoad, type PeerRun, runRaft } from '../peers/c-raft.ts';
 import { missingRedis, runRedis } from '../peers/redis.ts';
 import type { Figures } from '../row.ts';
+import { warmUp as untilCompiled } from '../thread-time.ts';
 
 export type Build = typeof synod;
 
-const ROUNDS = 3;
-/**
- * The length of the warm-up, as a multiple of one measurement round (a second by default). V8 needs about this long to
- * optimize the engine's code in every thread.
- */
-const WARM_UP_WINDOWS = 5;
+export const ROUNDS = 7;
 const FILL_CALLS = 4096;
 
 /**
@@ -101,21 +97,28 @@ export function peersOf(
 
 export const windowMs = ({ seconds }: Settings): number => (1000 * seconds) / ROUNDS;
 
-export async function warmUp(settings: Settings, measures: readonly Measure[]): Promise<void> {
-  if (!settings.smoke) for (const measure of measures) await measure(WARM_UP_WINDOWS * windowMs(settings));
+/** Runs each load for the measured time, in which the leaders settle, and then until V8 has optimized every thread. */
+export async function warmUp({ smoke, seconds }: Settings, measures: readonly Measure[]): Promise<void> {
+  for (const measure of smoke ? [] : measures) {
+    await measure(1000 * seconds);
+    await untilCompiled(measure, seconds);
+  }
 }
 
 /**
  * Warms up, and then measures `builds` and `others` in alternating rounds. The first entry of `builds` is the current
- * Synod build, and the optional second is an earlier build to compare with.
+ * Synod build, and the optional second is an earlier build to compare with. The builds' windows are `stretch` times as
+ * long as those of the others.
  */
 export async function inRounds(
   settings: Settings,
   builds: readonly Measure[],
   others: Others,
   unit: Rounds['unit'] = 'PerSecond',
+  stretch = 1,
 ): Promise<Figures> {
   await warmUp(settings, builds);
   const rounds = settings.smoke ? 1 : ROUNDS;
-  return compare(builds[0], { base: builds[1], ...others }, { rounds, ms: windowMs(settings), unit });
+  const [own, base] = builds.map((build) => (ms: number) => build(stretch * ms));
+  return compare(own, { base, ...others }, { rounds, ms: windowMs(settings), unit });
 }

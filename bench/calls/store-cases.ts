@@ -3,13 +3,13 @@ import { writeFileSync } from 'node:fs';
 import { Histogram } from '../../src/base/histogram.ts';
 import { LOG_BLOCK_BYTES, SUBMISSION_BYTES_MAX } from '../../src/base/limits.ts';
 import type { Store } from '../../src/index.ts';
-import type { Measure, Others } from '../compare.ts';
+import { type Measure, middle, type Others } from '../compare.ts';
 import type { Context } from '../harness.ts';
 import { RawDisk } from '../raw-medium.ts';
 import type { Figures } from '../row.ts';
-import { type Curve, latencyChart } from './chart.ts';
-import { type Call, closedLoop, fixedRate, medianAlone, promiseFloor } from './load.ts';
-import { buildsOf, type Closers, inRounds, keysOf, openStore, peersOf, textOf, warmUp, windowMs } from './setup.ts';
+import { latencyChart } from './chart.ts';
+import { type Call, closedLoop, fixedRate, medianAlone, promiseFloor, type RatePoint } from './load.ts';
+import { buildsOf, type Closers, inRounds, keysOf, openStore, peersOf, ROUNDS, textOf, windowMs } from './setup.ts';
 
 export type CallsCase = (context: Context, stack: Closers) => Promise<Figures>;
 
@@ -18,6 +18,7 @@ const BATCH = 256;
 /** The cap on the total size of the stored values. Cases with larger values use fewer keys to stay near it. */
 const STATE_BYTES = 1e8;
 const LOAD_PERCENTS = [10, 50, 90];
+const RATE_FIELDS = ['perSecond', 'p50Us', 'p99Us'] as const;
 
 async function storesOf(context: Context, stack: Closers): Promise<Store[]> {
   const stores: Store[] = [];
@@ -126,30 +127,31 @@ export const singlePut: CallsCase = async (context, stack) => {
 };
 
 /**
- * Measures put latency at fixed percentages of each build's maximum throughput. If `--svg` names a file, a chart of the
- * results is written to it.
+ * Measures put latency at fixed rates, in alternating rounds. The rates are percentages of the maximum throughput of the
+ * slower build, so that both get the same load. If `--svg` names a file, a chart of the results is written to it.
  */
 export const latency: CallsCase = async (context, stack) => {
   const { settings } = context;
   const calls = (await storesOf(context, stack)).map(putsOf(context, settings.payload));
-  const ms = windowMs(settings);
-  const curves: Curve[] = [];
+  const loops = calls.map((call) => looping(call, CALLERS));
+  const saturated = await inRounds(settings, loops, {});
+  const maximum = Math.min(Number(saturated['opsPerSecond']), Number(saturated['basePerSecond'] ?? Infinity));
+  const curves = calls.map((_, index) => ({ name: index === 0 ? 'this build' : 'base', points: [] as RatePoint[] }));
   const figures: Figures = {};
-  for (const [index, call] of calls.entries()) {
-    await warmUp(settings, [looping(call, CALLERS)]);
-    const maximum = await closedLoop(call, CALLERS, ms);
-    const points = [];
-    for (const percent of LOAD_PERCENTS) {
-      const point = await fixedRate(call, (maximum * percent) / 100, 2 * ms);
+  for (const percent of LOAD_PERCENTS) {
+    const rounds = calls.map((): RatePoint[] => []);
+    for (let round = 0; round < (settings.smoke ? 1 : ROUNDS); round++)
+      for (const [index, call] of calls.entries())
+        rounds[index].push(await fixedRate(call, (maximum * percent) / 100, windowMs(settings)));
+    for (const [index, points] of rounds.entries()) {
+      const [perSecond, p50Us, p99Us] = RATE_FIELDS.map((field) => middle(points.map((point) => point[field])));
       const name = `${index === 0 ? 'at' : 'baseAt'}${percent}`;
-      Object.assign(figures, {
-        [`${name}PerSecond`]: point.perSecond,
-        [`${name}P50Us`]: point.p50Us,
-        [`${name}P99Us`]: point.p99Us,
-      });
-      points.push(point);
+      Object.assign(figures, { [`${name}PerSecond`]: perSecond, [`${name}P50Us`]: p50Us, [`${name}P99Us`]: p99Us });
+      curves[index].points.push({ perSecond, p50Us, p99Us });
     }
-    curves.push({ name: index === 0 ? 'this build' : 'base', points });
+    const [own, base] = rounds;
+    if (base !== undefined)
+      figures[`baseAt${percent}Times`] = middle(own.map(({ p50Us }, round) => p50Us / base[round].p50Us));
   }
   if (settings.svg !== undefined) writeFileSync(settings.svg, latencyChart(curves));
   return figures;

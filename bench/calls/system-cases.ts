@@ -24,7 +24,7 @@ const NODE_CALLERS = 64;
  */
 const SETTLE_MS = 100;
 
-export function lanes(bytes?: number): CallsCase {
+export function lanes(bytes?: number, stretch = 1): CallsCase {
   return async (context, stack) => {
     const settings = { ...context.settings, payload: bytes ?? context.settings.payload };
     const { durability, shards, inFlight, payload: payloadBytes } = settings;
@@ -44,7 +44,7 @@ export function lanes(bytes?: number): CallsCase {
       });
     }
     const peers = peersOf(context, { payloadBytes, inFlight: CALLERS }, 'opsPerSecond');
-    return { inFlight, payloadBytes, ...(await inRounds(settings, rates, peers)) };
+    return { inFlight, payloadBytes, ...(await inRounds(settings, rates, peers, 'PerSecond', stretch)) };
   };
 }
 
@@ -104,7 +104,7 @@ export const threeNodes: CallsCase = async ({ settings, scratch }, stack) => {
   const oneShard = settings.smoke ? undefined : await open(1);
   // Warm up the multi-shard cluster, so that its leaders move to the calling node. `inRounds` then warms it up again
   // with the leaders in place.
-  if (oneShard !== undefined) await warmUp(settings, [oneShard, oneShard, own]);
+  if (oneShard !== undefined) await warmUp(settings, [oneShard, own]);
   return {
     shards: settings.shards,
     inFlight: NODE_CALLERS,
