@@ -145,6 +145,10 @@ export interface StateMachine {
   readsTime?: boolean;
   /** @internal The bytes that the kv machine's live data occupies. */
   storeBytes?(): number;
+  /** @internal The bytes that the kv machine has taken from the system for its keys, including its free blocks. */
+  storeHeldBytes?(): number;
+  /** @internal The size of the buffer for the kv machine's history. */
+  storeHistoryBytes?(): number;
   /** @internal The number of the kv machine's keys. */
   storeKeys?(): number;
   /** @internal If true, the leader adds its wall-clock time to each batch of commands in the log. */

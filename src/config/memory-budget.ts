@@ -15,10 +15,12 @@ const MACHINE_BYTES = 32 * MIB;
 /** A worker's heap, code and rings. */
 const WORKER_BYTES = 64 * MIB;
 const SHARD_BYTES = 160 * 1024;
-/** A shard's history of changes grows to this size. Deletes do not free it, so it does not count as state. */
-const HISTORY_BYTES = 4 * MIB;
-/** With many shards, few fill their history. No more than this share of the budget is set aside for them. */
-const HISTORY_SHARE_MAX = 1 / 8;
+/** The buffers of a busy shard grow to this size: half for its history of changes, and half for its lanes and replies. */
+const BUFFER_BYTES = 8 * MIB;
+/** WORKER_BYTES includes the lanes and replies of this many shards. */
+const SHARDS_INCLUDED = 4;
+/** Many shards may be idle, so no more than this share is set aside for buffers. What exceeds it counts as state. */
+const BUFFER_SHARE_MAX = 1 / 8;
 /** A durable state needs a fifth more, for the data that commands overwrite while a snapshot is written. */
 const DURABLE_FACTOR = 1.2;
 /** With durability 'memory', two snapshots and a log of twice their size are in memory too. */
@@ -47,6 +49,8 @@ export interface MemoryPlan {
   budgetBytes: number;
   /** The state of all local replicas together may grow to this size. It is 0 for no limit. */
   stateBytes: number;
+  /** What is set aside for the buffers of each shard in each replica. It is 0 for no limit. */
+  shardBytes: number;
   /** The number of segments that each durable WAL caches. */
   logChunks: number;
   /** The limit of each group worker's heap. */
@@ -64,16 +68,24 @@ export function planMemory(
 ): MemoryPlan {
   const budget = budgetBytes(config.memoryBytesMax);
   if (budget === 0)
-    return { budgetBytes: 0, stateBytes: 0, logChunks: ENTRY_CHUNKS, heapBytes: HEAP_BYTES_WITHOUT_BUDGET };
+    return {
+      budgetBytes: 0,
+      stateBytes: 0,
+      shardBytes: 0,
+      logChunks: ENTRY_CHUNKS,
+      heapBytes: HEAP_BYTES_WITHOUT_BUDGET,
+    };
   const chunkOfEachLog = replicas * logs * LOG_SEGMENT_BYTES;
   const logChunks = clamp(Math.floor((CACHE_SHARE_MAX * budget) / chunkOfEachLog), CHUNKS_MIN, ENTRY_CHUNKS);
   const base = PROCESS_BYTES + (config.machine === 'kv' ? 0 : MACHINE_BYTES);
   const fixed = base + logChunks * chunkOfEachLog + replicas * (workers * WORKER_BYTES + config.shards * SHARD_BYTES);
-  const histories = Math.min(replicas * config.shards * HISTORY_BYTES, HISTORY_SHARE_MAX * budget);
-  const free = Math.max(budget - fixed - histories, STATE_SHARE_MIN * budget);
+  const included = (replicas * Math.min(config.shards, SHARDS_INCLUDED) * BUFFER_BYTES) / 2;
+  const buffers = Math.min(replicas * config.shards * BUFFER_BYTES - included, BUFFER_SHARE_MAX * budget);
+  const free = Math.max(budget - fixed - buffers, STATE_SHARE_MIN * budget);
   return {
     budgetBytes: budget,
     stateBytes: Math.ceil(free / (config.durability === 'memory' ? VOLATILE_FACTOR : DURABLE_FACTOR)),
+    shardBytes: (buffers + included) / (replicas * config.shards),
     logChunks,
     heapBytes: Math.max(HEAP_BYTES_MIN, Math.floor(free / replicas)),
   };
@@ -82,7 +94,7 @@ export function planMemory(
 /** Returns a budget with which a durable node can hold a state of this size, unless it has very many shards. */
 export function budgetFor(stateBytes: number, workers: number): number {
   const fixed = PROCESS_BYTES + workers * (WORKER_BYTES + ENTRY_CHUNKS * LOG_SEGMENT_BYTES);
-  return (fixed + DURABLE_FACTOR * stateBytes) / (1 - HISTORY_SHARE_MAX);
+  return (fixed + DURABLE_FACTOR * stateBytes) / (1 - BUFFER_SHARE_MAX);
 }
 
 /** Returns how many bytes all client connections of a node together may hold in unsent replies. */

@@ -3,7 +3,8 @@
  * command, so the member with the smallest budget sets the limit for all. Nodes tell each other the limits that they
  * know whenever a link comes up. A member that is down keeps its limit, because it has to catch up later.
  */
-import type { MemoryGauge } from '../platform/memory/memory-gauge.ts';
+import { roomForState } from '../platform/address-space.ts';
+import { BY_ADDRESS_SPACE, type MemoryGauge } from '../platform/memory/memory-gauge.ts';
 import { describeUse, REMEDY } from './calls/state-full.ts';
 
 /** The protocol level from which a peer understands the announcement of limits. */
@@ -30,6 +31,7 @@ export class MemoryLimit {
   /** The limit that each node's own budget allows, by node id. 0 means no limit. */
   readonly #limits = new Map<number, number>();
   #warned: 'nothing' | 'near' | 'full' = 'nothing';
+  #ownLimiter = 0;
   #timer: NodeJS.Timeout | undefined;
 
   /** The gauge must hold the limit of this process. */
@@ -39,7 +41,15 @@ export class MemoryLimit {
     this.#limits.set(ports.id, gauge.limitBytes);
   }
 
-  start(): void {
+  /** Call it once the workers have loaded the state. `roomBytes` is what the address space leaves for its growth. */
+  start(roomBytes = roomForState()): void {
+    const { id } = this.#ports;
+    const most = Math.ceil(this.#gauge.usedBytes + roomBytes);
+    if (most < (this.#limits.get(id) ?? 0)) {
+      this.#limits.set(id, most);
+      this.#ownLimiter = BY_ADDRESS_SPACE;
+      this.#adoptSmallest();
+    }
     this.#timer = setInterval(() => this.check(), CHECK_MS).unref();
   }
 
@@ -89,7 +99,7 @@ export class MemoryLimit {
 
   #adoptSmallest(): void {
     let limit = this.#limits.get(this.#ports.id) ?? 0;
-    let limiter = 0;
+    let limiter = this.#ownLimiter;
     for (const id of this.#ports.others()) {
       const theirs = this.#limits.get(id) ?? 0;
       if (theirs > 0 && (limit === 0 || theirs < limit)) [limit, limiter] = [theirs, id];

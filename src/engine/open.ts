@@ -9,7 +9,7 @@ import type { GroupId } from '../base/types.ts';
 import type { CommonConfig } from '../config/index.ts';
 import { describeNative, linuxPart, loadNative, type NativeBinding } from '../platform/addon/binding.ts';
 import { NativeWaker } from '../platform/addon/memory.ts';
-import { explainAllocation } from '../platform/address-space.ts';
+import { checkRoomForThreads, explainAllocation } from '../platform/address-space.ts';
 import { AtomicsWaker, type Waker } from '../platform/memory/doorbell.ts';
 import { LocalWaker } from '../platform/memory/local-waker.ts';
 import { moduleUrl } from '../platform/module-url.ts';
@@ -33,6 +33,8 @@ export function openWorkers(
   release: (ends: number[][]) => void,
 ): EngineParts & { sharedThread: TaskThread | undefined } {
   const { config, topology, directories, memory, leading } = factory;
+  // The group workers, and the threads for the transport and for snapshots.
+  checkRoomForThreads(topology.hosted.length * topology.workers + 2);
   const load = loadNative(config.native);
   const { binding } = load;
   config.logger?.info({}, describeNative(load));

@@ -40,7 +40,9 @@ const RUNS = 5;
 const SHARE = 6;
 const BYTES = 7;
 const KEYS = 8;
-const NUMBERS = 9;
+const HELD = 9;
+const HISTORY = 10;
+const NUMBERS = 11;
 
 /**
  * The batch and reply buffers that `apply` uses for a single command. All native machines of this thread share them.
@@ -69,7 +71,7 @@ export class NativeMachine implements StateMachine {
   }
 
   /**
-   * Returns the fraction of the machine's memory limit that is in use. The addon updates this and the next two values
+   * Returns the fraction of the machine's memory limit that is in use. The addon updates this and the store's figures
    * whenever the state changes. They are 0 for a user's library.
    */
   memoryShare(): number {
@@ -78,6 +80,14 @@ export class NativeMachine implements StateMachine {
 
   storeBytes(): number {
     return this.#numbers[BYTES];
+  }
+
+  storeHeldBytes(): number {
+    return this.#numbers[HELD];
+  }
+
+  storeHistoryBytes(): number {
+    return this.#numbers[HISTORY];
   }
 
   storeKeys(): number {

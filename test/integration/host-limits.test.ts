@@ -46,6 +46,17 @@ onLinux('the default cluster and a test cluster open within 16 GiB of address sp
   assert.match(lines[2], /^ERR_SYNOD_CONFIG .*address space \(ulimit -v, which is 16384 MiB\)/);
 });
 
+onLinux('threads that do not fit in the address space are refused, and the state is limited by what is left', () => {
+  const lines = run(
+    `ulimit -v ${4 * 2 ** 20}; exec "$0" "$1"`,
+    `await openCluster({ directory: 'many', shards: 8, workers: 8 }).catch((e) => console.log(e.code));
+     const cluster = await openCluster({ directory: 'data', replicas: 1, memoryBytesMax: 2 ** 36 });
+     console.log(cluster.status().memory.limitBytes < 2 ** 31);
+     await cluster.close();`,
+  );
+  assert.equal(lines, ['ERR_SYNOD_CONFIG', 'true']);
+});
+
 onLinux('a plain state is refused before it fills the heap, and a command that frees it gets through', () => {
   program(
     `export default defineMachine({

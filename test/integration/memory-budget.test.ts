@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert';
 import { lock } from '../../src/client/recipes/index.ts';
 import { kv, type Machine, openCluster, openNode, openPort, type SynodError } from '../../src/index.ts';
 import { codeOf } from '../support/code-of.ts';
+import { effort } from '../support/effort.ts';
 import { freePorts } from '../support/node-process.ts';
 import { until } from '../support/until.ts';
 
@@ -55,7 +56,7 @@ test('a full store serves reads and deletes in every thread, and deletes lift th
   assert.match(cluster.metrics(), /^synod_memory_full 1$/m);
   assert.is(await codeOf(kv(other).put('more', 'x')), FULL);
   assert.is((await store.get('key-0'))?.value, VALUE);
-  assert.is(lines.filter((line) => line.includes('are rejected')).length, 1);
+  assert.is(lines.filter((line) => line.includes('Commands that may grow the state are rejected')).length, 1);
   await kv(other).clear('key-');
   assert.is(await codeOf(store.put('more', VALUE)), 'none');
   assert.ok(cluster.status().memory.usedBytes < MIB, 'nothing counts that deletes cannot free');
@@ -151,5 +152,33 @@ test('the crash of a worker is logged with its cause', async () => {
   cluster.terminateWorker(0, 0);
   await until(() => lines.some((line) => /^Worker 0 of replica 0 crashed: .*exit/.test(line)));
 });
+
+test('calls that were queued before the state filled up are refused too', async () => {
+  using directory = scratch();
+  await using cluster = await openCluster({ ...SMALL, directory: directory.path, replicas: 1 });
+  const puts = Array.from({ length: 800 }, (_, index) => codeOf(kv(cluster).put(`key-${index}`, VALUE)));
+  assert.is(await codeOf(kv(cluster).delete('key-0')), 'none');
+  const codes = await Promise.all(puts);
+  assert.equal([...new Set(codes)], ['none', FULL]);
+  assert.is(await kv(cluster).count(''), codes.indexOf(FULL) - 1);
+  assert.ok(cluster.status().memory.usedBytes < 15 * MIB, 'at most one lane of commands passes the limit');
+});
+
+for (const native of effort(['auto'] as const, ['auto', 'off'] as const)) {
+  test(`scattered free blocks and the buffers of many shards count against the limit (native: ${native})`, async () => {
+    const options = { ...SMALL, durability: 'memory', memoryBytesMax: 200 * MIB, replicas: 1, native } as const;
+    await using one = await openCluster(options);
+    const small = (index: number) => kv(one).put(`small-${index}`, VALUE.slice(0, 10_000));
+    await fill(small);
+    const count = await kv(one).count('');
+    await Promise.all(Array.from({ length: count >> 1 }, (_, index) => kv(one).delete(`small-${2 * index}`)));
+    assert.match((await fill((index) => kv(one).put(`large-${index}`, VALUE))).message, /cannot reuse its own/);
+    await kv(one).clear('small-');
+    assert.is(await codeOf(kv(one).put('more', VALUE)), 'none');
+
+    await using many = await openCluster({ ...options, shards: 32 });
+    assert.match((await fill((index) => kv(many).put(`key-${index % 64}`, VALUE))).message, /buffers of busy shards/);
+  });
+}
 
 test.run();

@@ -6,7 +6,7 @@ import { mayGrow } from '../../machine/kv/protocol/encode.ts';
 import { SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { isRequest } from '../../machine/kv/protocol/request.ts';
 import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
-import type { MemoryGauge } from '../../platform/memory/memory-gauge.ts';
+import { BY_ADDRESS_SPACE, type MemoryGauge } from '../../platform/memory/memory-gauge.ts';
 
 export const REMEDY = 'Delete data, or give every member more memory (memoryBytesMax).';
 
@@ -22,11 +22,18 @@ export function growthTest(isKvBeside: boolean, definition?: GatedDefinition): (
       : definition !== undefined && commandMayGrow(definition, command);
 }
 
-export function describeUse({ isHeapFull, usedBytes, limitBytes, limiter, budgetBytes }: MemoryGauge): string {
+export function describeUse(gauge: MemoryGauge): string {
+  const { isHeapFull, usedBytes, limitBytes, bufferBytes } = gauge;
   if (isHeapFull)
     return "The machine's state nearly fills the heap of a worker thread, which memoryBytesMax or --max-old-space-size limits.";
-  const budget = limiter === 0 ? `memoryBytesMax (${mebibytes(budgetBytes)})` : `memoryBytesMax of node ${limiter}`;
-  return `The state uses ${mebibytes(usedBytes)} of the ${mebibytes(limitBytes)} of memory that ${budget} leaves for it.`;
+  const use = `The state uses ${mebibytes(usedBytes)} of the ${mebibytes(limitBytes)} of memory that ${budgetOf(gauge)} leaves for it.`;
+  if (bufferBytes === 0) return use;
+  return `${use} The buffers of busy shards take ${mebibytes(bufferBytes)} of that, which only fewer shards would free.`;
+}
+
+function budgetOf({ limiter, budgetBytes }: MemoryGauge): string {
+  if (limiter === BY_ADDRESS_SPACE) return 'the limit of the address space (ulimit -v)';
+  return limiter === 0 ? `memoryBytesMax (${mebibytes(budgetBytes)})` : `memoryBytesMax of node ${limiter}`;
 }
 
 export function budgetExhausted(gauge: MemoryGauge): SynodError {
@@ -36,8 +43,8 @@ export function budgetExhausted(gauge: MemoryGauge): SynodError {
 export function heldByOthers(group: GroupId): SynodError {
   return new SynodError(
     'ERR_SYNOD_STATE_FULL',
-    `Shard ${group} cannot grow within memoryBytesMax, because other shards still hold the memory of their deleted keys. ` +
-      'The command had no effect. Delete keys of this shard, or restart every member to return that memory.',
+    `Shard ${group} cannot grow within memoryBytesMax, because other shards still hold the memory of their deleted keys, ` +
+      'or this shard cannot reuse its own. The command had no effect. Delete keys of this shard, or restart every member to return that memory.',
   );
 }
 

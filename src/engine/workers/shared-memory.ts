@@ -75,7 +75,7 @@ export class SharedMemory {
     this.innerLinks = new LocalLinks(topology.hosted);
     this.plan = planMemory(config, { ...topology, replicas: topology.hosted.length });
     const gauge = new MemoryGauge(this.clientDoorbell);
-    gauge.setBudget(this.plan.budgetBytes);
+    gauge.setBudget(this.plan.budgetBytes, this.plan.shardBytes);
     gauge.setLimit(this.plan.stateBytes);
     this.workers = topology.hosted.map(() => makeWorkers(config, topology, this.plan));
     this.status = topology.hosted.map(() => Array.from({ length: config.shards }, () => createStatusBlock()));

@@ -159,6 +159,14 @@ export class AuditMachine implements StateMachine {
     return this.#kv.storeBytes?.() ?? 0;
   }
 
+  storeHeldBytes(): number {
+    return this.#kv.storeHeldBytes?.() ?? 0;
+  }
+
+  storeHistoryBytes(): number {
+    return this.#kv.storeHistoryBytes?.() ?? 0;
+  }
+
   storeKeys(): number {
     return this.#kv.storeKeys?.() ?? 0;
   }

@@ -95,6 +95,11 @@ export class KvHashTable {
   isFine = false;
   count = 0;
 
+  /** The memory of the hash table and of all blocks, including the free ones. */
+  get heldBytes(): number {
+    return 4 * this.#arena.end + this.#table.byteLength;
+  }
+
   get memoryShare(): number {
     return this.#arena.share(BLOCK_ALIGNMENT * this.#liveUnits);
   }

@@ -54,6 +54,10 @@ export class KvHistory {
     this.floor = floor;
   }
 
+  get heldBytes(): number {
+    return this.#words.byteLength;
+  }
+
   get bytes(): number {
     return 4 * (this.#tail - this.#head);
   }

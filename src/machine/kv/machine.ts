@@ -421,6 +421,14 @@ export class KvMachine implements StateMachine {
     return this.#store.bytes;
   }
 
+  storeHeldBytes(): number {
+    return this.#store.heldBytes;
+  }
+
+  storeHistoryBytes(): number {
+    return this.#records.history?.heldBytes ?? 0;
+  }
+
   storeKeys(): number {
     return this.#store.count;
   }

@@ -153,6 +153,14 @@ export class KvSidecar implements StateMachine {
     return this.#kv?.storeBytes?.() ?? 0;
   }
 
+  storeHeldBytes(): number {
+    return this.#kv?.storeHeldBytes?.() ?? 0;
+  }
+
+  storeHistoryBytes(): number {
+    return this.#kv?.storeHistoryBytes?.() ?? 0;
+  }
+
   storeKeys(): number {
     return this.#kv?.storeKeys?.() ?? 0;
   }

@@ -223,8 +223,10 @@ export const DOORBELL_LOOP_OFFSET = 3;
  *
  *   MEMORY_USED         workers: the memory of the state
  *   MEMORY_FREED        workers: the memory of deleted keys that their shards keep
+ *   MEMORY_BUFFERS      workers: the part of MEMORY_USED that is buffers of busy shards
  *   MEMORY_FULL_HEAPS   workers: how many of their heaps are nearly full
  *   MEMORY_LIMIT, _LIMITER, _BUDGET   opening thread: the state's limit, the node that sets it, the process's budget
+ *   MEMORY_SHARD        opening thread: what the budget sets aside for the buffers of each shard
  *   CLOSING             opening thread: 1 once the engine is closing
  */
 export const CLIENT_MEMORY_USED_WORD = 16;
@@ -234,6 +236,8 @@ export const CLIENT_MEMORY_LIMITER_WORD = 19;
 export const CLIENT_MEMORY_BUDGET_WORD = 20;
 export const CLIENT_CLOSING_WORD = 21;
 export const CLIENT_MEMORY_FREED_WORD = 22;
+export const CLIENT_MEMORY_BUFFERS_WORD = 23;
+export const CLIENT_MEMORY_SHARD_WORD = 24;
 export const DOORBELL_AWAKE = 0;
 export const DOORBELL_ASLEEP = 1;
 
@@ -279,7 +283,8 @@ export const SNAPSHOT_TURN_BYTES = 12;
  *   one line                PAYLOADS: a word per member, the last payload that this leader saw on its votes
  *   one line                WINDOW: the id of the read window; LEADER_COMMIT (2); EARLIER_APPLIED (2)
  *   one line                KEYS, STORE_BYTES (2), and SHRUNK (2), the watermark at which the kv store last halved;
- *                           HEAP_BYTES (2), in the worker's first group; what each has added to the memory gauge
+ *                           HEAP_BYTES (2), in the worker's first group; what each has added to the memory gauge;
+ *                           REUSES, 1 while the kv store is expected to grow into memory that it has freed
  */
 export const STATUS_ROLE_WORD = 0;
 export const STATUS_LEADERSHIP_WORD = 1;
@@ -352,6 +357,8 @@ export const STATUS_HEAP_BYTES_WORD = STATUS_KEYS_WORD + 6;
 export const STATUS_HEAP_SHARE_WORD = STATUS_KEYS_WORD + 8;
 export const STATUS_HEAP_FULL_WORD = STATUS_KEYS_WORD + 9;
 export const STATUS_FREED_SHARE_WORD = STATUS_KEYS_WORD + 10;
+export const STATUS_BUFFERS_SHARE_WORD = STATUS_KEYS_WORD + 11;
+export const STATUS_REUSES_WORD = STATUS_KEYS_WORD + 12;
 export const STATUS_WORDS = STATUS_KEYS_WORD + LINE_WORDS;
 export const ROLE_STARTING = 0;
 export const ROLE_FOLLOWER = 1;

@@ -5,10 +5,12 @@
  */
 import {
   CLIENT_MEMORY_BUDGET_WORD,
+  CLIENT_MEMORY_BUFFERS_WORD,
   CLIENT_MEMORY_FREED_WORD,
   CLIENT_MEMORY_FULL_HEAPS_WORD,
   CLIENT_MEMORY_LIMIT_WORD,
   CLIENT_MEMORY_LIMITER_WORD,
+  CLIENT_MEMORY_SHARD_WORD,
   CLIENT_MEMORY_USED_WORD,
 } from './layout.ts';
 
@@ -17,8 +19,14 @@ export const GAUGE_UNIT_BYTES = 1 << 14;
 /** A heap counts this many times, because the garbage collector needs as much room again. */
 export const HEAP_WEIGHT = 2;
 
-/** Used and freed memory together may exceed the limit by this share, so that a few deletes make room in any shard. */
-const FREED_SLACK = 1 / 16;
+/** The `limiter` if this process's address space sets the limit. */
+export const BY_ADDRESS_SPACE = -1;
+
+/**
+ * Used and freed memory together may exceed the limit by this share, so that a few deletes make room in any shard. A kv
+ * store leaves up to an eighth of its memory free before it merges free blocks.
+ */
+const FREED_SLACK = 1 / 7;
 
 export class MemoryGauge {
   readonly #words: Int32Array;
@@ -58,7 +66,7 @@ export class MemoryGauge {
     return this.#bytes(CLIENT_MEMORY_LIMIT_WORD);
   }
 
-  /** The id of the other node whose budget sets the limit, or 0 if this process does. */
+  /** The id of the other node whose budget sets the limit, 0 if this process's does, or BY_ADDRESS_SPACE. */
   get limiter(): number {
     return Atomics.load(this.#words, CLIENT_MEMORY_LIMITER_WORD);
   }
@@ -68,7 +76,14 @@ export class MemoryGauge {
     return this.#bytes(CLIENT_MEMORY_BUDGET_WORD);
   }
 
-  setBudget(bytes: number): void {
+  /** The part of `usedBytes` that is buffers of busy shards. Deletes do not free it. */
+  get bufferBytes(): number {
+    return this.#bytes(CLIENT_MEMORY_BUFFERS_WORD);
+  }
+
+  /** `shardBytes` is what the budget sets aside for the buffers of each shard. */
+  setBudget(bytes: number, shardBytes = 0): void {
+    Atomics.store(this.#words, CLIENT_MEMORY_SHARD_WORD, Math.ceil(shardBytes / GAUGE_UNIT_BYTES));
     Atomics.store(this.#words, CLIENT_MEMORY_BUDGET_WORD, Math.ceil(bytes / GAUGE_UNIT_BYTES));
   }
 
@@ -88,6 +103,16 @@ export class MemoryGauge {
   /** Sets how much memory a shard has freed and not reused, as in `setShare`. */
   setFreed(shares: Int32Array, share: number, units: number): void {
     this.#contribute(CLIENT_MEMORY_FREED_WORD, shares, share, units);
+  }
+
+  /** Sets the size of a shard's buffers, as in `setShare`. Only what exceeds their part of the budget counts as used. */
+  setBuffers(shares: Int32Array, share: number, units: number): void {
+    const allowed = this.#words[CLIENT_MEMORY_SHARD_WORD];
+    const excess = allowed > 0 && units > allowed ? units - allowed : 0;
+    if (shares[share] === excess) return;
+    const change = excess - Atomics.exchange(shares, share, excess);
+    Atomics.add(this.#words, CLIENT_MEMORY_BUFFERS_WORD, change);
+    Atomics.add(this.#words, CLIENT_MEMORY_USED_WORD, change);
   }
 
   /** Sets whether a worker's heap is full, as in `setShare`. */

@@ -30,7 +30,6 @@ import {
   STATUS_FAILURE_WORD,
   STATUS_FLUSH_US_WORD,
   STATUS_FLUSHES_WORD,
-  STATUS_FREED_SHARE_WORD,
   STATUS_HEAP_BYTES_WORD,
   STATUS_KEYS_WORD,
   STATUS_LEADER_COMMIT_WORD,
@@ -42,6 +41,7 @@ import {
   STATUS_PAYLOADS_WORD,
   STATUS_REASON_BYTES,
   STATUS_REASON_WORD,
+  STATUS_REUSES_WORD,
   STATUS_ROLE_WORD,
   STATUS_SHRUNK_WORD,
   STATUS_SNAPSHOT_WORD,
@@ -248,7 +248,7 @@ export class StatusReader {
 
   /** True if the kv store can grow into memory that its deleted keys have left. */
   get hasFreedMemory(): boolean {
-    return Atomics.load(this.words, STATUS_FREED_SHARE_WORD) > 0;
+    return Atomics.load(this.words, STATUS_REUSES_WORD) === 1;
   }
 
   get heapBytes(): number {

@@ -17,6 +17,7 @@ import {
   LANE_ATTEMPT_WORD,
   LANE_NONCE_WORD,
   LANE_WRITES,
+  RECORD_ALIGNMENT,
   RECORD_TYPE_SHIFT,
   RECORD_TYPE_WORD,
   REPLY_HEADER_BYTES,
@@ -78,7 +79,7 @@ export class LaneServer implements ReplyOwner {
     this.laneId = laneId;
     this.#canRewind = canRewind;
     this.reader = new LaneReader(lane);
-    this.completions = new RingProducer(completions);
+    this.completions = new RingProducer(completions, RECORD_ALIGNMENT, true);
     this.#runBytesMax = Math.min(RUN_BYTES_MAX, this.completions.capacity >>> 2);
     this.isReads = this.reader.kind !== LANE_WRITES;
   }

@@ -74,7 +74,7 @@ export class HeapMeter {
       this.#storeBytes = Math.max(this.#storeBytes, storeBytes());
       this.#publish();
     }
-    if (!this.#hasGarbage || !this.#gauge.isFull) return;
+    if (!this.#hasGarbage || !(this.#gauge.isFull || this.#gauge.isSpent)) return;
     const beganMs = this.#heap.nowMs();
     if (beganMs < this.#collectAtMs) return;
     this.#heap.collect();

@@ -1,14 +1,17 @@
 /**
  * Reports the memory that a group's kv store uses, to the status block and to the gauge of the process. It also notices
- * when the store has shrunk to half. A restart would load or replay the deleted keys, so a snapshot is then wanted.
+ * when the store has shrunk to half, or when its freed memory keeps the state from growing. A restart would load or
+ * replay the deleted keys, so a snapshot is then wanted.
  * @hot
  */
 import type { StateMachine } from '../../api/state-machine.ts';
 import type { Slot } from '../../base/types.ts';
 import { storeNumber } from '../../platform/memory/counters.ts';
 import {
+  STATUS_BUFFERS_SHARE_WORD,
   STATUS_FREED_SHARE_WORD,
   STATUS_KEYS_WORD,
+  STATUS_REUSES_WORD,
   STATUS_SHRUNK_WORD,
   STATUS_STORE_BYTES_WORD,
   STATUS_STORE_SHARE_WORD,
@@ -23,23 +26,34 @@ const SHRUNK_BYTES_MIN = 1 << 22;
  */
 const SETTLED_SHARE = 1 / 16;
 const SETTLED_TICKS = 25;
+/** A shard's lanes and stored replies use about twice as much memory as its history, up to this size. */
+const LANE_BYTES_MAX = 1 << 22;
+/** A store merges its free blocks once this share of its memory has been freed. */
+const MERGED_SHARE = 1 / 8;
 const BYTES = 0;
 const PEAK = 1;
 const SETTLING = 2;
+const HELD = 3;
+const SCATTERED = 4;
 
-type Store = Pick<StateMachine, 'storeBytes' | 'storeKeys'>;
+type Store = Pick<StateMachine, 'storeBytes' | 'storeHeldBytes' | 'storeHistoryBytes' | 'storeKeys' | 'plainState'>;
 
 export class StoreMeter {
   readonly #machine: Store;
   readonly #words: Int32Array;
   readonly #gauge: MemoryGauge;
   readonly #takesSnapshots: boolean;
-  /** The store's size now, its largest size since it last shrank, and its size when `#waitTicks` was last set. */
-  readonly #sizes = new Float64Array(3).fill(-1);
+  /**
+   * The store's size now, its largest size since it last shrank, its size when `#waitTicks` was last set, the memory
+   * that it holds, and the freed memory up to which it is taken to be too scattered for reuse.
+   */
+  readonly #sizes = new Float64Array(5).fill(-1);
   /** The ticks until a snapshot is due, or 0 if none is wanted. */
   #waitTicks = 0;
-  /** The most that the store has ever used, in units of the gauge. Its allocator keeps that much. */
+  /** The most that the store has ever used or held, in units of the gauge. Its allocator keeps that much. */
   #heldUnits = 0;
+  /** True if the store's freed memory was seen to keep the state from growing. */
+  #isInTheWay = false;
 
   /** `takesSnapshots` is false if snapshots are taken only on request. */
   constructor(machine: Store, status: SharedArrayBuffer, gauge: MemoryGauge, takesSnapshots: boolean) {
@@ -54,15 +68,28 @@ export class StoreMeter {
     const sizes = this.#sizes;
     const bytes = this.#machine.storeBytes?.() ?? 0;
     this.#words[STATUS_KEYS_WORD] = this.#machine.storeKeys?.() ?? 0;
-    if (bytes === sizes[BYTES]) return;
+    const history = this.#machine.storeHistoryBytes?.() ?? 0;
+    const buffers = history + Math.min(2 * history, LANE_BYTES_MAX);
+    this.#gauge.setBuffers(this.#words, STATUS_BUFFERS_SHARE_WORD, Math.floor(buffers / GAUGE_UNIT_BYTES));
+    const held = this.#machine.storeHeldBytes?.() ?? 0;
+    if (bytes === sizes[BYTES] && held === sizes[HELD]) return;
     sizes[BYTES] = bytes;
     storeNumber(this.#words, STATUS_STORE_BYTES_WORD, bytes);
     const units = Math.floor(bytes / GAUGE_UNIT_BYTES);
-    if (units > this.#heldUnits) this.#heldUnits = units;
+    this.#heldUnits = Math.max(this.#heldUnits, units, Math.floor(held / GAUGE_UNIT_BYTES));
+    const freed = (this.#heldUnits - units) * GAUGE_UNIT_BYTES;
+    // The store grew although it had free blocks, so they are too small. Only further deletes can change that.
+    if (held > sizes[HELD]) sizes[SCATTERED] = freed + Math.min(freed, MERGED_SHARE * held, bytes / 2);
+    sizes[HELD] = held;
+    // The commands of a plain state grow the heap, which cannot use the store's free blocks.
+    this.#words[STATUS_REUSES_WORD] = freed > sizes[SCATTERED] && this.#machine.plainState === undefined ? 1 : 0;
     this.#gauge.setShare(this.#words, STATUS_STORE_SHARE_WORD, units);
     this.#gauge.setFreed(this.#words, STATUS_FREED_SHARE_WORD, this.#heldUnits - units);
     if (bytes > sizes[PEAK]) sizes[PEAK] = bytes;
-    if (2 * bytes > sizes[PEAK] || sizes[PEAK] - bytes < SHRUNK_BYTES_MIN || !this.#takesSnapshots) return;
+    const isHalved = 2 * bytes <= sizes[PEAK] && sizes[PEAK] - bytes >= SHRUNK_BYTES_MIN;
+    const wasInTheWay = this.#isInTheWay;
+    this.#isInTheWay = freed >= SHRUNK_BYTES_MIN && this.#gauge.isSpent;
+    if (!(isHalved || (this.#isInTheWay && !wasInTheWay)) || !this.#takesSnapshots) return;
     sizes[PEAK] = bytes;
     sizes[SETTLING] = bytes;
     this.#waitTicks = SETTLED_TICKS;

@@ -38,7 +38,7 @@ test('more replicas and snapshots in memory leave less, but never nothing', () =
 });
 
 test('0 turns the limit off', () => {
-  assert.equal(plan(0), { budgetBytes: 0, stateBytes: 0, logChunks: 4, heapBytes: 4096 * MIB });
+  assert.equal(plan(0), { budgetBytes: 0, stateBytes: 0, shardBytes: 0, logChunks: 4, heapBytes: 4096 * MIB });
 });
 
 test('replies may hold a sixteenth of the budget, within bounds', () => {

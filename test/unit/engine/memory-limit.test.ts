@@ -1,7 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { MemoryLimit } from '../../../src/engine/memory-limit.ts';
-import { MemoryGauge, GAUGE_UNIT_BYTES as UNIT } from '../../../src/platform/memory/memory-gauge.ts';
+import { BY_ADDRESS_SPACE, MemoryGauge, GAUGE_UNIT_BYTES as UNIT } from '../../../src/platform/memory/memory-gauge.ts';
 
 /** Nodes 1, 2, … with these limits, in units of the gauge. */
 function cluster(...limits: number[]) {
@@ -65,6 +65,20 @@ test('the operator is warned once before the limit and once at it, and again aft
     return warnings.length;
   });
   assert.equal(counts, [0, 1, 1, 2, 2, 2, 2, 3]);
+});
+
+test('the address space lowers the limit, unless there is none', () => {
+  const { nodes } = cluster(100, 20, 0);
+  for (const { limit } of nodes) {
+    limit.start(30 * UNIT);
+    limit.close();
+  }
+  assert.equal(
+    nodes.flatMap(({ seen }) => seen()),
+    [30, BY_ADDRESS_SPACE, 20, 0, 0, 0],
+  );
+  nodes[0].limit.onFull();
+  assert.match(nodes[0].warnings[0], 'ulimit -v');
 });
 
 test.run();

@@ -275,4 +275,22 @@ test('and only the last one, and only to get smaller', () => {
   assert.throws(() => producer.trim(first, 16), /last claim/);
 });
 
+test('a producer that wraps early stays in the first MiB while its consumer keeps up, and else uses the whole ring', () => {
+  const ring = createRing(1 << 22);
+  const [producer, consumer] = [new RingProducer(ring, 8, true), new RingConsumer(ring)];
+  for (let i = 0; i < 200; i++) {
+    const at = producer.claim(50_000, TYPE_COMMAND);
+    producer.publish();
+    assert.ok(at > 0 && at < 1 << 20, `${at}`);
+    assert.is(consumer.next(), at);
+    consumer.release();
+  }
+  const burst = (): number => {
+    while (producer.claim(50_000, TYPE_COMMAND) >= 0) producer.publish();
+    return consumer.poll(() => {}, 1000);
+  };
+  burst();
+  for (let i = 0; i < 20; i++) assert.ok(burst() >= 82);
+});
+
 test.run();

@@ -46,4 +46,43 @@ test('the snapshot waits until a mass deletion has ended', () => {
   assert.equal([hold(29.5, 20), hold(29, 100)], [true, false]);
 });
 
+/** A store whose figures the test sets, in MiB, under a limit of 100 MiB with 2 MiB for a shard's buffers. */
+function scripted(machine = {}) {
+  const gauge = new MemoryGauge(new SharedArrayBuffer(128));
+  gauge.setBudget(400 * MIB, 2 * MIB);
+  gauge.setLimit(100 * MIB);
+  const block = createStatusBlock();
+  let now = [0, 0, 0];
+  const store = { storeBytes: () => now[0], storeHeldBytes: () => now[1], storeHistoryBytes: () => now[2] };
+  const meter = new StoreMeter({ ...store, ...machine }, block, gauge, true);
+  /** Returns whether the store may reuse freed memory. */
+  const set = (live: number, held: number, history = 0): boolean => {
+    now = [live * MIB, held * MIB, history * MIB];
+    meter.measure(1);
+    return new StatusReader(block).hasFreedMemory;
+  };
+  return { gauge, set, wantsSnapshot: () => Array.from({ length: 50 }, () => meter.tick()).includes(true) };
+}
+
+test('free blocks that a store could not reuse count against the limit, until more has been deleted', () => {
+  const { gauge, set, wantsSnapshot } = scripted();
+  assert.equal([set(100, 100), set(60, 100), set(70, 100), gauge.isSpent], [false, true, true, false]);
+  assert.equal([wantsSnapshot(), set(90, 120), gauge.isSpent, wantsSnapshot()], [false, false, true, true]);
+  assert.equal([set(85, 120), set(70, 120), wantsSnapshot()], [false, true, false]);
+});
+
+test('a plain state cannot grow into the free blocks of the store beside it', () => {
+  const { set } = scripted({ plainState: {} });
+  assert.equal([set(100, 100), set(0, 100)], [false, false]);
+});
+
+test("a shard's buffers count as state where they exceed what is set aside for them", () => {
+  const { gauge, set } = scripted();
+  const use = (history: number) => {
+    set(10, 10, history);
+    return [gauge.usedBytes / MIB, gauge.bufferBytes / MIB];
+  };
+  assert.equal([0.5, 1, 4, 0].flatMap(use), [10, 0, 11, 1, 16, 6, 10, 0]);
+});
+
 test.run();
