@@ -1,6 +1,5 @@
 /** The episodes that turn a backup or a surviving node into a new cluster. The audit after each checks its contents. */
 import type { SynodError } from '../../../src/base/errors.ts';
-import type { Node } from '../../../src/engine/node.ts';
 import { type Host, KEYS } from './host.ts';
 import { releaseOf, urlOf } from './ledger.ts';
 import { idsOf, type Operator } from './operator.ts';
@@ -22,12 +21,16 @@ export const BACKUP_EPISODES: Readonly<Record<string, StoryEpisode>> = {
   recover: { weight: 2, isPossible: () => true, run: recover },
 };
 
-function keep(stage: Stage, source: Host, kept: Mark, isOffline: boolean): Backup {
+export function describeBackup(stage: Stage, kept: Mark, isOffline: boolean): Omit<Backup, 'file'> {
   const { machine, hasMachine, around } = stage.operator;
-  const backup = {
-    ...{ file: source.backup, kept, isOffline, hasMachine, shards: around.settings.shards as number },
+  return {
+    ...{ kept, isOffline, hasMachine, shards: around.settings.shards as number },
     machine: stage.endMixedVersions === undefined ? machine : undefined,
   };
+}
+
+function keep(stage: Stage, source: Host, kept: Mark, isOffline: boolean): Backup {
+  const backup = { ...describeBackup(stage, kept, isOffline), file: source.backup };
   stage.backups.push(backup);
   return backup;
 }
@@ -36,7 +39,7 @@ export async function takeBackup(stage: Stage): Promise<Backup> {
   const { prng, members, timeline, around } = stage.operator;
   const [source, kept] = [prng.pick(members), timeline.mark()];
   around.trace(`back up node ${source.id}`);
-  await source.execute(() => (source.node as Node).backup(source.paths.backup));
+  await stage.operator.until(`node ${source.id} is backed up`, () => source.backUp());
   return keep(stage, source, kept, false);
 }
 
@@ -54,7 +57,7 @@ async function offlineBackup(stage: Stage): Promise<void> {
     await workloads.paused(async () => {
       await workloads.ledger.call(source, KEYS[0], true);
       kept = await operator.catchUp(source);
-      await around.world.sleep(CHECKPOINT_MS);
+      await around.world.sleep(operator.allow(CHECKPOINT_MS));
       await operator.stop([source]);
     });
     operator.count('backup with changed code');
@@ -90,7 +93,7 @@ async function reshard(stage: Stage): Promise<void> {
 }
 
 /** All nodes are lost. The backup is restored into one to three nodes, perhaps twice. */
-async function restoreAll({ operator, clients }: Stage, backup: Backup, shards = backup.shards): Promise<void> {
+export async function restoreAll({ operator, clients }: Stage, backup: Backup, shards = backup.shards): Promise<void> {
   const { prng, around } = operator;
   do {
     await operator.expectService(prng.pick(operator.members));

@@ -1,44 +1,90 @@
 /**
- * Runs many seeds in a series of child processes. The resident memory of one process grows slowly with each seed,
- * although its JavaScript heap does not. This file is also the child's entry point.
+ * Runs many seeds in child processes that are tuned for them. A seed that kills its process counts as a failure, and the
+ * run goes on. This file is also the child's entry point.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { type NodesResult, seedsFrom, simulateNodes } from './simulate.ts';
+import { type NodesResult, simulateNodes } from './simulate.ts';
 import type { StoryOptions } from './story.ts';
 
-const SEEDS_PER_PROCESS = 100;
 const SELF = fileURLToPath(import.meta.url);
+/** All nodes die at the end of a story. V8 would then discard the code that it has optimized for their objects. */
+const V8_FLAGS = ['--retain-maps-for-n-gc=1000000', '--no-flush-bytecode', '--no-allocation-site-pretenuring'];
+const HEAP_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=32', '--min-semi-space-size=32'];
+/**
+ * By default, glibc raises this threshold whenever a large buffer is freed. It then takes the nodes' large and mostly
+ * untouched buffers from its heap, must clear them, and never returns their pages.
+ */
+const MALLOC = { MALLOC_MMAP_THRESHOLD_: `${1 << 16}`, MALLOC_TRIM_THRESHOLD_: `${1 << 26}` };
+
+/** The seeds from `from` up to, but not including, `end`, in steps of `step`. */
+interface Batch {
+  from: number;
+  end: number;
+  step: number;
+  options: StoryOptions;
+  /** Otherwise only a failure comes with its trace. */
+  hasTraces: boolean;
+}
+
+export type BatchResult = NodesResult & { residentBytes?: number; cpuMs?: number };
+
+function crashOf(seed: number, cause: string | number): NodesResult {
+  const violation = `0.000 s: the simulator's process has ended with ${cause}`;
+  return { seed, violation, virtualMs: 0, events: 0, counts: {}, trace: [], summary: [], parts: [], pairs: {} };
+}
 
 /** Passes each result to `onResult`, which returns false to stop. */
 export async function simulateInBatches(
   from: number,
   count: number,
-  onResult: (result: NodesResult) => boolean,
+  onResult: (result: BatchResult) => boolean,
   options: StoryOptions,
-  seedsPerProcess = SEEDS_PER_PROCESS,
+  { jobs = 1, hasTraces = false } = {},
 ): Promise<void> {
   let isStopped = false;
-  for (let done = 0; done < count && !isStopped; done += seedsPerProcess) {
-    const child = fork(SELF, [JSON.stringify([from + done, Math.min(seedsPerProcess, count - done), options])]);
-    child.on('message', (result: NodesResult) => {
-      isStopped ||= !onResult(result);
-      if (isStopped) child.kill();
-    });
-    const [code, signal] = await once(child, 'close');
-    if (code !== 0 && !isStopped) throw new Error(`The seeds from ${from + done} ended with ${signal ?? code}.`);
-  }
+  const work = async (batch: Batch): Promise<void> => {
+    while (batch.from < batch.end && !isStopped) {
+      const execArgv = [...process.execArgv, ...V8_FLAGS, ...HEAP_FLAGS];
+      const child = fork(SELF, [JSON.stringify(batch)], { execArgv, env: { ...process.env, ...MALLOC } });
+      const report = (result: NodesResult): void => {
+        batch.from += batch.step;
+        isStopped ||= !onResult(result);
+        if (isStopped) child.kill();
+      };
+      const [code, signal] = await once(child.on('message', report), 'close');
+      if (batch.from < batch.end) report(crashOf(batch.from, signal ?? code));
+    }
+  };
+  const batchOf = (_: unknown, job: number) => ({
+    from: from + job,
+    end: from + count,
+    step: jobs,
+    options,
+    hasTraces,
+  });
+  await Promise.all(Array.from({ length: jobs }, batchOf).map(work));
+}
+
+function* seedsOf({ from, end, step }: Batch): Iterable<number> {
+  for (let seed = from; seed < end; seed += step) yield seed;
 }
 
 if (process.argv[1] === SELF) {
-  const [from, count, options] = JSON.parse(process.argv[2]) as [number, number, StoryOptions];
+  const batch = JSON.parse(process.argv[2]) as Batch;
   let sent: Promise<unknown> | undefined;
+  let usedMs = 0;
   const send = (result: NodesResult): boolean => {
-    sent = new Promise((resolve) => process.send?.(result, resolve));
+    const { user, system } = process.cpuUsage();
+    const trace = batch.hasTraces || result.violation !== '' ? result.trace : [];
+    const cpuMs = (user + system) / 1000 - usedMs;
+    const message: BatchResult = { ...result, trace, cpuMs, residentBytes: process.memoryUsage.rss() };
+    usedMs += cpuMs;
+    sent = new Promise((resolve) => process.send?.(message, resolve));
     return process.connected;
   };
-  await simulateNodes(seedsFrom(from, count), send, options);
+  await simulateNodes(seedsOf(batch), send, batch.options);
   await sent;
   process.exit(0);
 }

@@ -28,7 +28,7 @@ export interface Call {
     consistency?: 'linearizable' | 'lease' | 'stale';
     reverse?: boolean;
   };
-  /** The codec returns the same buffer for every value. */
+  /** The codec returns the same buffer for every value. That buffer, or the command, is overwritten after the call. */
   reusesBuffer?: boolean;
   /** A watch collects `count` changes after revision `after`. */
   after?: number;
@@ -53,7 +53,9 @@ interface MachineHandle {
   read(key: string, query: unknown, options: object): Promise<unknown>;
 }
 
-interface Context extends Required<Pick<Call, 'keys' | 'values'>>, Pick<Call, 'after' | 'count' | 'command' | 'isRaw'> {
+interface Context
+  extends Required<Pick<Call, 'keys' | 'values'>>,
+    Pick<Call, 'after' | 'count' | 'command' | 'isRaw' | 'reusesBuffer'> {
   handle: Handle;
   store: Store;
   key: string;
@@ -79,11 +81,16 @@ async function within<T>(ms: number, work: (signal: AbortSignal) => Promise<T>):
   }
 }
 
-async function callMachine(method: keyof MachineHandle, value: unknown, { handle, key, options, isRaw }: Context) {
-  const machine = handle as unknown as MachineHandle;
-  if (isRaw !== true) return machine[method](key, value, options);
-  const reply = await machine[method](key, Buffer.from(JSON.stringify(value)), options);
-  return JSON.parse(Buffer.from(reply as Uint8Array).toString());
+async function callMachine(
+  method: keyof MachineHandle,
+  value: unknown,
+  { handle, key, options, isRaw, reusesBuffer }: Context,
+) {
+  const sent = isRaw === true ? Buffer.from(JSON.stringify(value)) : JSON.parse(JSON.stringify(value));
+  const reply = (handle as unknown as MachineHandle)[method](key, sent, options);
+  if (reusesBuffer === true && Buffer.isBuffer(sent)) sent.fill('!');
+  else if (reusesBuffer === true && typeof sent === 'object') Object.assign(sent as object, { value: 'overwritten' });
+  return isRaw === true ? JSON.parse(Buffer.from((await reply) as Uint8Array).toString()) : reply;
 }
 
 const CALLS = {
@@ -176,11 +183,13 @@ function failure(error: unknown): Outcome {
 /** Starts the calls in order, without waiting for any of them, and resolves once all have settled. */
 export function perform(handle: Handle, calls: readonly Call[]): Promise<Outcome[]> {
   return Promise.all(
-    calls.map(async ({ name, keys, values = [], options, reusesBuffer, ...rest }) => {
+    calls.map(async ({ name, keys, values = [], options, ...rest }) => {
       try {
-        const store = reusesBuffer === true ? kv(handle, { codec: REUSING_CODEC }) : kv(handle);
+        const store = rest.reusesBuffer === true ? kv(handle, { codec: REUSING_CODEC }) : kv(handle);
         const context = { handle, store, keys, values, key: keys[0], value: values[0], ...rest };
-        return { result: await CALLS[name]({ ...context, options: { timeout, ...options } }) };
+        const result = CALLS[name]({ ...context, options: { timeout, ...options } });
+        if (rest.reusesBuffer === true) shared.fill('!', 0, 64);
+        return { result: await result };
       } catch (error) {
         return failure(error);
       }

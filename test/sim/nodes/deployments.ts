@@ -49,8 +49,12 @@ async function deploy(stage: Stage): Promise<void> {
   const early = operator.shuffled(members).slice(0, prng.range(1, members.length + 1));
   await restartWith(operator, early, operator.machine);
   if (early.length === members.length) return;
-  if (prng.chance(0.8)) stage.endMixedVersions = coverage.begin('mixed versions');
-  else {
+  if (prng.chance(0.8)) {
+    const ends = ['mixed versions', operator.hasMachine ? 'new version' : 'added machine'].map((name) =>
+      coverage.begin(name),
+    );
+    stage.endMixedVersions = () => ends.map((end) => end());
+  } else {
     operator.count('deployment rolled back');
     operator.machine = previous;
     await restartWith(operator, early, previous);

@@ -3,10 +3,8 @@
  * manual covers, and requires the progress that the manual promises. Clients call every running node meanwhile,
  * including outdated and removed ones.
  */
-import type { Node } from '../../../src/engine/node.ts';
-import { type Host, KEYS } from './host.ts';
+import type { Host } from './host.ts';
 import { idsOf, type Members, type Operator } from './operator.ts';
-import type { Process } from './world.ts';
 
 const MEMBERS_MAX = 5;
 /** An acceptor ignores slots that are further ahead of its watermark than this. */
@@ -29,7 +27,11 @@ export const EPISODES: Readonly<Record<string, Episode>> = {
   'lost disk after growth': { weight: 1, isPossible: ({ voters }) => voters.length === 1, run: lostDiskAfterGrowth },
   'missed change': { weight: 2, isPossible: (one) => hasSpareVoter(one) && hasRoom(one), run: missedChange },
   'abandoned change': { weight: 1, isPossible: hasRoom, run: abandonedChange },
-  'removed node returns': { weight: 1, isPossible: ({ removed }) => removed.length > 0, run: removedNodeReturns },
+  'removed node returns': {
+    weight: 1,
+    isPossible: ({ removed, members }) => removed.length > 0 || members.length > 1,
+    run: removedNodeReturns,
+  },
   'old copy': { weight: 4, isPossible: ({ copies, voters }) => copies.length > 0 && voters.length > 1, run: oldCopy },
   'old volume': { weight: 1, isPossible: ({ members }) => members.length > 1, run: oldVolume },
   'lost disk': { weight: 4, isPossible: hasSpareVoter, run: lostDisk },
@@ -47,24 +49,30 @@ async function restart(operator: Operator): Promise<void> {
   await operator.start(hosts);
 }
 
+/** Pauses or isolates a host. Returns the function that ends this. */
+export function interrupt({ network, around }: Operator, { id, process }: Host, how: string): () => void {
+  around.trace(`${how}: node ${id}`);
+  // The links of real processes cannot be cut.
+  if (how === 'isolate' && around.createHost === undefined) {
+    network.isolated.add(id);
+    return () => network.isolated.delete(id);
+  }
+  if (process !== undefined) around.world.pause(process);
+  return () => process && around.world.resume(process);
+}
+
 /** Stops, pauses or isolates hosts. Returns the function that brings them back. */
 async function takeAway(operator: Operator, hosts: readonly Host[]): Promise<() => Promise<void>> {
-  const { prng, network, around } = operator;
+  const { prng, around } = operator;
+  const ends: (() => void)[] = [];
   for (const host of hosts) {
     const how = prng.pick(['stop', 'stop', 'pause', 'isolate']);
     if (how === 'stop') await operator.stop([host]);
-    else around.trace(`${how}: node ${host.id}`);
-    // The links of real processes cannot be cut.
-    if (how === 'pause' || (how === 'isolate' && around.createHost !== undefined))
-      around.world.pause(host.process as Process);
-    if (how === 'isolate') network.isolated.add(host.id);
+    else ends.push(interrupt(operator, host, how));
   }
   return async () => {
     around.trace(`nodes ${idsOf(hosts)} are back`);
-    for (const { id, process } of hosts) {
-      network.isolated.delete(id);
-      if (process !== undefined) around.world.resume(process);
-    }
+    for (const end of ends) end();
     await operator.start(hosts);
   };
 }
@@ -86,13 +94,11 @@ async function outage(operator: Operator): Promise<void> {
 async function longAbsence(operator: Operator): Promise<void> {
   const { prng, network } = operator;
   const [absent, writer] = operator.shuffled(operator.voters);
-  const watermarks = ({ node }: Host): number[] => (node as Node).status().shards.map((one) => one.commitWatermark);
+  const watermarks = ({ node }: Host): number[] => node?.status().shards.map((one) => one.commitWatermark) ?? [];
   await operator.stop([absent]);
   const { latencyMs } = network;
   network.latencyMs = 0.2;
-  await writer.execute(async () => {
-    for (let left = prng.pick([100, 300, 1.3 * WINDOW_SLOTS]); left > 0; left--) await writer.call(KEYS[0], true);
-  });
+  await operator.fill(writer, prng.pick([100, 100, 300, 1.3 * WINDOW_SLOTS]));
   network.latencyMs = prng.pick([latencyMs, 60]);
   const missed = watermarks(writer);
   await operator.ready([absent]);
@@ -163,7 +169,7 @@ async function abandonedChange(operator: Operator): Promise<void> {
   const { prng, voters, standbys } = operator;
   const through = prng.pick(voters);
   const learner = await operator.offer();
-  const isListed = (): boolean => (through.node as Node).status().members.some(({ id }) => id === learner.id);
+  const isListed = (): boolean => through.node?.status().members.some(({ id }) => id === learner.id) === true;
   // The new member is killed as soon as it is listed, so that it cannot catch up.
   const watch = operator.until(`node ${learner.id} is a learner`, isListed).then(() => learner.kill());
   await operator.until('the change begins', async () => {
@@ -171,7 +177,8 @@ async function abandonedChange(operator: Operator): Promise<void> {
     return isListed();
   });
   await watch;
-  const hasVote = (through.node as Node).status().members.some(({ id, votes }) => id === learner.id && votes);
+  await operator.until(`node ${through.id} runs`, () => through.node !== undefined);
+  const hasVote = through.node?.status().members.some(({ id, votes }) => id === learner.id && votes);
   if (hasVote) learner.start();
   await operator.change(through, { voters, standbys: standbys.filter(() => prng.chance(0.8)) });
   learner.kill();
@@ -180,6 +187,15 @@ async function abandonedChange(operator: Operator): Promise<void> {
 
 /** A service manager starts a removed node, with its old settings or with shared ones that name every node. */
 async function removedNodeReturns(operator: Operator): Promise<void> {
+  if (operator.removed.length === 0) {
+    const through = operator.prng.pick(operator.voters);
+    const leaver = operator.prng.pick(operator.members.filter((one) => one !== through));
+    const [voters, standbys] = [operator.voters, operator.standbys].map((hosts) =>
+      hosts.filter((one) => one !== leaver),
+    );
+    await operator.change(through, { voters, standbys });
+    await retire(operator);
+  }
   const host = operator.prng.pick(operator.removed);
   const members = [...host.commandLine.members, ...idsOf(operator.members)];
   host.start(operator.prng.chance(0.5) ? host.commandLine : { members });
@@ -209,7 +225,7 @@ async function oldVolume(operator: Operator): Promise<void> {
   await operator.start([host]);
   await operator.ready();
   await operator.expectService(host);
-  await operator.until('all links are up', () => (host.node as Node).links.every(({ state }) => state === 'up'));
+  await operator.until('all links are up', () => host.node?.links.every(({ state }) => state === 'up') === true);
   await operator.stop([host]);
   host.putBack(directory, true);
   host.start();
@@ -252,9 +268,7 @@ async function lostDiskAfterGrowth(operator: Operator): Promise<void> {
   const standbys = [...operator.standbys];
   while (standbys.length < 2) standbys.push(await operator.offer());
   await operator.change(voter, { voters: [voter], standbys });
-  await voter.execute(async () => {
-    for (let left = operator.prng.range(50, 200); left > 0; left--) await voter.call(KEYS[0], true);
-  });
+  await operator.fill(voter, operator.prng.range(50, 200));
   await operator.change(voter, { voters: [voter, ...standbys], standbys: [] });
   await operator.ready();
   await lostDisk(operator);

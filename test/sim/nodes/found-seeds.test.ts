@@ -3,6 +3,7 @@
  * were found, so that a new kind of episode does not change their histories.
  */
 import { suite } from 'uvu';
+import { effort } from '../../support/effort.ts';
 import { Coverage } from './coverage.ts';
 import { expectToPass } from './expect.ts';
 import type { Operator } from './operator.ts';
@@ -39,7 +40,10 @@ async function play(operator: Operator): Promise<void> {
   operator.keepCopy(prng.pick(founders));
   for (let left = 3; left > 0; left--) {
     const possible = Object.entries(WEIGHTS).filter(
-      ([name]) => STORY_EPISODES[name].isPossible(stage) && (name !== 'recover' || operator.members.length > 1),
+      ([name]) =>
+        STORY_EPISODES[name].isPossible(stage) &&
+        (name !== 'recover' || operator.members.length > 1) &&
+        (name !== 'removed node returns' || operator.removed.length > 0),
     );
     const name = prng.pick(possible.flatMap(([one, weight]) => new Array<string>(weight).fill(one)));
     operator.count(name);
@@ -52,6 +56,7 @@ async function play(operator: Operator): Promise<void> {
 
 const test = suite('sim node seeds');
 
-for (const [title, seeds] of Object.entries(SEEDS)) test(title, async () => void (await expectToPass(seeds, play)));
+for (const [title, seeds] of Object.entries(SEEDS))
+  effort(test.skip, test)(title, async () => void (await expectToPass(seeds, play)));
 
 test.run();

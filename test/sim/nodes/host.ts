@@ -35,10 +35,14 @@ export interface Surroundings {
   history: History;
   settings: NodeOptions;
   trace(text: string): void;
+  /** When a node was last started or stopped. */
+  lastStepMs: number;
   /** True if the nodes listen for remote clients. */
   hasEndpoints?: boolean;
   /** While this is set, it replaces the calls of the hosts' own clients, so that the store stays unused. */
   callInstead?: ((host: Host, key: string, isWrite: boolean) => Promise<boolean>) | undefined;
+  /** The factor by which the operator waits longer, because real processes may run on a busy machine. */
+  slowness?: number;
   /** Creates the hosts, unless they are simulated ones. */
   createHost?(id: number, commandLine: CommandLine): Host;
 }
@@ -100,6 +104,7 @@ export class Host {
       logger: { debug: () => {}, info: log, warn: log, error: log },
     };
     trace(`start node ${this.id} with ${JSON.stringify(commandLine)}`);
+    this.around.lastStepMs = world.now;
     const process = this.#spawn();
     this.process = process;
     this.failure = undefined;
@@ -180,6 +185,20 @@ export class Host {
     return this.node === undefined ? calls.map(() => ({ code: 'ERR_SYNOD_CLOSED' })) : perform(this.node, calls);
   }
 
+  /** Writes an online backup to `paths.backup`. Resolves with false if the node has stopped or found no leader. */
+  async backUp(): Promise<boolean> {
+    const { node } = this;
+    if (node === undefined) return false;
+    return this.execute(() => node.backup(this.paths.backup)).then(
+      () => true,
+      (error: SynodError) => {
+        this.around.trace(`  the backup of node ${this.id} fails: ${error.message}`);
+        if (error instanceof Killed || CALL_ERRORS.test(error.code) || this.isFaulty) return false;
+        throw error;
+      },
+    );
+  }
+
   /** Terminates a group worker. The caller must run in the node's process. */
   crashWorker(): void {
     this.#crashed = this.process;
@@ -252,6 +271,7 @@ export class Host {
   }
 
   kill(isPowerCut = false): void {
+    this.around.lastStepMs = this.around.world.now;
     this.process?.main.kill(isPowerCut);
     this.process = undefined;
     this.node = undefined;
@@ -299,3 +319,9 @@ export class Host {
 
 /** The process was killed while it ran a command. */
 export class Killed extends Error {}
+
+/** Handles the rejection of a command whose process may be killed. */
+export function falseIfKilled(error: unknown): false {
+  if (error instanceof Killed) return false;
+  throw error;
+}

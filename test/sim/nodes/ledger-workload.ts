@@ -69,6 +69,7 @@ export class LedgerWorkload implements Workload {
     const command = { key, value: `c${++this.#values}`, ...extra };
     const call: Call = {
       ...{ name: isWrite ? 'propose' : 'read', keys: [key], command, isRaw: releaseOf(machine).kind === 'raw' },
+      reusesBuffer: this.#clients.features.has('reused buffers'),
       ...(hasId && { options: { id: command.value } }),
     };
     const began = timeline.now();

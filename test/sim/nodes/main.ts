@@ -1,5 +1,5 @@
 /**
- * `npm run verify -- nodes`: plays stories on one core, in the node simulator or on real processes. `--help` lists the
+ * `npm run verify -- nodes`: plays stories in the node simulator or on real processes. `--help` lists the
  * flags. It exits with 1 after a violation, or if a long run has missed a pair of features.
  */
 import { integerIn } from '../../../src/cli/args/flags.ts';
@@ -7,16 +7,17 @@ import { freePorts } from '../../support/node-process.ts';
 import { runCommand, whole } from '../arguments.ts';
 import { gitCommit, seedOfCommit } from '../git-commit.ts';
 import { simulateInBatches } from './batches.ts';
-import { formatPairs, pairOf } from './coverage.ts';
 import { runOnProcesses } from './real-world.ts';
 import { shrink } from './shrink.ts';
 import { type NodesResult, simulateNodes } from './simulate.ts';
-import { canOverlap, EPISODES_PER_SEED, FEATURES, type StoryOptions } from './story.ts';
+import { EPISODES_MAX, type StoryOptions } from './story.ts';
+import { Totals } from './totals.ts';
 
 const SEEDS_MAX = 10_000_000;
 const FROM = integerIn(0, Number.MAX_SAFE_INTEGER - SEEDS_MAX);
 /** A run of this many seeds must contain every possible pair of features. */
-const LONG_RUN_SEEDS = 10_000;
+const LONG_RUN_SEEDS = 20_000;
+const SEEDS_PER_PROGRESS_LINE = 250;
 /** An episode creates at most this many nodes, each with two ports, unless it repeats a restore very often. */
 const PORTS_PER_EPISODE = 40;
 const STEPS_SHOWN = 40;
@@ -36,7 +37,8 @@ const FLAGS = [
     parse: (text: string) => (text === 'commit' ? seedOfCommit() : FROM.parse?.(text)),
   },
   whole('seconds', undefined, 1, 1_000_000, 'start no further seed after this time'),
-  whole('episodes', EPISODES_PER_SEED, 1, 1000, 'episodes per seed'),
+  whole('jobs', 1, 1, 256, 'number of simulating processes'),
+  whole('episodes', undefined, 1, 1000, 'episodes per seed; each seed draws the number by default'),
   list('without', 'features, and episodes by name or number, to leave out'),
   list('only', 'the episodes to draw from'),
   flag('processes', 'run on real processes'),
@@ -44,35 +46,6 @@ const FLAGS = [
   flag('trace', "print the operator's steps and the nodes' logs"),
   flag('brief', 'shrink no story, and print no tables'),
 ];
-
-/** The sums over all seeds. Nothing else of a result is kept. */
-class Totals {
-  ran = 0;
-  failed = 0;
-  readonly counts: Record<string, number> = {};
-  readonly pairs: Record<string, number> = {};
-
-  add({ violation, counts, pairs, events, virtualMs }: NodesResult): void {
-    this.ran += 1;
-    this.failed += violation === '' ? 0 : 1;
-    const sums = { ...counts, events, seconds: Math.round(virtualMs / 1000) };
-    for (const [name, count] of Object.entries(sums)) this.counts[name] = (this.counts[name] ?? 0) + count;
-    for (const [name, count] of Object.entries(pairs)) this.pairs[name] = (this.pairs[name] ?? 0) + count;
-  }
-
-  get missingPairs(): string[] {
-    return FEATURES.flatMap((one, at) =>
-      FEATURES.slice(at).flatMap((other) => (canOverlap(one, other) ? [pairOf(one, other)] : [])),
-    ).filter((pair) => this.pairs[pair] === undefined);
-  }
-
-  print(): void {
-    for (const name of Object.keys(this.counts).sort()) console.log(`${name.padEnd(44)}${this.counts[name]}`);
-    console.log(
-      `\nHow often two features overlapped (a dot is impossible):\n${formatPairs(FEATURES, this.pairs, canOverlap)}`,
-    );
-  }
-}
 
 async function simulateOne(seed: number, options: StoryOptions): Promise<NodesResult> {
   const results: NodesResult[] = [];
@@ -88,7 +61,7 @@ function printStory({ summary, trace }: NodesResult): void {
 await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
   const from = Number(values['from'] ?? (Math.floor(Date.now() / 1000) % 1_000_000) * 100_000);
   const [episodes, isReal, isBrief] = [
-    Number(values['episodes']),
+    values['episodes'] as number | undefined,
     values['processes'] === true,
     values['brief'] === true,
   ];
@@ -99,7 +72,9 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
   const failures: NodesResult[] = [];
   const printReplay = (seed: number, without: readonly string[]): void => {
     const flags = `${without.length > 0 ? ` --without '${without}'` : ''}${only ? ` --only '${only}'` : ''}${isReal ? ' --processes' : ''}`;
-    console.log(`  replay: npm run verify -- nodes --from ${seed} --seeds 1 --episodes ${episodes}${flags} --trace`);
+    console.log(
+      `  replay: npm run verify -- nodes --from ${seed} --seeds 1${episodes ? ` --episodes ${episodes}` : ''}${flags} --trace`,
+    );
   };
   const seeds = Number(values['seeds']);
   const hasTime = (): boolean => process.uptime() < Number(values['seconds'] ?? Infinity);
@@ -108,16 +83,21 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
     const isFailure = result.violation !== '';
     // A run on real processes cannot be repeated exactly, so its trace is the only evidence.
     if (values['trace'] === true || (isReal && isFailure)) console.log(result.trace.join('\n'));
+    if (totals.ran % (isReal ? 10 : SEEDS_PER_PROGRESS_LINE) === 0) console.log(totals.progress);
     if (!isFailure) return hasTime();
-    console.log(`VIOLATION seed ${result.seed}, at ${result.violation}\n  ${result.summary.at(-1)}`);
+    console.log(`VIOLATION seed ${result.seed}, at ${result.violation}\n  ${result.summary.slice(-2).join(' ')}`);
     printReplay(result.seed, omitted);
     if (failures.length === 0) failures.push(result);
     return values['first'] !== true && hasTime();
   };
   if (isReal) {
-    const ports = await freePorts(PORTS_PER_EPISODE * (episodes + 1));
+    const ports = await freePorts(PORTS_PER_EPISODE * ((episodes ?? EPISODES_MAX) + 2));
     for (let seed = from; seed < from + seeds; seed++) if (!onResult(await runOnProcesses(seed, options, ports))) break;
-  } else await simulateInBatches(from, seeds, onResult, options);
+  } else
+    await simulateInBatches(from, seeds, onResult, options, {
+      jobs: Number(values['jobs']),
+      hasTraces: values['trace'] === true,
+    });
   if (!isBrief) totals.print();
   for (const failure of isBrief || isReal ? [] : failures) {
     const { result, without } = await shrink(failure, omitted, (parts) =>
@@ -127,13 +107,12 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
     printStory(result);
     printReplay(failure.seed, without);
   }
-  const { ran, missingPairs } = totals;
+  const { ran, missingPairs, mislistedPairs } = totals;
   const lacksPairs = ran >= LONG_RUN_SEEDS && omitted.length === 0 && only === undefined && missingPairs.length > 0;
-  console.log(
-    `${missingPairs.length} possible pairs never overlapped${lacksPairs ? `: ${missingPairs.join('; ')}` : ''}`,
-  );
-  console.log(`${ran} seeds from ${from} at commit ${gitCommit()}, in ${Math.round(process.uptime())} s`);
-  const failed = totals.failed + Number(lacksPairs);
+  if (lacksPairs) console.log(`These pairs never overlapped: ${missingPairs.join('; ')}`);
+  if (mislistedPairs.length > 0) console.log(`These pairs are not impossible: ${mislistedPairs.join('; ')}`);
+  console.log(`From seed ${from} at commit ${gitCommit()}, in ${Math.round(process.uptime())} s: ${totals.progress}`);
+  const failed = totals.failed + Number(lacksPairs || mislistedPairs.length > 0);
   console.log(`${ran - totals.failed} passed, ${failed} failed`);
   // A story that ended early leaves its remote client open.
   process.stdout.write('', () => process.exit(failed > 0 ? 1 : 0));

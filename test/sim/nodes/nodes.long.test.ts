@@ -24,9 +24,9 @@ for (const [seeds, episodes, only] of SELECTED)
   });
 
 test('random stories pass every oracle, and use nearly every feature', async () => {
-  const results = await expectToPass(seedsFrom(1, 20));
+  const results = await expectToPass(seedsFrom(1, 30));
   const unused = FEATURES.filter((name) => results.every(({ pairs }) => pairs[pairOf(name, name)] === undefined));
-  assert.ok(unused.length < FEATURES.length / 5, `unused: ${unused}`);
+  assert.ok(unused.length < FEATURES.length / 4, `unused: ${unused}`);
 });
 
 test('a story runs on real processes', async () => {

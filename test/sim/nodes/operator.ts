@@ -3,7 +3,7 @@ import type { SynodError } from '../../../src/base/errors.ts';
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import type { Entry } from './disk.ts';
-import { type CommandLine, Host, KEYS, Killed, type Stop, type Surroundings } from './host.ts';
+import { type CommandLine, falseIfKilled, Host, KEYS, Killed, type Stop, type Surroundings } from './host.ts';
 import type { Network } from './network.ts';
 import { type Mark, Timeline } from './timeline.ts';
 import type { Tool } from './tools.ts';
@@ -88,9 +88,14 @@ export class Operator implements Members {
     return this.around.world.sleep(ms * this.prng.float());
   }
 
+  /** Returns the time to allow for something that takes at most `ms` on an idle machine. */
+  allow(ms: number): number {
+    return ms * (this.around.slowness ?? 1);
+  }
+
   async until(what: string, holds: () => Promise<boolean> | boolean): Promise<void> {
     const { world } = this.around;
-    for (const end = world.now + PATIENCE_MS; !(await holds()); await world.sleep(POLL_MS))
+    for (const end = world.now + this.allow(PATIENCE_MS); !(await holds()); await world.sleep(POLL_MS))
       if (world.now > end) {
         for (const host of this.members) this.around.trace(`  node ${host.id} is at ${host.describe()}`);
         world.fail(`no progress: waited in vain until ${what}`);
@@ -149,7 +154,18 @@ export class Operator implements Members {
   async serves(host: Host): Promise<boolean> {
     if (host.node === undefined) return false;
     const calls = (isWrite: boolean) => Promise.all(KEYS.map((key) => host.call(key, isWrite)));
-    return host.execute(async () => (await calls(false)).every(Boolean) && (await calls(true)).every(Boolean));
+    const both = async () => (await calls(false)).every(Boolean) && (await calls(true)).every(Boolean);
+    return host.execute(both).catch(falseIfKilled);
+  }
+
+  /** Writes one key `count` times through `host`, one write after the other. */
+  async fill(host: Host, count: number): Promise<void> {
+    let left = count;
+    const write = async (): Promise<boolean> => {
+      for (; left > 0; left--) await host.call(KEYS[0], true);
+      return true;
+    };
+    await this.until(`node ${host.id} has written`, () => !!host.node && host.execute(write).catch(falseIfKilled));
   }
 
   /** Returns a mark whose writes `host` holds, because it has answered a later write in every shard. */
@@ -198,8 +214,7 @@ export class Operator implements Members {
       () => true,
       (error: SynodError) => {
         this.around.trace(`  node ${through.id} answers: ${error.message}`);
-        if (!/^ERR_SYNOD_MEMBERS/.test(error.code)) throw error;
-        return false;
+        return /^ERR_SYNOD_MEMBERS/.test(error.code) ? false : falseIfKilled(error);
       },
     );
   }

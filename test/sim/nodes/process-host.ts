@@ -27,6 +27,8 @@ export interface Site {
   ports: readonly number[];
   /** The node ids, in the order in which they got their ports. */
   ids: number[];
+  /** Settles once all children so far have loaded their modules or ended. */
+  loaded: Promise<unknown>;
 }
 
 const children = new WeakMap<Process, ChildProcess>();
@@ -111,6 +113,10 @@ export class ProcessHost extends Host {
       if (name === 'SIGKILL' && cutAt !== Infinity) this.kill(true);
       else this.around.world.fail(`node ${this.id} has crashed: ${name ?? `exit code ${code}`}`);
     });
+    // Nodes that are started together must come up within seconds of each other, even on a busy machine.
+    const site = this.#site;
+    site.loaded = Promise.all([site.loaded, Promise.race([child.request('ping'), child.exited])]);
+    for (let awaited: unknown; awaited !== site.loaded; await awaited) awaited = site.loaded;
     if (cutAt !== Infinity) await child.request('cut', cutAt);
     return child;
   }

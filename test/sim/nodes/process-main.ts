@@ -8,7 +8,7 @@ import { openNode } from '../../../src/engine/open-node.ts';
 import { type Call, perform } from './calls.ts';
 import { executeTool } from './tools.ts';
 
-const STATUS_MS = 50;
+const STATUS_MS = 100;
 const DISK_CHANGES = ['fsyncSync', 'mkdirSync', 'renameSync', 'rmSync', 'writeSync'] as const;
 
 export interface Request {
@@ -34,6 +34,8 @@ function report(message: Report): void {
 }
 
 const REQUESTS = {
+  /** Is answered once this process has loaded its modules. */
+  ping(): void {},
   /** Kills this process before its main thread changes the disk for the `count`th time. */
   cut(count: number): void {
     let left = count;

@@ -13,7 +13,9 @@ import { type NodesResult, Run } from './simulate.ts';
 import type { StoryOptions } from './story.ts';
 import { Process, type SimEvent, type Thread, World } from './world.ts';
 
-const CLOCK_MS = 5;
+const CLOCK_MS = 20;
+const SLOWNESS = 3;
+const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 
 class RealWorld extends World {
   readonly #startMs = performance.now();
@@ -62,12 +64,12 @@ export async function runOnProcesses(
   ports: readonly number[],
 ): Promise<NodesResult> {
   const world = new RealWorld(seed, new Process(0, new Disk()));
-  const site: Site = { root: mkdtempSync(join(tmpdir(), 'synod-nodes-')), ports, ids: [] };
+  const site: Site = { root: mkdtempSync(join(tmpdir(), 'synod-nodes-')), ports, ids: [], loaded: Promise.resolve() };
   const run = new Run(seed, world, new Network(world), {
     native: 'auto',
     transport: 'auto',
     spinUs: 0,
-    startTimeoutMs: 20_000,
+    startTimeoutMs: 30_000,
   });
   const { around } = run.operator;
   const hosts: ProcessHost[] = [];
@@ -75,10 +77,22 @@ export async function runOnProcesses(
     hosts.push(new ProcessHost(id, commandLine, around, site));
     return hosts[hosts.length - 1];
   };
+  around.slowness = SLOWNESS;
+  const onError = (error: unknown): void => world.onError(error);
+  const onSignal = (): void => {
+    for (const host of hosts) host.kill();
+    rmSync(site.root, { recursive: true, force: true, maxRetries: 5 });
+    process.exit(1);
+  };
+  process.on('uncaughtException', onError);
+  for (const name of SIGNALS) process.on(name, onSignal);
   try {
     return await run.play(options);
   } finally {
+    run.story?.closeClients();
     await Promise.all(hosts.map((host) => host.end()));
     rmSync(site.root, { recursive: true, force: true });
+    process.off('uncaughtException', onError);
+    for (const name of SIGNALS) process.off(name, onSignal);
   }
 }

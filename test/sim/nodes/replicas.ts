@@ -142,7 +142,8 @@ export class ReplicaOracle {
     }
     const [bytes, , offset, length, slot] = value;
     const place = `slot ${slot} of shard ${shard}`;
-    const isFirst = this.#compare(`values in ${place}`, hashOf([bytes.subarray(offset, offset + length)]), host.id);
+    const text = Buffer.from(bytes.buffer, bytes.byteOffset + offset, length).toString('latin1');
+    const isFirst = this.#compare(`values in ${place}`, text, host.id);
     if (replica.copy !== undefined) applyValue.apply(replica.copy.applier, value);
     if (replica.openImages > 0 || !applier.isComparable) return;
     // Work that is spread over several slots, such as expiry, is the hardest to continue after a restore.

@@ -62,27 +62,32 @@ class Walk {
     const operator = this.#operator;
     const { prng } = operator;
     await this.#serve(this.#members, LONG_MS);
-    const how = prng.pick<Stop | undefined>(['close', 'close', 'kill', undefined]);
+    const how = prng.pick<Stop | undefined>(['close', 'close', 'close', 'kill', undefined]);
     if (how !== undefined) await Promise.all(this.#members.map((host) => host.stop(how)));
     for (const host of this.#members) this.#save(host);
     await this.#phase(this.#drawQuorum());
-    if (prng.chance(0.7)) await this.#phase(this.#drawSubset());
+    if (prng.chance(0.8)) await this.#phase(this.#drawSubset());
     do {
       await this.#rollBack();
-      if (prng.chance(0.7)) await this.#phase(prng.chance(0.7) ? this.#mostOutdated() : this.#drawSubset());
-    } while (prng.chance(0.25));
+      if (prng.chance(operator.voters.length > 1 ? 0.85 : 0.4))
+        await this.#phase(prng.chance(0.8) ? this.#mostOutdated() : this.#drawSubset());
+    } while (prng.chance(0.15));
     await this.#repair();
   }
 
   #drawQuorum(): Host[] {
     const { voters, standbys, prng } = this.#operator;
-    return [...this.#operator.shuffled(voters).slice(0, this.#majority), ...standbys.filter(() => prng.chance(0.4))];
+    return [...this.#operator.shuffled(voters).slice(0, this.#majority), ...standbys.filter(() => prng.chance(0.3))];
   }
 
   /** Any members, but preferably one that runs with one that does not, so that data takes detours. */
   #drawSubset(): Host[] {
+    const { prng, standbys } = this.#operator;
     const hosts = this.#operator.shuffled(this.#members);
-    if (this.#operator.prng.chance(0.25)) return hosts.slice(this.#operator.prng.range(0, hosts.length));
+    if (prng.chance(0.15)) return hosts.slice(prng.range(0, hosts.length));
+    // No quorum accounts for what a standby holds.
+    const rank = (host: Host): number => Number(standbys.includes(host) && host.process === undefined);
+    if (prng.chance(0.6)) hosts.sort((a, b) => rank(b) - rank(a));
     return [true, false].flatMap((isUp) => hosts.find(({ process }) => (process !== undefined) === isUp) ?? []);
   }
 
@@ -119,7 +124,7 @@ class Walk {
     await operator.stop(prng.chance(0.7) ? this.#members : victims);
     for (const host of victims) {
       const { directory, taken, held } = this.#saved.get(host) as Saved;
-      const isVolume = prng.chance(0.4);
+      const isVolume = prng.chance(0.35);
       host.putBack(directory, isVolume);
       this.#held.set(host, held);
       this.#rolledBack.add(host);
@@ -157,7 +162,7 @@ class Walk {
     const isQuorum = hosts.filter((host) => voters.includes(host)).length >= this.#majority;
     const patienceMs = isQuorum && (waiting.length === 0 || voters.length === 1) ? LONG_MS : BRIEF_MS;
     const serving = await this.#maybeSlowly(hosts, () => this.#serve(hosts, patienceMs));
-    if (serving.length > 0 || !isQuorum || waiting.length === 0 || prng.chance(0.2)) return;
+    if (serving.length > 0 || !isQuorum || waiting.length === 0 || prng.chance(0.1)) return;
     await this.#accept(waiting, hosts);
     await this.#serve(hosts, LONG_MS);
   }
@@ -166,7 +171,7 @@ class Walk {
   async #maybeSlowly<T>(hosts: readonly Host[], action: () => Promise<T>): Promise<T> {
     const { prng, network, around } = this.#operator;
     const slow = hosts.find((host) => this.#heldBy([host]) === this.#heldBy(hosts)) as Host;
-    if (this.#rolledBack.size === 0 || prng.chance(0.5)) return action();
+    if (this.#rolledBack.size === 0 || prng.chance(0.4)) return action();
     around.trace(`node ${slow.id} sends slowly`);
     network.slow.set(slow.id, SLOW_RATE);
     return this.#stage.coverage.during('slow link', action).finally(() => network.slow.clear());
@@ -190,7 +195,7 @@ class Walk {
     const operator = this.#operator;
     const { timeline, around, prng } = operator;
     const serving = new Set<Host>();
-    const endMs = around.world.now + ms;
+    const endMs = around.world.now + operator.allow(ms);
     const mark = timeline.mark();
     const call = async (host: Host): Promise<void> => {
       while (around.world.now < endMs && !isShutOut(host) && !serving.has(host))
@@ -206,7 +211,7 @@ class Walk {
         around.world.fail(`node ${host.id} is excluded, although it was running and reachable`);
     if (serving.size === 0) return [];
     // What is written now distinguishes this phase from the others.
-    await Promise.all([this.#stage.workloads.write([...serving][0], prng.chance(0.7)), operator.idle(300)]);
+    await Promise.all([this.#stage.workloads.write([...serving][0], prng.chance(0.8)), operator.idle(300)]);
     const written = timeline.mark();
     for (const host of serving) this.#hold(host, mark);
     await Promise.all([...serving].map(async (host) => (await operator.serves(host)) && this.#hold(host, written)));

@@ -86,6 +86,7 @@ export function seedsFrom(first: number, count: number): number[] {
 /** One seed, in a simulated or a real world. */
 export class Run {
   readonly operator: Operator;
+  story: Story | undefined;
   readonly #seed: number;
   readonly #trace: string[] = [];
 
@@ -94,6 +95,7 @@ export class Run {
     network.latencyMs = prng.pick([0.2, 2, 15]);
     const around: Surroundings = {
       world,
+      lastStepMs: 0,
       history: new History((text) => world.fail(text)),
       settings: { ...drawSettings(prng), ...settings },
       trace: (text) => void this.#trace.push(`${(world.now / 1000).toFixed(3).padStart(8)} ${text}`),
@@ -106,6 +108,7 @@ export class Run {
     const { operator } = this;
     const { world, history } = operator.around;
     const story = new Story(new Prng(this.#seed).fork('story'), typeof script === 'function' ? {} : script);
+    this.story = story;
     await world.run(() =>
       typeof script === 'function' ? script(operator) : story.play(operator, () => ReplicaOracle.current?.onRepaired()),
     );

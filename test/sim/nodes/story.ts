@@ -2,12 +2,13 @@
  * A story is what one seed does: a cluster, the features that its clients use, and a series of episodes.
  *
  *   seed ─▶ first members ─▶ backup ─▶ episode ─▶ audit ─▶ episode ─▶ audit … ─▶ final checks
+ *                                       overlap
  *                                      ════════ workloads and disturbances ════════
  *
  * Each part draws from its own generator, so leaving one part out changes the others little.
  */
 import type { Prng } from '../../../src/base/prng.ts';
-import { BACKUP_EPISODES, takeBackup } from './backups.ts';
+import { BACKUP_EPISODES, restoreAll, takeBackup } from './backups.ts';
 import { Clients } from './clients.ts';
 import { Coverage } from './coverage.ts';
 import { completeDeployment, DEPLOYMENT_EPISODES } from './deployments.ts';
@@ -15,11 +16,17 @@ import { EPISODES } from './episodes.ts';
 import type { Host } from './host.ts';
 import { MACHINE_KINDS, type Release, releaseOf, urlOf } from './ledger.ts';
 import type { Operator } from './operator.ts';
+import { OVERLAPS, OWN_FAULTS } from './overlaps.ts';
 import { ROLLBACK_EPISODES } from './rollbacks.ts';
-import type { Stage, StoryEpisode } from './stage.ts';
+import type { Backup, Stage, StoryEpisode } from './stage.ts';
 import { Workloads } from './workloads.ts';
 
-export const EPISODES_PER_SEED = 3;
+/** A story has one of these numbers of episodes. A half-done deployment adds one. */
+const LENGTHS = [...new Array<number>(72).fill(1), 2, 2, 2, 2, 2, 3, 3, 5];
+export const EPISODES_MAX = Math.max(...LENGTHS) + 1;
+/** The share of the episodes that another one overlaps, and the time within which that begins. */
+const OVERLAP_SHARE = 0.3;
+const OVERLAP_MS = 1200;
 
 /** The features that a story may use, each with the share of the stories that do. */
 const SHARES: Readonly<Record<string, number>> = {
@@ -31,7 +38,7 @@ const SHARES: Readonly<Record<string, number>> = {
     'unawaited calls': 0.4,
     'reused buffers': 0.3,
   },
-  ...{ 'remote client': 0.3, locks: 0.25, queues: 0.2, leases: 0.15, 'mass expiry': 0.15, 'large values': 0.15 },
+  ...{ 'remote client': 0.3, locks: 0.25, queues: 0.2, leases: 0.15, 'mass expiry': 0.1, 'large values': 0.15 },
   ...{ 'stale reads': 0.25, snapshots: 0.4, 'worker crashes': 0.15, 'leader transfers': 0.2, 'connection resets': 0.2 },
   ...{ timers: 0.5, 'rejoin setting': 0.2 },
 };
@@ -40,11 +47,17 @@ const SHARES: Readonly<Record<string, number>> = {
 const SHAPES = [
   [1, 0],
   [1, 0],
+  [1, 0],
+  [1, 0],
   [1, 1],
   [1, 2],
+  [1, 2],
+  [2, 0],
   [2, 0],
   [3, 0],
   [3, 0],
+  [3, 0],
+  [3, 1],
   [3, 1],
   [3, 1],
   [5, 0],
@@ -78,28 +91,41 @@ export const FEATURES: readonly string[] = [
   ...Object.keys(STORY_EPISODES),
 ];
 
+const EPISODE_NAMES = Object.keys(STORY_EPISODES);
+/** These episodes can remain half done during the next one. */
+const DEPLOYMENTS = ['new version', 'added machine'];
+
 /** Each line lists a feature, and those that it cannot overlap. */
 const IMPOSSIBLE: readonly (readonly string[])[] = [
-  // Only a rollback has a slow link, and only store-backed and plain-state machines are added.
-  ['slow link', ...Object.keys(STORY_EPISODES).filter((name) => name !== 'rollbacks')],
+  // A cluster has one machine, which takes no calls until it is added.
+  ...MACHINES.map((machine) => [machine, ...MACHINES]),
   ['added machine', 'machine calls', 'timers', ...MACHINES],
   ['raw machine', 'timers'],
-  ['mixed versions', 'resharding', 'failing migration'],
+  // A deployment ends before the next one begins, and before resharding, which runs one version of the machine.
+  ...[...DEPLOYMENTS, 'mixed versions'].map((name) => [name, 'resharding', 'failing migration']),
+  DEPLOYMENTS,
+  // Only a rollback has a slow link.
+  ['slow link', ...EPISODE_NAMES.filter((name) => name !== 'rollbacks' && !DEPLOYMENTS.includes(name))],
 ];
 
-/** False if two features cannot be in use at the same time. Episodes follow each other, and a cluster has one machine. */
+/** True if `other` can strike while the episode `main` runs. */
+const canStrike = (other: string, main: string): boolean =>
+  other in OVERLAPS && other !== main && !OWN_FAULTS.includes(main);
+
+/** False if two features cannot be in use at the same time. Runbooks that change the members follow each other. */
 export function canOverlap(one: string, other: string): boolean {
   if (one === other) return true;
-  if (one in STORY_EPISODES && other in STORY_EPISODES) return false;
-  if (MACHINES.includes(one) && MACHINES.includes(other)) return false;
-  return !IMPOSSIBLE.some(
-    ([first, ...rest]) => (first === one && rest.includes(other)) || (first === other && rest.includes(one)),
-  );
+  const isListed = (first: string, second: string): boolean =>
+    IMPOSSIBLE.some(([head, ...rest]) => head === first && rest.includes(second));
+  if (isListed(one, other) || isListed(other, one)) return false;
+  if (![one, other].every((name) => name in STORY_EPISODES && !DEPLOYMENTS.includes(name))) return true;
+  return canStrike(one, other) || canStrike(other, one);
 }
 
 export interface StoryOptions {
-  episodes?: number;
-  /** The parts to leave out: features, episodes by name or by number, `machine` and `standbys`. */
+  /** By default, the seed draws the number. */
+  episodes?: number | undefined;
+  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine` and `standbys`. */
   without?: readonly string[];
   /** The episodes to draw from, whenever one of them is possible. */
   only?: readonly string[] | undefined;
@@ -117,12 +143,14 @@ export class Story {
   readonly summary: string[] = [];
   /** The parts that were used, and that `without` can name. */
   readonly parts: string[] = [];
+  /** Closes the remote client of a story that has ended early. */
+  closeClients = (): void => {};
   readonly #prng: Prng;
   readonly #episodes: number;
   readonly #without: readonly string[];
   readonly #only: readonly string[];
 
-  constructor(prng: Prng, { episodes = EPISODES_PER_SEED, without = [], only = [] }: StoryOptions) {
+  constructor(prng: Prng, { episodes = prng.fork('length').pick(LENGTHS), without = [], only = [] }: StoryOptions) {
     this.#only = only;
     this.#prng = prng;
     this.#episodes = episodes;
@@ -136,15 +164,17 @@ export class Story {
   /** `onRepaired` is called whenever all members must have one history. */
   async play(operator: Operator, onRepaired = (): void => {}): Promise<void> {
     const stage = await this.#begin(operator);
-    for (let number = 1; number <= this.#episodes; number++) {
+    for (let number = 1; number <= this.#episodes + Number(stage.endMixedVersions !== undefined); number++) {
       if (!this.#uses(`${number}`)) continue;
       operator.prng = this.#prng.fork(`episode ${number}`);
       await this.#playEpisode(stage, number);
       onRepaired();
     }
-    await completeDeployment(stage);
+    if (stage.endMixedVersions !== undefined) {
+      await completeDeployment(stage);
+      await this.#audit(stage);
+    }
     await Promise.all(operator.members.map((host) => operator.expectService(host)));
-    await stage.workloads.audit(operator.members);
     await stage.workloads.finish(operator.members[0]);
   }
 
@@ -162,6 +192,8 @@ export class Story {
     }
     const stage = createStage(operator, this.coverage, features, this.#prng.fork('workloads'));
     const { workloads } = stage;
+    this.closeClients = () => stage.clients.closeRemote();
+    if (prng.chance(0.85)) around.world.shortIntervalMs = 100;
     around.hasEndpoints = features.has('remote client');
     if (operator.hasMachine && isStoreLate)
       around.callInstead = (host, key, isWrite) => workloads.ledger.call(host, key, isWrite);
@@ -186,11 +218,12 @@ export class Story {
 
   /** Draws from all episodes until one fits, so that the choice changes little if another one becomes possible. */
   #drawEpisode(stage: Stage): string {
-    const names = Object.keys(STORY_EPISODES);
-    const possible = names.filter((name) => STORY_EPISODES[name].isPossible(stage) && !this.#without.includes(name));
+    const possible = EPISODE_NAMES.filter(
+      (name) => STORY_EPISODES[name].isPossible(stage) && !this.#without.includes(name),
+    );
     const wanted = possible.filter((name) => this.#only.includes(name));
     const fitting = [wanted, possible].find(({ length }) => length > 0) ?? ['restart'];
-    const weighted = names.flatMap((name) => new Array<string>(STORY_EPISODES[name].weight).fill(name));
+    const weighted = EPISODE_NAMES.flatMap((name) => new Array<string>(STORY_EPISODES[name].weight).fill(name));
     for (;;) {
       const name = stage.operator.prng.pick(weighted);
       if (fitting.includes(name)) return name;
@@ -207,18 +240,50 @@ export class Story {
       `Episode ${number}: ${name}, with ${voters.length} voters and ${standbys.length} standbys${wasMixed ? ', during a deployment' : ''}.`,
     );
     operator.count(name);
+    operator.around.lastStepMs = operator.around.world.now;
     const during = [
       name,
       ...(hasMachine ? [`${releaseOf(machine).kind} machine`] : []),
       ...(standbys.length > 0 ? ['standby'] : []),
     ];
-    await this.coverage.during(during, async () => {
+    const backup = await this.coverage.during(during, async () => {
       await operator.idle(400);
-      await STORY_EPISODES[name].run(stage);
+      const running = STORY_EPISODES[name].run(stage);
+      const [, taken] = await Promise.all([running, this.#overlap(stage, name, running, prng.fork('overlap'))]);
       await operator.ready();
+      return taken;
     });
     if (wasMixed || stage.endMixedVersions === undefined) await completeDeployment(stage);
-    const host = prng.pick(operator.members);
+    await this.#audit(stage);
+    if (backup === undefined) return;
+    this.summary.push('That backup is restored.');
+    await restoreAll(stage, backup);
+    if (stage.endMixedVersions === undefined) await completeDeployment(stage);
+    await this.#audit(stage);
+  }
+
+  /** Sometimes plays a second episode while `main` is `running`. Returns the backup that it took, if any. */
+  async #overlap(stage: Stage, main: string, running: Promise<void>, prng: Prng): Promise<Backup | undefined> {
+    const { operator } = stage;
+    const { timeline, around } = operator;
+    const name = prng.pick(['restart', 'outage', ...Object.keys(OVERLAPS)]);
+    if (!prng.chance(OVERLAP_SHARE) || !canStrike(name, main) || this.#without.includes(name)) return undefined;
+    if (!this.#uses('overlaps')) return undefined;
+    const isDue = around.world.sleep(OVERLAP_MS * prng.float() ** 2).then(() => true);
+    if (!(await Promise.race([isDue, running.then(() => false)]))) return undefined;
+    const open = operator.members.filter(({ node }) => node !== undefined);
+    if (open.length === 0) return undefined;
+    const [host, began] = [prng.pick(open), timeline.now()];
+    this.summary.push(`Meanwhile: ${name} of node ${host.id}.`);
+    operator.count(`${name} during another episode`);
+    const backup = await this.coverage.during(name, () => OVERLAPS[name](stage, host, prng));
+    // No mark describes a backup that began before a loss and ended after it.
+    return timeline.isIntactSince(began) ? backup : undefined;
+  }
+
+  async #audit(stage: Stage): Promise<void> {
+    const { operator } = stage;
+    const host = operator.prng.pick(operator.members);
     await operator.expectService(host);
     await stage.workloads.audit([host, ...operator.members.filter((other) => other !== host)]);
   }

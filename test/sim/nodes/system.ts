@@ -9,6 +9,7 @@ import { createRequire, syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import callbackTimers from 'node:timers';
 import timers from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import v8 from 'node:v8';
 import workerThreads from 'node:worker_threads';
 import { LOG_SEGMENT_BYTES, RING_BYTES_MIN } from '../../../src/base/limits.ts';
@@ -20,10 +21,15 @@ import { FIRST_DESCRIPTOR, FileCalls } from './file-calls.ts';
 import { Network, SimServer, simulateListener } from './network.ts';
 import { ReplicaOracle } from './replicas.ts';
 import { SimPool, SimPort, Waits } from './threads.ts';
-import { type Process, Timer, type World } from './world.ts';
+import { type Process, SHORT_INTERVAL_MS, Timer, type World } from './world.ts';
 
 /** The wall-clock time at which every run starts. */
 const START_MS = Date.UTC(2030, 0, 1);
+
+/** No run changes the files of this folder, which hold the user machine. */
+const HERE = fileURLToPath(new URL('.', import.meta.url));
+/** Only `countShared` makes a plain ArrayBuffer of this size. */
+const BALLAST_BYTES = 1 << 16;
 
 type Call = (...args: unknown[]) => unknown;
 
@@ -48,7 +54,7 @@ function reclaim(hasEnded: (process: Process) => boolean): void {
 }
 
 /** V8 does not count shared buffers when it decides to collect garbage, so they would pile up over many runs. */
-const RUNS_PER_COLLECTION = 4;
+const RUNS_PER_COLLECTION = 16;
 let runs = 0;
 
 function forgetRun(): void {
@@ -125,7 +131,8 @@ export class System {
     const after = (ms: number): Promise<unknown> => new Promise((resolve) => timer(ms, false, resolve));
     const replacements = {
       setTimeout: (callback: Call, ms = 1, ...args: unknown[]) => timer(Math.max(1, ms), false, callback, args),
-      setInterval: (callback: Call, ms = 1, ...args: unknown[]) => timer(Math.max(1, ms), true, callback, args),
+      setInterval: (callback: Call, ms = 1, ...args: unknown[]) =>
+        timer(ms < SHORT_INTERVAL_MS ? Math.max(this.#run.world.shortIntervalMs, ms) : ms, true, callback, args),
       setImmediate: (callback: Call, ...args: unknown[]) => timer(0, false, callback, args),
       clearTimeout: clear,
       clearInterval: clear,
@@ -158,11 +165,30 @@ export class System {
       const call: Call = (...args) => (isSimulated(args[0]) ? this.#run.files[name](...args) : real(...args));
       this.#replace(target, { [name]: Object.assign(call, real) });
     }
+    // Every worker checks that the machine's code is unchanged.
+    for (const name of ['readFileSync', 'realpathSync', 'statSync'] as const) {
+      const [real, results] = [fs[name] as Call, new Map<string, unknown>()];
+      const call: Call = (...args) => {
+        const [path] = args;
+        if (args.length > 1 || typeof path !== 'string' || !path.startsWith(HERE)) return real(...args);
+        if (!results.has(path)) results.set(path, real(path));
+        return results.get(path);
+      };
+      this.#replace(fs, { [name]: Object.assign(call, real) });
+    }
   }
 
   #replaceThreads(): void {
     const run = (): Run => this.#run;
+    const { load, store } = Atomics;
     this.#replace(Atomics, {
+      // One thread needs no barriers, and V8 inlines these.
+      load: (words: Int32Array, word: number) => words[word] ?? load(words, word),
+      store(words: Int32Array, word: number, value: number) {
+        if (words[word] === undefined) return store(words, word, value);
+        words[word] = value;
+        return value;
+      },
       waitAsync: (...args: Parameters<Waits['waitAsync']>) => run().waits.waitAsync(...args),
       notify: (words: Int32Array, word: number) => run().waits.notify(words, word),
     });
@@ -203,7 +229,9 @@ export class System {
       return buffer;
     };
     function allocate(bytes: number, options?: { maxByteLength: number }): SharedArrayBuffer {
-      if (options !== undefined) return bytes === LOG_SEGMENT_BYTES ? borrow(bytes) : new RealBuffer(bytes, options);
+      // No simulated device needs alignment, and V8 accesses growable buffers more slowly.
+      if (options?.maxByteLength === bytes) return bytes === LOG_SEGMENT_BYTES ? borrow(bytes) : new RealBuffer(bytes);
+      if (options !== undefined) return new RealBuffer(bytes, options);
       const capacity = bytes - RING_DATA_BYTES;
       if (capacity < RING_BYTES_MIN || !Number.isInteger(Math.log2(capacity))) return new RealBuffer(bytes);
       const ring = borrow(bytes);
@@ -213,7 +241,9 @@ export class System {
     }
     allocate.prototype = RealBuffer.prototype;
     this.#replace(globalThis, { SharedArrayBuffer: allocate });
-    // A large heap keeps platform/memory/gc-pressure.ts from forcing collections.
+    // An empty ballast and a large heap keep platform/memory/gc-pressure.ts from causing several collections per run.
+    const construct = (Real: ArrayBufferConstructor, [bytes]: number[]) => new Real(bytes < BALLAST_BYTES ? bytes : 0);
+    this.#replace(globalThis, { ArrayBuffer: new Proxy(ArrayBuffer, { construct }) });
     this.#replace(v8, { getHeapStatistics: () => ({ used_heap_size: Infinity }) });
   }
 }

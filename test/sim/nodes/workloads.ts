@@ -16,6 +16,10 @@ import type { Loss } from './timeline.ts';
 /** The longest pauses between two rounds of a workload, and between two disturbances of one kind, in milliseconds. */
 const THINK_MS = 500;
 const CALM_MS = 3000;
+/** The pauses are longer once no node has been started or stopped for this long. */
+const QUIET_AFTER_MS = 1500;
+/** A worker that crashes again and again is restarted ever later, so the cluster would rightly stall. */
+const CRASHES_MAX = 4;
 const LARGE_WRITE_VALUES = 16;
 
 /** The keys of the store workload, as one node has returned them. */
@@ -54,6 +58,7 @@ export class Workloads {
   readonly #all: Workload[];
   readonly #prng: Prng;
   #writes = 0;
+  #crashes = 0;
   #running = 0;
   #holds = 0;
 
@@ -82,16 +87,19 @@ export class Workloads {
     for (const workload of this.#all)
       this.#repeat(workload instanceof StoreWorkload ? THINK_MS / 3 : THINK_MS, () => workload.round());
     for (const name of Object.keys(DISTURBANCES).filter((one) => features.has(one)))
-      this.#repeat(CALM_MS, () => this.#disturb(name));
+      this.#repeat(operator.allow(CALM_MS), () => this.#disturb(name));
     if (features.has('connection resets'))
       this.#repeat(CALM_MS, () => coverage.during('connection resets', async () => operator.network.resetOne()));
   }
 
   #repeat(pauseMs: number, round: () => Promise<void>): void {
-    const { world } = this.#clients.operator.around;
+    const { around } = this.#clients.operator;
+    const { world } = around;
     const loop = async (): Promise<void> => {
       for (;;) {
-        await world.sleep(pauseMs * this.#prng.float());
+        // Most steps of an episode are short, and the long ones are waits in which little changes.
+        const isLate = world.now - around.lastStepMs > QUIET_AFTER_MS;
+        await world.sleep((isLate ? 4 : 1) * pauseMs * this.#prng.float());
         if (this.#holds > 0) continue;
         this.#running += 1;
         await round();
@@ -105,6 +113,7 @@ export class Workloads {
     const { operator, coverage } = this.#clients;
     const host = this.#prng.pick(operator.members);
     if (host.node === undefined || host.isFaulty) return;
+    if (name === 'worker crashes' && ++this.#crashes > CRASHES_MAX) return;
     const disturb = (): void => host.node && DISTURBANCES[name](host.node, host, this.#prng);
     await coverage.during(name, async () => {
       await host.execute(disturb).catch((error: { code?: string }) => {

@@ -15,6 +15,9 @@ const EVENTS_PER_PASS = 128;
 /** More events than this at one instant are a busy loop. */
 const EVENTS_PER_INSTANT_MAX = 20_000;
 
+/** An interval below this is a node's poll for lost wake-ups and deadlines. */
+export const SHORT_INTERVAL_MS = 50;
+
 export interface SimEvent {
   readonly time: number;
   readonly serial: number;
@@ -74,6 +77,8 @@ export class World {
   readonly prng: Prng;
   /** The first violation, or ''. It ends the run. */
   violation = '';
+  /** Short intervals fire at most this often, as on a busy machine. They would cause a fifth of all events. */
+  shortIntervalMs = 1;
   readonly #heap: SimEvent[] = [];
   #serial = 0;
   #eventsAtInstant = 0;
