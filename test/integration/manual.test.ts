@@ -9,11 +9,13 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { effort } from '../support/effort.ts';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 const RUN_MS = 60_000;
 
 const test = suite('integration/manual');
+const more = effort(test.skip, test);
 
 let home = '';
 test.before.each(() => {
@@ -72,7 +74,7 @@ test('the raw machine of the manual keeps its counts across runs', () => {
   assert.is(run(program), '2\n');
 });
 
-test('the batch example gives the same replies through apply and applyBatch', () => {
+more('the batch example gives the same replies through apply and applyBatch', () => {
   const [machine, program] = machineExample('total.mjs');
   const without = (method: string): string => {
     assert.ok(machine.includes(method));

@@ -35,7 +35,7 @@ const WAYS: Readonly<Record<string, (from: string, to: string) => void>> = {
 for (const [how, carry] of Object.entries(WAYS).slice(0, effort(1, 2)))
   test(`${how}: data written by an in-process cluster is readable and writable on three nodes`, async () => {
     const data = join(root, 'data');
-    const options = { shards: 4, workers: 2 };
+    const options = { shards: 4, workers: effort(1, 2) };
     const cluster = await openCluster({ ...options, directory: data });
     await Promise.all(KEYS.map((key) => cluster.propose(key, kv.put(key, 'one process'))));
     await cluster.close();

@@ -226,16 +226,16 @@ test('bad options and modules are typed errors', async () => {
 });
 
 test('a directory that has other settings, or is in use, is rejected', async () => {
-  const directory = join(root, 'data');
-  await withCluster({ directory, shards: 2 }, async () => {
-    assert.is(await codeOf(openCluster({ directory, shards: 2 })), 'ERR_SYNOD_DIRECTORY_LOCKED');
+  const options = { directory: join(root, 'data'), shards: 2, replicas: effort(1, 3) };
+  await withCluster(options, async () => {
+    assert.is(await codeOf(openCluster(options)), 'ERR_SYNOD_DIRECTORY_LOCKED');
   });
-  assert.is(await codeOf(openCluster({ directory, shards: 4 })), 'ERR_SYNOD_DIRECTORY_MISMATCH');
-  await withCluster({ directory, shards: 2 }, async () => {});
+  assert.is(await codeOf(openCluster({ ...options, shards: 4 })), 'ERR_SYNOD_DIRECTORY_MISMATCH');
+  await withCluster(options, async () => {});
 });
 
 test('a closed cluster rejects calls, and close is idempotent', async () => {
-  const cluster = await openCluster(MEMORY);
+  const cluster = await openCluster({ ...MEMORY, replicas: effort(1, 3) });
   await cluster.propose('a', kv.put('a', 'b'));
   await cluster.close();
   await cluster.close();

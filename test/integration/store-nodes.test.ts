@@ -8,6 +8,7 @@ import { lock } from '../../src/client/recipes/index.ts';
 import type { ByteHost } from '../../src/client/store/kv-calls.ts';
 import { kv, openNode } from '../../src/index.ts';
 import { kv as commands } from '../../src/machine/kv/protocol/single-key.ts';
+import { effort } from '../support/effort.ts';
 import { NodeCluster } from '../support/node-cluster.ts';
 import { freePorts, type NodeProcess } from '../support/node-process.ts';
 
@@ -20,8 +21,9 @@ const hostOf = (node: NodeProcess): ByteHost => ({
 });
 
 const test = suite('integration: store over nodes');
+const more = effort(test.skip, test);
 
-test("changes made at one node are visible at the others, and a killed node's lock passes to a waiter", async () => {
+more("changes made at one node are visible at the others, and a killed node's lock passes to a waiter", async () => {
   const cluster = await NodeCluster.make(3, OPTIONS);
   try {
     await cluster.startAll(true);

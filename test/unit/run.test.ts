@@ -48,7 +48,7 @@ test('the files that failed are named just above the last line', ({ root }) => {
 });
 
 test('a process that does not exit after its last result is ended and named', ({ root }) => {
-  const stays = `${PASSING}process.on('exit', () => { for (;;); });`;
+  const stays = `${PASSING}process.on('exit', () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0));`;
   const { output, last } = run(root, { 'a.test.js': stays }, '--suite-ms=5000');
   assert.match(output, 'did not exit after all results of a.test.js');
   assert.is(last, '1 passed, 0 failed');

@@ -26,6 +26,7 @@ const KEYS = Array.from({ length: 30 }, (_, n) => `key-${n}`);
 const CHILD = fileURLToPath(new URL('./killed-child.js', import.meta.url));
 
 const test = suite('faults: resharding');
+const more = effort(test.skip, test);
 let root = '';
 let original: ModelDisk;
 /** For each shard, a replica whose snapshot has all keys. */
@@ -179,16 +180,13 @@ test('too little free space for the snapshots or for further logs is refused bef
   }
 });
 
-test('a real process is killed while it reshards, and the directory opens whole', async () => {
+more('a real process is killed while it reshards, and the directory opens whole', async () => {
   // Each point is a call of node:fs on the main thread, the end of its path, and its number among such calls.
-  const points = effort(
-    ['linkSync .snap 2', 'renameSync group-1 2'],
-    [
-      ...['renameSync stamp.tmp 2', 'renameSync starts.tmp 4', 'mkdirSync group-1 1', 'linkSync .snap 2'],
-      ...['renameSync cluster.json.tmp 1', 'rmSync .seg 3', 'renameSync group-1 2', 'renameSync cluster.json.tmp 2'],
-      ...['renameSync identity.json.tmp 5', 'renameSync cluster.json.tmp 3'],
-    ],
-  );
+  const points = [
+    ...['renameSync stamp.tmp 2', 'renameSync starts.tmp 4', 'mkdirSync group-1 1', 'linkSync .snap 2'],
+    ...['renameSync cluster.json.tmp 1', 'rmSync .seg 3', 'renameSync group-1 2', 'renameSync cluster.json.tmp 2'],
+    ...['renameSync identity.json.tmp 5', 'renameSync cluster.json.tmp 3'],
+  ];
   const counts = new Set<number>();
   for (const point of points) {
     const directory = join(root, 'killed');

@@ -6,9 +6,9 @@
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { pack, ROOT, run, Steps, webpackSettings, withFolder } from '../installed/kit.ts';
+import { pack, ROOT, readmeExample, run, Steps, webpackSettings, withFolder } from '../installed/kit.ts';
 
-const EXAMPLE = /```js\n(\/\/ example\.mjs\n[^`]+)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))?.[1] ?? '';
+const EXAMPLE = readmeExample();
 
 function prepare(project: string): void {
   cpSync(join(ROOT, 'test/platforms/hosts'), project, { recursive: true });

@@ -6,27 +6,19 @@ import * as assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { install, ROOT, run, Steps, withFolder } from './kit.ts';
-
-const PROGRAM = `
-import { kv, openCluster } from 'synod';
-const cluster = await openCluster({ durability: 'memory', shards: 1 });
-await kv(cluster).put('k', 'hello');
-console.log((await kv(cluster).get('k')).value);
-await cluster.close();
-`;
+import { install, ROOT, readmeExample, run, Steps, withFolder } from './kit.ts';
 
 const steps = new Steps();
 withFolder((folder) => {
   const url = `git+${pathToFileURL(ROOT)}#${run(ROOT, 'git', 'rev-parse', 'HEAD').trim()}`;
   install(join(folder, 'tools'), 'pnpm@10.34.10', 'yarn@1.22.22');
   for (const manager of process.argv.length > 2 ? process.argv.slice(2) : ['npm', 'pnpm', 'yarn']) {
-    steps.check(`${manager} installs a working library and command`, () => {
+    steps.check(`${manager} installs the command and a library that runs the README's example`, () => {
       const app = join(folder, manager);
       mkdirSync(app);
       writeFileSync(join(app, 'package.json'), '{ "private": true }');
       writeFileSync(join(app, 'pnpm-workspace.yaml'), `onlyBuiltDependencies:\n  - "synod@${url}"\n`);
-      writeFileSync(join(app, 'app.mjs'), PROGRAM);
+      writeFileSync(join(app, 'app.mjs'), readmeExample());
       run(app, manager === 'npm' ? manager : join(folder, 'tools', 'node_modules', '.bin', manager), 'add', url);
       assert.equal(run(app, process.execPath, 'app.mjs'), 'hello\n');
       assert.match(run(app, join(app, 'node_modules', '.bin', 'synod'), '--help'), /manifests/);

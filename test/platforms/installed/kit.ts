@@ -65,6 +65,10 @@ export function install(folder: string, ...packages: string[]): void {
   run(folder, 'npm', 'install', '--no-audit', '--no-fund', ...packages);
 }
 
+export function readmeExample(): string {
+  return /```js\n(\/\/ example\.mjs\n[^`]+)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))?.[1] ?? '';
+}
+
 export function manual(): string {
   return ['deployment', 'monitoring'].map((name) => readFileSync(join(ROOT, `src/docs/${name}.md`), 'utf8')).join('');
 }

@@ -7,7 +7,7 @@ import * as assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { useFrameworks } from './frameworks.ts';
-import { install, manual, pack, run, Steps, webpackSettings, withFolder } from './kit.ts';
+import { install, manual, pack, readmeExample, run, Steps, webpackSettings, withFolder } from './kit.ts';
 import { validateManifests } from './schemas.ts';
 
 const RELEASES = ['20', '22', '24', 'latest'];
@@ -40,6 +40,10 @@ function main(releases: readonly string[]): void {
       assert.ok(packagesIn(modules) <= PACKAGES_MAX && bytesIn(modules) <= BYTES_MAX);
     });
     usePrebuilt(steps, app);
+    steps.check("the README's example runs", () => {
+      writeFileSync(join(app, 'example.mjs'), readmeExample());
+      assert.equal(run(app, process.execPath, 'example.mjs'), 'hello\n');
+    });
     lint(steps, folder, tarball);
     for (const release of releases) runOn(steps, join(folder, `node-${release}`), app, release);
     observe(steps, app, tarball);
