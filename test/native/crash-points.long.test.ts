@@ -247,6 +247,13 @@ function testCrashPoints(label: string, parent: string, watch: Watch): void {
     });
   }
 
+  test.run();
+}
+
+function testRecycling(label: string, parent: string, watch: Watch): void {
+  const test = suite<{ log: CrashedLog }>(`native/recycling ${label}`);
+  test.after.each(({ log }) => log.end());
+
   test('the old bytes of a recycled segment are never mistaken for new records', (context) => {
     const prng = new Prng(SEEDS + 1);
     const log = new CrashedLog(parent, watch, prng, LOG_BLOCK_BYTES);
@@ -328,6 +335,8 @@ const watchFs =
 
 const medium = loadDouble();
 const checksum = medium === undefined ? softwareChecksum : new NativeChecksum(medium);
-if (medium !== undefined)
-  for (const variant of nativeVariants(medium)) testCrashPoints(variant.label, variant.parent, watchNative(variant));
-for (const platform of ['linux', 'darwin'] as const) testCrashPoints(`fs of ${platform}`, tmpdir(), watchFs(platform));
+for (const define of [testCrashPoints, testRecycling]) {
+  if (medium !== undefined)
+    for (const variant of nativeVariants(medium)) define(variant.label, variant.parent, watchNative(variant));
+  for (const platform of ['linux', 'darwin'] as const) define(`fs of ${platform}`, tmpdir(), watchFs(platform));
+}

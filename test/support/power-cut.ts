@@ -71,10 +71,26 @@ class DiskFile {
     writePages(this.pages, offset, bytes, (page) => this.page(page));
   }
 
+  read(offset: number, target: Uint8Array): void {
+    const first = this.#first?.subarray(offset, offset + target.length) ?? [];
+    target.set(first);
+    target.fill(0, first.length);
+    readPages(this.pages, offset, target);
+  }
+
   page(page: number): Uint8Array {
     const own = this.pages.get(page);
     if (own !== undefined) return own;
     return this.#first?.subarray(page * PAGE_BYTES, (page + 1) * PAGE_BYTES) ?? new Uint8Array(PAGE_BYTES);
+  }
+}
+
+/** Copies the parts of `pages` that lie in the range which starts at `offset` and fills `target`. */
+function readPages(pages: Iterable<[number, Uint8Array]>, offset: number, target: Uint8Array): void {
+  for (const [page, bytes] of pages) {
+    const at = page * PAGE_BYTES - offset;
+    if (at > -PAGE_BYTES && at < target.length)
+      target.set(bytes.subarray(Math.max(0, -at), target.length - at), Math.max(0, at));
   }
 }
 
@@ -124,15 +140,9 @@ export class DiskImage implements SegmentReader {
 
   read(base: number, offset: number, target: Uint8Array, targetOffset: number, size: number): void {
     const file = this.#file(base);
-    const torn = this.#torn.get(file);
-    for (let done = 0; done < size; ) {
-      const page = Math.floor((offset + done) / PAGE_BYTES);
-      const at = (offset + done) % PAGE_BYTES;
-      const count = Math.min(size - done, PAGE_BYTES - at);
-      const bytes = torn?.get(page) ?? file.page(page);
-      target.set(bytes.subarray(at, at + count), targetOffset + done);
-      done += count;
-    }
+    const range = target.subarray(targetOffset, targetOffset + size);
+    file.read(offset, range);
+    readPages(this.#torn.get(file) ?? [], offset, range);
   }
 
   nameOf(base: number): string {
