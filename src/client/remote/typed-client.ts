@@ -30,32 +30,70 @@ const STATUS_KEPT_MS = 1000;
 
 type Form = 'basic' | 'extended';
 
+type Protocols = Record<Form, TypedProtocol>;
+type Method = 'encodeCommand' | 'encodeQuery';
+
 /** The value of a call that waits for a node's status, in each encoding. An error is thrown when its encoding is used. */
 class Encoded {
-  readonly #results = new Map<Form | 'input', () => Uint8Array>();
+  readonly #results = new Map<object, () => Uint8Array>();
 
-  add(form: Form | 'input', encode: () => Uint8Array): void {
+  constructor(candidates: readonly Protocols[], method: Method, key: string, value: unknown, hasId: boolean) {
+    for (const protocols of candidates) {
+      for (const protocol of Object.values(protocols)) this.#add(protocol, () => protocol[method](key, value));
+      if (hasId) this.#add(protocols, () => protocols.basic.encodeInput(value));
+    }
+  }
+
+  #add(encoding: object, encode: () => Uint8Array): void {
     try {
       const bytes = new Uint8Array(encode());
-      this.#results.set(form, () => bytes);
+      this.#results.set(encoding, () => bytes);
     } catch (error) {
-      this.#results.set(form, () => {
+      this.#results.set(encoding, () => {
         throw error;
       });
     }
   }
 
-  get(form: Form | 'input'): Uint8Array {
-    return (this.#results.get(form) as () => Uint8Array)();
+  /** A protocol selects the payload, and its pair of protocols the bare input. */
+  get(encoding: TypedProtocol | Protocols): Uint8Array {
+    return (this.#results.get(encoding) as () => Uint8Array)();
   }
 }
+
+function protocolsOf(definition: CallerDefinition): Protocols {
+  const protocolOf = (form: Form): TypedProtocol => {
+    const inner = typedProtocol(definition, false, { isExtended: form === 'extended' });
+    const protocol: TypedProtocol = {
+      ...inner,
+      // Validate the command locally, but send the original input instead of the schema's output. The node applies the
+      // schema too, so a transform would otherwise run twice.
+      encodeCommand(key, command) {
+        if (command instanceof Encoded) return command.get(protocol);
+        const checked = inner.encodeCommand(key, command);
+        return definition.command === undefined ? checked : inner.encodeQuery(key, command);
+      },
+      encodeQuery: (key, query) => (query instanceof Encoded ? query.get(protocol) : inner.encodeQuery(key, query)),
+      encodeInput: (command) => (command instanceof Encoded ? command.get(protocols) : inner.encodeInput(command)),
+    };
+    return protocol;
+  };
+  const protocols: Protocols = { extended: protocolOf('extended'), basic: protocolOf('basic') };
+  return protocols;
+}
+
+/** The protocols of the machines that a node's status can describe, by kind and codec. */
+const REPORTED = {
+  plain: { json: protocolsOf({}), structured: protocolsOf({ codec: structured }) },
+  store: { json: protocolsOf({ state: 'store' }), structured: protocolsOf({ state: 'store', codec: structured }) },
+};
+const CANDIDATES = Object.values(REPORTED).flatMap((byCodec) => Object.values(byCodec));
 
 /** Encodes a client's calls in the form that the cluster reports. Calls are sent in the order in which they were made. */
 export class ValueCalls {
   readonly #client: ByteClient;
-  /** The machine's definition, if the application passed it. Otherwise a node reports the codec. */
-  readonly #given: CallerDefinition | undefined;
-  #protocols: { extended: TypedProtocol; basic: TypedProtocol } | undefined;
+  /** Undefined until a node has reported the codec, unless the application passed the machine. */
+  #protocols: Protocols | undefined;
   readonly #receiver = new PromiseReceiver((bytes, offset, length) =>
     this.#protocols?.basic.decodeReply(bytes, offset, length),
   );
@@ -67,8 +105,7 @@ export class ValueCalls {
 
   constructor(client: ByteClient, definition?: CallerDefinition) {
     this.#client = client;
-    this.#given = definition;
-    if (definition !== undefined) this.#adopt(definition);
+    this.#protocols = definition && protocolsOf(definition);
   }
 
   propose(key: string, command: unknown, options?: CommandOptions): Promise<unknown> {
@@ -116,13 +153,9 @@ export class ValueCalls {
   }
 
   /** Encodes the value now if its call may have to wait, because the caller may change it meanwhile. */
-  #keep(method: 'encodeCommand' | 'encodeQuery', key: string, value: unknown, hasId = false): unknown {
-    const protocols = this.#protocols;
-    if (this.isExtended || protocols === undefined) return value;
-    const encoded = new Encoded();
-    for (const form of ['basic', 'extended'] as const) encoded.add(form, () => protocols[form][method](key, value));
-    if (hasId) encoded.add('input', () => protocols.basic.encodeInput(value));
-    return encoded;
+  #keep(method: Method, key: string, value: unknown, hasId = false): unknown {
+    if (this.#protocols === undefined) return new Encoded(CANDIDATES, method, key, value, hasId);
+    return this.isExtended ? value : new Encoded([this.#protocols], method, key, value, hasId);
   }
 
   /** Runs `send` once the form of the payload is known. The time spent waiting is taken off the call's timeout. */
@@ -159,40 +192,17 @@ export class ValueCalls {
   async #ask(options?: ProposeOptions): Promise<void> {
     const machine = await this.#client.machineStatus(options);
     this.#askedAtMs = performance.now();
-    if (this.#protocols === undefined && machine !== undefined && machine.kind !== 'raw')
-      this.#adopt(definitionOfStatus(machine));
-    this.isExtended ||= machine?.takesKeys === true;
+    if (this.#protocols === undefined && machine !== undefined && machine.kind !== 'raw') {
+      if (machine.codec === null)
+        throw new SynodError('ERR_SYNOD_CONFIG', 'The machine has a custom codec. Pass the machine to openClient.');
+      this.#protocols = REPORTED[machine.kind][machine.codec];
+    }
+    this.isExtended ||= this.#protocols !== undefined && machine?.takesKeys === true;
     for (const resume of this.#waiting) {
       this.#waiting.delete(resume);
       resume();
     }
   }
-
-  #adopt(definition: CallerDefinition): void {
-    const protocolOf = (form: Form): TypedProtocol => {
-      const protocol = typedProtocol(definition, false, { isExtended: form === 'extended' });
-      // Validate the command locally, but send the original input instead of the schema's output. The node applies the
-      // schema too, so a transform would otherwise run twice.
-      const encodeCommand = (key: string, command: unknown): Uint8Array => {
-        if (command instanceof Encoded) return command.get(form);
-        const checked = protocol.encodeCommand(key, command);
-        return this.#given?.command === undefined ? checked : protocol.encodeQuery(key, command);
-      };
-      return {
-        ...protocol,
-        encodeCommand,
-        encodeQuery: (key, query) => (query instanceof Encoded ? query.get(form) : protocol.encodeQuery(key, query)),
-        encodeInput: (command) => (command instanceof Encoded ? command.get('input') : protocol.encodeInput(command)),
-      };
-    };
-    this.#protocols = { extended: protocolOf('extended'), basic: protocolOf('basic') };
-  }
-}
-
-function definitionOfStatus({ codec, kind }: MachineStatus): CallerDefinition {
-  if (codec === null)
-    throw new SynodError('ERR_SYNOD_CONFIG', 'The machine has a custom codec. Pass the machine to openClient.');
-  return { ...(codec === 'structured' && { codec: structured }), ...(kind === 'store' && { state: 'store' }) };
 }
 
 export function typedClient(client: ByteClient, machine: { definition: object }): unknown {

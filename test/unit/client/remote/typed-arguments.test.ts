@@ -8,20 +8,22 @@ import { ValueCalls } from '../../../../src/client/remote/typed-client.ts';
 const test = suite('client/remote/typed-arguments');
 
 /** Returns calls to a cluster that answers each of them with null, and the payloads that it has received. */
-function open(takesKeys: boolean) {
+function open(takesKeys: boolean, hasMachine = true) {
   const sent: number[][] = [];
   const reply = Buffer.from(`${String.fromCharCode(TYPED_OK)}null`);
   const send = (_key: string, bytes: Uint8Array, receiver: Receiver<unknown>, context: unknown) => {
     sent.push([...bytes]);
     receiver.reply(context, reply, 0, reply.length);
   };
-  const client = { sendCommand: send, sendQuery: send, machineStatus: async () => ({ takesKeys }) };
-  return { calls: new ValueCalls(client as never, {}), sent };
+  const machineStatus = async () => ({ takesKeys, kind: 'plain', codec: 'json' });
+  const client = { sendCommand: send, sendQuery: send, machineStatus };
+  return { calls: new ValueCalls(client as never, hasMachine ? {} : undefined), sent };
 }
 
-for (const isExtended of [false, true])
-  test(`a value may be changed after a first call in the ${isExtended ? 'extended' : 'basic'} form`, async () => {
-    const { calls, sent } = open(isExtended);
+for (const form of ['basic', 'extended', 'unknown'])
+  test(`a value may be changed after a first call in the ${form} form`, async () => {
+    const isExtended = form !== 'basic';
+    const { calls, sent } = open(isExtended, form !== 'unknown');
     const value = { n: 0 };
     const pending: Promise<unknown>[] = [calls.propose('k', value)];
     value.n = 1;
