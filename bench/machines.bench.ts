@@ -9,6 +9,7 @@
  *   snapshot-store   the longest command latency during a snapshot of 1,000,000 keys in the kv store
  *   snapshot-plain   the same with the entries in a Map; also the longest stall of a worker, and the elections caused
  */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
@@ -190,15 +191,18 @@ async function timers(context: Context): Promise<Figures> {
 
 async function migration(context: Context): Promise<Figures> {
   const { keys, smoke } = context.settings;
+  // The short migration runs before and after the long one, because the speed of a shared host drifts meanwhile.
   const small = await migrate(smoke ? keys : 10 * keys, context);
   const large = await migrate(smoke ? 2 * keys : 100 * keys, context);
+  const again = smoke ? small : await migrate(small.keys, context);
+  const smallMs = (small.ms + again.ms) / 2;
   return {
-    ...{ smallKeys: small.keys, smallMs: small.ms, largeKeys: large.keys, largeMs: large.ms },
-    ...{ timesSmall: large.ms / small.ms, elections: small.elections + large.elections },
+    ...{ smallKeys: small.keys, smallMs, largeKeys: large.keys, largeMs: large.ms },
+    ...{ timesSmall: large.ms / smallMs, elections: small.elections + large.elections + again.elections },
   };
 }
 
-/** Measures a start that migrates `keys` keys, less a start that only loads them. */
+/** Measures a start that migrates `keys` keys, from the moment at which the replicas have loaded them. */
 async function migrate(keys: number, context: Context): Promise<{ keys: number; ms: number; elections: number }> {
   const options = { directory: context.scratch(), timeoutMs: 0 };
   {
@@ -208,16 +212,18 @@ async function migrate(keys: number, context: Context): Promise<{ keys: number; 
       await cluster.proposeMany(Array.from({ length }, (_, i) => [`owner-${owner + i}`, KEYS_PER_OWNER] as const));
     }
   }
-  const start = async (name: 'accounts1' | 'accounts2', expected: number) => {
-    const since = performance.now();
-    await using cluster = await open(name, OWN, context, options);
-    if ((await cluster.read('owner-0', 0)) !== expected) throw new Error('the migration gave a wrong value');
-    const ms = performance.now() - since;
-    return { ms, elections: cluster.status().shards[0].replicas.reduce((sum, one) => sum + one.elections, 0) };
+  let since = 0;
+  const onEvent = (message: unknown): void => {
+    if ((message as { event: string }).event === 'opened') since = performance.now();
   };
-  const loaded = await start('accounts1', 5);
-  const migrated = await start('accounts2', 500);
-  return { keys, ms: migrated.ms - loaded.ms, elections: Math.max(0, migrated.elections - loaded.elections) };
+  subscribe('synod:lifecycle', onEvent);
+  await using cluster = await open('accounts2', OWN, context, options).finally(() =>
+    unsubscribe('synod:lifecycle', onEvent),
+  );
+  if ((await cluster.read('owner-0', 0)) !== 500) throw new Error('the migration gave a wrong value');
+  const ms = performance.now() - since;
+  // Every start has one election.
+  return { keys, ms, elections: cluster.status().shards[0].replicas.reduce((sum, one) => sum + one.elections, -1) };
 }
 
 async function raw(context: Context): Promise<Figures> {
