@@ -97,11 +97,14 @@ export function peersOf(
 
 export const windowMs = ({ seconds }: Settings): number => (1000 * seconds) / ROUNDS;
 
-/** Runs each load for the measured time, in which the leaders settle, and then until V8 has optimized every thread. */
+/**
+ * Runs each load for the measured time, in which the leaders settle, and then for at most four times as long until V8
+ * has optimized every thread.
+ */
 export async function warmUp({ smoke, seconds }: Settings, measures: readonly Measure[]): Promise<void> {
   for (const measure of smoke ? [] : measures) {
     await measure(1000 * seconds);
-    await untilCompiled(measure, seconds);
+    await untilCompiled(measure, seconds / 2);
   }
 }
 
