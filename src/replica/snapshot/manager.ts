@@ -77,6 +77,8 @@ export interface GroupSnapshotsOptions {
   everyBytes: number;
   /** Returns the current number of WAL bytes between snapshots. If given, it overrides `everyBytes`. */
   interval?(): number;
+  /** See `ScheduleOptions`. */
+  busyInterval?(): number;
   /** An absolute limit on the WAL bytes kept for a lagging member. */
   heldBytesMax?: number;
   /**
@@ -138,6 +140,7 @@ export class SnapshotManager {
     this.driver = driver;
     this.#schedule = new SnapshotSchedule({
       everyBytes: intervalOf(options),
+      busyInterval: options.busyInterval,
       everyMs,
       self: driver.replica.state.configuration.self,
       prng,

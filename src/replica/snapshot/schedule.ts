@@ -3,6 +3,7 @@
  * staggered, with followers before the leader. Failures are retried with exponential backoff.
  */
 import { assert } from '../../base/assert.ts';
+import { SNAPSHOT_LOG_BYTES_DEFAULT } from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { LogPosition, MemberIndex } from '../../base/types.ts';
 
@@ -15,6 +16,12 @@ const LEADER_DELAY = 0.25;
 const JITTER = 0.1;
 const RETRY_MS_MIN = 2000;
 const RETRY_MS_MAX = 300_000;
+/** A WAL is busy if it grows by a whole interval within this time. A WAL written that fast is also quick to replay. */
+export const BUSY_MS = 10_000;
+/** The interval of a busy WAL is this multiple of the state, within a limit and a share of the free disk space. */
+const BUSY_STATES = 8;
+const BUSY_BYTES_MAX = 2 ** 30;
+const BUSY_FREE_SHARE = 1 / 64;
 
 export interface ScheduleOptions {
   /**
@@ -23,6 +30,8 @@ export interface ScheduleOptions {
    */
   everyBytes: number;
   everyMs: number;
+  /** Returns the WAL bytes up to which a snapshot is put off while the last one is younger than BUSY_MS. */
+  busyInterval?: (() => number) | undefined;
   self: MemberIndex;
   prng: Prng;
 }
@@ -33,6 +42,15 @@ export interface ScheduleOptions {
  */
 export function durableInterval(everyBytes: number, stateBytes: number): number {
   return everyBytes === 0 ? 0 : Math.max(everyBytes, stateBytes);
+}
+
+/**
+ * Returns the interval of a busy WAL, whose snapshots would otherwise take much of the disk's bandwidth. It uses only
+ * disk space that is plentiful, and an `everyBytes` below the default is respected as a limit.
+ */
+export function busyInterval(everyBytes: number, stateBytes: number, freeBytes: () => number): number {
+  if (everyBytes < SNAPSHOT_LOG_BYTES_DEFAULT) return 0;
+  return Math.min(BUSY_STATES * stateBytes, BUSY_BYTES_MAX, BUSY_FREE_SHARE * freeBytes());
 }
 
 export class SnapshotSchedule {
@@ -47,6 +65,8 @@ export class SnapshotSchedule {
    * The WAL position at which the next snapshot became due because of WAL growth, or -1 if that has not happened yet.
    */
   #duePosition: LogPosition = -1;
+  /** The busy interval for the next snapshot, or -1 until it is needed. */
+  #busyBytes = -1;
 
   constructor(options: ScheduleOptions) {
     assert(options.everyBytes >= 0 && options.everyMs >= 0, 'snapshot intervals must not be negative');
@@ -69,9 +89,14 @@ export class SnapshotSchedule {
     const { everyBytes } = this;
     const { everyMs, self } = this.#options;
     const patience = 1 + STAGGER * self + this.#jitter + (isLeader ? LEADER_DELAY : 0);
-    if (everyBytes > 0 && position - this.#position >= everyBytes * patience) {
-      this.#duePosition = position;
-      return true;
+    const grown = position - this.#position;
+    if (everyBytes > 0 && grown >= everyBytes * patience) {
+      if (this.#busyBytes < 0) this.#busyBytes = this.#options.busyInterval?.() ?? 0;
+      const isPutOff = grown < this.#busyBytes * patience && nowMs - this.#atMs < BUSY_MS * patience;
+      if (!isPutOff) {
+        this.#duePosition = position;
+        return true;
+      }
     }
     return everyMs > 0 && nowMs - this.#atMs >= everyMs * patience;
   }
@@ -94,6 +119,7 @@ export class SnapshotSchedule {
     const due = this.#duePosition < 0 ? position : this.#duePosition;
     this.#position = Math.max(due, position - this.everyBytes);
     this.#duePosition = -1;
+    this.#busyBytes = -1;
     this.#atMs = nowMs;
     this.#retryAtMs = -1;
     this.#jitter = draw(this.#options.prng);

@@ -15,6 +15,7 @@ import { NativeMachine, nativeOpener } from '../../machine/native-machine.ts';
 import { Configuration } from '../../paxos/configuration.ts';
 import type { ReplicaState, Timing } from '../../paxos/replica-state.ts';
 import type { MachineBinding } from '../../platform/addon/binding.ts';
+import { freeBytesIn } from '../../platform/free-space.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell } from '../../platform/memory/doorbell.ts';
 import {
@@ -46,7 +47,7 @@ import { Forwarding } from '../requests/forwarding.ts';
 import { LaneServer } from '../requests/lane-server.ts';
 import { StaleFloor } from '../requests/stale-floor.ts';
 import { type GroupSnapshotsOptions, SnapshotManager } from '../snapshot/manager.ts';
-import { durableInterval } from '../snapshot/schedule.ts';
+import { busyInterval, durableInterval } from '../snapshot/schedule.ts';
 import { SnapshotThrottle } from '../snapshot/throttle.ts';
 import { GroupRunner } from './group-runner.ts';
 import { HeapMeter, threadHeap } from './heap-meter.ts';
@@ -79,7 +80,7 @@ const PUBLISH_IDS_PER_START = 2 ** 20;
 
 type SnapshotPlace = Pick<
   GroupSnapshotsOptions,
-  'store' | 'settle' | 'interval' | 'heldBytesMax' | 'forceTruncationBytes' | 'kept'
+  'store' | 'settle' | 'interval' | 'busyInterval' | 'heldBytesMax' | 'forceTruncationBytes' | 'kept'
 >;
 
 /**
@@ -375,7 +376,14 @@ export class GroupBuilder {
     const snapshotStore = this.#fileSnapshots(join(snapshots.directory, `group-${groupId}`), log.clusterId, groupId);
     const settle = (id: number, failure: string): void => void snapshotStore.settle(id, failure);
     const interval = (): number => durableInterval(snapshots.everyBytes, this.#turn.stateBytes);
-    return this.#snapshotsOn(driver, log.clusterId, { store: snapshotStore, settle, interval, kept: snapshots.kept });
+    return this.#snapshotsOn(driver, log.clusterId, {
+      store: snapshotStore,
+      settle,
+      interval,
+      busyInterval: () =>
+        busyInterval(snapshots.everyBytes, this.#turn.stateBytes, () => freeBytesIn(snapshots.directory)),
+      kept: snapshots.kept,
+    });
   }
 
   #fileSnapshots(directory: string, clusterId: number, groupId: GroupId): FileSnapshotStore {
@@ -383,8 +391,9 @@ export class GroupBuilder {
       this.#publishIds += 1;
       return this.#data.ownerEpoch * PUBLISH_IDS_PER_START + this.#publishIds;
     };
+    // Under backpressure the WAL waits for the snapshots, so they must not yield to the WAL.
     return new FileSnapshotStore(directory, clusterId, groupId, nextId, (task) =>
-      this.#post({ kind: 'publish', task }),
+      this.#post({ kind: 'publish', task: { ...task, isUrgent: task.isUrgent || this.#turn.isBehind } }),
     );
   }
 

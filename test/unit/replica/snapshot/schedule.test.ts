@@ -1,8 +1,9 @@
 /** When the next snapshot is due. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { SNAPSHOT_LOG_BYTES_DEFAULT } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';
-import { durableInterval, SnapshotSchedule } from '../../../../src/replica/snapshot/schedule.ts';
+import { BUSY_MS, busyInterval, durableInterval, SnapshotSchedule } from '../../../../src/replica/snapshot/schedule.ts';
 
 const BYTES = 1000;
 const MS = 60_000;
@@ -25,6 +26,22 @@ test('a snapshot is due after the byte limit or the time limit, whichever comes 
   assert.ok(schedule.isDue(0, 0, MS * 1.1, false));
   schedule.begun(BYTES, MS);
   assert.not(schedule.isDue(0, BYTES + 1, MS + 1, false));
+});
+
+test('a busy log puts a snapshot off until the busy interval or BUSY_MS, and asks for that interval once', () => {
+  let asked = 0;
+  const schedule = make(0, 1, { busyInterval: () => ++asked * 4 * BYTES });
+  assert.ok(dueBytes(schedule) >= 4 * BYTES && schedule.isDue(0, 4.4 * BYTES, 0, false));
+  schedule.begun(5 * BYTES, 0);
+  assert.not(schedule.isDue(0, 10 * BYTES, BUSY_MS - 1, false));
+  assert.ok(schedule.isDue(0, 10 * BYTES, 1.1 * BUSY_MS, false));
+  assert.equal([asked, schedule.overdueBytes(10 * BYTES)], [2, 0]);
+});
+
+test('the busy interval follows the state, but not beyond 1 GiB, on a tight disk, or against a lowered setting', () => {
+  const of = (state: number, free: number, every = SNAPSHOT_LOG_BYTES_DEFAULT) =>
+    busyInterval(every, state, () => free);
+  assert.equal([of(1e8, 1e12), of(1e9, 1e12), of(1e8, 64e6), of(1e8, 1e12, 1e8)], [8e8, 2 ** 30, 1e6, 0]);
 });
 
 test('the interval is at least the size of the last snapshots, unless it is off', () => {
