@@ -30,7 +30,7 @@ export async function barrier(
   // Every attempt writes the same key, so that one left over from an outage does not count as another party.
   const key = `party/${crypto.randomUUID()}`;
   return withDeadline(recipe.calls, options, (signal) =>
-    throughOutages(() => waitForParties(recipe, key, parties, ttlMs, signal), signal),
+    throughOutages(recipe.calls, options, signal, () => waitForParties(recipe, key, parties, ttlMs, signal)),
   );
 }
 

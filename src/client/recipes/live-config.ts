@@ -10,7 +10,7 @@ import { SynodError } from '../../base/errors.ts';
 import { checkFunction, checkOptions, invalid, show } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { Store } from '../store/types.ts';
-import { recipeStore } from './namespace.ts';
+import { recipeStore, throughOutages } from './namespace.ts';
 
 const KEY = 'value';
 
@@ -155,5 +155,7 @@ export async function liveConfig<Value extends object>(
   const config = new LiveConfig(store, options.defaults, options.codec ?? json);
   const late = () => new SynodError('ERR_SYNOD_TIMEOUT', `The settings ${show(name)} could not be read in time.`);
   const onGiveUp = (): void => void config[Symbol.asyncDispose]();
-  return waitWithin(config.begin(), calls.limits(options, Number.POSITIVE_INFINITY), { late, onGiveUp });
+  const limits = calls.limits(options, Number.POSITIVE_INFINITY);
+  const loaded = throughOutages(calls, options, limits.signal, () => config.begin());
+  return waitWithin(loaded, limits, { late, onGiveUp });
 }

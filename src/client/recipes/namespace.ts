@@ -92,12 +92,18 @@ export async function withDeadline<Result>(
 }
 
 /**
- * Repeats `wait` when one of its calls gives up during an outage, so that only `signal` limits it. Wrong TLS settings
- * are reported, because waiting would not help.
+ * Repeats `wait` when one of its calls gives up at the handle's default timeout. The caller enforces its own `timeout`.
+ * Without one, the default still ends a call that must not wait, and a call of a client that has never reached a node,
+ * because its address may be wrong. Wrong TLS settings are always reported.
  */
-export function throughOutages<Result>(wait: () => Promise<Result>, signal: AbortSignal | undefined): Promise<Result> {
-  const isOver = (error: unknown): boolean => signal?.aborted === true || 'isHandshake' in (error as SynodError);
-  return withRetries(wait, isOver);
+export function throughOutages<Result>(
+  calls: KvCalls,
+  { timeout, ifAvailable }: ProposeOptions & { ifAvailable?: boolean },
+  signal: AbortSignal | undefined,
+  wait: () => Promise<Result>,
+): Promise<Result> {
+  const mayWait = (): boolean => typeof timeout === 'number' || (ifAvailable !== true && !calls.isUnreached);
+  return withRetries(wait, (error) => signal?.aborted === true || 'isHandshake' in (error as SynodError) || !mayWait());
 }
 
 /** Returns the latest revision of the shard that stores the keys of this lock, queue or other recipe. */

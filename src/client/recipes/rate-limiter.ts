@@ -10,6 +10,7 @@ import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { checkInteger, checkOptions, checkRecipeId, invalid, show, withDefaults } from '../store/check-options.ts';
 import { recipeKeys } from '../store/keyspace.ts';
 import { type Host, KvCalls, limitOptions, type NamedOptions } from '../store/kv-calls.ts';
+import { TTL_MS_MAX } from '../store/operations.ts';
 
 export interface RateLimiter {
   /** Takes `count` tokens (default 1). If there are too few, it resolves with `ok: false` and takes none. */
@@ -21,6 +22,8 @@ export interface RateLimiter {
 }
 
 const US_PER_MS = 1000;
+/** A bucket's capacity in microseconds is sent in the `ttl` field of the operation. */
+const PER_MS_MAX = Math.floor(TTL_MS_MAX / US_PER_MS);
 
 /**
  * Opens a rate limiter that admits `limit` tokens per `perMs` milliseconds for each key, across all processes.
@@ -39,6 +42,7 @@ export function rateLimiter(
     throw new SynodError('ERR_SYNOD_KEY', `Invalid name: expected a string, got ${show(name)}.`);
   const limit = checkInteger('limit', options?.limit, 1);
   const perMs = checkInteger('perMs', options.perMs, 1);
+  if (perMs > PER_MS_MAX) throw invalid('perMs', `at most ${PER_MS_MAX}`, perMs);
   if (limit > US_PER_MS * perMs) throw invalid('limit', `at most ${US_PER_MS * perMs} per ${perMs} ms`, limit);
   const calls = KvCalls.of(host);
   const keys = recipeKeys('rate', name);

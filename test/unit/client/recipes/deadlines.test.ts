@@ -124,6 +124,18 @@ test('a clear that fails after it has deleted keys does not claim that nothing w
   assert.is(await store.count(''), 500);
 });
 
+test('a wait on a client that has never reached a node ends with its error, unless it has its own timeout', async () => {
+  const fail = () => Promise.reject(new SynodError('ERR_SYNOD_UNREACHABLE', 'No node answers.'));
+  const open = (): ByteHost => ({ routing: never, routingWithin: fail, propose: fail, read: fail, moved: () => never });
+  const waits = ['lock', 'barrier', 'election, then campaign', 'liveConfig'].map((name) => CALLS[name]);
+  waits.push((host, options) => lock(host, 'l', { ...options, ifAvailable: true }));
+  const outcomes = waits.map(async (call) => {
+    assert.is(await codeOf(call(open(), { signal: AbortSignal.timeout(10_000) })), 'ERR_SYNOD_UNREACHABLE');
+    assert.is(await codeOf(call(open(), { timeout: 20 })), 'ERR_SYNOD_TIMEOUT');
+  });
+  await Promise.all(outcomes);
+});
+
 test('locks, elections and barriers outlast calls that fail during an outage, unless they must not wait', async () => {
   const waits = ['lock', 'barrier', 'election, then campaign'].map((name) => CALLS[name]);
   const tryLock = (host: ByteHost) => lock(host, 'l', { ifAvailable: true });
@@ -134,7 +146,7 @@ test('locks, elections and barriers outlast calls that fail during an outage, un
     let failures = 1;
     host.propose = (...sent) =>
       failures-- > 0 ? Promise.reject(new SynodError('ERR_SYNOD_NO_LEADER', 'No leader.')) : propose(...sent);
-    return codeOf(call(host, { timeout: 60_000, ...(call === CALLS['barrier'] && { parties: 1 }) }));
+    return codeOf(call(host, (call === CALLS['barrier'] ? { parties: 1 } : {}) as ProposeOptions));
   });
   assert.equal(await Promise.all(codes), ['none', 'none', 'none', 'ERR_SYNOD_NO_LEADER']);
 });

@@ -107,4 +107,10 @@ test('a job fails although the state has no room for its error, and can be retri
   assert.ok(await jobs.retry('one'));
 });
 
+test('an id with a lone surrogate is rejected, because it would collide with other ids', async () => {
+  const jobs = queue(new KvCluster().process(), 'mails');
+  const code = await jobs.add(1, { id: 'a\ud800' }).catch((error) => error.code);
+  assert.equal([code, await jobs.add(2, { id: 'a\u{1f600}' })], ['ERR_SYNOD_CONFIG', 'a\u{1f600}']);
+});
+
 test.run();

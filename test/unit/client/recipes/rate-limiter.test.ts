@@ -59,4 +59,11 @@ test('an empty id is rejected, because all calls with it would count as one', as
   for (const id of [null, '', {}]) assert.is(await codeOf(limiter.take('ann', 1, { id } as never)), 'ERR_SYNOD_CONFIG');
 });
 
+test('the longest period works, and a longer one is rejected as an option', async () => {
+  const open = async (perMs: number) => rateLimiter(new KvCluster().process(), 'api', { limit: 2, perMs });
+  const longest = Math.floor(2 ** 52 / 1000);
+  assert.is((await (await open(longest)).take('ann')).remaining, 1);
+  assert.is(await codeOf(open(longest + 1)), 'ERR_SYNOD_CONFIG');
+});
+
 test.run();
