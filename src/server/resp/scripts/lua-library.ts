@@ -39,7 +39,7 @@ end
 -- Returns the results of a protected call, or raises its error at the script's line. It must be called as a tail call.
 local function results_of(name, ok, ...)
   if ok then return ... end
-  error(((...):gsub("'%?'", "'" .. name .. "'")), 3)
+  error(((...):gsub('^user_script:%d+: ', ''):gsub("'%?'", "'" .. name .. "'")), 3)
 end
 
 local BASES = {d = 10, i = 10, u = 10, o = 8, x = 16, X = 16}
@@ -62,8 +62,13 @@ local function format_long(n, flags, width, precision, kind)
   return kind == 'X' and text:upper() or text
 end
 
+-- An integer that does not fit in 32 bits is clamped, and then has at least 8 of these digits in every base.
+local MAYBE_CLAMPED, find = ('[%dfF]'):rep(8), string.find
+
 function string.format(pattern, ...)
-  if type(pattern) ~= 'string' then return results_of('format', pcall(format, pattern, ...)) end
+  local ok, text = pcall(format, pattern, ...)
+  if not ok then return results_of('format', ok, text) end
+  if not find(text, MAYBE_CLAMPED) or type(pattern) ~= 'string' then return text end
   local args, i = {...}, 0
   pattern = pattern:gsub('%%([-+ #0]*)(%d?%d?)(%.?%d?%d?)(.)', function(flags, width, precision, kind)
     if kind == '%' then return end
@@ -88,12 +93,80 @@ function tonumber(...)
   return n
 end
 
-for name, convert in pairs(struct) do
-  struct[name] = function(layout, ...)
-    if type(layout) == 'string' and (layout:find('[lLT]') or layout:find('[iI][5-9]') or layout:find('[iI]%d%d')) then
-      error('struct supports integers of at most 4 bytes; use d or cmsgpack', 2)
+-- A layout with an integer of more than 4 bytes is converted field by field.
+local native, wide = {pack = struct.pack, unpack = struct.unpack, size = struct.size}, {}
+
+local function fields_of(layout)
+  local fields, order, alignment = {}, '<', 1
+  for kind, digits in layout:gmatch('(%S)(%d*)') do
+    if kind == '<' or kind == '>' then order = kind
+    elseif kind == '!' then alignment = native_tonumber(digits) or 8
+    else
+      local size = kind:find('[lLT]') and 8 or (kind == 's' or kind .. digits == 'c0') and 0 or native.size(kind .. digits)
+      fields[#fields + 1] = {
+        kind = kind, order = order, size = size, layout = order .. kind .. digits,
+        is_wide = size > 4 and kind:find('[lLTiI]'),
+        alignment = (kind == 'c' or size == 0) and 1 or math.min(size, alignment),
+      }
     end
-    return results_of(name, pcall(convert, layout, ...))
+  end
+  return fields
+end
+
+local function pack_wide(field, value)
+  local n = math.modf(native.unpack('d', native.pack('d', value)))
+  local text = (native.pack('<I4I4', n % 2^32, math.floor(n / 2^32) % 2^32) .. ('\\0'):rep(24)):sub(1, field.size)
+  return field.order == '>' and text:reverse() or text
+end
+
+local function unpack_wide(field, text)
+  text = (field.order == '>' and text:reverse() or text):sub(1, 8)
+  local n = text:byte(-1)
+  if n >= 128 and field.kind:find('[il]') then n = n - 256 end
+  for i = #text - 1, 5, -1 do n = n * 256 + text:byte(i) end
+  return n * 2^32 + native.unpack('<I4', text)
+end
+
+function wide.pack(layout, ...)
+  local values, i, parts, at = {...}, 0, {}, 0
+  for n, field in ipairs(fields_of(layout)) do
+    if field.kind ~= 'x' then i = i + 1 end
+    local text = field.is_wide and pack_wide(field, values[i]) or native.pack(field.layout, values[i])
+    parts[n] = ('\\0'):rep(-at % field.alignment) .. text
+    at = at + #parts[n]
+  end
+  return table.concat(parts)
+end
+
+function wide.unpack(layout, data, at)
+  local values = {}
+  at = at or 1
+  for _, field in ipairs(fields_of(layout)) do
+    local value
+    at = at + (1 - at) % field.alignment
+    if field.kind == 'x' then at = native.unpack('x', data, at)
+    elseif field.kind == 'c' and field.size == 0 then
+      local size = native_tonumber(table.remove(values)) or error("format 'c0' needs a previous size", 0)
+      if size == 0 then value = '' else value, at = native.unpack('c' .. size, data, at) end
+    else value, at = native.unpack(field.is_wide and 'c' .. field.size or field.layout, data, at) end
+    values[#values + 1] = field.is_wide and unpack_wide(field, value) or value
+  end
+  values[#values + 1] = at
+  return unpack(values)
+end
+
+function wide.size(layout)
+  local at = 0
+  for _, field in ipairs(fields_of(layout)) do
+    at = at + -at % field.alignment + (field.is_wide and field.size or native.size(field.layout))
+  end
+  return at
+end
+
+for name in pairs(native) do
+  struct[name] = function(layout, ...)
+    local is_wide = type(layout) == 'string' and (find(layout, '[lLT]') or find(layout, '[iI][5-9]') or find(layout, '[iI]%d%d'))
+    return results_of(name, pcall((is_wide and wide or native)[name], layout, ...))
   end
 end`;
 

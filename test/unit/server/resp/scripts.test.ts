@@ -54,6 +54,16 @@ redis.call('GET','none')==false|redis.call('SET','a',1).ok|error('boo')|+`
   end
   return r`,
   "return {tonumber('ffffffffff', 16), tonumber(' 0xFFFFFFFF ', 16), tonumber('zzzzzzzzz', 36), tonumber('4294967295')}",
+  `local r = {}
+  for _, layout in ipairs({'>I8', '<i8', 'l', '>L', 'T', '>i6', 'I5', 'i16', '!xi8', '!4 x>lx'}) do
+    for _, n in ipairs({5, 2^32 + 10.5, '170000000012', layout:find('[il][^1]') and -1700000000123 or 0}) do
+      local text = struct.pack(layout, n)
+      r[#r + 1] = {text, struct.size(layout), struct.unpack(layout, '12345678' .. text, 9)}
+    end
+  end
+  return r`,
+  "return {struct.unpack('dLc0sBLc0', struct.pack('dLc0sBLc0', 1, 2, 'ab', 'c', 3, 0, ''))}",
+  "local a = 1\nstruct.unpack('L', 'abc')",
   "return redis.error_reply('My error')",
   ...["string.format('%d', nil)", 'tonumber()', "struct.pack('i')"].map((call) => `local a = 1\n${call}`),
   "return {pcall(function() redis.call('INCRBY', 'a', 0.5) end)}",
@@ -123,10 +133,16 @@ test('a script never stores a rounded or truncated number', async () => {
   const scripts = [
     "return redis.call('ECHO', ARGV[1] + 2^-20)",
     "return string.format('%d', ARGV[1] * 1000)",
-    "return struct.pack('>I8', ARGV[1] * 1000)",
+    "return (struct.unpack('>I8', struct.pack('>I8', ARGV[1] * 1000)))",
   ];
   const replies = await exchange(port, pipeline(...scripts.map((one) => [...run(one), '1700000000'])));
-  assert.match(replies, /^\$17\r\n1700000000.000001\r\n\$13\r\n1700000000000\r\n-ERR .*at most 4 bytes/);
+  assert.is(replies, '$17\r\n1700000000.000001\r\n$13\r\n1700000000000\r\n:1700000000000\r\n+OK\r\n');
+});
+
+test('formatting small numbers takes few steps', async () => {
+  const { port } = await serve();
+  const script = "for i = 1, 20000 do string.format(('%d '):rep(16), unpack(ARGV)) end return 1";
+  assert.is(await exchange(port, pipeline([...run(script), ...'0123456789012345'])), ':1\r\n+OK\r\n');
 });
 
 test('INCRBYFLOAT adds decimals exactly, and keeps the expiry', async () => {
