@@ -65,6 +65,9 @@ const NODES_MIN = 3;
  */
 const LONG_POLL_MS = 2000;
 
+/** The machine for which the most payloads lack their key. */
+const ANY_PLAIN = { kind: 'plain', codec: null } as const;
+
 const parse = <T>(bytes: Uint8Array): T => JSON.parse(new TextDecoder().decode(bytes)) as T;
 
 export class Client implements ByteHost, AsyncDisposable {
@@ -137,14 +140,20 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 
   /** All waiters resume at once and in order when any of their requests is answered, so that no call overtakes them. */
-  #awaitRouting(limits: Limits, resume: (routing: Routing) => void, fail: (error: unknown) => void): void {
+  #awaitRouting(
+    limits: Limits,
+    resume: (routing: Routing) => void,
+    fail: (error: unknown) => void,
+    needsForm = false,
+  ): void {
     const waiters = this.#routingWaiters.add(resume);
     const release = ({ routing }: { routing: Routing }): void => {
       const due = [...waiters];
       waiters.clear();
       for (const waiter of due) waiter(routing);
     };
-    this.#transport.connect(limits).then(release, (error) => waiters.delete(resume) && fail(error));
+    const route = needsForm ? this.#transport.learnForm(limits) : this.#transport.connect(limits);
+    route.then(release, (error) => waiters.delete(resume) && fail(error));
   }
 
   /**
@@ -195,10 +204,12 @@ export class Client implements ByteHost, AsyncDisposable {
     try {
       checkPayload(bytes);
       const { routing } = this.#transport;
-      if (routing === undefined || this.#routingWaiters.size > 0) {
+      const isFormOpen = routing?.isKvBeside === true && !this.#transport.knowsForm;
+      if (routing === undefined || this.#routingWaiters.size > 0 || (isFormOpen && lacksKey(ANY_PLAIN, bytes))) {
         const [copy, limits] = [new Uint8Array(bytes), this.#limits(options)];
         const resend = () => this.#enqueue(key, copy, kind, to, context, { ...options, ...optionsWithin(limits) });
-        this.#awaitRouting(limits, resend, (error) => to.fail(context, error));
+        // A call that only waits its turn asks for the form too. It would otherwise wake the earlier calls in a loop.
+        this.#awaitRouting(limits, resend, (error) => to.fail(context, error), isFormOpen);
         return;
       }
       if (kind === 'raw') checkNamedKey(key, bytes, routing);
@@ -332,13 +343,9 @@ export class Client implements ByteHost, AsyncDisposable {
   /** @internal Asks a node about the user's machine. Resolves with undefined if the cluster runs only the kv machine. */
   async machineStatus(options?: ProposeOptions): Promise<MachineStatus | undefined> {
     const limits = this.#limits(options);
-
     const routing = this.#transport.routing ?? (await this.#fetchRouting(limits));
     if (routing.isKvBeside === false) return undefined;
-    if (this.#transport.keyedMachine !== undefined) return this.#transport.keyedMachine;
-    const request = { method: 'GET', kind: 'read', path: '/status', parameters: {} } as const;
-    const status = await this.#http.send({ ...request, ...remaining(limits) });
-    return parse<{ machine?: MachineStatus }>(status).machine;
+    return this.#transport.keyedMachine ?? this.#transport.askMachine(limits);
   }
 
   #limits(options?: ProposeOptions): Limits {

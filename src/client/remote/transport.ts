@@ -34,6 +34,8 @@ interface Route {
   /** The node's `payloadBytesMax` setting, or Infinity if the node has not reported it. */
   payloadBytesMax: number;
   openedAt: number;
+  /** The open request for the status of the user's machine. All calls share it. */
+  asking?: Promise<MachineStatus | undefined> | undefined;
 }
 
 export type Result = Uint8Array | SynodError;
@@ -51,6 +53,8 @@ const HTTP_ROUTE_MS = 30_000;
 const UPGRADE_MS = 1000;
 const LEADER_CHECK_MS = 10_000;
 const WATCH_RETRY_MS = 50;
+/** While a cluster has members of an earlier release, a client asks this often whether they have been upgraded. */
+export const STATUS_KEPT_MS = 1000;
 /** The wait before an address is asked again for another node. It doubles while the same node keeps answering. */
 const DUPLICATE_MS_MIN = 100;
 const DUPLICATE_MS_MAX = 2000;
@@ -66,8 +70,9 @@ export class Transport {
    * changes.
    */
   routing: Routing | undefined;
-  /** The user's machine, if the last handshake said that every member reads routing keys. */
+  /** The user's machine, if a node last said that every member reads routing keys. */
   keyedMachine: MachineStatus | undefined;
+  #formKnownUntil = 0;
   protocol: 'resp' | 'http' | undefined;
   readonly #http: HttpClient;
   readonly #routes = new Map<PoolNode, Route>();
@@ -83,6 +88,32 @@ export class Transport {
   /** Resolves with a connection to the best-ranked reachable node, once its handshake is complete. */
   connect(limits: Limits): Promise<Route> {
     return this.#http.pool.run({ kind: 'read', ...remaining(limits), send: async (node) => this.#route(node) });
+  }
+
+  /** False if `keyedMachine` may be outdated. A plain-state machine gains its keys when the last member is upgraded. */
+  get knowsForm(): boolean {
+    return this.#formKnownUntil === Number.POSITIVE_INFINITY || performance.now() < this.#formKnownUntil;
+  }
+
+  /** Asks a node about the user's machine, and updates `keyedMachine`. */
+  askMachine(limits: Limits): Promise<MachineStatus | undefined> {
+    const send = async (node: PoolNode): Promise<MachineStatus | undefined> => {
+      const route = await this.#route(node);
+      route.asking ??= this.#fetchMachine(route).finally(() => {
+        route.asking = undefined;
+      });
+      return route.asking;
+    };
+    return this.#http.pool.run({ kind: 'read', ...remaining(limits), send });
+  }
+
+  /** Like `connect`, but also makes `knowsForm` true. If a proxy hides the node's status, calls go without their keys. */
+  async learnForm(limits: Limits): Promise<Route> {
+    await this.askMachine(limits).catch((error: SynodError) => {
+      if (error.code !== 'ERR_SYNOD_CONFIG') throw error;
+      this.#noteMachine(undefined);
+    });
+    return this.connect(limits);
   }
 
   /** Sends one repeatable command, with retries. `onAttempt` is called just before each attempt is sent to a node. */
@@ -310,21 +341,16 @@ export class Transport {
       let id: number | undefined;
       let payloadBytesMax = Number.POSITIVE_INFINITY;
       let machine: MachineStatus | undefined;
-      if (answer instanceof Uint8Array) {
-        routing = parseRouting(answer, node.url);
-        if (routing.isKvBeside === true) machine = await this.#machineOf(node, controller.signal);
-      } else {
+      if (answer instanceof Uint8Array) routing = parseRouting(answer, node.url);
+      else {
         link = new RespLink(answer, node.url.origin);
         ({ routing, machine, payloadBytesMax, node: id } = await link.hello(controller.signal));
         await this.#refuseDuplicate(node, id);
       }
-      if (routing === null || machine?.takesKeys === null || this.#http.pool.isClosed)
-        throw new SynodError(
-          'ERR_SYNOD_NO_LEADER',
-          `${node.url.origin} is a new node that has not connected to its peers yet. Try again.`,
-        );
+      if (routing === null || machine?.takesKeys === null || this.#http.pool.isClosed) throw isNewError(node);
       if (JSON.stringify(routing) !== JSON.stringify(this.routing)) this.routing = routing;
-      this.keyedMachine = machine?.takesKeys === true ? machine : undefined;
+      this.#noteMachine(machine);
+      if (machine === undefined) this.#formKnownUntil = 0;
       const route = { node, link, id, routing, payloadBytesMax, openedAt: performance.now() };
       this.#routes.set(node, route);
       this.protocol = link === undefined ? 'http' : 'resp';
@@ -337,10 +363,23 @@ export class Transport {
     }
   }
 
-  async #machineOf(node: PoolNode, signal: AbortSignal): Promise<MachineStatus | undefined> {
-    const request = { method: 'GET', kind: 'read', path: '/status', timeoutMs: 0, isBackground: true } as const;
-    const status = await this.#http.attempt(node, request, signal);
-    return (JSON.parse(Buffer.from(status).toString()) as { machine?: MachineStatus }).machine;
+  async #fetchMachine({ node, link }: Route): Promise<MachineStatus | undefined> {
+    const signal = AbortSignal.timeout(CONNECT_MS);
+    let machine = (await link?.hello(signal))?.machine;
+    if (machine === undefined) {
+      const request = { method: 'GET', kind: 'read', path: '/status', timeoutMs: 0, isBackground: true } as const;
+      const status = await this.#http.attempt(node, request, signal);
+      ({ machine } = JSON.parse(Buffer.from(status).toString()) as { machine?: MachineStatus });
+    }
+    if (machine?.takesKeys === null) throw isNewError(node);
+    this.#noteMachine(machine);
+    return machine;
+  }
+
+  #noteMachine(machine: MachineStatus | undefined): void {
+    this.keyedMachine = machine?.takesKeys === true ? machine : undefined;
+    const isFinal = machine !== undefined && (machine.takesKeys === true || machine.kind !== 'plain');
+    this.#formKnownUntil = isFinal ? Number.POSITIVE_INFINITY : performance.now() + STATUS_KEPT_MS;
   }
 
   /**
@@ -376,6 +415,11 @@ function parseRouting(body: Uint8Array, url: URL): Routing {
     if (routing.shards >= 1) return routing;
   } catch {}
   throw new SynodError('ERR_SYNOD_CONFIG', `${url.href} is not a Synod endpoint. Use the client.listen of a node.`);
+}
+
+function isNewError({ url }: PoolNode): SynodError {
+  const message = `${url.origin} is a new node that has not connected to its peers yet. Try again.`;
+  return new SynodError('ERR_SYNOD_NO_LEADER', message);
 }
 
 function reshardedError({ shards }: Routing): SynodError {

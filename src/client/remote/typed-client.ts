@@ -10,6 +10,7 @@ import { SynodError } from '../../base/errors.ts';
 import { proposeValue } from '../machine-call.ts';
 import { checkCallOptions, checkPayload } from './check-options.ts';
 import type { MachineSession } from './machine-session.ts';
+import { STATUS_KEPT_MS } from './transport.ts';
 
 /** The part of a `defineMachine` result from which TypeScript infers the types of commands, queries and replies. */
 export interface ClientMachine<Command, Query, Reply, Answer = Reply> {
@@ -24,9 +25,6 @@ interface ByteClient extends Sender {
   /** Asks a node about the user's machine. Resolves with undefined if the cluster runs only the kv machine. */
   machineStatus(options?: ProposeOptions): Promise<MachineStatus | undefined>;
 }
-
-/** While a cluster has members of an earlier release, a client asks this often whether they have been upgraded. */
-const STATUS_KEPT_MS = 1000;
 
 type Form = 'basic' | 'extended';
 

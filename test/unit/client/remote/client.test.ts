@@ -5,6 +5,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
 import type { ReadOptions } from '../../../../src/api/options.ts';
+import { extend } from '../../../../src/api/typed-protocol.ts';
 import { type ErrorCode, SynodError } from '../../../../src/base/errors.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
@@ -83,6 +84,50 @@ test('reads whose answers exceed the reply budget are not all repeated in each r
     const entries = await Promise.all(Array.from({ length: 256 }, () => store.get('large')));
     assert.ok(entries.every((entry) => entry?.value.length === 30_000));
     assert.ok(reads < 6 * 256, `${reads} reads`);
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test('bytes for a plain-state machine gain their key when the last member is upgraded', async () => {
+  const run = async (protocol: 'resp' | 'http'): Promise<void> => {
+    const cluster = new KvCluster(1, true, true);
+    const machine = { kind: 'plain', codec: 'json', takesKeys: false };
+    const echo = {
+      status: () => ({ shards: [], machine }) as never,
+      read: async (_: string, bytes: Uint8Array) => bytes,
+    };
+    const node = await serve(cluster, protocol === 'resp' ? {} : { upgrade: false });
+    Object.assign(node.target, echo);
+    try {
+      await using client = openClient({ url: node.url, timeout: 60_000 });
+      const query = Buffer.from('"query"');
+      assert.ok(query.equals(await client.read('k', query)));
+      machine.takesKeys = true;
+      await until(async () => Buffer.from(extend('k', query)).equals(await client.read('k', query)));
+      assert.is(client.protocol, protocol);
+    } finally {
+      await node.endpoint.close(10);
+    }
+  };
+  await Promise.all([run('resp'), run('http')]);
+});
+
+test('the store and calls with bytes work over HTTP if /status is refused', async () => {
+  const { target, endpoint, url } = await serve(new KvCluster(1, true, true), { upgrade: false });
+  let asked = 0;
+  target.status = () => {
+    asked += 1;
+    throw new SynodError('ERR_SYNOD_CONFIG', 'The proxy hides this path.');
+  };
+  try {
+    await using client = openClient({ url, timeout: 60_000 });
+    const store = kv(client);
+    await store.put('a', 'x');
+    assert.is(asked, 0);
+    const bytes = Buffer.alloc(8, 'a');
+    await Promise.all([client.propose('k', bytes), store.put('a', 'y'), client.propose('k', bytes)]);
+    assert.is((await store.get('a'))?.value, 'y');
   } finally {
     await endpoint.close(10);
   }

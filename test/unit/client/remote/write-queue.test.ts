@@ -30,6 +30,8 @@ for (const [protocol, options] of [
 
   async function open(cluster: KvCluster) {
     const nodes = [await serve(cluster, options), await serve(cluster, options), await serve(cluster, options)];
+    if (cluster.routing.isKvBeside)
+      for (const { target } of nodes) target.status = () => ({ shards: [], machine: { kind: 'raw' } });
     const client = openClient({ url: nodes.map(({ url }) => url), timeout: 60_000 });
     cleanups.push(() => Promise.all([client.close(), ...nodes.map(({ endpoint }) => endpoint.close(10))]));
     await kv(client).put('warm', '');
