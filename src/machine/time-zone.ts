@@ -40,7 +40,10 @@ const reportedZone = (): string | undefined => new Intl.DateTimeFormat().resolve
 export function processTimeZone(): string {
   const zone = reportedZone();
   if (zone !== undefined && !NOT_A_NAME.test(zone)) return zone;
-  const minutes = -new Date().getTimezoneOffset();
+  return zoneOfOffset(-new Date().getTimezoneOffset());
+}
+
+function zoneOfOffset(minutes: number): string {
   const hours = minutes / 60;
   if (hours === 0 || !Number.isInteger(hours) || hours < -12 || hours > 14) return ODD_OFFSETS[minutes] ?? 'UTC';
   return `Etc/GMT${hours < 0 ? '+' : '-'}${Math.abs(hours)}`;
@@ -60,7 +63,11 @@ export class TimeZone {
   readonly #Date = Date;
   readonly #parse = Date.parse;
 
-  constructor(timeZone: string) {
+  constructor(recorded: string) {
+    // A directory or backup may have recorded what `Intl` reported for a bare offset.
+    const [, sign, hours, minutes] = /^(?:GMT)?([+-])(\d\d):(\d\d)$/.exec(recorded) ?? [];
+    const offset = (sign === '+' ? -1 : 1) * (60 * Number(hours) + Number(minutes));
+    const timeZone = sign === undefined ? recorded : zoneOfOffset(offset);
     this.#name = timeZone;
     this.#offsets = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
     this.#names = new Intl.DateTimeFormat(undefined, { timeZone, timeZoneName: 'long' });

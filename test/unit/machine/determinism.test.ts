@@ -113,4 +113,11 @@ for (const zone of ['UTC', 'Europe/Berlin', 'America/New_York', 'Australia/Lord_
     assert.equal(emulated, inProcessZone(zone, localResults));
   });
 
+test('a recorded offset is emulated with the sign that TZ gave it', () => {
+  const leave = installEnvironment('GMT+03:00');
+  const hour = new Date(0).getHours();
+  leave();
+  assert.is(hour, 21);
+});
+
 test.run();
