@@ -45,18 +45,17 @@ interface ByteCalls {
  */
 export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition: unknown): Handle {
   if (definition === undefined) return handle;
-  const calls: Record<PropertyKey, unknown> = {
-    ...callsOf(handle, definition as CallerDefinition),
-    inBytes: handle,
-  };
   // The handle has private fields, so its methods must be bound to it rather than to the proxy.
-  return new Proxy(handle, {
+  const bound = new Proxy(handle, {
     get(target, name) {
-      if (Object.hasOwn(calls, name)) return calls[name];
       const value = Reflect.get(target, name, target) as unknown;
       return typeof value === 'function' ? value.bind(target) : value;
     },
+    set: (target, name, value) => Reflect.set(target, name, value),
   });
+  // The typed calls are own properties, so that looking them up does not pass through the proxy.
+  const calls = { ...callsOf(handle, definition as CallerDefinition), inBytes: handle };
+  return Object.create(bound, Object.getOwnPropertyDescriptors(calls)) as Handle;
 }
 
 /**
@@ -68,13 +67,11 @@ function extendedSender(handle: ByteCalls, isStore: boolean): Sender {
   let waiting = 0;
   const shorten = (bytes: Uint8Array): Uint8Array =>
     handle.isExtended === true ? bytes : bytes.subarray(extensionBytes(bytes, 0, bytes.length, isStore));
-  const sendBy =
+  const isFormKnown = (): boolean =>
+    waiting === 0 && (handle.isExtended === true || !(handle.routing instanceof Promise));
+  const later =
     (method: 'sendCommand' | 'sendQuery'): Sender['sendQuery'] =>
     (key, bytes, receiver, context, options) => {
-      if (waiting === 0 && (handle.isExtended === true || !(handle.routing instanceof Promise))) {
-        sender[method](key, shorten(bytes), receiver, context, options);
-        return;
-      }
       const [copy, calls] = [bytes.slice(), KvCalls.of(handle as ByteHost)];
       const limits = calls.limits(options);
       waiting += 1;
@@ -87,7 +84,16 @@ function extendedSender(handle: ByteCalls, isStore: boolean): Sender {
         receiver.fail(context, error);
       });
     };
-  return { sendCommand: sendBy('sendCommand'), sendQuery: sendBy('sendQuery') };
+  return {
+    sendCommand(key, bytes, receiver, context, options) {
+      if (isFormKnown()) sender.sendCommand(key, shorten(bytes), receiver, context, options);
+      else later('sendCommand')(key, bytes, receiver, context, options);
+    },
+    sendQuery(key, bytes, receiver, context, options) {
+      if (isFormKnown()) sender.sendQuery(key, shorten(bytes), receiver, context, options);
+      else later('sendQuery')(key, bytes, receiver, context, options);
+    },
+  };
 }
 
 function callsOf(handle: ByteCalls, definition: CallerDefinition): Record<string, unknown> {
