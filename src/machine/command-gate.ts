@@ -10,6 +10,7 @@ import {
   type CallerDefinition,
   decodeAt,
   EXTENDED_BYTES,
+  extensionBytes,
   isExtended,
   KEYED_HEADER_BYTES,
   keyEnd,
@@ -95,6 +96,11 @@ export class CommandGate {
     const protocol = isExtended ? this.#extendedProtocol : this.#protocol;
     const encode = isCommand ? protocol.encodeCommand : protocol.encodeQuery;
     return new Uint8Array(encode(key ?? destination.key ?? '', decoded.value));
+  }
+
+  /** Returns a payload as a caller of any release would send it. */
+  basicForm(payload: Uint8Array): Uint8Array {
+    return payload.subarray(extensionBytes(payload, 0, payload.length, this.form.kind === 'store'));
   }
 
   /** Returns the machine version that a command needs, or 0 if the definition does not report one. */

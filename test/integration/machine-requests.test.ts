@@ -58,6 +58,8 @@ for (const [kind, fields] of Object.entries(MACHINES)) {
       }
     const session = await byType.machineSession({ key: 'cy' });
     assert.equal(await session.propose(1, 4), ['cy', 4]);
+    if (kind === 'plain')
+      assert.equal(await (await byType.machineSession({ token: session.token })).propose(1, 4), ['cy', 4]);
     const response = await fetch(`${first.clientUrl}/propose?key=cy`, {
       method: 'POST',
       body: '3',

@@ -60,6 +60,7 @@ export interface ClientTarget {
 
 /** Validates a command or query before it is submitted, and returns the bytes to submit (machine/command-gate). */
 interface PayloadGate {
+  basicForm(payload: Uint8Array): Uint8Array;
   admit(payload: Uint8Array, isCommand: boolean, to: { key?: string; isShardOf(key: string): boolean }): Uint8Array;
 }
 

@@ -53,7 +53,8 @@ export async function proposeInSession(exchange: HttpExchange, context: RouteCon
   };
   const timer = timeout === 0 ? undefined : setTimeout(() => exchange.fail(late()), timeout);
   try {
-    const reply = await sessions.propose(token, { number, command, checkShard }, Math.max(timeout, AWAITED_MS));
+    const request = { number, command, checkShard, input: target.rollout?.gate?.basicForm(body) };
+    const reply = await sessions.propose(token, request, Math.max(timeout, AWAITED_MS));
     exchange.answer(200, 'application/octet-stream', reply);
   } catch (error) {
     refuse(exchange, error);

@@ -16,6 +16,8 @@ import { LANES_PER_GROUP_MAX, SESSION_EXPIRY_MS, SESSIONS_MAX } from '../../base
 export type OpenSession = (options: SessionOptions) => Promise<SessionHandle>;
 
 export interface NumberedCommand {
+  /** The bytes that every repetition has in common, if they differ from `command`. */
+  input?: Uint8Array | undefined;
   number: number;
   command: Uint8Array;
   /** Throws if the command does not belong to the session's shard. */
@@ -126,8 +128,8 @@ export class HttpSessions {
   }
 
   async propose(token: string, request: NumberedCommand, timeout: number): Promise<Uint8Array> {
-    const { number, command } = request;
-    const digest = createHash('sha256').update(command).digest('base64');
+    const { number, command, input = command } = request;
+    const digest = createHash('sha256').update(input).digest('base64');
     const { last, isBusy } = this.#cache.get(token) ?? {};
     if (last?.number === number) {
       if (last.digest === digest) return last.reply;
