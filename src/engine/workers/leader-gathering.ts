@@ -2,7 +2,8 @@
  * Decides which shards should all be led by the same member ("gathered"). Shards with the same leader share round trips
  * and WAL writes, whereas shards with different leaders each pay for their own. At moderate load, four shards with
  * spread leaders therefore reach half the write rate of a single shard in one process, and a quarter at nodes.
- * Spreading leaders pays off only once a leader is limited by the bytes that it can copy and send.
+ * Spreading leaders pays off only once a leader is limited by the bytes that it can copy and send, and only if the
+ * other leaders get other cores.
  *
  *   idle or heavy ── moderate for ENTER_SAMPLES ──▶ gathered ── idle or heavy for LEAVE_SAMPLES ──▶ spread again
  *
@@ -28,6 +29,8 @@ const HYSTERESIS = 2;
  * leader, so that it can become idle (quiesce).
  */
 const SHARD_COMMANDS_MIN = 50;
+/** The puts of one job travel as one command, so every this many bytes count as a command too. */
+const COMMAND_BYTES = 64;
 const ENTER_SAMPLES = 3;
 const LEAVE_SAMPLES = 10;
 
@@ -36,6 +39,12 @@ export class LeaderGathering {
   readonly shards = new Set<GroupId>();
   /** The number of consecutive load samples that favor switching between one shared leader and spread leaders. */
   #streak = 0;
+  readonly #bytesMax: number;
+
+  /** `sharesCores` is true if the members have no cores of their own, so that no load counts as heavy. */
+  constructor(sharesCores = false) {
+    this.#bytesMax = sharesCores ? Number.POSITIVE_INFINITY : BYTES_MAX;
+  }
 
   /**
    * Processes one second's load: `rates` is the number of commands per shard, and `bytes` the number of bytes written
@@ -44,11 +53,13 @@ export class LeaderGathering {
   sample(rates: readonly number[], bytes: number): void {
     const isGathered = this.shards.size > 0;
     const margin = isGathered ? HYSTERESIS : 1;
-    const commands = rates.reduce((sum, rate) => sum + rate, 0);
-    const isModerate = commands * margin >= COMMANDS_MIN && bytes <= BYTES_MAX * margin;
+    const counted = rates.reduce((sum, rate) => sum + rate, 0);
+    const weight = counted === 0 ? 0 : Math.max(1, bytes / COMMAND_BYTES / counted);
+    const commands = weight * counted;
+    const isModerate = commands * margin >= COMMANDS_MIN && bytes <= this.#bytesMax * margin;
     this.#streak = isModerate === isGathered ? 0 : this.#streak + 1;
     if (isModerate && (isGathered || this.#streak >= ENTER_SAMPLES)) {
-      for (const [shard, rate] of rates.entries()) if (rate >= SHARD_COMMANDS_MIN) this.shards.add(shard);
+      for (const [shard, rate] of rates.entries()) if (weight * rate >= SHARD_COMMANDS_MIN) this.shards.add(shard);
       this.#streak = 0;
     } else if (this.#streak >= LEAVE_SAMPLES) {
       this.shards.clear();

@@ -149,6 +149,28 @@ test('the replicas of one process gather their leaders by the same rule, and kee
   );
 });
 
+test('under heavy load the replicas of one process spread their leaders only if each has a core', () => {
+  const gathers = (cores: number): boolean => {
+    const blocks = [0, 1, 2].map(() => Array.from({ length: SHARDS }, () => createStatusBlock()));
+    const writers = blocks[0].map((block) => new StatusWriter(block));
+    writers[0].setRole(ROLE_LEADER);
+    const topology = { logs: 1, workers: 1, nodeIds: [1, 2, 3], hosted: [0, 1, 2] };
+    const leading = new LeaderBalancer({ shards: SHARDS, canLead: undefined }, topology, blocks, cores);
+    for (let second = 1; second <= 4; second++) {
+      writers[2].setCommands(500_000 * second);
+      writers[0].setLog(0, 1e8 * second);
+      leading.turn();
+    }
+    return leading.placeOf(0, 2).preferredMember === 0;
+  };
+  assert.equal([gathers(2), gathers(3)], [true, false]);
+});
+
+test('a few commands that carry many puts gather the leaders too', () => {
+  assert.equal(loaded().run(8, [40, 0, 40], 1e6), [[2, 1, true]]);
+  assert.equal(loaded().run(8, [40, 0, 40], 1e4), []);
+});
+
 test('a heavy load or preferredNodes keeps leaders spread, and the padding of WAL writes is no load', () => {
   const rates = [5000, 5000, 5000];
   assert.equal(loaded([20, 30]).run(8, rates), []);
