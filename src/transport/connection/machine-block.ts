@@ -105,7 +105,7 @@ export class MachineExchange {
     const theirs = this.#theirs;
     if (theirs === undefined && this.#filled > 0) return `node ${nodeId} sent an unreadable description of its machine`;
     if (level < KV_LATEST_LEVEL && own.kvVersion !== undefined)
-      return `node ${nodeId} runs Synod 0.3, but all members have run 0.4, so the data may need it: upgrade that node`;
+      return `node ${nodeId} runs Synod 0.3, but the data may already need 0.4: upgrade that node`;
     this.#own?.onHeard({ nodeId, level, machine: theirs });
     if (theirs === undefined) {
       if (own.beganAsKv !== true && own.activeVersion === 0) return undefined;

@@ -8,6 +8,7 @@
  * process stops the stand-in too, so peers still detect it. Active groups have their own heartbeats and timeouts.
  */
 import { Worker } from 'node:worker_threads';
+import { CODE_RANGE_MB } from '../../platform/address-space.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
 import type { Credentials, Target } from '../connection/dialer.ts';
 import type { Identity } from '../connection/hello.ts';
@@ -40,9 +41,10 @@ export class StandIn {
     await this.#exit;
   }
 
+  /** The thread takes the address space that `checkRoomForThreads` has counted for a separate transport thread. */
   #start(): void {
     const thread = new Worker(moduleUrl('workers/stand-in-worker'), {
-      resourceLimits: { maxYoungGenerationSizeMb: 2 },
+      resourceLimits: { maxYoungGenerationSizeMb: 2, codeRangeSizeMb: CODE_RANGE_MB },
     });
     thread.on('error', (error) =>
       this.#onWarning(
