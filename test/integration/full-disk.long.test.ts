@@ -49,7 +49,7 @@ for (const durability of canMount ? ['buffered', 'fs'] : []) {
     const { status, stdout, stderr } = spawnSync('unshare', args, { encoding: 'utf8', timeout: RUN_MS_MAX });
     rmSync(root, { recursive: true, force: true });
     assert.is(status, 0, stderr);
-    assert.equal(JSON.parse(stdout), ['start 0', 'start 1']);
+    assert.equal(JSON.parse(stdout), ['start 0', 'start 1', 'ERR_SYNOD_DISK_FULL']);
   });
 }
 

@@ -25,6 +25,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { isMainThread, threadId } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
 import { HOLD_FLAGS, statField } from '../../platform/os.ts';
+import { unwritable } from './files.ts';
 import { hasHeartbeat, LOCK_HEARTBEAT_MS, LockHeartbeat, type LockOwner } from './lock-heartbeat.ts';
 
 const LOCK_ATTEMPTS = 3;
@@ -165,6 +166,7 @@ function holdDirectory(directory: string, flags: number): HeldDirectory {
 
 function unmakeable(path: string, cause: unknown): SynodError {
   const { code } = cause as NodeJS.ErrnoException;
+  if (code === 'ENOSPC' || code === 'EDQUOT') return unwritable(path, cause);
   return new SynodError(
     'ERR_SYNOD_DIRECTORY',
     `${path} cannot be created (${code ?? String(cause)}). Check the permissions of the directory.`,
