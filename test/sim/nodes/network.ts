@@ -17,6 +17,8 @@ export class Network {
   latencyMs = 1;
   /** The rate in bytes per millisecond at which each socket of a slow host sends. */
   readonly slow = new Map<number, number>();
+  /** The sockets that have carried HTTP. */
+  readonly httpSockets = new Set<SimSocket>();
   #ports = 0;
 
   constructor(world: World) {
@@ -55,6 +57,17 @@ export class Network {
       }
     });
     return socket;
+  }
+
+  /** Frees the HTTP parsers at the end of a run. Each is a root for the garbage collector, and leads to the whole run. */
+  release(): void {
+    for (const socket of this.httpSockets) {
+      const { parser } = socket as { parser?: { socket: unknown; remove(): void; close(): void } | null };
+      if (parser?.socket !== socket) continue;
+      parser.remove();
+      parser.close();
+    }
+    this.httpSockets.clear();
   }
 
   /** Resets a random connection, if there is one. */
@@ -109,6 +122,7 @@ export function simulateListener(server: Server, network: Network): Server {
   const sockets = new Set<SimSocket>();
   const listener = new SimServer(network, (socket) => {
     sockets.add(socket.once('close', () => sockets.delete(socket)));
+    network.httpSockets.add(socket);
     server.emit('connection', socket);
   });
   const busy = new WeakSet<object>();

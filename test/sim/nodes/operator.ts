@@ -195,6 +195,7 @@ export class Operator implements Members {
   /** Starts a node that waits to be added. Sometimes it is restarted while it waits. */
   async offer(id?: number): Promise<Host> {
     const host = this.newHost({ members: idsOf(this.members), join: true }, id);
+    this.#matchMachine(host);
     await this.start([host]);
     if (this.prng.chance(0.3)) {
       await this.idle(100);
@@ -203,6 +204,11 @@ export class Operator implements Members {
       await this.start([host]);
     }
     return host;
+  }
+
+  /** While a machine is being added, members that lack it refuse an empty directory that has it. */
+  #matchMachine(host: Host): void {
+    if (this.members.some(({ machine }) => machine === 'kv')) host.machine = 'kv';
   }
 
   /** Requests the members once. Resolves with false if the request was refused or has not completed in time. */
@@ -249,6 +255,7 @@ export class Operator implements Members {
   async rejoin(host: Host): Promise<void> {
     await this.stop([host]);
     host.wipe();
+    this.#matchMachine(host);
     this.copies = this.copies.filter((copy) => copy.host !== host);
     host.commandLine = { members: idsOf(this.members), lostReplicas: 'rejoin' };
     await this.start([host]);

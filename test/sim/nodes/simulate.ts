@@ -5,7 +5,6 @@
 import { Prng } from '../../../src/base/prng.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import { loadHostedMachine, type MachineFactory } from '../../../src/machine/load.ts';
-import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { Disk } from './disk.ts';
 import { History } from './history.ts';
 import type { Surroundings } from './host.ts';
@@ -47,7 +46,6 @@ function drawSettings(prng: Prng): NodeOptions {
 
 /** Loading takes real time, so it happens before time becomes virtual. */
 async function loadMachines(names: readonly string[]): Promise<Map<string, MachineFactory>> {
-  loadNative('auto');
   const factories = new Map<string, MachineFactory>();
   for (const name of names) factories.set(name, await loadHostedMachine(name));
   return factories;

@@ -14,6 +14,7 @@ import v8 from 'node:v8';
 import workerThreads from 'node:worker_threads';
 import { LOG_SEGMENT_BYTES, RING_BYTES_MIN } from '../../../src/base/limits.ts';
 import { installEnvironment } from '../../../src/machine/determinism.ts';
+import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { collectGarbage } from '../../../src/platform/memory/gc-pressure.ts';
 import { RING_DATA_BYTES } from '../../../src/platform/memory/layout.ts';
 import { ROOT } from './disk.ts';
@@ -65,6 +66,7 @@ function forgetRun(): void {
 
 export class System {
   readonly #undo: (() => void)[] = [];
+  readonly #attached = new Set<number>();
   #run = undefined as unknown as Run;
 
   /**
@@ -72,6 +74,7 @@ export class System {
    * discard its optimized code.
    */
   constructor() {
+    this.#trackAddon();
     this.#replaceClocks();
     this.#replaceRandomness();
     this.#replaceFiles();
@@ -86,7 +89,11 @@ export class System {
       createServer: (options: http.ServerOptions) => simulateListener(createServer(options), this.#run.network),
     });
     this.#replace(http.Agent.prototype, {
-      createConnection: (target: { port: string }) => this.#run.network.connect(target),
+      createConnection: (target: { port: string }) => {
+        const socket = this.#run.network.connect(target);
+        this.#run.network.httpSockets.add(socket);
+        return socket;
+      },
     });
     for (const [prototype, methods] of ReplicaOracle.hooks()) this.#replace(prototype, methods);
     const onError = (error: unknown): void => this.#run.world.onError(error);
@@ -99,6 +106,7 @@ export class System {
 
   /** Starts a run, and returns its network. Nothing of the previous run may execute afterwards. */
   begin(world: World): Network {
+    this.#release();
     reclaim(() => true);
     runs += 1;
     if (runs % RUNS_PER_COLLECTION === 0) collectGarbage();
@@ -109,9 +117,31 @@ export class System {
   }
 
   restore(): void {
+    this.#release();
     forgetRun();
     for (const undo of this.#undo.splice(0).reverse()) undo();
     syncBuiltinESMExports();
+  }
+
+  /** Frees what the exit of a real process would free. */
+  #release(): void {
+    this.#run?.network.release();
+    for (const id of this.#attached) loadNative('auto').binding?.detach(id);
+  }
+
+  /** The offline tools use the addon whatever the settings are, and it keeps their buffers alive. */
+  #trackAddon(): void {
+    const { binding } = loadNative('auto');
+    if (binding === undefined) return;
+    const { attach, detach } = binding;
+    this.#replace(binding, {
+      attach: (...args: Parameters<typeof attach>) => {
+        const id = attach(...args);
+        if (id >= 0 && args[1] !== true) this.#attached.add(id);
+        return id;
+      },
+      detach: (id: number) => this.#attached.delete(id) && detach(id),
+    });
   }
 
   #replace(target: object, values: Record<string, unknown>): void {
