@@ -70,6 +70,7 @@ export class Host {
   protected readonly around: Surroundings;
   /** The process in which a test has crashed a worker. */
   #crashed: Process | undefined;
+  #isBackingUp = false;
 
   constructor(id: number, commandLine: CommandLine, around: Surroundings) {
     this.id = id;
@@ -185,18 +186,21 @@ export class Host {
     return this.node === undefined ? calls.map(() => ({ code: 'ERR_SYNOD_CLOSED' })) : perform(this.node, calls);
   }
 
-  /** Writes an online backup to `paths.backup`. Resolves with false if the node has stopped or found no leader. */
+  /** Writes an online backup to `paths.backup`. Resolves with false if that file is in use, or a fault has prevented it. */
   async backUp(): Promise<boolean> {
     const { node } = this;
-    if (node === undefined) return false;
-    return this.execute(() => node.backup(this.paths.backup)).then(
-      () => true,
-      (error: SynodError) => {
-        this.around.trace(`  the backup of node ${this.id} fails: ${error.message}`);
-        if (error instanceof Killed || CALL_ERRORS.test(error.code) || this.isFaulty) return false;
-        throw error;
-      },
-    );
+    if (node === undefined || this.#isBackingUp) return false;
+    this.#isBackingUp = true;
+    try {
+      await this.execute(() => node.backup(this.paths.backup));
+      return true;
+    } catch (error) {
+      const { code, message } = error as SynodError;
+      this.around.trace(`  the backup of node ${this.id} fails: ${message}`);
+      return CALL_ERRORS.test(code) || this.isFaulty ? false : falseIfKilled(error);
+    } finally {
+      this.#isBackingUp = false;
+    }
   }
 
   /** Terminates a group worker. The caller must run in the node's process. */

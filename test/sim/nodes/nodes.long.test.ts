@@ -11,17 +11,30 @@ import { FEATURES } from './story.ts';
 const test = suite('sim nodes');
 
 /** A search among random seeds has selected these, because each fails under a mutation. */
-const SELECTED: readonly [seeds: number[], episodes: number, only: string[]][] = [
-  [[12, 65, 230, 1230], 1, ['rollbacks']],
-  [[71], 2, ['added machine', 'offline backup']],
-  [[2, 7, 51], 1, ['failing migration', 'offline backup', 'older backup']],
-  [[499], 2, ['outage', 'restart']],
+const SELECTED: readonly [seeds: number[], only: string[]][] = [
+  [[2, 9], ['offline backup']],
+  [[2, 18], ['failing migration']],
+  [[7], ['older backup']],
+  [[992], []],
+  [
+    [106, 115],
+    ['added machine', 'offline backup'],
+  ],
+  [[10, 138, 220, 139, 185, 92, 230], ['rollbacks']],
 ];
 
-for (const [seeds, episodes, only] of SELECTED)
-  test(`stories of ${only.join(' and ')} pass every oracle`, async () => {
-    await expectToPass(seeds, { episodes, only });
+for (const [seeds, only] of SELECTED)
+  test(`stories of ${only.join(' and ') || 'mass expiry'} pass every oracle`, async () => {
+    await expectToPass(seeds, { episodes: 1, only });
   });
+
+/** Seeds that have found a fault. */
+const FOUND = {
+  'a client without a machine sends its first command as it was at the call': 10101,
+  'the status shows the commit watermark of an installed snapshot': 10548,
+};
+
+for (const [title, seed] of Object.entries(FOUND)) test(title, async () => void (await expectToPass([seed])));
 
 test('random stories pass every oracle, and use nearly every feature', async () => {
   const results = await expectToPass(seedsFrom(1, 30));
@@ -31,7 +44,7 @@ test('random stories pass every oracle, and use nearly every feature', async () 
 
 test('a story runs on real processes', async () => {
   const story = { episodes: 1, only: ['offline backup'] };
-  const { violation, trace, counts } = await runOnProcesses(2, story, await freePorts(40));
+  const { violation, trace, counts } = await runOnProcesses(9, story, await freePorts(40));
   assert.is(violation, '', `${trace.join('\n')}\n${violation}`);
   assert.ok(counts['writes'] > 0);
 });

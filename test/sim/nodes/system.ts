@@ -40,6 +40,8 @@ interface Run {
   network: Network;
   files: Record<string, Call>;
   waits: Waits;
+  /** The targets of weak references live exactly as long as the run, which must not depend on garbage collections. */
+  kept: object[];
 }
 
 /** `lent` holds the shared buffers of each process, and `spare` those of processes that have ended, by size. */
@@ -112,7 +114,7 @@ export class System {
     if (runs % RUNS_PER_COLLECTION === 0) collectGarbage();
     forgetRun();
     const files = new FileCalls(world) as unknown as Run['files'];
-    this.#run = { world, files, network: new Network(world), waits: new Waits(world) };
+    this.#run = { world, files, network: new Network(world), waits: new Waits(world), kept: [] };
     return this.#run.network;
   }
 
@@ -126,6 +128,7 @@ export class System {
   /** Frees what the exit of a real process would free. */
   #release(): void {
     this.#run?.network.release();
+    this.#run?.kept.splice(0);
     for (const id of this.#attached) loadNative('auto').binding?.detach(id);
   }
 
@@ -271,6 +274,11 @@ export class System {
     }
     allocate.prototype = RealBuffer.prototype;
     this.#replace(globalThis, { SharedArrayBuffer: allocate });
+    const keep = (_Real: WeakRefConstructor, [target]: object[]): object => {
+      const { kept } = this.#run;
+      return { deref: kept.at.bind(kept, kept.push(target) - 1) };
+    };
+    this.#replace(globalThis, { WeakRef: new Proxy(WeakRef, { construct: keep }) });
     // An empty ballast and a large heap keep platform/memory/gc-pressure.ts from causing several collections per run.
     const construct = (Real: ArrayBufferConstructor, [bytes]: number[]) => new Real(bytes < BALLAST_BYTES ? bytes : 0);
     this.#replace(globalThis, { ArrayBuffer: new Proxy(ArrayBuffer, { construct }) });
