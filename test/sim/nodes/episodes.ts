@@ -3,7 +3,7 @@
  * manual covers, and requires the progress that the manual promises. Clients call every running node meanwhile,
  * including outdated and removed ones.
  */
-import type { Host } from './host.ts';
+import { falseIfKilled, type Host } from './host.ts';
 import { idsOf, type Members, type Operator } from './operator.ts';
 
 const MEMBERS_MAX = 5;
@@ -101,7 +101,15 @@ async function longAbsence(operator: Operator): Promise<void> {
   await operator.fill(writer, prng.pick([100, 100, 300, 1.3 * WINDOW_SLOTS]));
   network.latencyMs = prng.pick([latencyMs, 60]);
   const missed = watermarks(writer);
-  await operator.ready([absent]);
+  const isReady = async (): Promise<boolean> =>
+    (await absent.node?.ready(100).then(
+      () => true,
+      () => false,
+    )) === true;
+  await operator.until(`node ${absent.id} says that it is ready`, () => {
+    if (absent.process === undefined) absent.start();
+    return absent.node !== undefined && absent.execute(isReady).catch(falseIfKilled);
+  });
   if (watermarks(absent).some((watermark, shard) => watermark + WINDOW_SLOTS < missed[shard]))
     operator.around.world.fail(
       `node ${absent.id} is ready but cannot vote: it is at slots ${watermarks(absent)} of ${missed}`,

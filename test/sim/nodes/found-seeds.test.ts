@@ -1,6 +1,6 @@
 /**
  * Seeds that once found a fault in membership changes or in `accept`. They keep the choice of episodes with which they
- * were found, so that a new kind of episode does not change their histories.
+ * were found, so that a new kind of episode does not change which ones they play.
  */
 import { suite } from 'uvu';
 import { effort } from '../../support/effort.ts';

@@ -37,9 +37,11 @@ const FOUND = {
 for (const [title, seed] of Object.entries(FOUND)) test(title, async () => void (await expectToPass([seed])));
 
 test('random stories pass every oracle, and use nearly every feature', async () => {
-  const results = await expectToPass(seedsFrom(1, 30));
+  const results = await expectToPass(seedsFrom(1, 25));
   const unused = FEATURES.filter((name) => results.every(({ pairs }) => pairs[pairOf(name, name)] === undefined));
-  assert.ok(unused.length < FEATURES.length / 4, `unused: ${unused}`);
+  assert.ok(unused.length < FEATURES.length / 5, `unused: ${unused}`);
+  for (const what of ['values', 'states', 'restored copies'])
+    assert.ok(results.filter(({ counts }) => counts[`compared ${what}`] > 0).length > results.length / 2, what);
 });
 
 test('a story runs on real processes', async () => {

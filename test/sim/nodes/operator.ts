@@ -48,6 +48,8 @@ export class Operator implements Members {
   readonly soleVoters = new Set<Host>();
   /** How often each situation occurred. */
   readonly counts: Record<string, number> = {};
+  /** Is called whenever all members must have one history. */
+  onRepaired = (): void => {};
   readonly #usedIds = new Set<number>();
 
   constructor(around: Surroundings, network: Network, prng: Prng) {
@@ -62,8 +64,12 @@ export class Operator implements Members {
     return [...this.voters, ...this.standbys];
   }
 
-  count(what: string): void {
+  tally(what: string): void {
     this.counts[what] = (this.counts[what] ?? 0) + 1;
+  }
+
+  count(what: string): void {
+    this.tally(what);
     this.around.trace(`== ${what} (voters ${idsOf(this.voters)}; standbys ${idsOf(this.standbys)})`);
   }
 
@@ -279,5 +285,6 @@ export class Operator implements Members {
     this.copies = [];
     for (const host of voters) host.commandLine = { members: idsOf(voters), bootstrap };
     this.#countVoters();
+    if (!bootstrap) this.onRepaired();
   }
 }

@@ -141,7 +141,13 @@ export class ProcessHost extends Host {
       clearTimeout(timer);
     };
     return {
-      ...{ status: () => child.status, close, changeMembers: call('changeMembers'), backup: call('backup') },
+      ...{
+        status: () => child.status,
+        close,
+        changeMembers: call('changeMembers'),
+        backup: call('backup'),
+        ready: call('ready'),
+      },
       ...{
         snapshot: tell('snapshot'),
         terminateWorker: tell('terminateWorker'),

@@ -172,17 +172,26 @@ export class MassExpiry implements Workload {
   }
 }
 
+const largeValue = (round: number): string => ''.padEnd(3000, `${round} `);
+
 /** Writes enough bytes that logs and snapshots take a while to travel. */
 export class LargeValues implements Workload {
   readonly #clients: Clients;
+  #rounds = 0;
 
   constructor(clients: Clients) {
     this.#clients = clients;
   }
 
   async round(): Promise<void> {
-    const call: Call = { name: 'putMany', keys: [`${BULK}0`, `${BULK}1`], values: ['x'.repeat(3000)] };
+    const call: Call = { name: 'putMany', keys: [`${BULK}0`, `${BULK}1`], values: [largeValue(++this.#rounds)] };
     await this.#clients.coverage.during('large values', () => this.#clients.send(this.#clients.pick(), [call]));
+  }
+
+  async audit({ host }: Dump): Promise<void> {
+    const entry = await this.#clients.insist<Entry<string> | undefined>(host, { name: 'get', keys: [`${BULK}0`] });
+    if (entry !== undefined && entry.value !== largeValue(Number.parseInt(entry.value, 10)))
+      this.#clients.operator.around.world.fail(`node ${host.id} has a large value that was never written`);
   }
 }
 

@@ -20,6 +20,8 @@ import type { Operator } from './operator.ts';
 
 /** The states are compared every `SLOTS_MIN` slots while an image has at most `SMALL_IMAGE_BYTES`. */
 const SLOTS_MIN = 16;
+/** They are compared this many times as often after the first episode, which few slots may follow. */
+const LATE_FACTOR = 4;
 const SMALL_IMAGE_BYTES = 1 << 14;
 /** The size of the header in the image of a `ReplyStore`. */
 const REPLIES_AT = 32;
@@ -78,6 +80,7 @@ export class ReplicaOracle {
   readonly #witnesses = new Map<string, Witness>();
   /** False from a loss until its repair, because members may then hold abandoned slots. */
   #isAgreed = true;
+  #isAfterEpisode = false;
 
   constructor(operator: Operator, prng: Prng, factories: ReadonlyMap<string, MachineFactory>) {
     this.#operator = operator;
@@ -87,6 +90,10 @@ export class ReplicaOracle {
       this.#isAgreed = false;
       this.#witnesses.clear();
     });
+    operator.onRepaired = () => {
+      this.#isAgreed = true;
+      this.#isAfterEpisode = true;
+    };
   }
 
   /** Returns the methods through which the current oracle sees the replicas, by prototype. */
@@ -121,11 +128,6 @@ export class ReplicaOracle {
     ];
   }
 
-  /** Declares that all members have one history again. */
-  onRepaired(): void {
-    this.#isAgreed = true;
-  }
-
   #replica(applier: Applier): Replica {
     const replica = this.#replicas.get(applier) ?? { slotsPerImage: SLOTS_MIN, openImages: 0, copy: undefined };
     this.#replicas.set(applier, replica);
@@ -143,18 +145,19 @@ export class ReplicaOracle {
     const [bytes, , offset, length, slot] = value;
     const place = `slot ${slot} of shard ${shard}`;
     const text = Buffer.from(bytes.buffer, bytes.byteOffset + offset, length).toString('latin1');
-    const isFirst = this.#compare(`values in ${place}`, text, host.id);
+    const isFirst = this.#compare('values', `in ${place}`, text, host.id);
     if (replica.copy !== undefined) applyValue.apply(replica.copy.applier, value);
     if (replica.openImages > 0 || !applier.isComparable) return;
     // Work that is spread over several slots, such as expiry, is the hardest to continue after a restore.
     const isInterrupted = applier.dueMs <= applier.logTimeMs;
     const isRestored = isFirst && this.#prng.chance(isInterrupted ? 0.7 : 0.5 / replica.slotsPerImage);
-    if (slot % replica.slotsPerImage !== 0 && !isRestored) return;
+    if ((slot * (this.#isAfterEpisode ? LATE_FACTOR : 1)) % replica.slotsPerImage !== 0 && !isRestored) return;
     const chunks = imageOf(applier);
     const hash = hashOf(chunks);
     const size = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
     replica.slotsPerImage = SLOTS_MIN << Math.max(0, Math.ceil(Math.log2(size / SMALL_IMAGE_BYTES) / 2));
-    this.#compare(`states after ${place}`, hash, host.id);
+    this.#compare('states', `after ${place}`, hash, host.id);
+    if (replica.copy !== undefined) this.#operator.tally('compared restored copies');
     if (replica.copy !== undefined && hashOf(imageOf(replica.copy.applier)) !== hash)
       world.fail(
         `a replica that was restored at slot ${replica.copy.slot} differs from node ${host.id} after ${place}`,
@@ -169,9 +172,11 @@ export class ReplicaOracle {
     return applier;
   }
 
-  /** Returns true if no member has reported `what` before. */
-  #compare(what: string, hash: string, node: number): boolean {
+  /** Returns true if no member has reported this `kind` at this `place` before. */
+  #compare(kind: string, place: string, hash: string, node: number): boolean {
+    const what = `${kind} ${place}`;
     const witness = this.#witnesses.get(what);
+    if (witness !== undefined && witness.node !== node) this.#operator.tally(`compared ${kind}`);
     if (witness === undefined && this.#isAgreed) this.#witnesses.set(what, { hash, node });
     if (witness !== undefined && witness.hash !== hash)
       this.#operator.around.world.fail(`nodes ${witness.node} and ${node} have different ${what}`);

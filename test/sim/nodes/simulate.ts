@@ -107,9 +107,7 @@ export class Run {
     const { world, history } = operator.around;
     const story = new Story(new Prng(this.#seed).fork('story'), typeof script === 'function' ? {} : script);
     this.story = story;
-    await world.run(() =>
-      typeof script === 'function' ? script(operator) : story.play(operator, () => ReplicaOracle.current?.onRepaired()),
-    );
+    await world.run(() => (typeof script === 'function' ? script(operator) : story.play(operator)));
     return {
       ...{ seed: this.#seed, violation: world.violation, virtualMs: world.now, events: world.events },
       counts: { ...operator.counts, writes: history.writes, reads: history.reads },

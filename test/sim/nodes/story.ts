@@ -95,7 +95,7 @@ const EPISODE_NAMES = Object.keys(STORY_EPISODES);
 /** These episodes can remain half done during the next one. */
 const DEPLOYMENTS = ['new version', 'added machine'];
 
-/** Each line lists a feature, and those that it cannot overlap. */
+/** Each line lists a feature, and those that it cannot overlap in a story. */
 const IMPOSSIBLE: readonly (readonly string[])[] = [
   // A cluster has one machine, which takes no calls until it is added.
   ...MACHINES.map((machine) => [machine, ...MACHINES]),
@@ -112,7 +112,7 @@ const IMPOSSIBLE: readonly (readonly string[])[] = [
 const canStrike = (other: string, main: string): boolean =>
   other in OVERLAPS && other !== main && !OWN_FAULTS.includes(main);
 
-/** False if two features cannot be in use at the same time. Runbooks that change the members follow each other. */
+/** False if no story uses two features at the same time. The operator follows one runbook after the other. */
 export function canOverlap(one: string, other: string): boolean {
   if (one === other) return true;
   const isListed = (first: string, second: string): boolean =>
@@ -161,14 +161,12 @@ export class Story {
     return !this.#without.includes(part) && this.parts.push(part) > 0;
   }
 
-  /** `onRepaired` is called whenever all members must have one history. */
-  async play(operator: Operator, onRepaired = (): void => {}): Promise<void> {
+  async play(operator: Operator): Promise<void> {
     const stage = await this.#begin(operator);
     for (let number = 1; number <= this.#episodes + Number(stage.endMixedVersions !== undefined); number++) {
       if (!this.#uses(`${number}`)) continue;
       operator.prng = this.#prng.fork(`episode ${number}`);
       await this.#playEpisode(stage, number);
-      onRepaired();
     }
     if (stage.endMixedVersions !== undefined) {
       await completeDeployment(stage);
@@ -251,6 +249,7 @@ export class Story {
       const running = STORY_EPISODES[name].run(stage);
       const [, taken] = await Promise.all([running, this.#overlap(stage, name, running, prng.fork('overlap'))]);
       await operator.ready();
+      operator.onRepaired();
       return taken;
     });
     if (wasMixed || stage.endMixedVersions === undefined) await completeDeployment(stage);

@@ -46,7 +46,7 @@ export class Totals {
 
   print(): void {
     for (const name of Object.keys(this.#counts).sort()) console.log(`${name.padEnd(44)}${this.#counts[name]}`);
-    console.log('\nIn how many stories two features overlapped (a dot is impossible):');
+    console.log('\nIn how many stories two features overlapped (a dot is impossible or not simulated):');
     console.log(formatPairs(FEATURES, this.#pairs, canOverlap));
     const counted = pairsThat(true).map((pair) => ({ pair, count: this.#pairs[pair] ?? 0 }));
     const rarest = counted.sort((a, b) => a.count - b.count).slice(0, RAREST_SHOWN);
