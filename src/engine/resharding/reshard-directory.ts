@@ -13,6 +13,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { Config } from '../../config/index.ts';
 import { storedShards } from '../../config/validate.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
+import { collectGarbage } from '../../platform/memory/gc-pressure.ts';
 import { readStoredCluster, type StoredCluster } from '../../storage/datadir/cluster-directory.ts';
 import { type HeldDirectory, lockDirectory } from '../../storage/datadir/lock.ts';
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
@@ -49,6 +50,8 @@ export async function reshardDirectory(config: Config, start: StartCluster): Pro
     const needsLogs = stored !== undefined && workersAsked(config) > stored.logs;
     if (from === undefined || (from === config.shards && !needsLogs)) return;
     await reshard({ ...config, directory }, from, start, held);
+    // This thread's copy of the state must be gone before the workers load theirs.
+    collectGarbage();
   } finally {
     held.release();
   }
