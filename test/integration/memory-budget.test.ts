@@ -75,6 +75,9 @@ test('memory that one shard has freed is not promised to another before a restar
   );
   assert.ok(cluster.status().memory.usedBytes < 2 * MIB);
   assert.is(await codeOf(kv(cluster).put('{a}', VALUE)), 'none');
+  // These keys make the hash table grow, which says nothing about the free blocks.
+  await Promise.all(Array.from({ length: 5000 }, (_, index) => kv(cluster).put(`{a}${index}`, 'x')));
+  assert.is(await codeOf(kv(cluster).put('{a}', VALUE)), 'none');
   await cluster.close();
   await using reopened = await openCluster(options);
   assert.is(await codeOf(kv(reopened).put(`{${other}}`, VALUE)), 'none');

@@ -24,6 +24,8 @@ import {
   LANE_READS_STALE,
   LANE_WRITES,
   LOG_FULL,
+  REUSES_ALWAYS,
+  REUSES_FOR_KEYS,
   ROLE_LEADER,
   ROLE_REMOVED,
 } from '../../platform/memory/layout.ts';
@@ -33,7 +35,7 @@ import type { WorkerSlot } from '../workers/supervisor.ts';
 import { isWhole, type Topology } from '../workers/topology.ts';
 import { closed } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
-import { budgetExhausted, growthTest, heldByOthers, shardFull } from './state-full.ts';
+import { budgetExhausted, growthTest, heldByOthers, isForSidecar, shardFull } from './state-full.ts';
 
 /**
  * The router's callbacks. A `member` argument is an index among the group's members, and a `replica` argument is an
@@ -196,7 +198,7 @@ export class Router {
 
   /** Returns an error if the command could enlarge a state that has reached the memory budget or a shard's limit. */
   growthRefusalOf(group: GroupId, command?: Uint8Array): SynodError | undefined {
-    const isAtLimit = this.#isAtMemoryLimit(group);
+    const isAtLimit = this.#isAtMemoryLimit(group, command);
     if (!(isAtLimit || this.#groups[group].isStateFull) || (command !== undefined && !this.mayGrow(command)))
       return undefined;
     if (!isAtLimit) return shardFull(group);
@@ -205,8 +207,12 @@ export class Router {
     return budgetExhausted(this.memory);
   }
 
-  #isAtMemoryLimit(group: GroupId): boolean {
-    return this.memory.isFull || (this.memory.isSpent && !this.#groups[group].statuses.every(hasFreedMemory));
+  #isAtMemoryLimit(group: GroupId, command?: Uint8Array): boolean {
+    if (this.memory.isFull) return true;
+    if (!this.memory.isSpent) return false;
+    const needed = command !== undefined && isForSidecar(command) ? REUSES_FOR_KEYS : REUSES_ALWAYS;
+    for (const status of this.#groups[group].statuses) if (status.reuses < needed) return true;
+    return false;
   }
 
   /** Returns why the group rejects commands, for the status. The text becomes a metric's label, so it has no figures. */
@@ -351,10 +357,6 @@ export class Router {
     view.stopped &= ~(1 << replica);
     if (this.#hasQuorum(view)) view.failure = undefined;
   }
-}
-
-function hasFreedMemory(status: StatusReader): boolean {
-  return status.hasFreedMemory;
 }
 
 function isAnyStateFull(statuses: readonly StatusReader[]): boolean {

@@ -17,9 +17,14 @@ export const REMEDY = 'Delete data, or give every member more memory (memoryByte
 export function growthTest(isKvBeside: boolean, definition?: GatedDefinition): (command: Uint8Array) => boolean {
   if (!isKvBeside) return mayGrow;
   return (command) =>
-    startsWithMark(command) && !isRequest(command)
+    isForSidecar(command)
       ? mayGrow(command.subarray(SIDECAR_PREFIX_BYTES))
       : definition !== undefined && commandMayGrow(definition, command);
+}
+
+/** True if the command is for the kv store beside a user's machine. */
+export function isForSidecar(command: Uint8Array): boolean {
+  return startsWithMark(command) && !isRequest(command);
 }
 
 export function describeUse(gauge: MemoryGauge): string {

@@ -95,9 +95,9 @@ export class KvHashTable {
   isFine = false;
   count = 0;
 
-  /** The memory of the hash table and of all blocks, including the free ones. */
+  /** The memory of all blocks, including the free ones. */
   get heldBytes(): number {
-    return 4 * this.#arena.end + this.#table.byteLength;
+    return 4 * this.#arena.end;
   }
 
   get memoryShare(): number {

@@ -284,7 +284,7 @@ export const SNAPSHOT_TURN_BYTES = 12;
  *   one line                WINDOW: the id of the read window; LEADER_COMMIT (2); EARLIER_APPLIED (2)
  *   one line                KEYS, STORE_BYTES (2), and SHRUNK (2), the watermark at which the kv store last halved;
  *                           HEAP_BYTES (2), in the worker's first group; what each has added to the memory gauge;
- *                           REUSES, 1 while the kv store is expected to grow into memory that it has freed
+ *                           REUSES, which commands can grow into memory that the kv store has freed, or 0
  */
 export const STATUS_ROLE_WORD = 0;
 export const STATUS_LEADERSHIP_WORD = 1;
@@ -359,6 +359,8 @@ export const STATUS_HEAP_FULL_WORD = STATUS_KEYS_WORD + 9;
 export const STATUS_FREED_SHARE_WORD = STATUS_KEYS_WORD + 10;
 export const STATUS_BUFFERS_SHARE_WORD = STATUS_KEYS_WORD + 11;
 export const STATUS_REUSES_WORD = STATUS_KEYS_WORD + 12;
+export const REUSES_FOR_KEYS = 1;
+export const REUSES_ALWAYS = 2;
 export const STATUS_WORDS = STATUS_KEYS_WORD + LINE_WORDS;
 export const ROLE_STARTING = 0;
 export const ROLE_FOLLOWER = 1;

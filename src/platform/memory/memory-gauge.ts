@@ -28,18 +28,45 @@ export const BY_ADDRESS_SPACE = -1;
  */
 const FREED_SLACK = 1 / 7;
 
+/**
+ * The size of the shards' buffers is an estimate, and deletes do not lower it. It therefore starts to count only when
+ * the process really occupies the first share of its budget, and counts in full from the second.
+ */
+const ROOMY_SHARE = 0.75;
+const TIGHT_SHARE = 0.85;
+/** A measurement of the resident memory is used for this long. */
+const RESIDENT_MS = 5;
+
+let resident = 0;
+let residentAtMs = Number.NEGATIVE_INFINITY;
+
+function residentBytes(): number {
+  const nowMs = performance.now();
+  if (Math.abs(nowMs - residentAtMs) < RESIDENT_MS) return resident;
+  residentAtMs = nowMs;
+  try {
+    resident = process.memoryUsage.rss();
+  } catch {
+    // reason: without /proc or a free file descriptor, the estimate is all that is known.
+    resident = Number.POSITIVE_INFINITY;
+  }
+  return resident;
+}
+
 export class MemoryGauge {
   readonly #words: Int32Array;
+  readonly #residentBytes: () => number;
 
   /** `block` is the doorbell block of the thread that opened the engine. */
-  constructor(block: SharedArrayBuffer) {
+  constructor(block: SharedArrayBuffer, measureResident = residentBytes) {
     this.#words = new Int32Array(block);
+    this.#residentBytes = measureResident;
   }
 
   /** True if the state must not grow. The loads are plain, because a slightly outdated answer does no harm. */
   get isFull(): boolean {
     const limit = this.#words[CLIENT_MEMORY_LIMIT_WORD];
-    return (limit > 0 && this.#words[CLIENT_MEMORY_USED_WORD] >= limit) || this.isHeapFull;
+    return (limit > 0 && this.#reaches(limit)) || this.isHeapFull;
   }
 
   /**
@@ -49,7 +76,7 @@ export class MemoryGauge {
   get isSpent(): boolean {
     const words = this.#words;
     const limit = words[CLIENT_MEMORY_LIMIT_WORD];
-    return limit > 0 && words[CLIENT_MEMORY_USED_WORD] + words[CLIENT_MEMORY_FREED_WORD] >= (1 + FREED_SLACK) * limit;
+    return limit > 0 && this.#reaches(Math.ceil((1 + FREED_SLACK) * limit) - words[CLIENT_MEMORY_FREED_WORD]);
   }
 
   /** True if the heap of some worker is close to V8's limit. */
@@ -58,7 +85,7 @@ export class MemoryGauge {
   }
 
   get usedBytes(): number {
-    return this.#bytes(CLIENT_MEMORY_USED_WORD);
+    return this.#bytes(CLIENT_MEMORY_USED_WORD) - this.#waivedUnits() * GAUGE_UNIT_BYTES;
   }
 
   /** The most that the state may use, or 0 if there is no limit. */
@@ -78,7 +105,7 @@ export class MemoryGauge {
 
   /** The part of `usedBytes` that is buffers of busy shards. Deletes do not free it. */
   get bufferBytes(): number {
-    return this.#bytes(CLIENT_MEMORY_BUFFERS_WORD);
+    return this.#bytes(CLIENT_MEMORY_BUFFERS_WORD) - this.#waivedUnits() * GAUGE_UNIT_BYTES;
   }
 
   /** `shardBytes` is what the budget sets aside for the buffers of each shard. */
@@ -118,6 +145,19 @@ export class MemoryGauge {
   /** Sets whether a worker's heap is full, as in `setShare`. */
   setHeapFull(flags: Int32Array, flag: number, isFull: boolean): void {
     this.#contribute(CLIENT_MEMORY_FULL_HEAPS_WORD, flags, flag, isFull ? 1 : 0);
+  }
+
+  #reaches(units: number): boolean {
+    const used = this.#words[CLIENT_MEMORY_USED_WORD];
+    return used >= units && used - this.#waivedUnits() >= units;
+  }
+
+  /** The part of the buffers that does not count, because the process has room. */
+  #waivedUnits(): number {
+    const buffers = this.#words[CLIENT_MEMORY_BUFFERS_WORD];
+    if (buffers === 0) return 0;
+    const room = (TIGHT_SHARE - this.#residentBytes() / this.budgetBytes) / (TIGHT_SHARE - ROOMY_SHARE);
+    return room > 0 ? Math.round(buffers * Math.min(room, 1)) : 0;
   }
 
   #contribute(total: number, shares: Int32Array, share: number, value: number): void {

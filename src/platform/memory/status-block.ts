@@ -246,9 +246,9 @@ export class StatusReader {
     return loadNumber(this.words, STATUS_STORE_BYTES_WORD);
   }
 
-  /** True if the kv store can grow into memory that its deleted keys have left. */
-  get hasFreedMemory(): boolean {
-    return Atomics.load(this.words, STATUS_REUSES_WORD) === 1;
+  /** Which commands can grow into memory that deleted keys have left: REUSES_ALWAYS, REUSES_FOR_KEYS, or 0 for none. */
+  get reuses(): number {
+    return Atomics.load(this.words, STATUS_REUSES_WORD);
   }
 
   get heapBytes(): number {

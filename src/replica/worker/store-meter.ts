@@ -8,6 +8,8 @@ import type { StateMachine } from '../../api/state-machine.ts';
 import type { Slot } from '../../base/types.ts';
 import { storeNumber } from '../../platform/memory/counters.ts';
 import {
+  REUSES_ALWAYS,
+  REUSES_FOR_KEYS,
   STATUS_BUFFERS_SHARE_WORD,
   STATUS_FREED_SHARE_WORD,
   STATUS_KEYS_WORD,
@@ -35,6 +37,7 @@ const PEAK = 1;
 const SETTLING = 2;
 const HELD = 3;
 const SCATTERED = 4;
+const ARENA = 5;
 
 type Store = Pick<StateMachine, 'storeBytes' | 'storeHeldBytes' | 'storeHistoryBytes' | 'storeKeys' | 'plainState'>;
 
@@ -45,13 +48,13 @@ export class StoreMeter {
   readonly #takesSnapshots: boolean;
   /**
    * The store's size now, its largest size since it last shrank, its size when `#waitTicks` was last set, the memory
-   * that it holds, and the freed memory up to which it is taken to be too scattered for reuse.
+   * that it holds, the freed memory up to which it is taken to be too scattered for reuse, and the most that its blocks
+   * have occupied.
    */
-  readonly #sizes = new Float64Array(5).fill(-1);
+  readonly #sizes = Float64Array.of(-1, -1, -1, 0, 0, 0);
   /** The ticks until a snapshot is due, or 0 if none is wanted. */
   #waitTicks = 0;
-  /** The most that the store has ever used or held, in units of the gauge. Its allocator keeps that much. */
-  #heldUnits = 0;
+
   /** True if the store's freed memory was seen to keep the state from growing. */
   #isInTheWay = false;
 
@@ -71,20 +74,22 @@ export class StoreMeter {
     const history = this.#machine.storeHistoryBytes?.() ?? 0;
     const buffers = history + Math.min(2 * history, LANE_BYTES_MAX);
     this.#gauge.setBuffers(this.#words, STATUS_BUFFERS_SHARE_WORD, Math.floor(buffers / GAUGE_UNIT_BYTES));
-    const held = this.#machine.storeHeldBytes?.() ?? 0;
-    if (bytes === sizes[BYTES] && held === sizes[HELD]) return;
+    const grown = Math.max(0, (this.#machine.storeHeldBytes?.() ?? 0) - sizes[ARENA]);
+    if (bytes === sizes[BYTES] && grown === 0) return;
     sizes[BYTES] = bytes;
     storeNumber(this.#words, STATUS_STORE_BYTES_WORD, bytes);
     const units = Math.floor(bytes / GAUGE_UNIT_BYTES);
-    this.#heldUnits = Math.max(this.#heldUnits, units, Math.floor(held / GAUGE_UNIT_BYTES));
-    const freed = (this.#heldUnits - units) * GAUGE_UNIT_BYTES;
+    sizes[ARENA] += grown;
+    sizes[HELD] = Math.max(sizes[HELD] + grown, bytes);
+    const freedUnits = Math.floor((sizes[HELD] - bytes) / GAUGE_UNIT_BYTES);
+    const freed = freedUnits * GAUGE_UNIT_BYTES;
     // The store grew although it had free blocks, so they are too small. Only further deletes can change that.
-    if (held > sizes[HELD]) sizes[SCATTERED] = freed + Math.min(freed, MERGED_SHARE * held, bytes / 2);
-    sizes[HELD] = held;
+    if (grown > 0) sizes[SCATTERED] = freed + Math.min(freed, MERGED_SHARE * sizes[ARENA], bytes / 2);
     // The commands of a plain state grow the heap, which cannot use the store's free blocks.
-    this.#words[STATUS_REUSES_WORD] = freed > sizes[SCATTERED] && this.#machine.plainState === undefined ? 1 : 0;
+    const reuses = this.#machine.plainState === undefined ? REUSES_ALWAYS : REUSES_FOR_KEYS;
+    this.#words[STATUS_REUSES_WORD] = freed > sizes[SCATTERED] ? reuses : 0;
     this.#gauge.setShare(this.#words, STATUS_STORE_SHARE_WORD, units);
-    this.#gauge.setFreed(this.#words, STATUS_FREED_SHARE_WORD, this.#heldUnits - units);
+    this.#gauge.setFreed(this.#words, STATUS_FREED_SHARE_WORD, freedUnits);
     if (bytes > sizes[PEAK]) sizes[PEAK] = bytes;
     const isHalved = 2 * bytes <= sizes[PEAK] && sizes[PEAK] - bytes >= SHRUNK_BYTES_MIN;
     const wasInTheWay = this.#isInTheWay;

@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { Router } from '../../../../src/engine/calls/router.ts';
+import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import {
   GROUP_ERROR_INVARIANT,
@@ -14,8 +15,11 @@ import {
   LANE_WRITES,
   LOG_FULL,
   LOG_HEALTHY,
+  REUSES_ALWAYS,
+  REUSES_FOR_KEYS,
   ROLE_FOLLOWER,
   ROLE_LEADER,
+  STATUS_REUSES_WORD,
 } from '../../../../src/platform/memory/layout.ts';
 import { FakeGroup } from './fake-group.ts';
 
@@ -96,6 +100,19 @@ test('commands are refused while the leader is out of space, and only then', () 
   assert.is(watched.failure, undefined);
   watched.status(0).setLogState(LOG_HEALTHY);
   assert.is(refusal(), undefined);
+});
+
+test('when all memory is taken, only commands that can reuse freed memory pass', () => {
+  const { router, group } = new Watched(1);
+  router.mayGrow = () => true;
+  router.memory.setLimit(2 ** 20);
+  router.memory.setFreed(new Int32Array(1), 0, 100);
+  const commands = [Buffer.concat([sidecarPrefix(), kv.put('a', 'b')]), Buffer.from('"own"')];
+  const passing = (reuses: number) => {
+    new Int32Array(group.statuses[0][0])[STATUS_REUSES_WORD] = reuses;
+    return commands.filter((command) => router.growthRefusalOf(0, command) === undefined);
+  };
+  assert.equal([0, REUSES_FOR_KEYS, REUSES_ALWAYS].map(passing), [[], [commands[0]], commands]);
 });
 
 test("if a replica's state memory is nearly full, commands that may grow the state are rejected", () => {

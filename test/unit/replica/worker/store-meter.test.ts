@@ -1,5 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { REUSES_ALWAYS, REUSES_FOR_KEYS } from '../../../../src/platform/memory/layout.ts';
 import { MemoryGauge } from '../../../../src/platform/memory/memory-gauge.ts';
 import { createStatusBlock, StatusReader } from '../../../../src/platform/memory/status-block.ts';
 import { StoreMeter } from '../../../../src/replica/worker/store-meter.ts';
@@ -47,8 +48,8 @@ test('the snapshot waits until a mass deletion has ended', () => {
 });
 
 /** A store whose figures the test sets, in MiB, under a limit of 100 MiB with 2 MiB for a shard's buffers. */
-function scripted(machine = {}) {
-  const gauge = new MemoryGauge(new SharedArrayBuffer(128));
+function scripted(machine = {}, resident = () => 400 * MIB) {
+  const gauge = new MemoryGauge(new SharedArrayBuffer(128), resident);
   gauge.setBudget(400 * MIB, 2 * MIB);
   gauge.setLimit(100 * MIB);
   const block = createStatusBlock();
@@ -59,9 +60,10 @@ function scripted(machine = {}) {
   const set = (live: number, held: number, history = 0): boolean => {
     now = [live * MIB, held * MIB, history * MIB];
     meter.measure(1);
-    return new StatusReader(block).hasFreedMemory;
+    return status.reuses === REUSES_ALWAYS;
   };
-  return { gauge, set, wantsSnapshot: () => Array.from({ length: 50 }, () => meter.tick()).includes(true) };
+  const status = new StatusReader(block);
+  return { gauge, set, status, wantsSnapshot: () => Array.from({ length: 50 }, () => meter.tick()).includes(true) };
 }
 
 test('free blocks that a store could not reuse count against the limit, until more has been deleted', () => {
@@ -72,8 +74,26 @@ test('free blocks that a store could not reuse count against the limit, until mo
 });
 
 test('a plain state cannot grow into the free blocks of the store beside it', () => {
-  const { set } = scripted({ plainState: {} });
-  assert.equal([set(100, 100), set(0, 100)], [false, false]);
+  const { set, status } = scripted({ plainState: {} });
+  assert.equal([set(100, 100), set(0, 100), status.reuses], [false, false, REUSES_FOR_KEYS]);
+});
+
+test('a store that is loaded from a snapshot keeps the right to its former size', () => {
+  const { set } = scripted();
+  assert.equal([set(100, 100), set(10, 10), set(20, 20), set(101, 101)], [false, true, true, false]);
+});
+
+test('buffers do not fill the state while the process has room', () => {
+  let resident = 0;
+  const { gauge, set } = scripted({}, () => resident * MIB);
+  set(10, 10, 118);
+  const at = (mebibytes: number) => {
+    resident = mebibytes;
+    return [gauge.usedBytes / MIB, gauge.bufferBytes / MIB, gauge.isFull, gauge.isSpent];
+  };
+  assert.equal(at(300), [10, 0, false, false]);
+  assert.equal(at(320), [70, 60, false, false]);
+  assert.equal(at(340), [130, 120, true, true]);
 });
 
 test("a shard's buffers count as state where they exceed what is set aside for them", () => {
