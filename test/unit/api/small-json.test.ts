@@ -72,4 +72,12 @@ test('a getter that encodes another value does not disturb the first', () => {
   assert.is(write(value), '{"a":1,"b":"left"}');
 });
 
+test('a string of any length is read, with and without bytes after it', () => {
+  for (let length = 0; length < 20; length++) {
+    const text = 'abcdefghijklmnopqrst'.slice(0, length);
+    for (const rest of ['', 'x'.repeat(20)])
+      assert.is(readSmallJson(Buffer.from(`"${text}"${rest}`), 0, length + 2), text);
+  }
+});
+
 test.run();
