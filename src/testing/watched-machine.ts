@@ -4,12 +4,14 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { json } from '../api/codecs.ts';
 import type { MachineIdentity } from '../api/machine-identity.ts';
 import type { Command, MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
 import { TYPED_REJECTED } from '../api/typed-protocol.ts';
 import type { Machine, TypedMachine } from '../machine/define-machine.ts';
 import { KvSidecar } from '../machine/kv/sidecar.ts';
 import type { MachineFactory } from '../machine/load.ts';
+import { stateProblem } from '../machine/state-image.ts';
 import { finishSteps } from '../machine/state-walk.ts';
 import { checkExport } from './check-export.ts';
 
@@ -54,6 +56,7 @@ export class WatchedMachines {
     // Check the invariant only after the shard has switched to the new machine version, because it is written for that
     // version's state.
     const check = ({ version = 0 }: Command): void => {
+      if (options.replicaIndex === 0) checkStorable(own, module);
       if (version !== declaredBy(this.#module).version || this.#invariant?.(own.state) !== false) return;
       throw new Error('The invariant returned false.');
     };
@@ -145,6 +148,13 @@ export class WatchedMachines {
     }
     if (first.state !== undefined) checkExport((this.#module as AnyMachine).definition, first.state, options);
   }
+}
+
+/** Throws if a snapshot would lose a part of a plain state. Only a state that cannot be hashed needs encoding for that. */
+function checkStorable(own: TypedMachine, module: MachineModule): void {
+  if (own.plainState === undefined || finishSteps(own.plainState.fingerprint()).hash !== undefined) return;
+  const problem = stateProblem(own.state, (module as AnyMachine).definition.codec ?? json);
+  if (problem !== undefined) throw new Error(problem);
 }
 
 function declaredBy(module: MachineModule & { definition?: { name?: string; version?: number } }): MachineIdentity {

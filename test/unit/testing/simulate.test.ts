@@ -54,6 +54,14 @@ test('a state that a snapshot cannot restore is detected', async () => {
     defineMachine<number, null, number, { sum: number }>({ init, apply: (s, by) => (s.sum += by), query: () => 0 });
   const lossy = holding(() => new Account());
   assert.match(await messageOf(simulate(lossy, { command: () => 1 })), /instance of Account/);
+  const brief = defineMachine({
+    init: () => ({ count: 0, held: undefined as unknown }),
+    apply(s) {
+      s.held = ++s.count === 2 ? () => {} : undefined;
+    },
+    query: () => 0,
+  });
+  assert.match(await messageOf(simulate(brief, { command: () => 1, seeds: 1, faults: [] })), /contains a function/);
   const whole = holding(() => ({ sum: 0, seen: new Set([1n]) }));
   assert.is(await messageOf(simulate(whole, { command: () => 1, seeds: 20 })), 'it passed');
 });
