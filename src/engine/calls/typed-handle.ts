@@ -65,10 +65,14 @@ export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition
 function extendedSender(handle: ByteCalls, isStore: boolean): Sender {
   const sender = senderOf(handle);
   let waiting = 0;
+  /** Once true, `handle.isExtended` stays so. */
+  let isExtended = false;
   const shorten = (bytes: Uint8Array): Uint8Array =>
-    handle.isExtended === true ? bytes : bytes.subarray(extensionBytes(bytes, 0, bytes.length, isStore));
-  const isFormKnown = (): boolean =>
-    waiting === 0 && (handle.isExtended === true || !(handle.routing instanceof Promise));
+    isExtended || handle.isExtended === true ? bytes : bytes.subarray(extensionBytes(bytes, 0, bytes.length, isStore));
+  const isFormKnown = (): boolean => {
+    isExtended ||= handle.isExtended === true;
+    return waiting === 0 && (isExtended || !(handle.routing instanceof Promise));
+  };
   const later =
     (method: 'sendCommand' | 'sendQuery'): Sender['sendQuery'] =>
     (key, bytes, receiver, context, options) => {
