@@ -11,6 +11,12 @@ import type { CommonConfig } from './types.ts';
  */
 const COMMAND_HEADER_BYTES = 16;
 
+/**
+ * The default of a node that has yet to learn its cluster's limit. Resolved settings are copied to other threads and
+ * validated again, so only the value itself can tell this default from an explicit 64 KiB.
+ */
+const NOT_KNOWN_YET = PAYLOAD_BYTES_SMALL + 1;
+
 /** Returns the smallest lane that can carry payloads of this size. A command may fill at most half of a lane. */
 export function laneBytesFor(payloadBytesMax: number): number {
   return 2 ** Math.ceil(Math.log2(2 * (payloadBytesMax + COMMAND_HEADER_BYTES)));
@@ -19,22 +25,22 @@ export function laneBytesFor(payloadBytesMax: number): number {
 export interface LimitOrigin {
   /** The metadata in the data directory, if it has been used. Earlier releases recorded no limit. */
   stored: { payloadBytesMax?: number } | undefined;
-  /** True if the node will ask a running cluster for its identity. `withClusterLimit` then raises the limit. */
+  /** True if the node will ask a running cluster for its identity. `withClusterLimit` then sets the limit. */
   isJoining: boolean;
   /** The setting `laneBytes`, if it was given. */
   laneBytes: number | undefined;
 }
 
 export function defaultLimit({ stored, isJoining, laneBytes = Number.POSITIVE_INFINITY }: LimitOrigin): number {
-  const isNew = stored === undefined && !isJoining;
-  const limit = isNew ? PAYLOAD_BYTES_MAX : validLimit(stored?.payloadBytesMax);
+  const fresh = isJoining ? NOT_KNOWN_YET : PAYLOAD_BYTES_MAX;
+  const limit = stored === undefined ? fresh : validLimit(stored.payloadBytesMax);
   return laneBytesFor(limit) <= laneBytes ? limit : PAYLOAD_BYTES_SMALL;
 }
 
 /** Gives a node that still has the default for joining the limit that the cluster's members reported. */
 export function withClusterLimit<C extends CommonConfig>(config: Readonly<C>, reported: unknown): Readonly<C> {
+  if (config.payloadBytesMax !== NOT_KNOWN_YET) return config;
   const payloadBytesMax = validLimit(reported);
-  if (config.payloadBytesMax !== PAYLOAD_BYTES_SMALL || payloadBytesMax === PAYLOAD_BYTES_SMALL) return config;
   const laneBytes = Math.max(config.laneBytes, laneBytesFor(payloadBytesMax));
   return Object.freeze({ ...config, payloadBytesMax, laneBytes });
 }

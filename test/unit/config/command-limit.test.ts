@@ -49,7 +49,10 @@ test("a node that joins or rejoins takes the cluster's limit, unless it has its 
     const { payloadBytesMax, laneBytes } = withClusterLimit(config, LARGE);
     assert.equal([payloadBytesMax, laneBytes], [LARGE, 4 * LARGE]);
   }
-  assert.is(withClusterLimit(configOf({}, { join: true, payloadBytesMax: 4096 }), LARGE).payloadBytesMax, 4096);
+  for (const payloadBytesMax of [4096, SMALL])
+    assert.is(withClusterLimit(configOf({}, { join: true, payloadBytesMax }), LARGE).payloadBytesMax, payloadBytesMax);
+  const copied = validateNodeOptions(structuredClone(configOf({}, { join: true })));
+  assert.is(withClusterLimit(copied, LARGE).payloadBytesMax, LARGE, 'as on the thread of `synod node`');
 });
 
 test.run();
