@@ -46,10 +46,12 @@ async function deploy(stage: Stage): Promise<void> {
     ? releaseOf(previous)
     : { kind: prng.pick(['store', 'plain'] as const), version: 0 };
   operator.machine = urlOf({ kind, version: version + prng.pick([1, 1, 2]), defect: 'none' });
-  const early = operator.shuffled(members).slice(0, prng.range(1, members.length + 1));
+  const early = operator
+    .shuffled(members)
+    .slice(0, Math.min(prng.range(1, members.length + 1), members.length - 1 || 1));
   await restartWith(operator, early, operator.machine);
   if (early.length === members.length) return;
-  if (prng.chance(0.8)) {
+  if (prng.chance(0.9)) {
     const ends = ['mixed versions', operator.hasMachine ? 'new version' : 'added machine'].map((name) =>
       coverage.begin(name),
     );

@@ -34,10 +34,11 @@ const FOUND = {
   'the status shows the commit watermark of an installed snapshot': 10548,
 };
 
-for (const [title, seed] of Object.entries(FOUND)) test(title, async () => void (await expectToPass([seed])));
+for (const [title, seed] of Object.entries(FOUND))
+  test(title, async () => void (await expectToPass([seed], { episodes: 1 })));
 
 test('random stories pass every oracle, and use nearly every feature', async () => {
-  const results = await expectToPass(seedsFrom(1, 25));
+  const results = await expectToPass(seedsFrom(1, 16));
   const unused = FEATURES.filter((name) => results.every(({ pairs }) => pairs[pairOf(name, name)] === undefined));
   assert.ok(unused.length < FEATURES.length / 5, `unused: ${unused}`);
   for (const what of ['values', 'states', 'restored copies'])

@@ -22,7 +22,7 @@ import type { Backup, Stage, StoryEpisode } from './stage.ts';
 import { Workloads } from './workloads.ts';
 
 /** A story has one of these numbers of episodes. A half-done deployment adds one. */
-const LENGTHS = [...new Array<number>(72).fill(1), 2, 2, 2, 2, 2, 3, 3, 5];
+const LENGTHS = [...new Array<number>(12).fill(1), 2, 2, 2, 2, 2, 3, 3, 5];
 export const EPISODES_MAX = Math.max(...LENGTHS) + 1;
 /** The share of the episodes that another one overlaps, and the time within which that begins. */
 const OVERLAP_SHARE = 0.3;
@@ -221,7 +221,9 @@ export class Story {
     );
     const wanted = possible.filter((name) => this.#only.includes(name));
     const fitting = [wanted, possible].find(({ length }) => length > 0) ?? ['restart'];
-    const weighted = EPISODE_NAMES.flatMap((name) => new Array<string>(STORY_EPISODES[name].weight).fill(name));
+    // Half-done deployments are too rare to meet every episode at the usual weights.
+    const weightOf = (name: string): number => (stage.endMixedVersions === undefined ? STORY_EPISODES[name].weight : 1);
+    const weighted = EPISODE_NAMES.flatMap((name) => new Array<string>(weightOf(name)).fill(name));
     for (;;) {
       const name = stage.operator.prng.pick(weighted);
       if (fitting.includes(name)) return name;
