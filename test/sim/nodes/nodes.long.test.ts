@@ -17,7 +17,7 @@ const SELECTED: readonly [seeds: number[], only: string[]][] = [
   [[7], ['older backup']],
   [[992], []],
   [
-    [106, 115],
+    [146, 153],
     ['added machine', 'offline backup'],
   ],
   [[10, 138, 220, 139, 185, 92, 230], ['rollbacks']],
