@@ -151,6 +151,8 @@ export interface StateMachine {
   storeHistoryBytes?(): number;
   /** @internal The number of the kv machine's keys. */
   storeKeys?(): number;
+  /** @internal A running count of the puts that were not the first of their PUTS command. It is not part of the state. */
+  extraPuts?(): number;
   /** @internal If true, the leader adds its wall-clock time to each batch of commands in the log. */
   readonly usesCalendar?: boolean;
   /** @internal Called with the leader's wall-clock time for each log batch that contains no commands. */

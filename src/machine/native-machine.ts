@@ -42,7 +42,8 @@ const BYTES = 7;
 const KEYS = 8;
 const HELD = 9;
 const HISTORY = 10;
-const NUMBERS = 11;
+const EXTRA_PUTS = 11;
+const NUMBERS = 12;
 
 /**
  * The batch and reply buffers that `apply` uses for a single command. All native machines of this thread share them.
@@ -88,6 +89,10 @@ export class NativeMachine implements StateMachine {
 
   storeHistoryBytes(): number {
     return this.#numbers[HISTORY];
+  }
+
+  extraPuts(): number {
+    return this.#numbers[EXTRA_PUTS];
   }
 
   storeKeys(): number {

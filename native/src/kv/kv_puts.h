@@ -14,6 +14,9 @@ class KvPuts {
  public:
   static constexpr int32_t kOp = 15;
 
+  // The puts so far that were not the first of their command.
+  double extraPuts = 0;
+
   explicit KvPuts(KvRecords* records) : records_(*records) {}
 
   static bool isPuts(const int32_t* words, int32_t length) {
@@ -49,6 +52,7 @@ class KvPuts {
       if (reply->length <= reply->capacity) reply->words[kReplyBytes / 4 + i] = static_cast<int32_t>(records_.revision - base);
     }
     writeHead(reply->words, kOk, base);
+    extraPuts += count - 1;
     return true;
   }
 

@@ -29,8 +29,6 @@ const HYSTERESIS = 2;
  * leader, so that it can become idle (quiesce).
  */
 const SHARD_COMMANDS_MIN = 50;
-/** The puts of one job travel as one command, so every this many bytes count as a command too. */
-const COMMAND_BYTES = 64;
 const ENTER_SAMPLES = 3;
 const LEAVE_SAMPLES = 10;
 
@@ -53,13 +51,11 @@ export class LeaderGathering {
   sample(rates: readonly number[], bytes: number): void {
     const isGathered = this.shards.size > 0;
     const margin = isGathered ? HYSTERESIS : 1;
-    const counted = rates.reduce((sum, rate) => sum + rate, 0);
-    const weight = counted === 0 ? 0 : Math.max(1, bytes / COMMAND_BYTES / counted);
-    const commands = weight * counted;
+    const commands = rates.reduce((sum, rate) => sum + rate, 0);
     const isModerate = commands * margin >= COMMANDS_MIN && bytes <= this.#bytesMax * margin;
     this.#streak = isModerate === isGathered ? 0 : this.#streak + 1;
     if (isModerate && (isGathered || this.#streak >= ENTER_SAMPLES)) {
-      for (const [shard, rate] of rates.entries()) if (weight * rate >= SHARD_COMMANDS_MIN) this.shards.add(shard);
+      for (const [shard, rate] of rates.entries()) if (rate >= SHARD_COMMANDS_MIN) this.shards.add(shard);
       this.#streak = 0;
     } else if (this.#streak >= LEAVE_SAMPLES) {
       this.shards.clear();

@@ -138,7 +138,9 @@ export class KvMachine implements StateMachine {
     else if (op === KV_IDEMPOTENT && isIdempotent(command))
       this.#applyOnce(command, reply, IDEMPOTENT_HEADER_BYTES, numberAt(command, 8));
     else if (op === KV_RUN && !isNested && isRun(command)) this.#applyRun(command, reply);
-    else return op === KV_PUTS && this.#records.version >= 4 && applyPuts(this.#records, command, reply);
+    else if (op === KV_PUTS && this.#records.version >= 4 && applyPuts(this.#records, command, reply))
+      this.#extraPuts += command.words[(command.offset >> 2) + 1] - 1;
+    else return false;
     return true;
   }
 
@@ -427,6 +429,12 @@ export class KvMachine implements StateMachine {
 
   storeHistoryBytes(): number {
     return this.#records.history?.heldBytes ?? 0;
+  }
+
+  #extraPuts = 0;
+
+  extraPuts(): number {
+    return this.#extraPuts;
   }
 
   storeKeys(): number {

@@ -161,6 +161,10 @@ export class KvSidecar implements StateMachine {
     return this.#kv?.storeHistoryBytes?.() ?? 0;
   }
 
+  extraPuts(): number {
+    return this.#kv?.extraPuts?.() ?? 0;
+  }
+
   storeKeys(): number {
     return this.#kv?.storeKeys?.() ?? 0;
   }

@@ -288,6 +288,7 @@ export class Applier {
    */
   #applyRecords(words: Int32Array, from: number, end: number): void {
     const batch = this.#batch;
+    const extraPuts = this.#machine.extraPuts?.() ?? 0;
     let at = this.#applyRuns(from, end);
     while (at < end) {
       const word = at >> 2;
@@ -306,6 +307,8 @@ export class Applier {
       at = this.#applyRuns(at, end);
     }
     this.#applyGathered();
+    // Each put of a pack counts as the command that it would have been alone.
+    this.commands += (this.#machine.extraPuts?.() ?? 0) - extraPuts;
   }
 
   /**

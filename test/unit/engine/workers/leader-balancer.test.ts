@@ -166,11 +166,6 @@ test('under heavy load the replicas of one process spread their leaders only if 
   assert.equal([gathers(2), gathers(3)], [true, false]);
 });
 
-test('a few commands that carry many puts gather the leaders too', () => {
-  assert.equal(loaded().run(8, [40, 0, 40], 1e6), [[2, 1, true]]);
-  assert.equal(loaded().run(8, [40, 0, 40], 1e4), []);
-});
-
 test('a heavy load or preferredNodes keeps leaders spread, and the padding of WAL writes is no load', () => {
   const rates = [5000, 5000, 5000];
   assert.equal(loaded([20, 30]).run(8, rates), []);
