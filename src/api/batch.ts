@@ -12,6 +12,27 @@ import type { ProposeOptions } from './options.ts';
  * neither overflows the queue of waiting calls nor blocks the thread.
  */
 export const BATCH_WINDOW = 4096;
+const PREFETCH_ENTRIES = 64;
+/** Receives a result of `prefetch`, so that V8 cannot drop its reads. */
+const prefetched = new Int32Array(1);
+
+/**
+ * Reads the keys of the entries from `from` to `end` into the CPU cache. In this short loop their cache misses overlap,
+ * whereas sending waits for each in turn.
+ */
+function prefetch(entries: readonly unknown[], from: number, end: number): void {
+  let sum = 0;
+  try {
+    for (let index = from; index < end; index++) {
+      const entry = entries[index];
+      const key: unknown = Array.isArray(entry) ? entry[0] : entry;
+      if (typeof key === 'string') sum += key.length;
+    }
+  } catch {
+    // reason: an entry that cannot be read fails when it is sent.
+  }
+  prefetched[0] = sum;
+}
 
 /**
  * The error of a batch call in which at least one entry failed. The other entries have taken effect.
@@ -90,6 +111,7 @@ class Batch<Entry, Value, Options extends ProposeOptions> implements Receiver<nu
     const end = Math.min(this.#entries.length, from + BATCH_WINDOW);
     this.#sent = end;
     for (let index = from; index < end; index++) {
+      if (index % PREFETCH_ENTRIES === 0) prefetch(this.#entries, index, Math.min(end, index + PREFETCH_ENTRIES));
       try {
         this.#steps.send(this.#entries[index], this, index, options);
       } catch (error) {
