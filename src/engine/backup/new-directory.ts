@@ -144,7 +144,9 @@ export function* rewriteImageForRestore(
   const first = chunks.next();
   // While a user's machine is being added, a shard that has not switched to it yet has the image of the kv machine.
   const isKvOnly = machine === '' && !isNamed && first.done !== true && isKvHead(first.value);
-  yield* bumpRevisions(isKvOnly ? 'kv' : machine, withFirst(first, chunks), leastRevision);
+  // A shard may also switch during a backup whose head names the kv machine.
+  const hasSwitched = machine === 'kv' && isNamed;
+  yield* bumpRevisions(isKvOnly ? 'kv' : hasSwitched ? '' : machine, withFirst(first, chunks), leastRevision);
 }
 
 function* withFirst(first: IteratorResult<Uint8Array>, rest: Iterator<Uint8Array>): Generator<Uint8Array> {

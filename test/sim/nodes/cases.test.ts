@@ -16,6 +16,7 @@ import { expectToPass } from './expect.ts';
 import { trouble } from './fragile-machine.ts';
 import { History } from './history.ts';
 import { DIRECTORY, type Host, KEYS } from './host.ts';
+import { urlOf } from './ledger.ts';
 import type { Operator } from './operator.ts';
 import { type Script, seedsFrom } from './simulate.ts';
 
@@ -400,6 +401,27 @@ scripted("a node exits if its worker cannot start, as with another node's log", 
   one.start();
   await operator.until('node 1 has exited', () => one.failure !== undefined);
   assert.is(one.failure?.code, 'ERR_SYNOD_DIRECTORY_MISMATCH');
+});
+
+test('a backup that begins before an added machine is installed can be restored', async () => {
+  const machine = urlOf({ kind: 'store', version: 1, defect: 'none' });
+  const script: Script = async (operator) => {
+    operator.machine = 'kv';
+    const [host] = await operator.bootstrap([1]);
+    await host.stop('kill');
+    host.machine = machine;
+    host.start();
+    while (host.node === undefined) await operator.around.world.sleep(0.1);
+    assert.is(host.node.status().machine?.isInstalled, false);
+    assert.ok(await host.backUp());
+    const restored = operator.newHost({ members: [] });
+    restored.backup = host.backup;
+    await restored.runTool({ name: 'restore' });
+    restored.machine = machine;
+    operator.found([restored], false);
+    await operator.expectService(restored);
+  };
+  await expectToPass([1], script, { machine });
 });
 
 test.run();
