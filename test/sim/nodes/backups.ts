@@ -55,9 +55,13 @@ async function offlineBackup(stage: Stage): Promise<void> {
   let kept = await operator.catchUp(source);
   if (operator.hasMachine && prng.chance(0.3)) {
     await workloads.paused(async () => {
-      await workloads.ledger.call(source, KEYS[0], true);
-      kept = await operator.catchUp(source);
-      await around.world.sleep(operator.allow(CHECKPOINT_MS));
+      // A node that is paused or restarted meanwhile may not log the digest in time.
+      for (let edges = -1; edges !== stage.overlapEdges || edges % 2 === 1; ) {
+        edges = stage.overlapEdges;
+        await workloads.ledger.call(source, KEYS[0], true);
+        kept = await operator.catchUp(source);
+        await around.world.sleep(operator.allow(CHECKPOINT_MS));
+      }
       await operator.stop([source]);
     });
     operator.count('backup with changed code');

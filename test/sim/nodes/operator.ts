@@ -1,7 +1,6 @@
 /** The steps that an operator takes on a simulated cluster, and the progress that each must make. */
 import type { SynodError } from '../../../src/base/errors.ts';
 import type { Prng } from '../../../src/base/prng.ts';
-import type { Node } from '../../../src/engine/node.ts';
 import type { Entry } from './disk.ts';
 import { type CommandLine, falseIfKilled, Host, KEYS, Killed, type Stop, type Surroundings } from './host.ts';
 import type { Network } from './network.ts';
@@ -219,7 +218,8 @@ export class Operator implements Members {
 
   /** Requests the members once. Resolves with false if the request was refused or has not completed in time. */
   request(through: Host, { voters, standbys }: Members, timeout = 2000): Promise<boolean> {
-    const node = through.node as Node;
+    const { node } = through;
+    if (node === undefined) return Promise.resolve(false);
     const wanted = idsOf([...voters, ...standbys]).map((id) => `${id}@${through.addressOf(id, 'peers')}`);
     const change = () => node.changeMembers(wanted, { standbys: idsOf(standbys), timeout });
     return through.execute(change).then(
@@ -235,7 +235,7 @@ export class Operator implements Members {
   async change(through: Host, wanted: Members): Promise<void> {
     const text = `voters ${idsOf(wanted.voters)} and standbys ${idsOf(wanted.standbys)}`;
     this.around.trace(`ask node ${through.id} for ${text}`);
-    await this.until(`the members are ${text}`, () => through.node !== undefined && this.request(through, wanted));
+    await this.until(`the members are ${text}`, () => this.request(through, wanted));
     const before = this.members;
     this.voters = wanted.voters;
     this.standbys = wanted.standbys;

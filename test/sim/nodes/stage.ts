@@ -23,6 +23,8 @@ export interface Stage {
   workloads: Workloads;
   coverage: Coverage;
   backups: Backup[];
+  /** Counts the beginnings and the ends of overlapping episodes, so it is odd during one. */
+  overlapEdges: number;
   /** Set while only some members run the newest machine. It ends that period in the coverage. */
   endMixedVersions: (() => void) | undefined;
 }

@@ -134,7 +134,7 @@ export interface StoryOptions {
 export function createStage(operator: Operator, coverage: Coverage, features: ReadonlySet<string>, prng: Prng): Stage {
   const clients = new Clients(operator, coverage, features);
   const workloads = new Workloads(clients, prng);
-  return { operator, clients, workloads, coverage, backups: [], endMixedVersions: undefined };
+  return { operator, clients, workloads, coverage, backups: [], overlapEdges: 0, endMixedVersions: undefined };
 }
 
 export class Story {
@@ -277,7 +277,9 @@ export class Story {
     const [host, began] = [prng.pick(open), timeline.now()];
     this.summary.push(`Meanwhile: ${name} of node ${host.id}.`);
     operator.count(`${name} during another episode`);
+    stage.overlapEdges += 1;
     const backup = await this.coverage.during(name, () => OVERLAPS[name](stage, host, prng));
+    stage.overlapEdges += 1;
     // No mark describes a backup that began before a loss and ended after it.
     return timeline.isIntactSince(began) ? backup : undefined;
   }
