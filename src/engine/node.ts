@@ -354,6 +354,10 @@ export class Node extends Engine {
     return this.#members.members.map(({ id }) => id).filter((id) => id !== this.id);
   }
 
+  protected override membersEpoch(): number {
+    return this.#members.epoch;
+  }
+
   #onHandshake(message: Extract<TransportMessage, { kind: 'told' }>): void {
     const { memberIndex, keys, level } = message;
     const decided = this.#negotiation.heard(this.topology.nodeIds[memberIndex] ?? 0, keys, level);

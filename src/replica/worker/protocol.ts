@@ -134,6 +134,8 @@ export interface Agreement {
   version?: number;
   /** The highest version of the kv machine that every member supports. */
   kvVersion: number;
+  /** The membership epoch whose members agreed. A group in an earlier one may still need the vote of another node. */
+  epoch?: number;
 }
 
 /** What a worker needs to know about the deployment of a user machine. */

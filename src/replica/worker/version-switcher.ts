@@ -64,7 +64,11 @@ export class VersionSwitcher {
   /** True if all members have announced the very version that this worker has loaded. */
   get #isAgreed(): boolean {
     const loaded = this.#driver.applier.version.code.version;
-    return this.agreement.isAgreed && (this.agreement.version ?? loaded) === loaded;
+    return this.agreement.isAgreed && (this.agreement.version ?? loaded) === loaded && this.#hasAgreedMembers;
+  }
+
+  get #hasAgreedMembers(): boolean {
+    return this.#driver.replica.state.configuration.epoch >= (this.agreement.epoch ?? 0);
   }
 
   /**
@@ -90,7 +94,7 @@ export class VersionSwitcher {
    */
   adjustUpgrades(offset: number, length: number): void {
     if (this.#isKvLatest) return;
-    const { kvVersion } = this.agreement;
+    const kvVersion = this.#hasAgreedMembers ? this.agreement.kvVersion : KV_VERSION_REQUIRED;
     if (this.#upgradeMark !== undefined && kvVersion === KV_VERSION_LATEST)
       this.#isKvLatest = this.#kvVersionOfShard(this.#upgradeMark) === KV_VERSION_LATEST;
     const { stagedBytes, stagedWords } = this.#log;

@@ -9,6 +9,7 @@ import type { NodeOptions } from '../../../src/config/index.ts';
 import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts';
 import { restore } from '../../../src/engine/backup/restore.ts';
 import type { Node } from '../../../src/engine/node.ts';
+import { loadHostedMachine } from '../../../src/machine/load.ts';
 import { effort } from '../../support/effort.ts';
 import { ROOT } from './disk.ts';
 import { acceptUntilItVotes, EPISODES, expectVote } from './episodes.ts';
@@ -422,6 +423,24 @@ test('a backup that begins before an added machine is installed can be restored'
     await operator.expectService(restored);
   };
   await expectToPass([1], script, { machine });
+});
+
+test('removing the last voter with old code switches no shard that still needs its vote', async () => {
+  const [old, next] = [1, 2].map((version) => urlOf({ kind: 'store', version, defect: 'none' }));
+  const script: Script = async (operator) => {
+    const [kept] = await operator.bootstrap([1, 2]);
+    await operator.stop([kept]);
+    operator.machine = next;
+    kept.machine = next;
+    await operator.start([kept]);
+    await operator.ready();
+    await operator.change(kept, { voters: [kept], standbys: [] });
+    await operator.until('version 2 is active', () => kept.node?.status().machine?.activeVersion === 2);
+    await operator.expectService(kept);
+  };
+  // Loading takes real time, so it happens before time becomes virtual.
+  await loadHostedMachine(next);
+  await expectToPass([3, 6], script, { machine: old, shards: 8 });
 });
 
 test.run();
