@@ -14,7 +14,7 @@ import type { CommonConfig, Config, NodeConfig } from '../config/index.ts';
 import { KV_VERSION_LATEST, KV_VERSION_REQUIRED } from '../machine/kv/protocol/layout.ts';
 import { describeMachine, type HostingOptions, type MachineDescription } from '../machine/load.ts';
 import { isAccessorProblem } from '../machine/state-image.ts';
-import { processTimeZone } from '../machine/time-zone.ts';
+import { isZoneMisnamed, processTimeZone } from '../machine/time-zone.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../platform/memory/layout.ts';
 import type { StatusReader } from '../platform/memory/status-block.ts';
 import type { Agreement, MachineSetup } from '../replica/worker/protocol.ts';
@@ -102,6 +102,11 @@ export class MachineDeployment {
     const { migrate, migrations } = machine.definition as { migrate?: unknown; migrations?: unknown };
     if (migrate !== undefined && migrations !== undefined)
       this.warnings.push('The machine has migrate, so Synod does not run its migrations. Keep only one of the two.');
+    if (isZoneMisnamed())
+      this.warnings.push(
+        `Node.js takes TZ=${process.env['TZ']} for UTC, so local times may differ from those of replicas with another ` +
+          'TZ. Give all members the same TZ, and create clusters with a name such as Asia/Tokyo.',
+      );
     // A node that has logged commands of the machine keeps the zone in which it applied them.
     const isUnused = stored === undefined || !this.#isInstalled || isJustRestored;
     const timeZone = stored?.timeZone ?? (directory === '' ? undefined : restoredTimeZone(directory));

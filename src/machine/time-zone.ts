@@ -33,13 +33,21 @@ const ODD_OFFSETS: Readonly<Record<number, string>> = {
 
 const reportedZone = (): string | undefined => new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
+/** True if `Intl` names a zone that the process does not use. With `TZ=JST` it names Tokyo, but local times are UTC. */
+export function isZoneMisnamed(): boolean {
+  const timeZone = reportedZone();
+  if (timeZone === undefined || NOT_A_NAME.test(timeZone)) return false;
+  const date = new Date(1.7e12);
+  return date.toLocaleString('en-US', { timeZone }) !== date.toLocaleString('en-US', { timeZone: undefined });
+}
+
 /**
  * The IANA name of the process's time zone. If `TZ` is not a name, such as `:/etc/localtime` or `JST-9`, Node.js uses a
  * fixed offset, and the result is a zone with that offset, or UTC if there is none.
  */
 export function processTimeZone(): string {
   const zone = reportedZone();
-  if (zone !== undefined && !NOT_A_NAME.test(zone)) return zone;
+  if (zone !== undefined && !NOT_A_NAME.test(zone) && !isZoneMisnamed()) return zone;
   return zoneOfOffset(-new Date().getTimezoneOffset());
 }
 

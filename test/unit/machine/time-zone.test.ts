@@ -8,10 +8,10 @@ const test = suite('machine/time-zone');
 const original = process.env['TZ'];
 const localTimes = () => [1e12, 1.7e12, 1.72e12].map((ms) => [new Date(ms).getHours(), new Date(ms).getMinutes()]);
 
-function localTimesIn(zone: string | undefined) {
+function localTimesIn(zone: string | undefined, read: () => unknown = localTimes) {
   const uninstall = installEnvironment(zone);
   try {
-    return localTimes();
+    return read();
   } finally {
     uninstall();
   }
@@ -31,9 +31,20 @@ for (const setting of [':/etc/localtime', '', 'UTC0', 'JST-9', 'UTC+3', 'GMT+3',
     assert.equal(localTimesIn(name), expected);
   });
 
-test('a directory that recorded the name from Intl keeps its local times under the same TZ', () => {
-  process.env['TZ'] = 'GMT+3';
-  assert.equal(localTimesIn(new Intl.DateTimeFormat().resolvedOptions().timeZone), localTimes());
-});
+for (const setting of ['GMT+3', 'JST', 'PST']) {
+  test(`a directory that recorded the name from Intl keeps its local times under TZ=${setting}`, () => {
+    process.env['TZ'] = setting;
+    assert.equal(localTimesIn(new Intl.DateTimeFormat().resolvedOptions().timeZone), localTimes());
+  });
+
+  test(`Date and Intl give the same times under TZ=${setting} as in a process elsewhere`, () => {
+    process.env['TZ'] = setting;
+    const name = processTimeZone();
+    const read = () => [localTimes(), new Date(1e12).toLocaleString('en-US')];
+    const own = localTimesIn(name, read);
+    process.env['TZ'] = 'Pacific/Chatham';
+    assert.equal(localTimesIn(name, read), own);
+  });
+}
 
 test.run();
