@@ -23,6 +23,7 @@ export interface StandInReport {
 
 export class StandIn {
   readonly #onWarning: (text: string) => void;
+  #isTried = false;
   #thread: Worker | undefined;
   #exit: Promise<unknown> | undefined;
 
@@ -32,7 +33,14 @@ export class StandIn {
 
   /** Call it at every housekeeping. The thread starts with the first link, and ends with the calling thread at the latest. */
   report(report: StandInReport): void {
-    if (this.#thread === undefined && report.targets.length > 0) this.#start();
+    if (!this.#isTried && report.targets.length > 0) {
+      this.#isTried = true;
+      try {
+        this.#start();
+      } catch (error) {
+        this.#warn(error);
+      }
+    }
     this.#thread?.postMessage(report);
   }
 
@@ -46,12 +54,12 @@ export class StandIn {
     const thread = new Worker(moduleUrl('workers/stand-in-worker'), {
       resourceLimits: { maxYoungGenerationSizeMb: 2, codeRangeSizeMb: CODE_RANGE_MB },
     });
-    thread.on('error', (error) =>
-      this.#onWarning(
-        `The transport's stand-in thread exited, so a stalled disk may cause elections: ${String(error)}`,
-      ),
-    );
+    thread.on('error', (error) => this.#warn(error));
     this.#thread = thread;
     this.#exit = new Promise((resolve) => thread.once('exit', resolve));
+  }
+
+  #warn(error: unknown): void {
+    this.#onWarning(`The transport's stand-in thread failed, so a stalled disk may cause elections: ${String(error)}`);
   }
 }

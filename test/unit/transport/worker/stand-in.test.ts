@@ -1,5 +1,7 @@
 /** The stand-in reaches the peers of a blocked thread on connections of its own. */
 import { rmSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import threads from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Handshake } from '../../../../src/transport/connection/handshake.ts';
@@ -37,6 +39,29 @@ test('once the reports stop, it sends signs of life again and again, authenticat
     await standIn.close();
     listener.close();
   }
+});
+
+test('a thread that cannot be created causes one warning and no exception', async () => {
+  const warnings: string[] = [];
+  const standIn = new StandIn((text) => warnings.push(text));
+  const self = { clusterId: 1, nodeId: 1, incarnation: 50, bootCounter: 3, shards: 1 };
+  const targets = [{ nodeId: 2, host: '127.0.0.1', port: 0 }];
+  const { Worker } = threads;
+  threads.Worker = class {
+    constructor() {
+      throw new Error('EAGAIN');
+    }
+  } as never;
+  syncBuiltinESMExports();
+  try {
+    for (let count = 0; count < 2; count++) standIn.report({ self, targets, credentials: undefined, isInsecure: true });
+  } finally {
+    threads.Worker = Worker;
+    syncBuiltinESMExports();
+    await standIn.close();
+  }
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0], 'EAGAIN');
 });
 
 test.run();
