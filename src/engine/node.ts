@@ -354,6 +354,10 @@ export class Node extends Engine {
     return this.#members.members.map(({ id }) => id).filter((id) => id !== this.id);
   }
 
+  protected override departingMembers(): number[] {
+    return this.#members.departing.filter((id) => id !== this.id);
+  }
+
   protected override membersEpoch(): number {
     return this.#members.epoch;
   }

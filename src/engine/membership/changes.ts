@@ -269,6 +269,11 @@ export class MembershipChanges {
     return [...this.#membership.set.removed];
   }
 
+  /** The ids of removed members whose votes a shard may still need. */
+  get departing(): number[] {
+    return this.isChanging ? this.#parts.directory.former.map(({ id }) => id) : [];
+  }
+
   get #own(): ReportedProgress {
     return { shards: this.#membership.arrived, slots: this.#host.slots() };
   }

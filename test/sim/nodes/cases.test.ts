@@ -428,12 +428,18 @@ test('a backup that begins before an added machine is installed can be restored'
 test('removing the last voter with old code switches no shard that still needs its vote', async () => {
   const [old, next] = [1, 2].map((version) => urlOf({ kind: 'store', version, defect: 'none' }));
   const script: Script = async (operator) => {
-    const [kept] = await operator.bootstrap([1, 2]);
+    const [kept, leaving] = await operator.bootstrap([1, 2]);
     await operator.stop([kept]);
     operator.machine = next;
     kept.machine = next;
     await operator.start([kept]);
     await operator.ready();
+    // The old node restarts when only shard 0 has the new members, and must be admitted again.
+    void operator.request(kept, { voters: [kept], standbys: [] });
+    while (kept.node?.status().members.length !== 1) await operator.around.world.sleep(0.05);
+    await leaving.stop('kill');
+    await operator.around.world.sleep(1500);
+    leaving.start();
     await operator.change(kept, { voters: [kept], standbys: [] });
     await operator.until('version 2 is active', () => kept.node?.status().machine?.activeVersion === 2);
     await operator.expectService(kept);

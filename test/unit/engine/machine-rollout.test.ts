@@ -21,7 +21,7 @@ async function rolloutOf(settings = {}) {
   const ignore = (): void => {};
   const sent: [number, Uint8Array][] = [];
   const rollout = new MachineRollout(deployment, {
-    ...{ shards: 1, localIds: [2], others: () => others, epoch: () => 1, workers: () => [] },
+    ...{ shards: 1, localIds: [2], others: () => others, departing: () => [], epoch: () => 1, workers: () => [] },
     ...{ isEmpty: () => false, isClosing: () => false, send: (id, bytes) => sent.push([id, bytes]) },
     ...{ stop: ignore, announce: ignore, warn: ignore, reportDivergence: ignore },
   });
