@@ -111,6 +111,11 @@ export class Repartition {
   #checkMachine(stored: ReturnType<typeof machineOfImage>): void {
     const { identity: code, kind } = this.#owner;
     const version = stored?.version ?? 0;
+    if (kind === 'kv' && stored !== undefined) {
+      throw cannotReshard(
+        `${machineLabel(stored)} was installed during this backup. Restore it with its own shard count first, or take a new backup.`,
+      );
+    }
     // The code's version must equal the data's version only for a machine that exports its own state with
     // `exportByKey`. A machine that keeps its state in the kv store can migrate its keys after the new cluster has
     // started.

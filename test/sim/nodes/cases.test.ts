@@ -415,6 +415,8 @@ test('a backup that begins before an added machine is installed can be restored'
     while (host.node === undefined) await operator.around.world.sleep(0.1);
     assert.is(host.node.status().machine?.isInstalled, false);
     assert.ok(await host.backUp());
+    const reshard = () => restore(host.paths.backup, `${ROOT}/resharded`, { shards: 5 });
+    assert.match(await host.execute(reshard).then(String, String), 'was installed during this backup');
     const restored = operator.newHost({ members: [] });
     restored.backup = host.backup;
     await restored.runTool({ name: 'restore' });
