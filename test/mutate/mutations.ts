@@ -302,8 +302,8 @@ export const MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/requests/read-queue',
-    'if (!this.#isRefused && this.#driver.appliedWatermark < this.#index[0])',
-    'if (false)',
+    'if (!isSettled || this.#driver.appliedWatermark < this.#index[0])',
+    'if (!isSettled)',
     'reads are answered before the read index is applied',
     ['sim', 'unit/replica/worker'],
   ),

@@ -49,7 +49,7 @@ class FakeDriver {
     readIndex: 10,
     isLeader: true,
     holdsLease: false,
-    state: { leadershipSerial: SERIAL, hasState: true },
+    state: { leadershipSerial: SERIAL, hasState: true, tick: 0, timing: { electionTimeoutTicks: 40 } },
     reads: {
       answered: (mode: number): number => this.answers[mode],
       indexOf: (mode: number): number => this.indexes[mode],
@@ -271,6 +271,27 @@ test('on a full disk, queries are answered if possible, and rejected if they wou
     [3, REPLY_NO_SPACE],
   ]);
 });
+
+for (const cause of ['a gap below its index', 'a leader that does not answer'])
+  test(`a query that waits for ${cause} is rejected after a while, but only on a full disk`, () => {
+    const { driver, queue, log, consumer, ask } = make();
+    Object.assign(driver.replica.state, { window: { nextSlot: 12 } });
+    driver.replica.isLeader = false;
+    driver.indexes[0] = 12;
+    driver.answers[0] = cause.includes('gap') ? 9 : 0;
+    const statusesAfter = (ticks: number): number[] => {
+      queue.work();
+      driver.replica.state.tick += ticks;
+      queue.work();
+      return takeCompletions(consumer).replies.map(({ status }) => status);
+    };
+    ask(1);
+    assert.equal(statusesAfter(1000), []);
+    log.isFull = true;
+    assert.equal([statusesAfter(200), statusesAfter(1)], [[], [REPLY_NO_SPACE]]);
+    ask(2);
+    assert.equal(statusesAfter(200), [], 'the next query has its own time');
+  });
 
 test('a lease read waits for everything below its index too, and for a round where no lease is held', () => {
   const { driver, queue, consumer, ask } = makeKind(LANE_READS_LEASE);
