@@ -52,7 +52,7 @@ export const EPOCH_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/requests/forwarding',
-    'this.forwarder.rewind(taps);',
+    'this.forwarder.rewind(laneServers);',
     '',
     'epoch: commands in void slots are never forwarded again (M24)',
     ['unit/replica/requests/forward', 'unit/replica/group/reconfiguration'],

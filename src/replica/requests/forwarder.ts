@@ -50,7 +50,7 @@ export class Forwarder {
   readonly #clockMs: Float64Array;
   readonly #message = new Float64Array(MESSAGE_FIELDS);
   /**
-   * For each client request queue (lane), indexed as in the `taps` arguments: `#next` is the lowest unanswered request
+   * For each client request queue (lane), indexed as in the `laneServers` arguments: `#next` is the lowest unanswered request
    * number at the last check, and `#movedMs` is when that number last changed. A lane without progress resends its
    * commands.
    */
@@ -83,19 +83,19 @@ export class Forwarder {
    * Arranges for the unanswered commands of all local clients to be forwarded again. It is called when the leader
    * changes, because commands sent to the old leader may have been lost.
    */
-  rewind(taps: readonly LaneServer[]): void {
+  rewind(laneServers: readonly LaneServer[]): void {
     this.#wait.begin();
-    for (let i = 0; i < taps.length; i++) this.#rewindLane(taps[i] as LaneServer, i);
+    for (let i = 0; i < laneServers.length; i++) this.#rewindLane(laneServers[i] as LaneServer, i);
   }
 
   /**
    * Sends the local clients' waiting commands to `leader`, as far as flow control and the send buffer allow. Returns
    * the number of frames sent.
    */
-  forward(taps: readonly LaneServer[], leader: MemberIndex): number {
+  forward(laneServers: readonly LaneServer[], leader: MemberIndex): number {
     let sent = 0;
-    for (let i = 0; i < taps.length; i++) {
-      const laneServer = taps[i] as LaneServer;
+    for (let i = 0; i < laneServers.length; i++) {
+      const laneServer = laneServers[i] as LaneServer;
       if (!laneServer.isActive) continue;
       this.#watch(laneServer, i);
       while (laneServer.reader.outstandingRequestBytes < FORWARD_WINDOW_BYTES && this.#sendRun(laneServer, leader))

@@ -97,7 +97,7 @@ export class Forwarding {
    * Detects a leader change, after which the local clients' unanswered commands are resent. It runs once per iteration
    * of the event loop, before anything is proposed or forwarded.
    */
-  attend(taps: readonly LaneServer[]): void {
+  attend(laneServers: readonly LaneServer[]): void {
     const { state, isLeader } = this.#driver.replica;
     const leader = isLeader ? -1 : state.nextHopToLeader;
     if (isLeader === this.#wasLeader && leader === this.#leader && state.promisedBallot === this.#served[BALLOT])
@@ -106,13 +106,13 @@ export class Forwarding {
     this.#wasLeader = isLeader;
     this.#leader = leader;
     this.#served[BALLOT] = state.promisedBallot;
-    this.forwarder.rewind(taps);
+    this.forwarder.rewind(laneServers);
   }
 
   /** Forwards the local clients' commands to the leader, if a leader is known. Returns the number of frames sent. */
-  follow(taps: readonly LaneServer[]): number {
+  follow(laneServers: readonly LaneServer[]): number {
     if (this.#leader < 0) return 0;
-    return this.forwarder.forward(taps, this.#leader);
+    return this.forwarder.forward(laneServers, this.#leader);
   }
 
   /**

@@ -124,7 +124,7 @@ export class GroupRunner {
   readonly #batchBytes: number;
   readonly #payloadBytesMax: number;
   readonly #clockMs: Float64Array;
-  readonly #taps: LaneServer[] = [];
+  readonly #laneServers: LaneServer[] = [];
   readonly #forwarding: Forwarding | undefined;
   readonly #stages: StageTimer | undefined;
   readonly #sources: RunSource[] = [];
@@ -205,7 +205,7 @@ export class GroupRunner {
 
   addLane(laneServer: LaneServer): void {
     this.driver.replica.quiescence.recordActivity();
-    this.#taps.push(laneServer);
+    this.#laneServers.push(laneServer);
     if (this.#forwarding !== undefined && laneServer.reader.kind === LANE_READS_LEASE) {
       this.#leases ??= new LeasePublisher(this.driver);
       this.#leases.add(laneServer.reader.words);
@@ -219,9 +219,9 @@ export class GroupRunner {
   }
 
   removeLane(laneId: number): void {
-    const at = this.#taps.findIndex((laneServer) => laneServer.laneId === laneId);
+    const at = this.#laneServers.findIndex((laneServer) => laneServer.laneId === laneId);
     if (at < 0) return;
-    const [laneServer] = this.#taps.splice(at, 1);
+    const [laneServer] = this.#laneServers.splice(at, 1);
     (laneServer as LaneServer).leave(this.#sessions);
     this.#leases?.remove((laneServer as LaneServer).reader.words);
     countShared((laneServer as LaneServer).reader.bytes.length + (laneServer as LaneServer).completions.bytes.length);
@@ -246,8 +246,8 @@ export class GroupRunner {
     if (driver.replica.isLeader && driver.applier.dueMs !== Number.POSITIVE_INFINITY) return false;
     if (this.replayFailure !== undefined || (driver.replica.isLeader && this.#switcher?.isDue === true)) return false;
     if (change?.isWaiting === true || snapshots?.isBusy === true) return false;
-    for (let i = 0; i < this.#taps.length; i++)
-      if (!hearsLanes || (this.#taps[i] as LaneServer).isBusy(this.#sessions)) return false;
+    for (let i = 0; i < this.#laneServers.length; i++)
+      if (!hearsLanes || (this.#laneServers[i] as LaneServer).isBusy(this.#sessions)) return false;
     for (let i = 0; i < this.#reads.length; i++) if ((this.#reads[i] as ReadQueue).isBusy) return false;
     return this.completed === 0;
   }
@@ -454,7 +454,7 @@ export class GroupRunner {
 
   #followRoutes(): void {
     const serial = this.#forwarding?.serial ?? this.driver.replica.state.leadershipSerial;
-    for (let i = 0; i < this.#taps.length; i++) (this.#taps[i] as LaneServer).refresh(this.#self, serial);
+    for (let i = 0; i < this.#laneServers.length; i++) (this.#laneServers[i] as LaneServer).refresh(this.#self, serial);
   }
 
   /**
@@ -501,8 +501,8 @@ export class GroupRunner {
     const applied = this.driver.appliedWatermark;
     if (!state.hasState || (isLeader && applied < recoveryEnd)) return 0;
     let completed = 0;
-    for (let i = 0; i < this.#taps.length; i++) {
-      const laneServer = this.#taps[i] as LaneServer;
+    for (let i = 0; i < this.#laneServers.length; i++) {
+      const laneServer = this.#laneServers[i] as LaneServer;
       if (laneServer.isActive)
         completed += this.#answered(laneServer, laneServer.complete(this.#sessions, isLeader, applied));
     }
