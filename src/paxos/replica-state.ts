@@ -136,6 +136,8 @@ export class ReplicaState {
   hasLeft = false;
   /** True while a snapshot is being restored into the state machine. [driver] */
   isRestoring = false;
+  /** True while the state is being migrated, which would delay this replica's replies as a leader. [driver] */
+  isMigrating = false;
   /** True if this replica's log is full or slow, so that another member should lead. It is only a hint. [worker] */
   isBurdened = false;
   /**

@@ -72,6 +72,13 @@ test('a member that lost its state reports that others should lead', () => {
   assert.is(drain(state.outbox).at(-1)?.aux2, REPLY_BURDENED);
 });
 
+test('a member that migrates its state reports that others should lead', () => {
+  const { state, contact } = make();
+  state.isMigrating = true;
+  contact.answer(message(HEARTBEAT, { from: 1, ballot: 8, aux: 7 }));
+  assert.is(drain(state.outbox).at(-1)?.aux2, REPLY_BURDENED);
+});
+
 test('the reply reports quiescence and ineligibility to lead', () => {
   const { state, contact } = make();
   state.mayLead = false;
