@@ -109,7 +109,14 @@ export class FakeNode {
 
   #members(): MembershipChanges {
     const members = [10, 20, 30].map((id) => ({ id, host: '127.0.0.1', port: 7000 + id / 10, votes: true }));
-    return { epoch: 1, isChanging: false, members, removed: [], close() {} } as unknown as MembershipChanges;
+    return {
+      epoch: 1,
+      isChanging: false,
+      departing: [],
+      members,
+      removed: [],
+      close() {},
+    } as unknown as MembershipChanges;
   }
 
   #transport(): TransportSupervisor {
