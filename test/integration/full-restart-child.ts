@@ -6,7 +6,11 @@ import { appendFileSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { kv, openCluster } from '../../src/index.ts';
 
-const FREE_BYTES = 200_000;
+/**
+ * Less than one first segment, of which a start needs three. Each run leaves its records behind, and a slow one writes
+ * more of them.
+ */
+const FREE_BYTES = 1_000_000;
 
 const [root, durability] = process.argv.slice(2) as [string, 'buffered' | 'fs'];
 const options = { directory: join(root, 'data'), shards: 1, durability };
