@@ -167,8 +167,20 @@ export class FsDevice implements WalDevice {
     try {
       for (let at = from; at < end; at += ZEROS.length) this.#put(file, ZEROS, 0, ZEROS.length, at);
       this.#fs.fdatasyncSync(file);
+    } catch (error) {
+      // The unfinished part would otherwise keep the disk's last free bytes, which a start needs.
+      if (isTransient(errnoOf(error))) this.#giveBack(file, from);
+      throw error;
     } finally {
       this.#fs.closeSync(file);
+    }
+  }
+
+  #giveBack(file: number, size: number): void {
+    try {
+      this.#fs.ftruncateSync(file, size);
+    } catch {
+      // reason: the caller reports the full disk, and the next attempt reuses the space.
     }
   }
 

@@ -19,6 +19,7 @@ export type FileCalls = Pick<
   | 'closeSync'
   | 'fdatasyncSync'
   | 'fsyncSync'
+  | 'ftruncateSync'
   | 'openSync'
   | 'readdirSync'
   | 'readSync'

@@ -71,6 +71,17 @@ test('a partial write is continued', ({ device, fail }) => {
   assert.ok(target.every((byte) => byte === 7));
 });
 
+test('a segment that cannot grow or be created leaves the free space as it was', ({ device, directory, fail }) => {
+  const STEP = 1 << 21;
+  device.openSmall(0, header, STEP);
+  for (const attempt of [() => device.grow(0, STEP), () => device.openSegment(LOG_SEGMENT_BYTES, header)]) {
+    fail('writeSync', 3, ENOSPC);
+    assert.throws(attempt, hasCode('ERR_SYNOD_DISK_FULL'));
+    const sizes = nodeFs.readdirSync(directory).map((name) => nodeFs.statSync(join(directory, name)).size);
+    assert.equal(sizes.filter(Boolean), [STEP]);
+  }
+});
+
 test('a failed write latches', ({ device, fail }) => {
   device.openSegment(0, header);
   fail('writeSync', 1, EIO);
