@@ -389,6 +389,7 @@ export class Node extends Engine {
     // A node below protocol version 4 would take the message for a status report.
     if (isUp && !this.#negotiation.before(MEMORY_LIMIT_LEVEL).includes(change.node))
       this.memoryLimit.announce(change.node);
+    else this.memoryLimit.forget(change.node);
     if (isUp) return;
     for (const slot of this.workers.slots) slot.post({ kind: 'suspect', memberIndex });
   }

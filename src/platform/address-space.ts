@@ -6,6 +6,10 @@ import { SynodError } from '../base/errors.ts';
 export const CODE_RANGE_MB = 128;
 /** A thread's code range, its arena of `malloc`, its stack and its first heap. */
 const THREAD_BYTES = 2 * CODE_RANGE_MB * 2 ** 20;
+/** Neither lanes nor the state may take this last part. V8 aborts the process if a heap or a new thread finds no room. */
+const SPARE_BYTES = 192 * 2 ** 20;
+/** The address space that one byte of state needs, with its copies for snapshots. */
+const STATE_FACTOR = 1.5;
 
 /** Returns the limit in bytes, or Infinity if there is none or the system does not report it. */
 export function addressSpaceLimit(): number {
@@ -21,10 +25,14 @@ export function parseAddressSpace(limits: string): number {
   return Number(/^Max address space +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
 }
 
-/** Returns the address space that the process has not reserved yet, or Infinity if there is no limit. */
+/** Returns the address space that the process has not reserved yet, or Infinity if it is unlimited or unknown. */
 export function freeAddressSpace(limit = addressSpaceLimit()): number {
   if (!Number.isFinite(limit)) return limit;
-  return limit - 1024 * Number(/^VmSize:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1] ?? 0);
+  try {
+    return limit - 1024 * Number(/^VmSize:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1] ?? 0);
+  } catch {
+    return Number.POSITIVE_INFINITY;
+  }
 }
 
 /** Throws unless `count` more threads fit. V8 aborts the whole process if it cannot reserve a new thread's memory. */
@@ -32,9 +40,25 @@ export function checkRoomForThreads(count: number, limit = addressSpaceLimit()):
   if (freeAddressSpace(limit) < count * THREAD_BYTES) throw cannotReserve(limit);
 }
 
-/** Returns the size by which the state may grow within the address space. Snapshots, lanes and threads need the rest. */
-export function roomForState(free = freeAddressSpace()): number {
-  return Math.max(free / 4, (free - 2 * THREAD_BYTES) / 1.5);
+/** Throws unless buffers of this size fit. */
+export function checkRoomForBuffers(bytes: number, limit: number): void {
+  if (freeAddressSpace(limit) < bytes + SPARE_BYTES) throw cannotReserve(limit);
+}
+
+/**
+ * Returns a function that tells by how much the state may exceed its size at this call, given how much it has grown since.
+ * The answer falls as lanes, threads or the application reserve address space. One WebAssembly instance takes 10 GiB.
+ */
+export function roomForState(
+  measureFree: (limit: number) => number = freeAddressSpace,
+): (grownBytes: number) => number {
+  const limit = addressSpaceLimit();
+  const freeAtFirst = measureFree(limit);
+  return (grownBytes) => {
+    const free = measureFree(limit);
+    const usable = Math.min(freeAtFirst, free + STATE_FACTOR * grownBytes);
+    return Math.max(usable / 4, (usable - 2 * THREAD_BYTES) / STATE_FACTOR) - Math.max(0, SPARE_BYTES - free);
+  };
 }
 
 /** Converts V8's report of a failed allocation into an error that names the limit. Other errors stay as they are. */
@@ -47,7 +71,7 @@ function cannotReserve(limit: number, cause?: unknown): SynodError {
   const now = Number.isFinite(limit) ? `, which is ${Math.round(limit / 2 ** 20)} MiB` : '';
   return new SynodError(
     'ERR_SYNOD_CONFIG',
-    `Synod cannot reserve memory. Raise the limit of the address space (ulimit -v${now}), or lower replicas, workers ` +
+    `Synod cannot reserve memory. Raise the limit of the address space (ulimit -v${now}), or lower shards, replicas, workers ` +
       'or memoryLogBytes.',
     cause === undefined ? undefined : { cause },
   );

@@ -57,6 +57,31 @@ onLinux('threads that do not fit in the address space are refused, and the state
   assert.equal(lines, ['ERR_SYNOD_CONFIG', 'true']);
 });
 
+onLinux(
+  'address space that is taken after the start leads to refusals, and the cluster goes on once it is free',
+  () => {
+    const lines = run(
+      `ulimit -v ${4 * 2 ** 20}; exec timeout 120 "$0" --expose-gc "$1"`,
+      `import { setTimeout } from 'node:timers/promises';
+     import { freeAddressSpace } from ${urlOf('platform/address-space')};
+     const cluster = await openCluster({ directory: 'data', replicas: 1, shards: 1, memoryBytesMax: 2 ** 36 });
+     const outcome = (call) => call.then(() => 'ok', (error) => error.code);
+     await kv(cluster).put('a', 'b');
+     globalThis.ballast = [];
+     while (freeAddressSpace() > 140 * 2 ** 20) ballast.push(new ArrayBuffer(2 ** 24));
+     while (!cluster.status().memory.isFull) await setTimeout(10);
+     console.log(await outcome(kv(cluster).put('c', 'd')), await outcome(kv(cluster).delete('a')));
+     try { cluster.lane('a'); } catch (error) { console.log(error.code); }
+     ballast.length = 0;
+     gc();
+     while (cluster.status().memory.isFull) await setTimeout(10);
+     console.log(await outcome(kv(cluster).put('c', 'd')));
+     await cluster.close();`,
+    );
+    assert.equal(lines, ['ERR_SYNOD_STATE_FULL ok', 'ERR_SYNOD_CONFIG', 'ok']);
+  },
+);
+
 onLinux('a plain state is refused before it fills the heap, and a command that frees it gets through', () => {
   program(
     `export default defineMachine({

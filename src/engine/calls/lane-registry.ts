@@ -9,6 +9,7 @@ import { SynodError } from '../../base/errors.ts';
 import { LANES_PER_GROUP_MAX } from '../../base/limits.ts';
 import type { GroupId } from '../../base/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
+import { addressSpaceLimit, checkRoomForBuffers } from '../../platform/address-space.ts';
 import { countShared } from '../../platform/memory/gc-pressure.ts';
 import { createLane } from '../../platform/memory/lane-writer.ts';
 import { LANE_WRITES } from '../../platform/memory/layout.ts';
@@ -50,6 +51,7 @@ export class LaneRegistry {
   readonly #endings = new ClosingLanes((lane) => this.remove(lane));
   /** For each group, the highest applied log position that this handle has observed in a reply or a local read. */
   readonly #seen: Float64Array<ArrayBuffer>[] = [];
+  readonly #addressSpace = addressSpaceLimit();
 
   constructor(config: EngineConfig, router: Router, workers: LaneWorkers, counts?: SharedArrayBuffer) {
     this.#config = config;
@@ -60,6 +62,7 @@ export class LaneRegistry {
   }
 
   make(group: GroupId, kind: number): LaneClient {
+    this.#checkRoom(group);
     const nonce = mintId();
     return this.#make(group, kind, nonce, nonce, false);
   }
@@ -70,6 +73,7 @@ export class LaneRegistry {
    * different values resume an existing session.
    */
   makeKept(group: GroupId, nonce: number, attempt: number): LaneClient {
+    this.#checkRoom(group);
     const lane = this.#make(group, LANE_WRITES, nonce, attempt, true);
     this.#kept.add(lane);
     return lane;
@@ -78,6 +82,12 @@ export class LaneRegistry {
   /** Ends the session of a thread that has exited, by resuming it and then closing it. */
   endSession(group: GroupId, nonce: number): void {
     this.end(this.#make(group, LANE_WRITES, nonce, mintId(), false));
+  }
+
+  #checkRoom(group: GroupId): void {
+    if (!Number.isFinite(this.#addressSpace)) return;
+    const { laneBytes, completionBytes } = this.#config;
+    checkRoomForBuffers(laneBytes + this.#workers.bellsOf(group).length * completionBytes, this.#addressSpace);
   }
 
   #make(group: GroupId, kind: number, nonce: number, attempt: number, isKept: boolean): LaneClient {

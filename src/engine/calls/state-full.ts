@@ -38,7 +38,8 @@ export function describeUse(gauge: MemoryGauge): string {
 
 function budgetOf({ limiter, budgetBytes }: MemoryGauge): string {
   if (limiter === BY_ADDRESS_SPACE) return 'the limit of the address space (ulimit -v)';
-  return limiter === 0 ? `memoryBytesMax (${mebibytes(budgetBytes)})` : `memoryBytesMax of node ${limiter}`;
+  if (limiter === 0) return `memoryBytesMax (${mebibytes(budgetBytes)})`;
+  return `ulimit -v or memoryBytesMax of node ${limiter}`;
 }
 
 export function budgetExhausted(gauge: MemoryGauge): SynodError {

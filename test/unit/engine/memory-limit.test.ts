@@ -70,7 +70,7 @@ test('the operator is warned once before the limit and once at it, and again aft
 test('the address space lowers the limit, unless there is none', () => {
   const { nodes } = cluster(100, 20, 0);
   for (const { limit } of nodes) {
-    limit.start(30 * UNIT);
+    limit.start(() => 30 * UNIT);
     limit.close();
   }
   assert.equal(
@@ -79,6 +79,26 @@ test('the address space lowers the limit, unless there is none', () => {
   );
   nodes[0].limit.onFull();
   assert.match(nodes[0].warnings[0], 'ulimit -v');
+});
+
+test("a member's buffers lower the limit of the others, for as long as it says so", () => {
+  const { nodes } = cluster(100, 50);
+  const [large, small] = nodes;
+  const shares = new Int32Array(new SharedArrayBuffer(8));
+  for (const { gauge } of nodes) gauge.setBudget(UNIT, UNIT);
+  small.limit.announce(1);
+  small.gauge.setBuffers(shares, 0, 31);
+  small.limit.check();
+  assert.equal(large.seen(), [20, 2]);
+  large.gauge.setBuffers(shares, 1, 11);
+  small.limit.check();
+  assert.equal(large.seen(), [30, 2], 'buffers that both have count once');
+  small.gauge.setBuffers(shares, 0, 90);
+  small.limit.check();
+  assert.ok(large.gauge.isFull);
+  small.limit.forget(1);
+  for (let i = 0; i < 3; i++) for (const { limit } of [small, large]) limit.check();
+  assert.equal(large.seen(), [50, 2]);
 });
 
 test.run();

@@ -3,6 +3,7 @@
  * can catch that error, or spend its time in a pattern match. Such a script is ended together with the thread, and the
  * other tasks are repeated on a new one.
  */
+import { checkRoomForThreads } from '../../../platform/address-space.ts';
 import { moduleUrl } from '../../../platform/module-url.ts';
 import { makeThreadPool, type ThreadPool } from '../../../platform/thread-pool.ts';
 import { CommandError } from '../replies.ts';
@@ -93,6 +94,7 @@ export class ScriptThread {
 
   #open(): ThreadPool {
     if (this.#isClosed) throw new Error('the script was not run');
+    if (this.#pool === undefined) checkRoomForThreads(1);
     this.#pool ??= makeThreadPool({
       filename: moduleUrl('workers/script-worker').href,
       name: 'runBundle',
