@@ -27,7 +27,7 @@ export function moduleUrlFrom(here: string | undefined, path: string): URL {
     'ERR_SYNOD_CONFIG',
     'synod was bundled, so it cannot find the files of its worker threads. Mark it as external (esbuild ' +
       "--external:synod; webpack externals: [/^synod\\b(?!-)/] with externalsType: 'node-commonjs'; Vite ssr.external; " +
-      'Next.js serverExternalPackages).',
+      'Next.js serverExternalPackages). If it was not bundled, its files were removed: reinstall it.',
   );
 }
 

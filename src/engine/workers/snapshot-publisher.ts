@@ -13,6 +13,8 @@ const IDLE_MS = 10_000;
 export class SnapshotPublisher {
   readonly #pool: ThreadPool;
   readonly #native: 'auto' | 'required' | 'off';
+  /** The latest failure of the thread outside a task, and the end of the clean-up after it. */
+  #failure: { error: unknown; ended: Promise<void> } | undefined;
 
   constructor(native: 'auto' | 'required' | 'off') {
     this.#native = native;
@@ -27,6 +29,11 @@ export class SnapshotPublisher {
       // rename to the final name.
       stricterFIFO: true,
     });
+    // The thread starts on demand, and may fail to: the package's files, a preload or the working directory may be gone
+    // by then. Destroying the pool fails the queued tasks, and the next task starts a new thread.
+    this.#pool.on('error', (error) => {
+      this.#failure = { error, ended: this.#pool.destroy() };
+    });
   }
 
   /**
@@ -34,10 +41,12 @@ export class SnapshotPublisher {
    * success, and otherwise with the error message; it never rejects.
    */
   async publish(task: PublishTask): Promise<string> {
+    const earlier = this.#failure;
     try {
       await this.#pool.run({ ...task, native: this.#native });
       return '';
     } catch (error) {
+      if (this.#failure !== earlier) return `the snapshot thread failed: ${String(this.#failure?.error)}`;
       return error instanceof Error ? error.message : String(error);
     }
   }
@@ -47,10 +56,8 @@ export class SnapshotPublisher {
    * terminated.
    */
   async close(): Promise<void> {
-    try {
-      await this.#pool.close();
-    } catch {
-      await this.#pool.destroy();
-    }
+    // The pool reports its timeout as an error.
+    await this.#pool.close();
+    await this.#failure?.ended;
   }
 }

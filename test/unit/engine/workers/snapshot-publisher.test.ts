@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
-import { SnapshotPublisher } from '../../../../src/engine/workers/snapshot-publisher.ts';
+import { type PublishTask, SnapshotPublisher } from '../../../../src/engine/workers/snapshot-publisher.ts';
 import { SnapshotEncoder } from '../../../../src/storage/snapshot/format.ts';
 
 const test = suite('engine/workers/snapshot-publisher');
@@ -34,6 +34,21 @@ test('a valid snapshot is renamed to its final name, and an invalid one fails wi
   writeFileSync(task.file, 'garbage');
   assert.match(await publisher.publish(task), /damaged/);
   assert.match(await publisher.publish({ ...task, file: join(directory, 'none.tmp') }), /ENOENT/);
+  await publisher.close();
+  rmSync(directory, { recursive: true });
+});
+
+test('a thread that cannot start fails its tasks, and a later task starts another', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-publisher-'));
+  const preload = join(directory, 'preload.cjs');
+  process.env['SYNOD_THREAD_OPTIONS'] = `--require ${JSON.stringify(preload)}`;
+  const publisher = new SnapshotPublisher('off');
+  delete process.env['SYNOD_THREAD_OPTIONS'];
+  const task = { directory, step: 'publish', file: join(directory, 'none.tmp') } as PublishTask;
+  const failures = [publisher.publish(task), publisher.publish(task)];
+  for (const failure of await Promise.all(failures)) assert.match(failure, /snapshot thread failed.*preload\.cjs/);
+  writeFileSync(preload, '');
+  assert.match(await publisher.publish(task), /ENOENT.*none\.tmp/);
   await publisher.close();
   rmSync(directory, { recursive: true });
 });
