@@ -5,17 +5,19 @@ import { dispatch } from './args/dispatch.ts';
 import { describeError, exitCodeOf } from './args/exit-codes.ts';
 import { COMMANDS } from './command-list.ts';
 
-// Ignore errors from a closed pipe or terminal, so that a node keeps running and other commands still clean up.
+const args = process.argv.slice(2);
+
+// Ignore errors from a closed pipe or terminal, so that commands still clean up. A node's output is only its log, so
+// it keeps running after any error, such as a full disk.
 const CLOSED_OUTPUT_CODES = ['EPIPE', 'EIO'];
 for (const stream of [process.stdout, process.stderr]) {
   stream.on('error', (error: NodeJS.ErrnoException) => {
-    if (CLOSED_OUTPUT_CODES.includes(error.code ?? '')) return;
+    if (args[0] === 'node' || CLOSED_OUTPUT_CODES.includes(error.code ?? '')) return;
     if (stream === process.stdout) console.error(`synod: the output is incomplete: ${error.message}`);
     process.exit(1);
   });
 }
 
-const args = process.argv.slice(2);
 try {
   if (args[0] === '--version' || args[0] === '-v') {
     const { version } = createRequire(import.meta.url)('synod/package.json') as { version: string };

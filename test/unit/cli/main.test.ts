@@ -1,5 +1,6 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { closeSync, existsSync, openSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
@@ -88,6 +89,13 @@ nodeTest('an invalid configuration is reported before anything starts', async ()
     assert.is(stdout, '');
     assert.match(stderr, pattern);
   }
+});
+
+(existsSync('/dev/full') ? nodeTest : nodeTest.skip)('a log on a full disk does not end the command', () => {
+  const full = openSync('/dev/full', 'w');
+  const { status } = spawnSync(process.execPath, [MAIN, 'node', '--id', '1'], { stdio: ['ignore', full, full] });
+  closeSync(full);
+  assert.is(status, 2);
 });
 
 nodeTest.run();
