@@ -39,6 +39,10 @@ const RELEASE_POLL_MS = 25;
 const SURROUNDINGS: readonly string[] = [bootId(), pidNamespace()];
 /** The error codes with which a file system reports that it has no hard links. */
 const NO_LINKS = new Set(['EPERM', 'EOPNOTSUPP', 'ENOTSUP', 'ENOSYS', 'EINVAL', 'EXDEV']);
+/** Fields of /proc/PID/stat. */
+const STATE_FIELD = 3;
+const THREADS_FIELD = 20;
+const START_FIELD = 22;
 
 export interface HeldDirectory {
   /**
@@ -232,12 +236,17 @@ function readIfThere(path: string): string | undefined {
 
 function isAlive(pid: number, started: string | undefined): boolean {
   if (!Number.isSafeInteger(pid) || pid <= 0) return false;
+  const stat = statOf(pid);
   try {
     process.kill(pid, 0);
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'EPERM';
+    if ((error as NodeJS.ErrnoException).code !== 'EPERM') return false;
+    // The process belongs to another user. It counts as the holder unless its start time can be compared.
+    if (stat === '' || started === '') return true;
   }
-  return startTime(pid) === started;
+  // A zombie keeps its pid until its parent waits for it, which may be never. Its last threads may still be writing.
+  const hasEnded = statField(stat, STATE_FIELD) === 'Z' && Number(statField(stat, THREADS_FIELD)) <= 1;
+  return !hasEnded && statField(stat, START_FIELD) === started;
 }
 
 function bootId(): string {
@@ -261,8 +270,12 @@ function pidNamespace(): string {
  * the same pid. Returns '' without /proc.
  */
 function startTime(pid: number): string {
+  return statField(statOf(pid), START_FIELD);
+}
+
+function statOf(pid: number): string {
   try {
-    return statField(readFileSync(`/proc/${pid}/stat`, 'utf8'), 22);
+    return readFileSync(`/proc/${pid}/stat`, 'utf8');
   } catch {
     return '';
   }

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { pause, statField } from '../../../../src/platform/os.ts';
 import { awaitRelease, lockDirectory } from '../../../../src/storage/datadir/lock.ts';
 
 const test = suite('storage/datadir/lock');
@@ -75,6 +76,35 @@ if (existsSync('/proc/self/stat')) {
     }
     writeFileSync(path(), `${pid} ${started} ${boot} ${namespace}`);
     assert.throws(() => lockDirectory(root), /held by process/);
+  });
+
+  test("another user's process holds the lock only if its start time matches", () => {
+    const { kill } = process;
+    process.kill = () => {
+      throw Object.assign(new Error('not permitted'), { code: 'EPERM' });
+    };
+    try {
+      writeFileSync(path(), `${pid} 1 ${boot} ${namespace}`);
+      lockDirectory(root).release();
+      writeFileSync(path(), `${pid} ${started} ${boot} ${namespace}`);
+      assert.throws(() => lockDirectory(root), /held by process/);
+    } finally {
+      process.kill = kill;
+    }
+  });
+
+  test('the lock of a killed process is taken over before its parent has waited for it', () => {
+    // Node.js waits for a child only in its event loop, which does not run during this test.
+    const child = spawn('sleep', ['600'], { stdio: 'ignore' });
+    const field = (number: number): string => statField(readFileSync(`/proc/${child.pid}/stat`, 'utf8'), number);
+    try {
+      writeFileSync(path(), `${child.pid} ${field(22)} ${boot} ${namespace}`);
+      assert.throws(() => lockDirectory(root), /held by process/);
+    } finally {
+      child.kill('SIGKILL');
+    }
+    while (field(3) !== 'Z') pause(1);
+    lockDirectory(root).release();
   });
 }
 
