@@ -64,9 +64,15 @@ export const bytes: Codec<Uint8Array> = {
   decode: (value) => value,
 };
 
+/** Also recognizes the promises that `instanceof` misses under Jest, or if a library has replaced `Promise`. */
+export function isPromise(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return value instanceof Promise || (value as Promise<unknown>)[Symbol.toStringTag] === 'Promise';
+}
+
 function stringify(value: unknown): string {
   // Reject a promise that the caller forgot to await, because JSON.stringify would silently write it as {}.
-  if (value instanceof Promise) throw noValue('The value is a promise. Await it first.');
+  if (isPromise(value)) throw noValue('The value is a promise. Await it first.');
   let written: string | undefined;
   try {
     written = JSON.stringify(value);

@@ -5,6 +5,7 @@
  *
  *   'm' count key value key value …        's' length UTF-8        'n' eight bytes        'i' four bytes        't' | 'f' | '0' | 'u'
  */
+import { types } from 'node:util';
 import { SynodError } from '../base/errors.ts';
 import { type Codec, noValue } from './codecs.ts';
 
@@ -99,12 +100,10 @@ class Writer {
       for (const item of items) this.write(item, depth);
     } else {
       const prototype = Object.getPrototypeOf(value);
-      if (prototype !== Object.prototype && prototype !== null)
-        throw noValue(
-          `The codec \`structured\` cannot store an instance of ${value.constructor?.name}. Convert it to plain data.`,
-        );
-      const entries = Object.entries(value);
-      this.#entries('o', entries.length, entries, depth);
+      if (prototype === Object.prototype || prototype === null) {
+        const entries = Object.entries(value);
+        this.#entries('o', entries.length, entries, depth);
+      } else this.#members(inThisRealm(value, prototype), depth);
     }
   }
 
@@ -116,6 +115,21 @@ class Writer {
   get bytes(): Uint8Array {
     return this.#bytes.slice(0, this.#at);
   }
+}
+
+/**
+ * Returns a shallow copy of a value whose built-in class belongs to another realm, and throws for any other class. Under
+ * Jest, Node.js itself returns such values, for example from `structuredClone` and `response.json()`.
+ */
+function inThisRealm(value: object, prototype: object): object {
+  if (types.isUint8Array(value)) return new Uint8Array(value);
+  if (types.isDate(value)) return new Date(value.getTime());
+  if (types.isMap(value)) return new Map(value);
+  if (types.isSet(value)) return new Set(value);
+  if (Object.getPrototypeOf(prototype) === null && prototype.constructor?.name === 'Object') return { ...value };
+  throw noValue(
+    `The codec \`structured\` cannot store an instance of ${value.constructor?.name}. Convert it to plain data.`,
+  );
 }
 
 class Reader {

@@ -4,7 +4,7 @@
  * overrides `encode` or `decode` has no string-based equivalent.
  */
 import { encodeUtf8 } from '../base/utf8.ts';
-import { type Codec, json, text } from './codecs.ts';
+import { type Codec, isPromise, json, text } from './codecs.ts';
 
 export interface TextForm {
   /**
@@ -23,7 +23,7 @@ const TEXT: TextForm = {
 const JSON_TEXT: TextForm = {
   toText(value) {
     try {
-      return value instanceof Promise ? undefined : JSON.stringify(value);
+      return isPromise(value) ? undefined : JSON.stringify(value);
     } catch {
       return undefined;
     }

@@ -1,13 +1,24 @@
 /** Tests the built-in codecs and schemas. */
+import { runInNewContext } from 'node:vm';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { bytes, codecByKey, json, type Schema, text } from '../../../src/api/codecs.ts';
+import { textFormOf } from '../../../src/api/text-form.ts';
+import { typedProtocol } from '../../../src/api/typed-protocol.ts';
 import { SynodError } from '../../../src/base/errors.ts';
 
 const noValue = (error: unknown): boolean => error instanceof SynodError && error.code === 'ERR_SYNOD_VALUE';
 const written = (value: Uint8Array): string => new TextDecoder().decode(value);
 
 const test = suite('api/codecs');
+
+test('a promise is refused also if it is no instance of the global Promise', () => {
+  const promise = runInNewContext('Promise.resolve({ value: 1 })');
+  assert.throws(() => json.encode(promise), /Await it first/);
+  assert.is(textFormOf(json)?.toText(promise), undefined);
+  const command: Schema<unknown> = { '~standard': { validate: () => promise } };
+  assert.throws(() => typedProtocol({ codec: json, command }, false).encodeCommand('key', 1), /asynchronous/);
+});
 
 test('each codec round-trips its values and rejects values of other types', () => {
   for (const one of ['Zoë', '\ufeffa', '']) assert.is(text.decode(text.encode(one)), one);

@@ -1,5 +1,6 @@
 /** Tests the codec for values that JSON cannot represent. */
 import { inspect, isDeepStrictEqual } from 'node:util';
+import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -70,6 +71,14 @@ test('a cycle is rejected when it closes, and a value that is only referenced tw
   assert.is(visits, 1);
   const shared = { n: 1 };
   assert.equal(structured.decode(structured.encode([shared, shared])), [shared, shared]);
+});
+
+test('values of another realm have the same encoding, and its class instances are refused', () => {
+  const foreign = runInNewContext('({ a: [new Date(5), new Map([[1, { b: new Set([2]) }]]), Uint8Array.of(3)] })');
+  const own = { a: [new Date(5), new Map([[1, { b: new Set([2]) }]]), Uint8Array.of(3)] };
+  assert.equal(structured.encode(foreign), structured.encode(own));
+  assert.throws(() => structured.encode(runInNewContext('new (class Point {})()')), /instance of Point/);
+  assert.throws(() => structured.encode(runInNewContext('const a = {}; a.a = a; a')), /contains itself/);
 });
 
 test.run();
