@@ -28,6 +28,8 @@ export interface AnnouncedMachine extends MachineIdentity {
   timeZone?: string | undefined;
   /** True while this new node would still take over a peer's time zone. */
   isZoneOpen?: boolean | undefined;
+  /** True if local times are those of `timeZone` whatever `TZ` is. Some earlier builds computed UTC under `TZ=JST`. */
+  isZoneExact?: boolean | undefined;
   /** The highest machine version that any shard on the announcing node has switched to. */
   activeVersion: number;
   /**

@@ -34,7 +34,7 @@ const ODD_OFFSETS: Readonly<Record<number, string>> = {
 const reportedZone = (): string | undefined => new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** True if `Intl` names a zone that the process does not use. With `TZ=JST` it names Tokyo, but local times are UTC. */
-export function isZoneMisnamed(): boolean {
+function isZoneMisnamed(): boolean {
   const timeZone = reportedZone();
   if (timeZone === undefined || NOT_A_NAME.test(timeZone)) return false;
   const date = new Date(1.7e12);
@@ -57,9 +57,12 @@ function zoneOfOffset(minutes: number): string {
   return `Etc/GMT${hours < 0 ? '+' : '-'}${Math.abs(hours)}`;
 }
 
+/** True if `Intl` gives this name to the process's zone, although the process has other local times. */
+export const isMisnomer = (name: string | undefined): boolean => name === reportedZone() && isZoneMisnamed();
+
 /** True if the process's own local times are those of the recorded zone, so that it need not be emulated. */
 export function isProcessZone(name: string): boolean {
-  if (name === reportedZone()) return true;
+  if (name === reportedZone()) return !isZoneMisnamed();
   const isWholeHours = new Date().getTimezoneOffset() % 60 === 0;
   return isWholeHours && name === processTimeZone();
 }

@@ -1,8 +1,13 @@
 /** The name of the process's time zone, if `TZ` is not an IANA name. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { validateOptions } from '../../../src/config/index.ts';
+import { type MachineDeployment, prepareMachine, timeZoneOf } from '../../../src/engine/machine-deployment.ts';
 import { installEnvironment } from '../../../src/machine/determinism.ts';
 import { processTimeZone } from '../../../src/machine/time-zone.ts';
+import { MachineModules } from '../../support/machine-modules.ts';
 
 const test = suite('machine/time-zone');
 const original = process.env['TZ'];
@@ -31,10 +36,40 @@ for (const setting of [':/etc/localtime', '', 'UTC0', 'JST-9', 'UTC+3', 'GMT+3',
     assert.equal(localTimesIn(name), expected);
   });
 
+const nameFromIntl = () => new Intl.DateTimeFormat().resolvedOptions().timeZone;
+
+async function deploy(modules: MachineModules, TZ: string, isNode = false) {
+  process.env['TZ'] = TZ;
+  const machine = modules.define('init: () => 0, apply() {}, query() {}');
+  const deployment = await prepareMachine(validateOptions({ machine, directory: modules.root }), isNode);
+  deployment.record();
+  return deployment;
+}
+
+const timesOf = ({ setup }: MachineDeployment) => localTimesIn(setup.environment?.timeZone);
+
+test('a node under TZ=JST computes the times of a cluster in Asia/Tokyo, after a restart or as a new member', async () => {
+  using founder = new MachineModules();
+  using joiner = new MachineModules();
+  const { announced } = await deploy(founder, 'Asia/Tokyo');
+  const expected = localTimes();
+  assert.equal(timesOf(await deploy(founder, 'JST')), expected);
+  const joined = await deploy(joiner, 'JST', true);
+  joined.noteZone(announced);
+  assert.equal([timesOf(joined), timesOf(await deploy(joiner, 'JST', true))], [expected, expected]);
+  joined.noteZone({ timeZone: 'Asia/Tokyo' });
+  assert.equal(timesOf(joined), localTimes(), 'a peer of an earlier build has the times of this TZ');
+});
+
 for (const setting of ['GMT+3', 'JST', 'PST']) {
-  test(`a directory that recorded the name from Intl keeps its local times under TZ=${setting}`, () => {
+  test(`a directory that recorded the name from Intl keeps its local times under TZ=${setting}, and elsewhere`, async () => {
+    using modules = new MachineModules();
     process.env['TZ'] = setting;
-    assert.equal(localTimesIn(new Intl.DateTimeFormat().resolvedOptions().timeZone), localTimes());
+    const expected = localTimes();
+    const file = { kind: 'user', version: 0, timeZone: nameFromIntl() };
+    writeFileSync(join(modules.root, 'machine.json'), JSON.stringify(file));
+    assert.equal(localTimesIn(timeZoneOf(modules.root)), expected, 'offline');
+    for (const TZ of [setting, setting, 'Pacific/Chatham']) assert.equal(timesOf(await deploy(modules, TZ)), expected);
   });
 
   test(`Date and Intl give the same times under TZ=${setting} as in a process elsewhere`, () => {
