@@ -269,9 +269,14 @@ export class MembershipChanges {
     return [...this.#membership.set.removed];
   }
 
-  /** The ids of removed members whose votes a shard may still need. */
+  /**
+   * The ids of removed members whose votes a shard may still need. A node that began with an empty directory does not
+   * know the previous members, so it counts all that were ever removed.
+   */
   get departing(): number[] {
-    return this.isChanging ? this.#parts.directory.former.map(({ id }) => id) : [];
+    if (!this.isChanging) return [];
+    const { former } = this.#parts.directory;
+    return former.length > 0 ? former.map(({ id }) => id) : this.removed;
   }
 
   get #own(): ReportedProgress {
