@@ -130,6 +130,7 @@ export function* rewriteImageForRestore(
   chunks: Iterator<Uint8Array>,
   machine: string,
   leastRevision: number,
+  onSwitched?: () => void,
 ): Generator<Uint8Array> {
   const head = nextOf(chunks);
   const isNamed = machineOfImage(head) !== undefined;
@@ -146,6 +147,7 @@ export function* rewriteImageForRestore(
   const isKvOnly = machine === '' && !isNamed && first.done !== true && isKvHead(first.value);
   // A shard may also switch during a backup whose head names the kv machine.
   const hasSwitched = machine === 'kv' && isNamed;
+  if (hasSwitched) onSwitched?.();
   yield* bumpRevisions(isKvOnly ? 'kv' : hasSwitched ? '' : machine, withFirst(first, chunks), leastRevision);
 }
 

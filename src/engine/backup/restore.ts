@@ -125,7 +125,12 @@ async function restoreAll(
   owner: ImageOwner | undefined,
   { onProgress, minRevision = 0 }: RestoreOptions,
 ): Promise<Restored> {
-  const { id, clusterId: oldId, shards: from, routesByTag, madeAt, machine, timeZone } = reader.head;
+  const { id, clusterId: oldId, shards: from, routesByTag, madeAt, timeZone } = reader.head;
+  let { machine } = reader.head;
+  // A shard may have switched to the user's machine during a backup whose head names the kv machine.
+  const onSwitched = (): void => {
+    machine = '';
+  };
   const clusterId = restoredClusterId(id, owner && shards);
   const crc = snapshotChecksum(loadNative('auto').binding);
   const dataDir = new NewDirectory(directory, clusterId, crc);
@@ -138,7 +143,7 @@ async function restoreAll(
   try {
     let latestSlot = 0;
     for (let part = reader.next(); part !== undefined; part = reader.next(), progress.done++) {
-      const chunks = rewritePartForRestore(reader, part, crc, leastRevision);
+      const chunks = rewritePartForRestore(reader, part, crc, leastRevision, onSwitched);
       await runner.run(repartition?.read(part.shard, chunks) ?? dataDir.add(part.shard, part.slot, chunks));
       latestSlot = Math.max(latestSlot, part.slot);
     }
@@ -167,10 +172,11 @@ function* rewritePartForRestore(
   part: BackupPart,
   crc: Crc,
   leastRevision: number,
+  onSwitched: () => void,
 ): Generator<Uint8Array> {
   const { clusterId, machine } = reader.head;
   const chunks = readSnapshot(reader.source(part), { clusterId, group: part.shard, watermark: part.slot }, crc);
-  yield* rewriteImageForRestore(chunks, machine, leastRevision);
+  yield* rewriteImageForRestore(chunks, machine, leastRevision, onSwitched);
 }
 
 /**

@@ -417,6 +417,7 @@ test('a backup that begins before an added machine is installed can be restored'
     assert.ok(await host.backUp());
     const reshard = () => restore(host.paths.backup, `${ROOT}/resharded`, { shards: 5 });
     assert.match(await host.execute(reshard).then(String, String), 'was installed during this backup');
+    assert.is((await host.execute(() => restore(host.paths.backup, `${ROOT}/copy`))).machine, '');
     const restored = operator.newHost({ members: [] });
     restored.backup = host.backup;
     await restored.runTool({ name: 'restore' });
