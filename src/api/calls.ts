@@ -158,6 +158,12 @@ export function limitOptions(options: ProposeOptions | null | undefined): Propos
   return signal === undefined ? { timeout } : { timeout, signal };
 }
 
+/** Leaves out the options of a store's call, which `read` would refuse. */
+function readOptions(options: ReadOptions | undefined): ReadOptions | undefined {
+  const consistency = options?.consistency;
+  return consistency === undefined ? limitOptions(options) : { ...limitOptions(options), consistency };
+}
+
 /**
  * Returns `host` itself if it implements `Sender`. Otherwise returns a `Sender` that calls the host's promise-based
  * `propose` and `read` methods.
@@ -168,6 +174,6 @@ export function senderOf(host: PromiseCalls & Partial<Sender>): Sender {
     sendCommand: (key, command, receiver, context, options) =>
       forward(host.propose(key, new Uint8Array(command), limitOptions(options)), receiver, context),
     sendQuery: (key, query, receiver, context, options) =>
-      forward(host.read(key, new Uint8Array(query), options), receiver, context),
+      forward(host.read(key, new Uint8Array(query), readOptions(options)), receiver, context),
   };
 }

@@ -16,13 +16,24 @@ import { startsWithMark } from '../machine/kv/protocol/sidecar-mark.ts';
 import { KV_OK } from '../machine/kv/protocol/single-key.ts';
 import { type ByteHost, KvCalls } from './store/kv-calls.ts';
 
-/** `consistency` is accepted so that one object can serve `read` and `propose`. Every command is linearizable. */
+/** Both calls accept all of these, so that one object can serve `read` and `propose`. */
 const OPTIONS: readonly string[] = ['timeout', 'signal', 'id', 'idsKeptMs', 'consistency'];
+const TAKEN = { propose: 'id, idsKeptMs, timeout and signal', read: 'consistency, timeout and signal' };
 const IDS_KEPT_MS_DEFAULT = 86_400_000;
 const IDS_KEPT_MS_MAX = 2 ** 40;
 
 const show = (value: unknown): string => inspect(value, { depth: 0, maxStringLength: 60 });
 const invalid = (text: string): SynodError => new SynodError('ERR_SYNOD_CONFIG', text);
+
+/** Returns an error if `options` has an unknown name. */
+export function refuseUnknownOption(call: keyof typeof TAKEN, options: object | undefined): SynodError | undefined {
+  if (typeof options !== 'object' || options === null) return undefined;
+  for (const name in options) {
+    if (!OPTIONS.includes(name) && Object.hasOwn(options, name) && options[name as never] !== undefined)
+      return invalid(`${call} has no option ${show(name)}. It takes ${TAKEN[call]}.`);
+  }
+  return undefined;
+}
 
 /**
  * Returns the id in the options of `propose`, if any. `timeout` and `signal` are checked when the command is sent.
@@ -31,10 +42,8 @@ const invalid = (text: string): SynodError => new SynodError('ERR_SYNOD_CONFIG',
  */
 function checkedId(options: CommandOptions | undefined): string | undefined {
   if (typeof options !== 'object' || options === null) return undefined;
-  for (const name of Object.keys(options)) {
-    if (!OPTIONS.includes(name) && options[name as keyof CommandOptions] !== undefined)
-      throw invalid(`propose has no option ${show(name)}. It takes id, idsKeptMs, timeout and signal.`);
-  }
+  const unknownOption = refuseUnknownOption('propose', options);
+  if (unknownOption !== undefined) throw unknownOption;
   const { id, idsKeptMs } = options;
   if (id !== undefined && (typeof id !== 'string' || id === ''))
     throw invalid(`Invalid id: expected a non-empty string, got ${show(id)}.`);

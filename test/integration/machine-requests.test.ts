@@ -5,6 +5,7 @@ import * as assert from 'uvu/assert';
 import { openClient } from '../../src/client/index.ts';
 import { json, type Node, openNode, type SynodError } from '../../src/index.ts';
 import { codeOf } from '../support/code-of.ts';
+import { effort } from '../support/effort.ts';
 import { openLocalNodes } from '../support/local-nodes.ts';
 import { MachineModules, type UntypedMachine } from '../support/machine-modules.ts';
 import { freePorts } from '../support/node-process.ts';
@@ -66,6 +67,36 @@ for (const [kind, fields] of Object.entries(MACHINES)) {
       headers: { 'content-type': 'application/octet-stream' },
     });
     assert.is(await response.text(), '\0["cy",7]');
+  });
+}
+
+for (const payloadBytesMax of effort([1 << 16], [1 << 16, 1 << 20])) {
+  test(`a key does not count toward a payloadBytesMax of ${payloadBytesMax}, and read refuses an unknown option`, async () => {
+    using modules = new MachineModules();
+    const answer = '(state, text, { key }) => [key, text.length]';
+    const machine = modules.define(`init: () => 0, apply: ${answer}, query: ${answer}`);
+    await using local = await openLocalNodes({ ...NODES, shards: 1, machine, payloadBytesMax, timeoutMs: 120_000 });
+    const nodes = local.nodes as unknown as (typeof client)[];
+    const { default: definition } = (await import(machine)) as { default: UntypedMachine };
+    await using client = openClient({
+      url: local.nodes[0]?.clientUrl as string,
+      machine: definition,
+      timeout: 120_000,
+    });
+    const key = 'k'.repeat(payloadBytesMax === 1 << 20 ? 40 : 1024);
+    const text = 'x'.repeat(payloadBytesMax - 2);
+    for (const caller of [...nodes, client]) {
+      const { inBytes } = caller;
+      for (const reply of [await inBytes.propose(key, json.encode(text)), await inBytes.read(key, json.encode(text))])
+        assert.equal(json.decode(reply.subarray(1)), [key, text.length]);
+      assert.equal(await caller.propose(key, text), [key, text.length]);
+      assert.is(await codeOf(inBytes.propose('k', json.encode(`${text}x`))), 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
+      if (key.length === 40)
+        assert.is(await codeOf(inBytes.propose(`${key}k`, json.encode(text))), 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
+      const misspelled = { consistancy: 'stale' } as object;
+      assert.is(await codeOf(caller.read(key, '', misspelled)), 'ERR_SYNOD_CONFIG');
+      assert.is(await codeOf(inBytes.read(key, json.encode(''), misspelled)), 'ERR_SYNOD_CONFIG');
+    }
   });
 }
 

@@ -13,9 +13,11 @@
 import { assert } from '../../base/assert.ts';
 import { fromWords } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
+import { FORWARD_RUN_BYTES_MAX, KEY_HEADROOM_BYTES } from '../../base/limits.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import { LaneWriter } from '../../platform/memory/lane-writer.ts';
 import {
+  COMMAND_HEADER_BYTES,
   COMMAND_NUMBER_HIGH_MASK,
   LANE_KIND_WORD,
   LANE_READS_SESSION,
@@ -67,6 +69,8 @@ export class LaneClient {
   readonly kind: number;
   readonly isReads: boolean;
   readonly payloadBytesMax: number;
+  /** The limit for a payload together with its routing key. The record must fit the lane and a forwarded frame. */
+  readonly keyedBytesMax: number;
   /** True once the session is open. Until then, `claim` returns -1. */
   isOpen: boolean;
   /** The last request number that was applied before the session was resumed. */
@@ -113,6 +117,8 @@ export class LaneClient {
     this.#consumers = rings.map((ring) => new RingConsumer(ring));
     this.#doorbells = doorbells;
     this.payloadBytesMax = payloadBytesMax;
+    const recordBytesMax = Math.min(this.writer.capacity / 2, FORWARD_RUN_BYTES_MAX);
+    this.keyedBytesMax = Math.min(payloadBytesMax + KEY_HEADROOM_BYTES, recordBytesMax - COMMAND_HEADER_BYTES);
     this.isReads = isReads;
     this.isOpen = isReads;
     this.#numbers[EXPECTED] = 1;
@@ -158,8 +164,8 @@ export class LaneClient {
    * Reserves space for a payload. Returns its 8-byte aligned offset in `memory`, or -1 while the lane is full or
    * opening. Throws ERR_SYNOD_PAYLOAD_TOO_LARGE if the payload can never fit.
    */
-  claim(bytes: number): number {
-    if (bytes > this.payloadBytesMax) failTooLarge(this.payloadBytesMax);
+  claim(bytes: number, bytesMax = this.payloadBytesMax): number {
+    if (bytes > bytesMax) failTooLarge(this.payloadBytesMax);
     if (!this.isOpen) this.hasReply();
     if (!this.isOpen || this.endStatus !== 0 || this.#isEnding) return -1;
     return this.writer.claim(bytes, this.isReads ? TYPE_QUERY : TYPE_COMMAND);

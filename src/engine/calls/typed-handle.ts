@@ -10,7 +10,7 @@ import { optionsWithin } from '../../api/deadline.ts';
 import type { CommandOptions, ProposeOptions, ReadOptions } from '../../api/options.ts';
 import type { MachineCalls, TryPropose } from '../../api/typed-calls.ts';
 import { type CallerDefinition, extensionBytes, typedProtocol } from '../../api/typed-protocol.ts';
-import { proposeValue } from '../../client/machine-call.ts';
+import { proposeValue, refuseUnknownOption } from '../../client/machine-call.ts';
 import { type ByteHost, KvCalls } from '../../client/store/kv-calls.ts';
 import type { Machine } from '../../machine/define-machine.ts';
 
@@ -116,6 +116,8 @@ function callsOf(handle: ByteCalls, definition: CallerDefinition): Record<string
         ? undefined
         : handle.tryPropose(key, current.encodeCommand(key, command), options)?.then(decodeReply),
     read(key: string, query: unknown, options?: ReadOptions) {
+      const unknownOption = refuseUnknownOption('read', options);
+      if (unknownOption !== undefined) return Promise.reject(unknownOption);
       try {
         return callQuery(sender, key, encodeQuery(key, query), receiver, options);
       } catch (error) {

@@ -1,4 +1,5 @@
 /** Builds the startup data of each worker. It is built again for every restart. */
+import { KEY_HEADROOM_BYTES } from '../../base/limits.ts';
 import type { CommonConfig } from '../../config/index.ts';
 
 import type { HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
@@ -83,7 +84,7 @@ export class WorkerDataFactory {
         windowSlotsMax: config.windowSlots,
         timeStages: config.timeStages,
         spinUs: config.spinUs,
-        payloadBytesMax: config.payloadBytesMax,
+        payloadBytesMax: config.payloadBytesMax + KEY_HEADROOM_BYTES,
       },
     };
   }
