@@ -172,7 +172,8 @@ function keyIn(store: KvHashTable, block: number): Int32Array {
 
 /** A snapshot chunk that is being filled. An entry is never split between chunks. */
 class Chunk {
-  words = new Int32Array(2 * CHUNK_WORDS);
+  /** It starts small, because the last chunk of each snapshot is empty, and many shards hold little. */
+  words = new Int32Array(CHUNK_WORDS / 16);
   size = 0;
 
   add(store: KvHashTable, block: number): void {
@@ -181,7 +182,7 @@ class Chunk {
     const count = ((keyLength + 3) >> 2) + ((length + 3) >> 2);
     const end = this.size + RECORD_WORDS + count;
     if (end > this.words.length) {
-      const grown = new Int32Array(end);
+      const grown = new Int32Array(Math.max(end, 2 * CHUNK_WORDS));
       grown.set(this.words);
       this.words = grown;
     }

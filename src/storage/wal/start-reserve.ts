@@ -11,6 +11,8 @@ import { join } from 'node:path';
 import { FIRST_STEP_BYTES } from './segment-opener.ts';
 import { FILL_NAME } from './segment-pool.ts';
 
+const ZEROS = new Uint8Array(FIRST_STEP_BYTES);
+
 export class StartReserve {
   readonly #path: string;
   readonly #fillPath: string;
@@ -32,7 +34,7 @@ export class StartReserve {
   /** Creates the reserve if the disk has space for it. */
   keep(): void {
     try {
-      writeFileSync(this.#path, new Uint8Array(FIRST_STEP_BYTES));
+      writeFileSync(this.#path, ZEROS);
     } catch {
       // reason: the WAL works without a reserve, and the next start tries again.
       rmSync(this.#path, { force: true });
