@@ -11,6 +11,8 @@ import type { StoryOptions } from './story.ts';
 const SELF = fileURLToPath(import.meta.url);
 /** All nodes die at the end of a story. V8 would then discard the code that it has optimized for their objects. */
 const V8_FLAGS = ['--retain-maps-for-n-gc=1000000', '--no-flush-bytecode', '--no-allocation-site-pretenuring'];
+/** Optimized code still dies with the closures that it has inlined, so less of it is made. */
+const COMPILER_FLAGS = ['--interrupt-budget=500000', '--max-inlined-bytecode-size-cumulative=200'];
 const HEAP_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=32', '--min-semi-space-size=32'];
 /**
  * By default, glibc raises this threshold whenever a large buffer is freed. It then takes the nodes' large and mostly
@@ -46,7 +48,7 @@ export async function simulateInBatches(
   let isStopped = false;
   const work = async (batch: Batch): Promise<void> => {
     while (batch.from < batch.end && !isStopped) {
-      const execArgv = [...process.execArgv, ...V8_FLAGS, ...HEAP_FLAGS];
+      const execArgv = [...process.execArgv, ...V8_FLAGS, ...COMPILER_FLAGS, ...HEAP_FLAGS];
       const child = fork(SELF, [JSON.stringify(batch)], { execArgv, env: { ...process.env, ...MALLOC } });
       const report = (result: NodesResult): void => {
         batch.from += batch.step;

@@ -9,6 +9,7 @@ import type { Prng } from '../../../src/base/prng.ts';
 /** All simulated paths start with this. It cannot exist, so a call that is not simulated fails instead of writing. */
 export const ROOT = '/dev/null/sim';
 const PAGE = 4096;
+const ZERO_PAGE = Buffer.alloc(PAGE);
 
 /** The pages are immutable, so copies share them. A missing or short page reads as zeros. */
 interface Contents {
@@ -49,12 +50,7 @@ export class SimFile {
       const offset = (position + done) % PAGE;
       const index = (position + done - offset) / PAGE;
       const count = Math.min(PAGE - offset, bytes.length - done);
-      const before = pages[index];
-      const page = Buffer.allocUnsafe(Math.max(offset + count, before?.length ?? 0));
-      if (offset > 0) page.fill(0);
-      if (before !== undefined) page.set(before);
-      page.set(bytes.subarray(done, done + count), offset);
-      pages[index] = page;
+      pages[index] = overwrite(pages[index], offset, bytes.subarray(done, done + count));
       done += count;
     }
     this.contents.size = Math.max(this.contents.size, position + bytes.length);
@@ -150,6 +146,16 @@ export class Disk {
     this.name([path, entry]);
     this.sync();
   }
+}
+
+/** Returns a page with `part` at `offset`, and the rest as in `before`. */
+function overwrite(before: Uint8Array | undefined, offset: number, part: Uint8Array): Uint8Array {
+  if (ZERO_PAGE.equals(part)) return ZERO_PAGE;
+  const page = Buffer.allocUnsafe(Math.max(offset + part.length, before?.length ?? 0));
+  if (offset > 0) page.fill(0);
+  if (before !== undefined) page.set(before);
+  page.set(part, offset);
+  return page;
 }
 
 function copyOf({ pages, size }: Contents): Contents {

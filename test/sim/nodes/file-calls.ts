@@ -190,7 +190,7 @@ export class FileCalls {
 
   writeFileSync(path: string, data: string | Uint8Array, options: Options = {}): void {
     const descriptor = this.openSync(path, options.flag ?? 'w');
-    this.writeSync(descriptor, Buffer.from(data));
+    this.writeSync(descriptor, typeof data === 'string' ? Buffer.from(data) : data);
     this.closeSync(descriptor);
   }
 

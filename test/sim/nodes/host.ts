@@ -207,6 +207,7 @@ export class Host {
   crashWorker(): void {
     this.#crashed = this.process;
     this.node?.terminateWorker(0);
+    if (this.process !== undefined) this.process.failsThreadStart = true;
   }
 
   /** Runs `action` in the node's process, or in a new one as a tool. Rejects if the process ends first. */

@@ -13,6 +13,7 @@ import { fileURLToPath } from 'node:url';
 import v8 from 'node:v8';
 import workerThreads from 'node:worker_threads';
 import { LOG_SEGMENT_BYTES, RING_BYTES_MIN } from '../../../src/base/limits.ts';
+import type { Prng } from '../../../src/base/prng.ts';
 import { installEnvironment } from '../../../src/machine/determinism.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { collectGarbage } from '../../../src/platform/memory/gc-pressure.ts';
@@ -40,6 +41,7 @@ interface Run {
   network: Network;
   files: Record<string, Call>;
   waits: Waits;
+  uuids: Prng;
   /** The targets of weak references live exactly as long as the run, which must not depend on garbage collections. */
   kept: object[];
 }
@@ -114,7 +116,8 @@ export class System {
     if (runs % RUNS_PER_COLLECTION === 0) collectGarbage();
     forgetRun();
     const files = new FileCalls(world) as unknown as Run['files'];
-    this.#run = { world, files, network: new Network(world), waits: new Waits(world), kept: [] };
+    const uuids = world.prng.fork('uuids');
+    this.#run = { world, files, uuids, network: new Network(world), waits: new Waits(world), kept: [] };
     return this.#run.network;
   }
 
@@ -174,6 +177,13 @@ export class System {
     // The bundled modules take their timers from `node:timers` (platform/real-timers).
     for (const target of [globalThis, callbackTimers]) this.#replace(target, replacements);
     this.#replace(timers, { setTimeout: (ms = 1) => after(Math.max(1, ms)), setImmediate: () => after(0) });
+    this.#replace(AbortSignal, {
+      timeout: (ms: number) => {
+        const controller = new AbortController();
+        timer(ms, false, () => controller.abort(new DOMException('The time is over', 'TimeoutError'))).unref();
+        return controller.signal;
+      },
+    });
     this.#replace(performance, { now: () => this.#run.world.now });
     this.#replace(Date, { now: () => Math.floor(START_MS + this.#run.world.now) });
   }
@@ -186,6 +196,10 @@ export class System {
       randomInt: (low: number, high?: number) =>
         high === undefined ? Math.floor(random() * low) : low + Math.floor(random() * (high - low)),
     });
+    // Leases, jobs and waiters get their keys, and so their shards, from these.
+    const digits = (count: number): string =>
+      Array.from({ length: count }, () => this.#run.uuids.range(0, 16).toString(16)).join('');
+    this.#replace(globalThis.crypto, { randomUUID: () => [8, 4, 4, 4, 12].map(digits).join('-') });
   }
 
   /** Calls for other paths, such as those of the module loader, reach the real file system. */

@@ -180,6 +180,13 @@ export class SimPool extends EventEmitter {
         else reject(error);
       });
       this.threads.push(worker);
+      const { process } = world.current;
+      if (data.block === undefined && process.failsThreadStart) {
+        process.failsThreadStart = false;
+        // As in piscina, the task stays queued.
+        world.schedule(world.current, 1, () => this.emit('error', new Error('the thread cannot load its module')));
+        return;
+      }
       // The steps of one snapshot must stay in order, so only the long tasks start after a random delay.
       const startMs = data.block === undefined ? 1 : 1 + 30 * world.prng.float();
       world.schedule(worker.thread, startMs, () => {

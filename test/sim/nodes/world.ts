@@ -60,6 +60,8 @@ export class Process {
   backlog: SimEvent[] | undefined;
   /** Called before each change of the disk, so that the process can be killed between two of them. */
   beforeWrite: (() => void) | undefined;
+  /** True if the next thread that is started on demand fails to load. */
+  failsThreadStart = false;
 
   constructor(host: number, disk: Disk) {
     this.host = host;
