@@ -51,7 +51,7 @@ async function grow(operator: Operator) {
 test('a seed always gives the same run', async () => {
   const [first, , again] = await expectToPass([1019, 4, 1019], { episodes: 1, without: ['rollbacks'] });
   assert.equal(again, first);
-  assert.match(first.summary[0], /2 shards.* leases/, 'the random name of a lease selects its shard');
+  assert.match(first.summary.join(' '), /2 shards.* leases/, 'the random name of a lease selects its shard');
   assert.ok(first.counts['writes'] > 0 && first.counts['reads'] > 0);
 });
 

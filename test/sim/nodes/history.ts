@@ -21,6 +21,14 @@ interface Position {
 /** The newest acknowledged position of each key. */
 export type Floors = ReadonlyMap<string, Position>;
 
+interface Write {
+  key: string;
+  era: number;
+  isAnswered: boolean;
+  /** The era that the write may belong to instead, because it was in flight when that era began. */
+  laterEra?: number;
+}
+
 const NOTHING: Position = { era: 0, revision: 0, value: 'nothing' };
 
 export class History {
@@ -30,7 +38,7 @@ export class History {
   #floors = new Map<string, Position>();
   /** The highest revision of each key, which later writes must exceed even after a restore. */
   readonly #tokens = new Map<string, number>();
-  readonly #written = new Map<string, { key: string; era: number }>();
+  readonly #written = new Map<string, Write>();
   /** The value at each key and revision since the last `synod accept`, whichever era its write began in. */
   readonly #values = new Map<string, string>();
   #era = 0;
@@ -72,6 +80,7 @@ export class History {
     this.beginEra(this.#floors, true);
     this.#isSuspended = false;
     this.#resumedEra = this.#era;
+    for (const write of this.#written.values()) if (!write.isAnswered) write.laterEra = this.#era;
   }
 
   /** Returns the value to write, and the function to call with the revision if the write is acknowledged. */
@@ -79,9 +88,11 @@ export class History {
     const value = `v${this.#written.size + 1}`;
     const era = this.#era;
     const token = this.#tokens.get(key) ?? 0;
-    this.#written.set(value, { key, era });
+    const write: Write = { key, era, isAnswered: false };
+    this.#written.set(value, write);
     const onRevision = (revision: number): void => {
       this.writes += 1;
+      write.isAnswered = true;
       if (this.#isSuspended || era < this.#resumedEra) return;
       if (revision <= token)
         this.#fail(`node ${node} wrote ${key} at revision ${revision}, after revision ${token} was acknowledged`);
@@ -99,6 +110,8 @@ export class History {
       if (era < this.#resumedEra || (this.#isSuspended && era < this.#era)) return;
       const write = entry && this.#written.get(entry.value);
       if (entry !== undefined && write?.key !== key) this.#fail(`node ${node} read ${entry.value} from ${key}`);
+      if (entry !== undefined && write?.laterEra === floor.era && entry.revision > floor.revision)
+        write.era = floor.era;
       const position = entry === undefined ? NOTHING : { ...entry, era: write?.era ?? 0 };
       if (isBelow(position, floor))
         this.#fail(`node ${node} read ${position.value} from ${key}, after ${floor.value} was acknowledged`);

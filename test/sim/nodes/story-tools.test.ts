@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Coverage, formatPairs } from './coverage.ts';
+import { History } from './history.ts';
 import { shrink } from './shrink.ts';
 import type { NodesResult } from './simulate.ts';
 import { StoreModel } from './store-model.ts';
@@ -22,6 +23,20 @@ test('the store model notices a change that a watch skips', () => {
   for (const revision of [1, 2, 3]) model.apply({ name: 'put', keys: ['k'], values: [`${revision}`] }, revision);
   const change = (revision: number) => ({ type: 'put', key: 'k', value: `${revision}`, revision });
   assert.equal(model.apply({ name: 'watch', keys: [''], after: 1 }, [change(3)]), [change(2)]);
+});
+
+test('only a write that is in flight at the end of a repair may follow a later one', () => {
+  for (const isInFlight of [true, false]) {
+    const failures: string[] = [];
+    const history = new History((text) => failures.push(text));
+    history.suspend(history.floors);
+    const early = history.beginWrite(1, 'k');
+    if (!isInFlight) early.onRevision(3);
+    history.resume();
+    history.beginWrite(2, 'k').onRevision(2);
+    history.beginRead(2, 'k')({ value: early.value, revision: 3 });
+    assert.equal(failures, isInFlight ? [] : ['node 2 read v1 from k, after v2 was acknowledged']);
+  }
 });
 
 test('two features count as a pair only while both are in use', async () => {
