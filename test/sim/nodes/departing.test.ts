@@ -24,7 +24,8 @@ test('a node that rejoins while the last voter with old code is being removed sw
     await world.sleep(1500);
     one.wipe();
     one.start({ members: [1, 2, 3], lostReplicas: 'rejoin' });
-    await world.sleep(5000);
+    // Node 1 needs this long to vote again in shard 0 and to become its leader.
+    await world.sleep(15_000);
     leaving.start();
     await operator.change(two, { voters, standbys: [] });
     await operator.until('version 2 is active', () => two.node?.status().machine?.activeVersion === 2);
