@@ -13,7 +13,7 @@ import { SynodError } from '../base/errors.ts';
 import type { CommonConfig, Config, NodeConfig } from '../config/index.ts';
 import { KV_VERSION_LATEST, KV_VERSION_REQUIRED } from '../machine/kv/protocol/layout.ts';
 import { describeMachine, type HostingOptions, type MachineDescription } from '../machine/load.ts';
-import { isAccessorProblem } from '../machine/state-image.ts';
+import { isAccessorProblem, VERSION_ADVICE } from '../machine/state-image.ts';
 import { isMisnomer, processTimeZone } from '../machine/time-zone.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../platform/memory/layout.ts';
 import type { StatusReader } from '../platform/memory/status-block.ts';
@@ -87,7 +87,9 @@ export class MachineDeployment {
       // Existing data must stay accessible, and so must its cluster to a new member.
       const isFirstUse = directory !== '' && stored === undefined && (!isNode || (isFounding && !isJustRestored));
       if (isFirstUse && isAccessorProblem(machine.stateProblem)) throw new SynodError('ERR_SYNOD_MACHINE_MODULE', text);
-      this.warnings.push(text);
+      const isFlattened =
+        machine.codecName === 'json' && identity.version === 0 && !isAccessorProblem(machine.stateProblem);
+      this.warnings.push(isFlattened ? text + VERSION_ADVICE : text);
     }
     const isJoining = isNode && stored === undefined && machine.definition !== undefined;
     const { kvVersion, beganLatest, isNew } = this.#written ?? { beganLatest: isFounding, isNew: isJoining };

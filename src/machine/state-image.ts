@@ -21,6 +21,10 @@ const IMAGE_BYTES_MAX = 2 ** 32 - 1;
 /** A longer JSON image is parsed in steps. */
 const JSON_PARSE_BYTES_MAX = 1 << 24;
 
+/** Ends the warnings about a state that `json` flattens. */
+export const VERSION_ADVICE =
+  ' Remove that value, then give the machine a version, so that its snapshots refuse such values instead of flattening them.';
+
 export interface StateImage {
   chunks: Uint8Array[];
   /** Set if restoring the snapshot will not reproduce the state exactly. The text gives the reason. */

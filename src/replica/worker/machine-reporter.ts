@@ -2,6 +2,7 @@
  * Reports to the application thread about a group's state machine: its active version, snapshots that could not capture
  * all of its state, and hashes of its state.
  */
+import { VERSION_ADVICE } from '../../machine/state-image.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { SnapshotManager } from '../snapshot/manager.ts';
 import type { WorkerMessage } from './protocol.ts';
@@ -39,7 +40,11 @@ export class MachineReporter {
     const { plainState, scanner } = applier;
     if (plainState === undefined || scanner === undefined) return;
     if (plainState.loss !== undefined) {
-      this.#post({ kind: 'warning', message: `A snapshot of shard ${groupId} is incomplete: ${plainState.loss}.` });
+      const advice = plainState.keepsOnlyData === true ? VERSION_ADVICE : '';
+      this.#post({
+        kind: 'warning',
+        message: `A snapshot of shard ${groupId} is incomplete: ${plainState.loss}.${advice}`,
+      });
       plainState.loss = undefined;
     }
     if (applier.isComparable && scanner.hasFallenIdle(appliedWatermark, clockMs)) scanner.hash(appliedWatermark);
