@@ -14,6 +14,7 @@ import { exampleLines, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../args/config-flags.ts';
 import { EXIT_INTERRUPTED, EXIT_OK } from '../args/exit-codes.ts';
 import { parseFlags } from '../args/flags.ts';
+import { stopListener } from '../stop-signals.ts';
 import { NodeThread } from './node-thread.ts';
 
 const FLAGS = [CONFIG_FLAG, ...settingFlags(NODE_SETTINGS), JSON_FLAG, HELP_FLAG];
@@ -53,14 +54,7 @@ const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGHUP', 
 /** Resolves with the first stop signal. A second signal exits the process immediately. */
 function stopSignal(): Promise<NodeJS.Signals> {
   return new Promise((resolve) => {
-    let isStopping = false;
-    const onSignal = (signal: NodeJS.Signals): void => {
-      // A closing terminal may send SIGHUP more than once, so a repeated SIGHUP does not force an immediate exit.
-      if (isStopping && signal === 'SIGHUP') return;
-      if (isStopping) process.exit(EXIT_INTERRUPTED);
-      isStopping = true;
-      resolve(signal);
-    };
+    const onSignal = stopListener(resolve, () => process.exit(EXIT_INTERRUPTED));
     for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
   });
 }

@@ -17,6 +17,7 @@ import {
 } from '../load/free-space.ts';
 import type { LoadClient } from '../load/load-client.ts';
 import { DirectoryError, ScratchDirectory } from '../load/scratch-directory.ts';
+import { stopListener } from '../stop-signals.ts';
 import { DemoCluster, makeClients } from './cluster.ts';
 import type { LoadFigures } from './dashboard.ts';
 import { DemoLoad, type Kill } from './load.ts';
@@ -112,7 +113,10 @@ class DemoRun {
   }
 
   async run(): Promise<number> {
-    const onInterrupt = (): void => this.#interrupt();
+    const onInterrupt = stopListener(
+      () => this.#interrupt(),
+      () => process.exit(EXIT_INTERRUPTED),
+    );
     process.on('SIGINT', onInterrupt);
     let exitCode = EXIT_FAILED;
     try {
@@ -308,7 +312,6 @@ class DemoRun {
   }
 
   #interrupt(): void {
-    if (this.#isInterrupted) process.exit(EXIT_INTERRUPTED);
     this.#isInterrupted = true;
     this.#print('interrupted: closing');
     this.#load?.stop(DRAIN_INTERRUPTED_MS);
