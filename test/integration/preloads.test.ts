@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { SynodError } from '../../src/base/errors.ts';
+import { makeThreadPool } from '../../src/platform/thread-pool.ts';
 
 const test = suite('integration/preloads');
 
@@ -24,6 +26,19 @@ test("SYNOD_THREAD_OPTIONS replaces the application's preloads in Synod's thread
     assert.equal([...loaded].sort(), ['environment true', 'flag true', 'thread false']);
   } finally {
     rmSync(home, { recursive: true });
+  }
+});
+
+test('an invalid SYNOD_THREAD_OPTIONS is a configuration error that names it', () => {
+  process.env['SYNOD_THREAD_OPTIONS'] = '--no-such-flag';
+  try {
+    assert.throws(
+      () => makeThreadPool({ minThreads: 1, maxThreads: 1 }),
+      (error: SynodError) =>
+        error.code === 'ERR_SYNOD_CONFIG' && /SYNOD_THREAD_OPTIONS is "--no-such-flag"/.test(error.message),
+    );
+  } finally {
+    delete process.env['SYNOD_THREAD_OPTIONS'];
   }
 });
 
