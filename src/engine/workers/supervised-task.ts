@@ -24,6 +24,7 @@ import {
   WORKER_STOP_WORD,
   WORKER_THREAD_ID_WORD,
 } from '../../platform/memory/layout.ts';
+import { type ThreadOutput, writeOutput } from '../../platform/thread-output.ts';
 import { CLOSE_MS_MAX, PoolThread, type TaskThread } from './task-thread.ts';
 
 const BACKOFF_MS_MIN = 100;
@@ -273,6 +274,10 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
   }
 
   #onMessage(message: Message, settle: (error?: unknown) => void): void {
+    if (message.kind === 'output') {
+      writeOutput(message as unknown as ThreadOutput);
+      return;
+    }
     if (message.kind === 'ready') {
       this.ready = message as ReadyOf<Message>;
       this.isUp = true;

@@ -14,6 +14,7 @@ import {
   WORKER_READY_WORD,
 } from '../../platform/memory/layout.ts';
 import { beginTask, noteLoaded } from '../../platform/memory/task-startup.ts';
+import { postOutput } from '../../platform/thread-output.ts';
 import { longCall } from '../apply/long-call.ts';
 import { type BuiltWorker, buildWorker } from './build.ts';
 import { ControlHandler } from './control-handler.ts';
@@ -31,6 +32,8 @@ export async function run(data: WorkerData): Promise<void> {
   }
   const post = (message: WorkerMessage): void => data.control.postMessage(message);
   longCall.onChange = (isRunning) => void Atomics.store(words, WORKER_LONG_CALL_WORD, isRunning ? 1 : 0);
+  const restoreOutput =
+    data.isThreadShared === true ? undefined : postOutput((output) => data.control.postMessage(output));
   let scope: BindingScope | undefined;
   let built: BuiltWorker | undefined;
   try {
@@ -57,6 +60,7 @@ export async function run(data: WorkerData): Promise<void> {
   } finally {
     scope?.release();
     Atomics.store(words, WORKER_READY_WORD, 0);
+    restoreOutput?.();
     data.control.close();
   }
 }
