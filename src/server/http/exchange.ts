@@ -134,17 +134,18 @@ export class HttpExchange {
     return type.trim().toLowerCase();
   }
 
-  /** Reads the body. Rejects with ERR_SYNOD_PAYLOAD_TOO_LARGE if it exceeds `bytesMax`. */
-  body(bytesMax: number): Promise<Uint8Array> {
+  /** Reads the body. Rejects with ERR_SYNOD_PAYLOAD_TOO_LARGE if it exceeds the sum of the arguments. */
+  body(payloadBytesMax: number, headroom = 0): Promise<Uint8Array> {
     const { request } = this;
-    if (Number(request.headers['content-length'] ?? 0) > bytesMax) return Promise.reject(tooLarge(bytesMax));
+    const bytesMax = payloadBytesMax + headroom;
+    if (Number(request.headers['content-length'] ?? 0) > bytesMax) return Promise.reject(tooLarge(payloadBytesMax));
     return new Promise((resolve, reject) => {
       const chunks: Uint8Array[] = [];
       let length = 0;
       request.on('data', (chunk: Uint8Array) => {
         length += chunk.length;
         if (length <= bytesMax) chunks.push(chunk);
-        else reject(tooLarge(bytesMax));
+        else reject(tooLarge(payloadBytesMax));
       });
       request.on('end', () => {
         const body = Buffer.concat(chunks, Math.min(length, bytesMax));

@@ -136,7 +136,7 @@ function metrics(exchange: HttpExchange, { target, ownMetrics }: RouteContext): 
 async function payloadOf(exchange: HttpExchange, context: RouteContext, timeout: number): Promise<Uint8Array> {
   const { target } = context;
   const headroom = target.rollout?.gate === undefined ? 0 : KEY_HEADROOM_BYTES;
-  const body = await exchange.body(context.payloadBytesMax + headroom);
+  const body = await exchange.body(context.payloadBytesMax, headroom);
   if (target.rollout?.gate !== undefined && target.routing instanceof Promise)
     await KvCalls.of(target).inOrder(() => {}, { timeout, signal: exchange.signal });
   return body;
