@@ -9,7 +9,7 @@ import type { GroupId } from '../base/types.ts';
 import type { CommonConfig } from '../config/index.ts';
 import { describeNative, linuxPart, loadNative, type NativeBinding } from '../platform/addon/binding.ts';
 import { NativeWaker } from '../platform/addon/memory.ts';
-import { checkRoomForThreads, explainAllocation } from '../platform/address-space.ts';
+import { addressSpaceLimit, checkRoomForThreads, explainAllocation } from '../platform/address-space.ts';
 import { AtomicsWaker, type Waker } from '../platform/memory/doorbell.ts';
 import { LocalWaker } from '../platform/memory/local-waker.ts';
 import { moduleUrl } from '../platform/module-url.ts';
@@ -40,7 +40,9 @@ export function openWorkers(
   config.logger?.info({}, describeNative(load));
   const sharedThread = openSharedThread(factory);
   const runsWorkers = sharedThread instanceof CallingThread;
-  const publisher = new SnapshotPublisher(config.native);
+  // The room that was just checked may be gone at the first snapshot, and V8 would then abort the process.
+  const keepsThread = Number.isFinite(addressSpaceLimit()) && directories.snapshotDirectory(0) !== '';
+  const publisher = new SnapshotPublisher(config.native, keepsThread);
   closeLogsWithThread(factory, binding, true);
   /** The workers in which every group has confirmed that its state is not a stale copy. */
   const verified = new Set<WorkerSlot>();

@@ -82,6 +82,23 @@ onLinux(
   },
 );
 
+onLinux('a snapshot is written after lanes have taken all the address space that they may', () => {
+  const lines = run(
+    `ulimit -v ${4 * 2 ** 20}; exec timeout 120 "$0" "$1"`,
+    `import { readdirSync } from 'node:fs';
+     import { setTimeout } from 'node:timers/promises';
+     import { freeAddressSpace } from ${urlOf('platform/address-space')};
+     const cluster = await openCluster({ directory: 'data', replicas: 1, shards: 1, laneBytes: 2 ** 26 });
+     await kv(cluster).put('a', 'b');
+     try { for (;;) cluster.lane('a'); } catch (error) { console.log(error.code); }
+     globalThis.ballast = new ArrayBuffer(Math.max(0, freeAddressSpace() - 192 * 2 ** 20));
+     cluster.snapshot(0);
+     while (!readdirSync('data', { recursive: true }).some((name) => name.endsWith('.snap'))) await setTimeout(10);
+     await cluster.close();`,
+  );
+  assert.equal(lines, ['ERR_SYNOD_CONFIG']);
+});
+
 onLinux('a plain state is refused before it fills the heap, and a command that frees it gets through', () => {
   program(
     `export default defineMachine({

@@ -16,12 +16,13 @@ export class SnapshotPublisher {
   /** The latest failure of the thread outside a task, and the end of the clean-up after it. */
   #failure: { error: unknown; ended: Promise<void> } | undefined;
 
-  constructor(native: 'auto' | 'required' | 'off') {
+  /** If `keepsThread` is true, the thread starts now and stays while it is idle. */
+  constructor(native: 'auto' | 'required' | 'off', keepsThread = false) {
     this.#native = native;
     this.#pool = makeThreadPool({
       filename: moduleUrl('workers/snapshot-worker').href,
       name: 'publish',
-      minThreads: 0,
+      minThreads: keepsThread ? 1 : 0,
       maxThreads: 1,
       idleTimeout: IDLE_MS,
       recordTiming: false,

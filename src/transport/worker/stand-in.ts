@@ -8,7 +8,7 @@
  * process stops the stand-in too, so peers still detect it. Active groups have their own heartbeats and timeouts.
  */
 import { Worker } from 'node:worker_threads';
-import { CODE_RANGE_MB } from '../../platform/address-space.ts';
+import { CODE_RANGE_MB, checkRoomForThreads } from '../../platform/address-space.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
 import type { Credentials, Target } from '../connection/dialer.ts';
 import type { Identity } from '../connection/hello.ts';
@@ -49,8 +49,9 @@ export class StandIn {
     await this.#exit;
   }
 
-  /** The thread takes the address space that `checkRoomForThreads` has counted for a separate transport thread. */
+  /** Opening counts this thread in place of a separate transport thread, but lanes may have taken its room since. */
   #start(): void {
+    checkRoomForThreads(1);
     const thread = new Worker(moduleUrl('workers/stand-in-worker'), {
       resourceLimits: { maxYoungGenerationSizeMb: 2, codeRangeSizeMb: CODE_RANGE_MB },
     });
