@@ -26,18 +26,27 @@ const EXIT_MS_MAX = 20_000;
 const LONG_SUFFIX = '.long.test.js';
 /** Files that import this do more with `--long` and `--all`. */
 const EFFORT = 'support/effort.js';
-/** Short files in these folders share a process, and thus V8's compiled code. Other files get a process each. */
+/** Short files in these folders share a process per subfolder, and thus V8's compiled code. Others get a process each. */
 const SHARING = ['property', 'sim', 'unit'];
-const FILES_PER_BATCH = 16;
-/** These folders start first, because their files run longest and would otherwise keep one CPU busy at the end. */
-const FIRST = ['sim', 'model', 'native'];
+/** With long effort, a whole subfolder would take so long that it keeps one CPU busy at the end. */
+const FILES_PER_LONG_BATCH = 16;
+/** These folders start first, because they take longest. The small folders of unit tests fill the remaining time. */
+const FIRST = ['sim/', 'property/', 'unit/cli/', 'unit/server/', 'unit/storage/', 'model/', 'native/'];
 /** Each child has less than one CPU, so more helper threads for V8 would only wait for each other. */
 const CHILD_FLAGS = ['--v8-pool-size=1'];
+/** With short effort, most threads end before it pays to collect their garbage. The long run keeps V8's defaults. */
+const SHORT_FLAGS = ['--min-semi-space-size=16', '--initial-old-space-size=128', '--single-threaded-gc'];
+const SHORT_FLAGS_BY_PREFIX: Record<string, string[]> = {
+  // These tests mostly start threads, each of which would optimize Node's module loader again.
+  'integration/machine-': ['--no-opt'],
+  // All objects die at the end of a simulation. V8 would then discard the code that it has optimized for them.
+  'sim/': ['--retain-maps-for-n-gc=1000000', '--no-flush-bytecode', '--no-allocation-site-pretenuring'],
+};
 /**
- * Freed blocks of at least this size are returned to the system. Otherwise the C library would keep one cluster's
- * memory, and spend time clearing it for the next.
+ * Large blocks are mapped one by one. Otherwise the C library would keep one cluster's mostly untouched buffers, and
+ * spend time clearing them for the next.
  */
-const MAPPED_BYTES = 1 << 22;
+const MALLOC = { MALLOC_MMAP_THRESHOLD_: `${1 << 19}`, MALLOC_TRIM_THRESHOLD_: `${1 << 26}` };
 /** The number of slowest files that are listed at the end of a longer run. */
 const SLOWEST_SHOWN = 10;
 
@@ -78,7 +87,7 @@ async function main(): Promise<void> {
     console.log(`no test file under ${options.root} matches ${JSON.stringify(options.filters)}`);
     totals.failed++;
   }
-  const batches = batchesOf(files, options.root);
+  const batches = batchesOf(files, options);
   const isAlone = options.jobs === 1 || batches.length === 1;
   const work = async (): Promise<void> => {
     for (let batch = batches.shift(); batch !== undefined; batch = batches.shift()) {
@@ -125,7 +134,7 @@ function parseArguments(args: string[]): Options {
 function findFiles({ root, filters, scope }: Options): string[] {
   const hasMore = (path: string): boolean =>
     path.endsWith(LONG_SUFFIX) || readFileSync(join(root, path), 'utf8').includes(EFFORT);
-  const rank = (path: string): number => (FIRST.includes(path.split('/')[0]) ? 0 : 1);
+  const rank = (path: string): number => (FIRST.some((folder) => path.startsWith(folder)) ? 0 : 1);
   return readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.test.js') && !isStale(join(root, path)))
     .map((path) => path.split(sep).join('/'))
@@ -140,17 +149,29 @@ function findFiles({ root, filters, scope }: Options): string[] {
     .map((path) => join(root, path));
 }
 
-/** Splits the files into one batch per child. Unit tests, which sort last, fill the remaining time. */
-function batchesOf(files: readonly string[], root: string): string[][] {
-  const isShort = (file: string): boolean =>
-    !file.endsWith(LONG_SUFFIX) && SHARING.includes(relative(root, file).split(sep)[0]);
+/** Splits the files into one batch per child. */
+function batchesOf(files: readonly string[], { root, scope }: Options): string[][] {
   const batches: string[][] = [];
+  const open = new Map<string, string[]>();
   for (const file of files) {
-    const last = batches.at(-1);
-    if (last !== undefined && last.length < FILES_PER_BATCH && isShort(last[0]) && isShort(file)) last.push(file);
-    else batches.push([file]);
+    const [folder, subfolder] = relative(root, dirname(file)).split(sep);
+    const key = SHARING.includes(folder) && !file.endsWith(LONG_SUFFIX) ? `${folder}/${subfolder}` : file;
+    let batch = open.get(key);
+    if (batch === undefined || (scope !== 'short' && batch.length === FILES_PER_LONG_BATCH)) {
+      batch = [];
+      open.set(key, batch);
+      batches.push(batch);
+    }
+    batch.push(file);
   }
   return batches;
+}
+
+/** Returns the flags of the child that runs `file`. */
+function flagsFor(file: string, { root, scope }: Options): string[] {
+  if (scope !== 'short' || file.endsWith(LONG_SUFFIX)) return CHILD_FLAGS;
+  const own = Object.entries(SHORT_FLAGS_BY_PREFIX).find(([prefix]) => file.startsWith(join(root, prefix)));
+  return [...CHILD_FLAGS, ...SHORT_FLAGS, ...(own?.[1] ?? [])];
 }
 
 /** True for compiler output whose source is gone: tsc never removes what it once emitted. */
@@ -165,14 +186,14 @@ function isStale(file: string): boolean {
  */
 function runFiles(files: string[], options: Options, totals: Totals, output: 'inherit' | 'pipe'): Promise<number> {
   const program = fileURLToPath(new URL('./run-files.js', import.meta.url));
-  const child = spawn(process.execPath, [...CHILD_FLAGS, ...process.execArgv, program, ...files], {
+  const child = spawn(process.execPath, [...flagsFor(files[0], options), ...process.execArgv, program, ...files], {
     stdio: ['inherit', output, output, 'pipe'],
     env: {
       ...process.env,
       // Tests use their own CAs, and loading the system's triples the startup time of each process.
       NODE_EXTRA_CA_CERTS: undefined,
       SYNOD_CONTRACTS: '1',
-      MALLOC_MMAP_THRESHOLD_: `${MAPPED_BYTES}`,
+      ...MALLOC,
       ...(options.scope !== 'short' && { TEST_EFFORT: 'long' }),
     },
   });
