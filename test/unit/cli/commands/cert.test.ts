@@ -45,7 +45,7 @@ test('keys are readable only by their owner, and a second run reuses the CA', as
 
 test('invalid and duplicate ids are rejected', async () => {
   for (const nodes of ['0', '1,1', 'a', '1048576', ',']) {
-    assert.is((await runCli(['cert', 'other', '--nodes', nodes], { directory: home })).code, 2, nodes);
+    assert.is((await runCli(['cert', join(home, 'other'), '--nodes', nodes])).code, 2, nodes);
   }
   assert.not(existsSync(join(home, 'other')));
 });
@@ -94,12 +94,12 @@ test('the command line connects to a TLS endpoint with the CA and a certificate 
   assert.match(url, /^https:/);
   const good = await runCli(['status', '--json', '--url', url, ...CLIENT], { directory: home });
   assert.is(good.code, 0, good.stderr);
-  const stranger = await runCli(['status', '--url', url, '--tls-ca', 'certs/ca.pem'], { directory: home });
+  const stranger = await runCli(['status', '--url', url, '--tls-ca', path('ca.pem')]);
   assert.is(stranger.code, 3);
   assert.match(stranger.stderr, /ERR_SYNOD_UNREACHABLE.*CERTIFICATE/);
-  const trusting = await runCli(['status', '--url', url], { directory: home });
+  const trusting = await runCli(['status', '--url', url]);
   assert.is(trusting.code, 3);
-  const plain = await runCli(['status', '--url', url.replace('https', 'http')], { directory: home });
+  const plain = await runCli(['status', '--url', url.replace('https', 'http')]);
   assert.is(plain.code, 3);
   await endpoint.reloadTls();
   assert.is((await runCli(['status', '--json', '--url', url, ...CLIENT], { directory: home })).code, 0);
@@ -107,7 +107,7 @@ test('the command line connects to a TLS endpoint with the CA and a certificate 
 });
 
 test('a later run keeps the cluster name, and never replaces a CA whose key is missing', async () => {
-  const cert = (...flags: string[]) => runCli(['cert', 'orders', ...flags], { directory: home });
+  const cert = (...flags: string[]) => runCli(['cert', join(home, 'orders'), ...flags]);
   const read = (name: string) => readFileSync(join(home, 'orders', name), 'utf8');
   await cert('--nodes', '1', '--cluster', 'orders');
   await cert('--nodes', '2');
