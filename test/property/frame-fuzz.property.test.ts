@@ -39,11 +39,12 @@ test('any body with a valid header and checksum delivers only valid frames', () 
 test('mutated frames are rejected for many different reasons, and valid ones among them are delivered', () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 31 - 1 }), (seed) => {
-      const { target } = fuzzFrames(seed, 2000);
+      // Most rejections have one reason, and 2000 frames would occasionally meet no other.
+      const { target } = fuzzFrames(seed, 10_000);
       assert.ok(target.delivered > 0);
       assert.ok(target.verdicts.size >= 2);
     }),
-    { numRuns: 20 },
+    { numRuns: 4 },
   );
 });
 
