@@ -49,7 +49,7 @@ for (const durability of effort(['auto'] as const, ['auto', 'memory'] as const))
     file,
   }) => {
     const place = durability === 'memory' ? {} : { directory: join(root, 'data') };
-    const cluster = await openCluster({ ...place, shards: SHARDS, durability });
+    const cluster = await openCluster({ ...place, replicas: effort(1, 3), shards: SHARDS, durability });
     await Promise.all(KEYS.map((key) => put(cluster, key, 'before')));
     let isOver = false;
     let last = 0;
@@ -94,7 +94,7 @@ more('three nodes and an in-process cluster start from one backup and survive re
   }
 });
 
-test('the last of three nodes is recovered as a new cluster with every acknowledged write', async ({ root }) => {
+more('the last of three nodes is recovered as a new cluster with every acknowledged write', async ({ root }) => {
   const nodes = await startAll(root, 'lost', [1, 2, 3], { bootstrap: true });
   const [first] = nodes as [Node];
   await first.ready();

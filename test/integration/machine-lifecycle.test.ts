@@ -87,12 +87,13 @@ test('a class instance is reported at open, survives a close, and is flattened w
 test('changed code does not undo commands after a clean close', async () => {
   const withFee = (fee: number) =>
     define(`init: () => ({ sum: 100 }), query: (s) => s.sum, apply: (s, c) => (s.sum -= c + ${fee})`);
+  const replicas = effort(1, 3);
   {
-    await using cluster = await open(withFee(0), { replicas: 3 });
+    await using cluster = await open(withFee(0), { replicas });
     await cluster.propose('k', 100);
   }
-  await using cluster = await open(withFee(1), { replicas: 3 });
-  for (const replica of [0, 1, 2])
+  await using cluster = await open(withFee(1), { replicas });
+  for (let replica = 0; replica < replicas; replica++)
     assert.is(json.decode((await cluster.inspect(0, replica, json.encode(0))).reply.slice(1)), 0);
 });
 

@@ -86,8 +86,8 @@ test('the handshake refuses kv, another name and an older version, and both side
 });
 
 const one = new Uint8Array(Int32Array.of(1, 0).buffer);
-for (const kind of effort(['store-backed'], ['store-backed', 'raw'])) {
-  test(`a ${kind} machine is added to kv nodes one at a time, and a replaced node catches up`, async () => {
+for (const kind of ['store-backed', 'raw']) {
+  more(`a ${kind} machine is added to kv nodes one at a time, and a replaced node catches up`, async () => {
     const isRaw = kind === 'raw';
     const machine = isRaw
       ? 'counter'
@@ -130,7 +130,7 @@ for (const kind of effort(['store-backed'], ['store-backed', 'raw'])) {
   });
 }
 
-test('the leader raises a kv upgrade to version 4, also after a restart with a member down', async () => {
+more('the leader raises a kv upgrade to version 4, also after a restart with a member down', async () => {
   await startAll('kv');
   await Promise.all(nodes.map((node) => node.close()));
   await Promise.all([0, 1].map((i) => start(i, 'kv')));

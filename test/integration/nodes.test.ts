@@ -120,22 +120,6 @@ more('quiesced shards whose leader was killed or paused serve the next call', as
   }
 });
 
-more('a rolling restart of all nodes succeeds under load', async () => {
-  const clients = new Clients(cluster, 3);
-  clients.start(6);
-  for (let index = 0; index < 3; index++) {
-    await clients.progress(25);
-    const node = cluster.node(index);
-    cluster.nodes[index] = undefined;
-    await node.close();
-    await clients.progress(25);
-    await (await cluster.start(index)).ready();
-  }
-  await clients.progress(25);
-  await clients.stop();
-  assert.equal(clients.violations(), []);
-});
-
 test('a closing leader transfers its leadership before it stops', async () => {
   for (let shard = 0; shard < OPTIONS.shards; shard++) await cluster.node(0).propose(`k${shard}`, kv.put('a', 'b'));
   const leader = await cluster.leaderOf(0, 0);

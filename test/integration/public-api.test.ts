@@ -12,6 +12,8 @@ import { effort } from '../support/effort.ts';
 import { until } from '../support/until.ts';
 
 const MEMORY: ClusterOptions = { durability: 'memory', memoryLogBytes: 1 << 26 };
+/** For tests whose subject is not replication. */
+const SMALL: ClusterOptions = { ...MEMORY, replicas: effort(1, 3) };
 const machine = (name: string): URL => new URL(`./machines/${name}.js`, import.meta.url);
 const key = (i: number): string => `key-${i}`;
 const one = new Uint8Array(Int32Array.of(1, 0).buffer);
@@ -68,7 +70,7 @@ test('commands are applied and read back, on every shard', () =>
   }));
 
 test('acknowledged writes survive closing and reopening', async () => {
-  const options = { directory: join(root, 'data') };
+  const options = { directory: join(root, 'data'), replicas: effort(1, 3) };
   await withCluster(options, async (cluster) => {
     await Promise.all(Array.from({ length: 100 }, (_, i) => cluster.propose(key(i), kv.put(key(i), `kept ${i}`))));
   });
@@ -100,7 +102,7 @@ for (const durability of effort(['auto'] as const, ['auto', 'fs', 'memory'] as c
 }
 
 test('a lane carries commands without promises, in order', () =>
-  withCluster({ ...MEMORY, machine: 'counter' }, async (cluster) => {
+  withCluster({ ...SMALL, machine: 'counter' }, async (cluster) => {
     const lane = cluster.lane('account-7');
     const replies: number[] = [];
     const onCompleted = (number: number, status: number, bytes: Uint8Array, offset: number): void => {
@@ -158,9 +160,9 @@ test('other application threads get their own handles, and one that exits abrupt
 
 test('the shards run on any number of workers', async () => {
   for (const workers of effort([2] as const, [2, 'per-group'] as const)) {
-    await withCluster({ ...MEMORY, workers, shards: 3, machine: 'counter' }, async (cluster) => {
+    await withCluster({ ...SMALL, workers, shards: 3, machine: 'counter' }, async (cluster) => {
       await Promise.all(Array.from({ length: 50 }, (_, i) => cluster.propose(key(i), one)));
-      assert.is(cluster.status().workers.length, 3 * (workers === 2 ? 2 : 3));
+      assert.is(cluster.status().workers.length, effort(1, 3) * (workers === 2 ? 2 : 3));
     });
   }
 });
@@ -189,7 +191,7 @@ test('leadership follows transferLeadership and canLead, and votes carry their p
 });
 
 test('a replica answers inspections of its own machine', () =>
-  withCluster({ ...MEMORY, shards: 1, machine: 'counter' }, async (cluster) => {
+  withCluster({ ...SMALL, shards: 1, machine: 'counter' }, async (cluster) => {
     await cluster.propose('a', one);
     const { applied, reply } = await cluster.inspect(0, cluster.status().shards[0].leader, one);
     assert.ok(applied > 0);
@@ -235,7 +237,7 @@ test('a directory that has other settings, or is in use, is rejected', async () 
 });
 
 test('a closed cluster rejects calls, and close is idempotent', async () => {
-  const cluster = await openCluster({ ...MEMORY, replicas: effort(1, 3) });
+  const cluster = await openCluster(SMALL);
   await cluster.propose('a', kv.put('a', 'b'));
   await cluster.close();
   await cluster.close();

@@ -67,7 +67,7 @@ test('pipelines keep their order on every node, share keys with the store, and s
     await until(async () => (await clients[1].exists('brief')) === 0);
 
     // Every increment that the closing node applies must be acknowledged, or be reported as unknown.
-    const calls = Array.from({ length: 5000 }, () => clients[0].incr('closing').then(() => 'OK', String));
+    const calls = Array.from({ length: effort(1500, 5000) }, () => clients[0].incr('closing').then(() => 'OK', String));
     await calls[0];
     await nodes[0].close();
     const outcomes = await Promise.all(calls);

@@ -73,7 +73,8 @@ async function cursorOf(cluster: Cluster, prefix: string): Promise<string> {
 }
 
 test('keys, revisions, tags, leases, locks, queues, rate limits and ids follow, and old positions are recognized', async () => {
-  const before = await open({ shards: 4, replicas: 3 });
+  const replicas = effort(1, 3);
+  const before = await open({ shards: 4, replicas });
   const old = kv(before);
   const lease = await old.lease({ ttlMs: HOUR_MS });
   await Promise.all(KEYS.map((key, n) => old.put(key, key, [{}, { ttlMs: HOUR_MS }, { lease }][n % 3])));
@@ -90,12 +91,12 @@ test('keys, revisions, tags, leases, locks, queues, rate limits and ids follow, 
   for (const session of sessions) session.detach();
   await before.close();
 
-  await rejects(open({ shards: 3, replicas: 3 }), 'ERR_SYNOD_DIRECTORY_MISMATCH', /add reshard: true/);
+  await rejects(open({ shards: 3, replicas }), 'ERR_SYNOD_DIRECTORY_MISMATCH', /add reshard: true/);
   const steps = new Set<string>();
   const logger = { debug() {}, info: ({ step }: { step?: string }) => step && steps.add(step), warn() {}, error() {} };
-  await using cluster = await open({ shards: 3, replicas: 3, workers: 2, reshard: true, logger });
+  await using cluster = await open({ shards: 3, replicas, workers: 2, reshard: true, logger });
   assert.equal([...steps], ['recover', 'read', 'write', 'switch', 'done']);
-  assert.equal([cluster.status().shards.length, cluster.status().workers.length], [3, 6]);
+  assert.equal([cluster.status().shards.length, cluster.status().workers.length], [3, 2 * replicas]);
   const store = kv(cluster);
   await Promise.all(KEYS.map((key) => store.increment(`count/${key}`, 1, { id: key })));
   assert.equal(await store.list('').toArray(), entries);

@@ -13,6 +13,7 @@ import { until } from '../support/until.ts';
 const SEGMENTS = 6;
 const VALUE = new Uint8Array(60_000).fill(7);
 const KEYS = 40;
+const REPLICAS = effort([0], [0, 1, 2]);
 
 const test = suite('snapshots');
 /** These tests write hundreds of megabytes, so they run only in the long run. The simulator covers the same cases. */
@@ -31,6 +32,7 @@ test.after.each(() => {
 
 const options = (): ClusterOptions => ({
   directory: join(root, 'data'),
+  replicas: REPLICAS.length,
   shards: 2,
   snapshotLogBytes: LOG_SEGMENT_BYTES,
   logger: {
@@ -86,7 +88,7 @@ test('the log is truncated after snapshots, and a restart resumes from them', as
   // Truncation waits for two snapshots of both shards and for lagging replicas, so keep writing until it happens.
   const value = VALUE.slice();
   value[0] = 1;
-  while ([0, 1, 2].some((replica) => filesOf(replica, 'log-0').length >= SEGMENTS))
+  while (REPLICAS.some((replica) => filesOf(replica, 'log-0').length >= SEGMENTS))
     await first.propose('key-0', kv.put('key-0', value));
   await whole(first);
   for (const { replicas } of first.status().shards)
@@ -97,7 +99,7 @@ test('the log is truncated after snapshots, and a restart resumes from them', as
     }
   for (const { logKeptBytes, logBytes } of first.status().workers) assert.ok(logKeptBytes < logBytes);
   await first.close();
-  for (const replica of [0, 1, 2]) {
+  for (const replica of REPLICAS) {
     assert.ok(filesOf(replica, 'snapshots/group-0').length > 0);
     assert.ok(filesOf(replica, 'snapshots/group-0').length <= 3);
   }
@@ -111,7 +113,7 @@ test('the log is truncated after snapshots, and a restart resumes from them', as
 test('a snapshot is taken on request', async () => {
   const cluster = await openCluster({ ...options(), snapshotLogBytes: 0 });
   for (let i = 0; i < KEYS; i++) await cluster.propose(`key-${i}`, kv.put(`key-${i}`, VALUE));
-  const folders = [0, 1].flatMap((shard) => [0, 1, 2].map((replica) => [replica, `snapshots/group-${shard}`] as const));
+  const folders = [0, 1].flatMap((shard) => REPLICAS.map((replica) => [replica, `snapshots/group-${shard}`] as const));
   const isThere = ([replica, folder]: readonly [number, string]): boolean =>
     existsSync(join(root, 'data', `replica-${replica}`, folder)) &&
     filesOf(replica, folder).some((name) => name.endsWith('.snap'));
@@ -183,7 +185,7 @@ more(
     for (let i = 0; i < KEYS; i++) await first.propose(stopped, VALUE);
     const error = await first.propose(stopped, new Uint8Array(5)).catch((thrown: unknown) => thrown);
     assert.is((error as { code: string }).code, 'ERR_SYNOD_MACHINE_FAILED');
-    const begins = [0, 1, 2].map((replica) => filesOf(replica, 'log-0').sort()[0] as string);
+    const begins = REPLICAS.map((replica) => filesOf(replica, 'log-0').sort()[0] as string);
     const isKept = (name: string, replica: number): boolean => filesOf(replica, 'log-0').includes(name);
     let written = 0;
     for (; begins.some(isKept); written += 50) {

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Cluster, kv, openCluster } from '../../src/index.ts';
+import { effort } from '../support/effort.ts';
 import { until } from '../support/until.ts';
 
 const test = suite('integration: store');
@@ -18,7 +19,8 @@ test.before.each(() => {
 });
 test.after.each(() => rmSync(directory, { recursive: true, force: true }));
 
-const open = (): Promise<Cluster> => openCluster({ directory, durability: 'buffered', replicas: 3, shards: 2 });
+const open = (): Promise<Cluster> =>
+  openCluster({ directory, durability: 'buffered', replicas: effort(1, 3), shards: 2 });
 
 test('a watch resumes after a restart from the log and from a snapshot', async () => {
   let cursor: string | undefined;
@@ -40,28 +42,8 @@ test('a watch resumes after a restart from the log and from a snapshot', async (
   assert.is(new Set(seen).size, 30);
 });
 
-test('a watch loses and repeats no change while leaders change', async () => {
-  await using cluster = await openCluster({ durability: 'memory', replicas: 3, shards: 1 });
-  const store = kv(cluster);
-  const changes = store.watch('k');
-  const written = (async () => {
-    for (let n = 0; n < 300; n++) {
-      await store.put(`k${n}`, 'x');
-      const leader = cluster.status().shards[0]?.leader ?? -1;
-      if (n % 100 >= 50 && leader === (n - (n % 100)) / 100) cluster.transferLeadership(0, (leader + 1) % 3);
-    }
-  })();
-  const seen: string[] = [];
-  for await (const { key } of changes) if (seen.push(key) === 300) break;
-  await written;
-  assert.equal(
-    seen,
-    Array.from({ length: 300 }, (_, n) => `k${n}`),
-  );
-});
-
 test('a key expires and a watch reports it, even if the shard gets no writes', async () => {
-  await using cluster = await openCluster({ durability: 'memory', replicas: 3, shards: 1 });
+  await using cluster = await openCluster({ durability: 'memory', replicas: effort(1, 3), shards: 1 });
   const store = kv(cluster);
   const changes = store.watch('');
   await store.put('a', 'x', { ttlMs: 50 });

@@ -12,7 +12,7 @@ import { freePorts } from '../support/node-process.ts';
 import { unpackFixture } from '../support/stored-directory.ts';
 import { until } from '../support/until.ts';
 
-const KEYS = 40;
+const KEYS = Array.from({ length: 40 }, (_, n) => n);
 
 const test = suite('stored nodes');
 
@@ -32,7 +32,7 @@ test('nodes of release 0.3 keep their data and agree on their history, also afte
         for (const node of nodes) {
           await node.ready();
           await kv(node).put('later', `${run} ${node.id}`);
-          for (let n = 0; n < KEYS; n++) assert.is((await kv(node).get(`key-${n}`))?.value, `value ${n}`);
+          await Promise.all(KEYS.map(async (n) => assert.is((await kv(node).get(`key-${n}`))?.value, `value ${n}`)));
           node.snapshot(0);
           await until(() => node.status().shards[0].snapshot.taken > 0);
         }

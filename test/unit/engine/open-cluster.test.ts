@@ -40,7 +40,13 @@ test('options and the machine are checked before the directory is created', asyn
 });
 
 test('if a worker cannot start, its error is thrown and the directory is unlocked', async () => {
-  const refused = { directory: data(), shards: 1, durability: 'direct', native: 'off' } as const;
+  const refused = {
+    directory: data(),
+    replicas: effort(1, 3),
+    shards: 1,
+    durability: 'direct',
+    native: 'off',
+  } as const;
   assert.is(await codeOf(refused), 'ERR_SYNOD_DURABILITY');
   assert.not(existsSync(join(data(), 'lock')));
   assert.is(await codeOf({ ...refused, durability: 'fs' }), 'opened');

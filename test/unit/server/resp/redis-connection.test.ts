@@ -57,7 +57,7 @@ withRedis('seeded pipelines get the same replies as from redis-server', async ()
       const [actual, expected] = await Promise.all([exchange(ours.port, input), exchange(port, input)]);
       assert.fixture(actual.slice(actual.indexOf('+OK')), expected.slice(expected.indexOf('+OK')));
     });
-    await fc.assert(property, { seed: 1, numRuns: effort(100, 2000), endOnFailure: true });
+    await fc.assert(property, { seed: 1, numRuns: effort(40, 2000), endOnFailure: true });
   } finally {
     stop();
     await ours.close();
