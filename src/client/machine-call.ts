@@ -9,6 +9,7 @@ import type { CommandOptions } from '../api/options.ts';
 import { tagOf } from '../api/routing.ts';
 import type { TypedProtocol } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
+import { suggestName } from '../base/suggest.ts';
 import { fingerprintOf } from '../machine/kv/protocol/encode.ts';
 import { KV_ID_REUSED, KV_REPLY_EVICTED, ONCE_ID_BYTES, SIDECAR_PREFIX_BYTES } from '../machine/kv/protocol/layout.ts';
 import { encodeRequest, REQUEST_REPLY_HEADER_BYTES } from '../machine/kv/protocol/request.ts';
@@ -18,6 +19,7 @@ import { type ByteHost, KvCalls } from './store/kv-calls.ts';
 
 /** Both calls accept all of these, so that one object can serve `read` and `propose`. */
 const OPTIONS: readonly string[] = ['timeout', 'signal', 'id', 'idsKeptMs', 'consistency'];
+const READ_OPTIONS: readonly string[] = ['timeout', 'signal', 'consistency'];
 const TAKEN = { propose: 'id, idsKeptMs, timeout and signal', read: 'consistency, timeout and signal' };
 const IDS_KEPT_MS_DEFAULT = 86_400_000;
 const IDS_KEPT_MS_MAX = 2 ** 40;
@@ -25,11 +27,16 @@ const IDS_KEPT_MS_MAX = 2 ** 40;
 const show = (value: unknown): string => inspect(value, { depth: 0, maxStringLength: 60 });
 const invalid = (text: string): SynodError => new SynodError('ERR_SYNOD_CONFIG', text);
 
-/** Returns an error if `options` has an unknown name. */
+/**
+ * Returns an error if `options` has an unknown name. `read` refuses only a misspelling, because programs pass objects
+ * with unrelated fields, and no option can make a read unsafe by being ignored.
+ */
 export function refuseUnknownOption(call: keyof typeof TAKEN, options: object | undefined): SynodError | undefined {
   if (typeof options !== 'object' || options === null) return undefined;
   for (const name in options) {
-    if (!OPTIONS.includes(name) && Object.hasOwn(options, name) && options[name as never] !== undefined)
+    if (OPTIONS.includes(name) || !Object.hasOwn(options, name) || options[name as never] === undefined) continue;
+    const near = call === 'read' ? suggestName(name, READ_OPTIONS) : undefined;
+    if (call === 'propose' || (near !== undefined && !(near in options)))
       return invalid(`${call} has no option ${show(name)}. It takes ${TAKEN[call]}.`);
   }
   return undefined;

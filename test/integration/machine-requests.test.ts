@@ -71,7 +71,7 @@ for (const [kind, fields] of Object.entries(MACHINES)) {
 }
 
 for (const payloadBytesMax of effort([1 << 16], [1 << 16, 1 << 20])) {
-  test(`a key does not count toward a payloadBytesMax of ${payloadBytesMax}, and read refuses an unknown option`, async () => {
+  test(`a key does not count toward a payloadBytesMax of ${payloadBytesMax}, and read refuses a misspelled option`, async () => {
     using modules = new MachineModules();
     const answer = '(state, text, { key }) => [key, text.length]';
     const machine = modules.define(`init: () => 0, apply: ${answer}, query: ${answer}`);
@@ -96,7 +96,12 @@ for (const payloadBytesMax of effort([1 << 16], [1 << 16, 1 << 20])) {
       const misspelled = { consistancy: 'stale' } as object;
       assert.is(await codeOf(caller.read(key, '', misspelled)), 'ERR_SYNOD_CONFIG');
       assert.is(await codeOf(inBytes.read(key, json.encode(''), misspelled)), 'ERR_SYNOD_CONFIG');
+      assert.equal(await caller.read(key, '', { label: 'unrelated' } as object), [key, 0]);
     }
+    const session = await client.machineSession({ key });
+    assert.equal(await session.propose(1, text), [key, text.length]);
+    assert.is(await codeOf(session.propose(2, `${text}x`)), 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
+    assert.equal(await session.propose(2, ''), [key, 0]);
   });
 }
 
