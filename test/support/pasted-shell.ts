@@ -13,12 +13,12 @@ const ISOLATE = ['unshare', '--map-root-user', '--net'];
 
 /** Returns the shell blocks of a section of the operators' pages. */
 export function blocksOf(heading: string): string[] {
-  const page = ['security', 'operating']
+  const page = ['security', 'operating', 'recovery']
     .map((name) => readFileSync(join(ROOT, `src/docs/${name}.md`), 'utf8'))
     .join('');
   const start = page.indexOf(`\n## ${heading}\n`);
   assert.ok(start >= 0, `the page has a section ${heading}`);
-  const section = page.slice(start, page.indexOf('\n## ', start + 1));
+  const section = page.slice(start + 1).split('\n## ', 1)[0] as string;
   return [...section.matchAll(/```sh\n([\s\S]*?)```/g)].map((match) => match[1] as string);
 }
 
