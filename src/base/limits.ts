@@ -143,8 +143,8 @@ export const FORWARD_RETRY_MS = 400;
 export const FORWARD_RETRY_MS_MAX = 4000;
 // --- transport between nodes (FORMAT) ---
 /**
- * The version of the wire format: handshake messages, frames, and bursts (batches of frames). Nodes with different wire
- * versions do not connect.
+ * The version of the wire format: handshake messages, frames, and bursts. Nodes with different wire versions do not
+ * connect.
  */
 export const WIRE_VERSION = 1;
 /**
@@ -155,8 +155,8 @@ export const FRAME_ALIGNMENT = 64;
 /** The size of the largest frame (message between nodes): a header plus the largest value of a log slot. */
 export const FRAME_BYTES_MAX = FRAME_ALIGNMENT + VALUE_BYTES_MAX;
 /**
- * The largest body of a burst (a batch of frames sent together), which is just enough for the largest frame. A receiver
- * checks a burst's declared length against this limit before it reads or allocates anything.
+ * The largest body of a burst, which is just enough for the largest frame. A receiver checks a burst's declared length
+ * against this limit before it reads or allocates anything.
  */
 export const BURST_BYTES_MAX = FRAME_BYTES_MAX;
 /**
@@ -169,8 +169,8 @@ export const NOTE_BYTES_MAX = 4096;
 
 // --- transport between nodes ---
 /**
- * No more frames are added to a burst (a batch of frames sent together) once it has this size. Larger bursts would be
- * no more efficient, and would delay pings.
+ * No more frames are added to a burst once it has this size. Larger bursts would be no more efficient, and would delay
+ * pings.
  */
 export const BURST_BYTES_TARGET = 1 << 18;
 /**
@@ -199,7 +199,7 @@ export const MAILBOX_BYTES = 1 << 22;
 export const CONTROL_MAILBOX_BYTES = 1 << 18;
 export const MAILBOX_TAKE_BYTES = 1 << 21;
 export const CONTROL_MAILBOX_TAKE_BYTES = 1 << 17;
-/** The most bursts (batches of frames) in flight on a shared-memory or libfabric link. */
+/** The most bursts in flight on a shared-memory or libfabric link. */
 export const MAILBOX_BURSTS_MAX = 256;
 /**
  * A libfabric (RDMA) link counts as failed if no send completes for this long. The timeout is needed because some

@@ -43,7 +43,7 @@ export class LeaderHeartbeat {
   confirmedRound = 0;
   /**
    * The last heartbeat round that may confirm reads, or NO_END if there is no limit. Rounds that begin after the leader
-   * has proposed a stop-sign (a membership change) must not confirm reads (rule M12).
+   * has proposed a stop-sign must not confirm reads (rule M12).
    */
   #readsEnd = NO_END;
   /**

@@ -31,7 +31,7 @@ export interface MemberSet {
   readonly epoch: number;
   /**
    * The log slot at which this epoch began, in the Paxos group from which this set was read. It is omitted when the set
-   * is the value of a stop-sign (the log entry that ends an epoch), because the new epoch then starts at the next slot.
+   * is the value of a stop-sign, because the new epoch then starts at the next slot.
    */
   readonly since?: number;
   /** Sorted by id. */

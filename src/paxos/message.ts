@@ -306,8 +306,8 @@ export function bytesOfValue(length: number): number {
 }
 
 /**
- * Given a value's length field, returns how many bytes of client commands the value holds. Returns 0 for a stop-sign (a
- * membership change), which is never passed to the state machine.
+ * Given a value's length field, returns how many bytes of client commands the value holds. Returns 0 for a stop-sign,
+ * which is never passed to the state machine.
  */
 export function commandBytes(length: number): number {
   return length >= STOP_SIGN ? 0 : length;

@@ -191,7 +191,7 @@ export class ReplicaState {
    * because removed members keep serving until the slot is chosen (rule M10). [reconfiguration]
    */
   firstSlot: Slot = -1;
-  /** The slot of the last stop-sign (the value that ends an epoch) that this replica voted for, or -1. [acceptor] */
+  /** The slot of the last stop-sign that this replica voted for, or -1. [acceptor] */
   stopSlot: Slot = -1;
   /** The first slot that is still in this replica's log. Earlier slots were deleted after a snapshot covered them. */
   truncationPoint: Slot = 0;

@@ -305,9 +305,9 @@ export class Client implements ByteHost, AsyncDisposable {
    * request is repeated at another node.
    */
   machineSession(options?: SessionOptions): Promise<MachineSession> {
-    const post: Post = async (path, parameters, body, calling) => {
+    const post: Post = async (path, parameters, body, callOptions) => {
       checkPayload(body);
-      const limits = remaining(this.#limits(calling));
+      const limits = remaining(this.#limits(callOptions));
       return this.#http.send({
         method: 'POST',
         // Treat opening or resuming a session as a read. It applies no user command, so a failure need not be reported
@@ -322,10 +322,10 @@ export class Client implements ByteHost, AsyncDisposable {
     };
     return openMachineSession(post, options).then((session) => ({
       ...session,
-      propose: (number, command, calling) => {
+      propose: (number, command, callOptions) => {
         const send = (bytes: Uint8Array, rest?: ProposeOptions) => session.propose(number, bytes, rest);
-        if (ArrayBuffer.isView(command)) return send(command, calling);
-        return this.#values.proposeInSession(options, command, calling, send) as Promise<never>;
+        if (ArrayBuffer.isView(command)) return send(command, callOptions);
+        return this.#values.proposeInSession(options, command, callOptions, send) as Promise<never>;
       },
     }));
   }

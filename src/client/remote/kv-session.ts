@@ -43,8 +43,8 @@ const RECEIVED_AT_ONCE = 100;
 const SIGNED = Buffer.from('session\0');
 const CLOSED = Buffer.alloc(8);
 /**
- * The byte offset of the signature (the record that fences earlier handles of a session) in the reply to the command
- * that stores it. The reply header and two result headers come before it.
+ * The byte offset of the signature in the reply to the command that stores it. The reply header and two result headers
+ * come before it.
  */
 const SIGNATURE_AT = 48;
 const SIGNED_REPLY_BYTES = 80;
@@ -177,10 +177,10 @@ export class ClientSession {
 export async function openClientSession(client: Host, options: SessionOptions = {}): Promise<ClientSession> {
   const { key = SESSION_KEY, token, timeout } = options;
   const calls = KvCalls.of(client);
-  const calling = timeout === undefined ? {} : { timeout };
+  const callOptions = timeout === undefined ? {} : { timeout };
   const place = token === undefined ? { key, nonce: randomBytes(NONCE_BYTES) } : parseToken(token);
-  const last = token === undefined ? { run: 0, lastApplied: 0 } : await lastOf(calls, place, calling);
-  return new ClientSession(calls, place, await begin(calls, place, last, calling));
+  const last = token === undefined ? { run: 0, lastApplied: 0 } : await lastOf(calls, place, callOptions);
+  return new ClientSession(calls, place, await begin(calls, place, last, callOptions));
 }
 
 function parseToken(token: string): SessionAddress {
@@ -209,8 +209,8 @@ async function lastOf(calls: KvCalls, { key, nonce }: SessionAddress, options: P
 }
 
 /**
- * Takes over the session by storing a signature (a fencing record) under the id of the next command. Delayed commands
- * from earlier handles of the session can then no longer be applied.
+ * Takes over the session by storing a signature under the id of the next command. Delayed commands from earlier handles
+ * of the session can then no longer be applied.
  */
 async function begin(
   calls: KvCalls,
@@ -230,9 +230,8 @@ async function begin(
 }
 
 /**
- * Proposes a command that stores a signature (a record that fences earlier handles of the session) under the
- * idempotency id `id`. If another command has already used that id, no signature is stored, and the promise resolves
- * with that other command's reply.
+ * Proposes a command that stores a signature under the idempotency id `id`. If another command has already used that
+ * id, no signature is stored, and the promise resolves with that other command's reply.
  */
 function sign(
   calls: KvCalls,
@@ -247,8 +246,8 @@ function sign(
 }
 
 /**
- * If `reply` comes from a command that stored a signature (a session's fencing record), returns the id of the session
- * handle that wrote it. Otherwise returns undefined.
+ * If `reply` comes from a command that stored a signature, returns the id of the session handle that wrote it.
+ * Otherwise returns undefined.
  */
 function signatureIn(reply: Uint8Array): Buffer | undefined {
   const signature = Buffer.from(reply.subarray(SIGNATURE_AT));

@@ -44,9 +44,9 @@ export async function openMachineSession(post: Post, options: SessionOptions = {
   return {
     token,
     lastApplied,
-    propose: (number, command, calling) => post('/session/propose', { token, number }, command, calling),
-    async close(calling) {
-      await post('/session/close', { token }, NOTHING, calling);
+    propose: (number, command, callOptions) => post('/session/propose', { token, number }, command, callOptions),
+    async close(callOptions) {
+      await post('/session/close', { token }, NOTHING, callOptions);
     },
   };
 }

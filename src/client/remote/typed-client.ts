@@ -222,8 +222,8 @@ export function typedClient(client: ByteClient, machine: { definition: object })
       const session = await client.machineSession(options);
       return {
         ...session,
-        propose: (number, command, calling) =>
-          values.proposeInSession(options, command, calling, (bytes, rest) => session.propose(number, bytes, rest)),
+        propose: (number, command, callOptions) =>
+          values.proposeInSession(options, command, callOptions, (bytes, rest) => session.propose(number, bytes, rest)),
       };
     },
   };

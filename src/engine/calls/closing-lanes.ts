@@ -1,15 +1,15 @@
 /**
- * Ends the sessions of closed lanes (the shared-memory channels between a caller and a shard). A closed lane stays
- * connected to its worker until the end of its session is applied or a timeout expires. Otherwise a client that opens
- * and closes many lanes would fill the session table before the sessions expire.
+ * Ends the sessions of closed lanes. A closed lane stays connected to its worker until the end of its session is
+ * applied or a timeout expires. Otherwise a client that opens and closes many lanes would fill the session table before
+ * the sessions expire.
  *
  *   closeLane ─▶ CLOSE_SESSION ─▶ applied: the session has ended ─▶ the lane is withdrawn from the workers
  */
 import type { LaneClient, OnCompleted } from './lane-client.ts';
 
 /**
- * If the session of a closed lane (a caller's channel to a shard) has not ended within this time, the lane is removed
- * anyway and the session is left to expire.
+ * If the session of a closed lane has not ended within this time, the lane is removed anyway and the session is left to
+ * expire.
  */
 const END_TIMEOUT_MS = 2000;
 const POLL_LIMIT = 4096;

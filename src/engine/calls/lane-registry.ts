@@ -25,8 +25,7 @@ export interface LaneWorkers {
   /** Returns the objects that wake the workers hosting `group`, indexed by replica. */
   bellsOf(group: GroupId): readonly Bell[];
   /**
-   * Tells the workers about a new lane (a shared-memory channel to a shard). `isKept` is true if the lane's session
-   * must stay open after this handle closes.
+   * Tells the workers about a new lane. `isKept` is true if the lane's session must stay open after this handle closes.
    */
   announce(lane: LaneClient, isKept: boolean): void;
   withdraw(laneId: number, group: GroupId): void;
@@ -129,7 +128,7 @@ export class LaneRegistry {
     return this.#router.lanesOf(group).map((lane) => lane.dataFor(replica));
   }
 
-  /** Closes a lane (a shared-memory channel to a shard) and ends the lane's session. */
+  /** Closes a lane and ends the lane's session. */
   end(lane: LaneClient): void {
     this.#kept.delete(lane);
     this.#endings.add(lane);

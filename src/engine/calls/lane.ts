@@ -27,6 +27,7 @@ export class Lane {
     this.#host = host;
   }
 
+  /** The shard that this lane sends to. */
   get shard(): number {
     return this.#client.shard;
   }
@@ -109,6 +110,7 @@ export class Lane {
     return this.#host.nextWake();
   }
 
+  /** Discards unpublished claims and closes the lane. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

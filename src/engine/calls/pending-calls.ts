@@ -1,6 +1,6 @@
 /**
- * Tracks the calls of one lane (a shared-memory channel to a shard) that wait for their replies, by request number. For
- * each call it stores the receiver of the reply, the receiver's context and a deadline, in arrays that grow as needed.
+ * Tracks the calls of one lane that wait for their replies, by request number. For each call it stores the receiver of
+ * the reply, the receiver's context and a deadline, in arrays that grow as needed.
  */
 import type { Receiver } from '../../api/calls.ts';
 

@@ -1,7 +1,6 @@
 /**
- * Tracks the leader of each group and chooses the local replica that serves the group's lanes (the callers'
- * shared-memory channels). Each such assignment is a route. The router reads only the status that replicas write to
- * shared memory.
+ * Tracks the leader of each group and chooses the local replica that serves the group's lanes. Each such assignment is
+ * a route. The router reads only the status that replicas write to shared memory.
  *
  *   all members are local   lanes go to the leader's worker, with a new route for each leadership
  *   one node of several     lanes stay with the local replica, which forwards to the leader; each restart of its

@@ -44,6 +44,7 @@ export class Session {
     this.#host = host;
   }
 
+  /** The shard that this session sends to. */
   get shard(): number {
     return this.#proposals.lane.shard;
   }
@@ -92,7 +93,7 @@ export class Session {
     this.#host.closeSession(this.#proposals, isOver);
   }
 
-  /** Resolves when the shard has opened or resumed the session. */
+  /** @internal Resolves when the shard has opened or resumed the session. */
   async opened(timeoutMs: number): Promise<this> {
     const { lane } = this.#proposals;
     const deadline = performance.now() + timeoutMs;

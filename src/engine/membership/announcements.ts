@@ -1,7 +1,7 @@
 /**
  * Lets a node with an outdated member set learn the current set (rule T19). Only the node with the lower id dials a
- * link, so an outdated node might never be contacted. Every member therefore sends a probe (a one-off request that
- * describes its cluster) to each member that it has no link to, regardless of their ids:
+ * link, so an outdated node might never be contacted. Every member therefore sends a probe to each member that it has
+ * no link to, regardless of their ids:
  *
  *   probe + own description ──▶ peer adopts a later member set      peer's description ──▶ this node does the same
  *

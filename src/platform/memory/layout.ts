@@ -127,24 +127,16 @@ export const STAMP_ASKED = 1;
 export const STAMP_GIVEN = 2;
 export const LANE_DATA_BYTES = 3 * LINE_BYTES;
 export const LANE_WRITES = 1;
-/**
- * The kind of a lane (a client's request queue) for linearizable reads that the leader confirms with a quorum round.
- */
+/** The kind of a lane for linearizable reads that the leader confirms with a quorum round. */
 export const LANE_READS = 2;
-/**
- * The kind of a lane (a client's request queue) for linearizable reads that need no quorum round while the leader holds
- * its lease.
- */
+/** The kind of a lane for linearizable reads that need no quorum round while the leader holds its lease. */
 export const LANE_READS_LEASE = 3;
 /**
- * The kind of a lane (a client's request queue) for reads that reflect at least what their client has written or seen.
- * The client stores the minimum log position for its reads in LANE_FLOOR_WORD.
+ * The kind of a lane for reads that reflect at least what their client has written or seen. The client stores the
+ * minimum log position for its reads in LANE_FLOOR_WORD.
  */
 export const LANE_READS_SESSION = 4;
-/**
- * The kind of a lane (a client's request queue) for possibly stale reads, which return whatever state the serving
- * replica has applied.
- */
+/** The kind of a lane for possibly stale reads, which return whatever state the serving replica has applied. */
 export const LANE_READS_STALE = 5;
 
 /*

@@ -66,9 +66,8 @@ export class EpochTransition {
   }
 
   /**
-   * Switches to the next epoch's members. Call it once the stop-sign (the log entry that changes the membership) and
-   * all earlier slots are learned. The caller must then execute the Paxos core's outbox, which holds the action that
-   * persists the new epoch.
+   * Switches to the next epoch's members. Call it once the stop-sign and all earlier slots are learned. The caller must
+   * then execute the Paxos core's outbox, which holds the action that persists the new epoch.
    */
   enter(): void {
     const { replica, index } = this.#driver;
@@ -88,10 +87,7 @@ export class EpochTransition {
     if (isStopSign(length)) this.applied = this.#read(slot);
   }
 
-  /**
-   * Notes that WAL recovery found a stop-sign (a membership change) in `slot`. The stop-sign may or may not have been
-   * chosen.
-   */
+  /** Notes that WAL recovery found a stop-sign in `slot`. The stop-sign may or may not have been chosen. */
   note(slot: Slot): void {
     this.#found.push(slot);
   }

@@ -43,10 +43,7 @@ export interface Recovering {
   readonly groupId: GroupId;
   readonly replica: { readonly state: ReplicaState };
   readonly index: { cut(from: Slot): void };
-  /**
-   * Is told each slot that holds a stop-sign (a membership change). A caller that does not need the group's members may
-   * omit it.
-   */
+  /** Is told each slot that holds a stop-sign. A caller that does not need the group's members may omit it. */
   readonly border?: { note(slot: Slot): void };
   readonly checkpoints?: { watermark: Slot; digest: number }[];
   readonly chain?: { note(slot: Slot, length: number, crc: number): void };

@@ -149,10 +149,7 @@ export class GroupRunner {
    * The commit watermark that this leader last announced to its followers while waiting for its successor to catch up.
    */
   #announcedCommit: Slot = -1;
-  /**
-   * The log time (the group's replicated clock) in the last empty batch that this leader proposed to advance that
-   * clock.
-   */
+  /** The log time in the last empty batch that this leader proposed to advance that clock. */
   #emptyBatchMs = 0;
   /**
    * A new leader first proposes the wall-clock time if its state machine needs it (`#openWithTime`). This is the serial
@@ -458,8 +455,8 @@ export class GroupRunner {
   }
 
   /**
-   * Computes the log time (the group's replicated clock) for the next batch. Log time continues from the last applied
-   * batch, at the rate of this leader's monotonic clock.
+   * Computes the log time for the next batch. Log time continues from the last applied batch, at the rate of this
+   * leader's monotonic clock.
    */
   #updateLogTime(): void {
     const time = this.#logTime;

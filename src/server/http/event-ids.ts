@@ -19,8 +19,8 @@ import { StoreHandle } from '../../client/store/store.ts';
 import type { ClientTarget } from './context.ts';
 
 /**
- * A watch cursor (the position reached in each shard) of up to this length is used directly as an event id. Clients
- * send the id back in a header, so the limit is half of the header size that nginx and this endpoint accept.
+ * A watch cursor of up to this length is used directly as an event id. Clients send the id back in a header, so the
+ * limit is half of the header size that nginx and this endpoint accept.
  */
 const PLAIN_LENGTH_MAX = 4096;
 /**

@@ -180,9 +180,8 @@ async function resolveId(target: ClientTarget, id: string, initial: boolean): Pr
 }
 
 /**
- * Validates the cursor (the position in each shard) from which a client wants to resume a watch, before the response
- * begins. Rejects if the cursor is malformed or the changes after it are no longer available. `first` is the promise of
- * the watch's first event.
+ * Validates the cursor from which a client wants to resume a watch, before the response begins. Rejects if the cursor
+ * is malformed or the changes after it are no longer available. `first` is the promise of the watch's first event.
  */
 async function checkCursor(target: ClientTarget, cursor: string, first: Promise<unknown>): Promise<void> {
   first.catch(() => {});

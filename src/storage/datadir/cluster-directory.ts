@@ -63,10 +63,7 @@ interface ClusterFile {
   replicas: number;
   shards: number;
   logs: number;
-  /**
-   * True if a key's hash tag (the part in `{…}`) selects its shard. Absent in directories created before Synod
-   * supported hash tags.
-   */
+  /** True if a key's hash tag selects its shard. Absent in directories created before Synod supported hash tags. */
   routesByTag?: boolean;
   /** The default of that setting. Absent in directories of earlier releases. */
   payloadBytesMax?: number;

@@ -42,10 +42,7 @@ import { setStateAside } from './spare-state.ts';
 import { hasStamp, mintMark } from './stamp-file.ts';
 
 const FORMAT = 1;
-/**
- * An incarnation (the id of a data directory) is its creation time in milliseconds times this value, plus a random
- * number below this value.
- */
+/** An incarnation is its creation time in milliseconds times this value, plus a random number below this value. */
 const INCARNATION_RANDOM = 2 ** 11;
 
 /** Derives the cluster id from the name and the first members, so that all nodes of a bootstrap agree on it. */
@@ -57,9 +54,9 @@ export function clusterIdOf(cluster: string, memberIds: readonly number[]): numb
 }
 
 /**
- * Returns a new incarnation (the id of a data directory) that exceeds `above`. Incarnations are ordered by creation
- * time (milliseconds, then random bits), so that peers can tell a replacement directory from a lost one that reappears.
- * The safety of votes does not depend on the clock.
+ * Returns a new incarnation that exceeds `above`. Incarnations are ordered by creation time (milliseconds, then random
+ * bits), so that peers can tell a replacement directory from a lost one that reappears. The safety of votes does not
+ * depend on the clock.
  */
 function mintIncarnation(above = 0): number {
   return Math.max(Date.now() * INCARNATION_RANDOM, above + 1) + randomInt(INCARNATION_RANDOM);

@@ -68,8 +68,8 @@ export interface NodeFile {
   isForgotten: boolean;
   peers: Record<string, SeenPeer>;
   /**
-   * True if a key's hash tag (the part in `{…}`) selects its shard. Null until a new node has agreed on this with its
-   * peers. Absent in directories created before Synod supported hash tags.
+   * True if a key's hash tag selects its shard. Null until a new node has agreed on this with its peers. Absent in
+   * directories created before Synod supported hash tags.
    */
   routesByTag?: boolean | null;
   /**
@@ -151,10 +151,7 @@ export interface OpenedNodeDirectory {
   readonly unverifiedReason: string;
   /** Marks the directory as verified. Call it once every group has caught up with the other members. */
   markVerified(): void;
-  /**
-   * True if a key's hash tag (the part in `{…}`) selects its shard. Undefined until the members have agreed on how keys
-   * are routed.
-   */
+  /** True if a key's hash tag selects its shard. Undefined until the members have agreed on how keys are routed. */
   readonly routesByTag: boolean | undefined;
   readonly payloadBytesMax?: number | undefined;
   /**
@@ -552,8 +549,7 @@ export interface JoinedCluster {
   memberIds: readonly number[];
   shards: number;
   /**
-   * True if a key's hash tag (the part in `{…}`) selects its shard. Undefined if the members have not yet agreed on how
-   * keys are routed.
+   * True if a key's hash tag selects its shard. Undefined if the members have not yet agreed on how keys are routed.
    */
   routesByTag?: boolean;
   /**

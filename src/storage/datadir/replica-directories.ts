@@ -11,10 +11,7 @@ import type { OpenedNodeDirectory } from './node-metadata.ts';
  */
 export interface ReplicaDirectories {
   clusterId: number;
-  /**
-   * True if a key's hash tag (the part in `{…}`) selects its shard. False for directories created before Synod
-   * supported hash tags.
-   */
+  /** True if a key's hash tag selects its shard. False for directories created before Synod supported hash tags. */
   routesByTag: boolean;
   logDirectory(replica: number, log: number): string;
   snapshotDirectory(replica: number): string;

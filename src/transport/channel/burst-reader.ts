@@ -1,6 +1,5 @@
 /**
- * Splits a socket's byte stream into bursts (the units of transfer, each a header and a body). It reads one burst at a
- * time into a buffer that is allocated once.
+ * Splits a socket's byte stream into bursts. It reads one burst at a time into a buffer that is allocated once.
  *
  *   chunk ─▶ header (32 bytes) ─ validated ─▶ body ─▶ shared buffer ─ checksum ─▶ isComplete
  *

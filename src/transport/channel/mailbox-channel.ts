@@ -93,8 +93,8 @@ export class MailboxChannel implements Channel {
   readonly #now: () => number;
   readonly #burstMax: number;
   /**
-   * The receive buffer, which holds bursts (batches of frames) up to offset `#filled`. `#at` is the offset of the burst
-   * being delivered, and `#taken` is the number of its bytes that have been delivered.
+   * The receive buffer, which holds bursts up to offset `#filled`. `#at` is the offset of the burst being delivered,
+   * and `#taken` is the number of its bytes that have been delivered.
    */
   readonly #bytes: Uint8Array;
   readonly #words: Int32Array;

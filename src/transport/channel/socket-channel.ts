@@ -1,6 +1,6 @@
 /**
- * A channel over a socket or any other duplex stream. It sends frames in bursts (a header and a body), whose format is
- * in transport/channel/burst.
+ * A channel over a socket or any other duplex stream. It sends frames in bursts, whose format is in
+ * transport/channel/burst.
  *
  *   send ─▶ checksum ─▶ header + the ring's own bytes ─ corked ─ flush ─▶ one writev ─ callback ─▶ onReleased
  *   data ─▶ BurstReader ─▶ onRecords; if it takes only a part: pause, keep the rest, continue on resume

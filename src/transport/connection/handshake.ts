@@ -60,15 +60,9 @@ export interface HandshakePorts {
    * claimed, or 0 if it sent no hello.
    */
   onFailed(failure: HandshakeFailure): void;
-  /**
-   * Returns the description of the cluster that this node sends in response to a probe (a connection that only asks for
-   * the node's identity and the cluster's members).
-   */
+  /** Returns the description of the cluster that this node sends in response to a probe. */
   about?(): string;
-  /**
-   * Called when an authenticated node of this cluster sends its own description of the cluster along with a probe (a
-   * request for this node's identity and member list).
-   */
+  /** Called when an authenticated node of this cluster sends its own description of the cluster along with a probe. */
   onAnnouncement?(nodeId: number, text: string): void;
   /** Called when an authenticated node of this cluster reports that it is running, although its transport is blocked. */
   onSignOfLife?(hello: Hello): void;
@@ -192,8 +186,8 @@ export class Handshake {
   }
 
   /**
-   * Answers a probe (a connection that only asks for information) with this node's identity and its description of the
-   * cluster, and then closes the connection. This close is not logged as a rejection.
+   * Answers a probe with this node's identity and its description of the cluster, and then closes the connection. This
+   * close is not logged as a rejection.
    */
   #answer(hello: Hello): void {
     const { lane, linkNumber, nodeId, clusterId } = hello;

@@ -63,10 +63,7 @@ export interface LinkManagerPorts {
   now(): number;
   /** Schedules an iteration of the event loop. */
   wake(): void;
-  /**
-   * Returns the description of the cluster that this node sends in response to a probe (a connection that only asks for
-   * the node's identity and the cluster's members).
-   */
+  /** Returns the description of the cluster that this node sends in response to a probe. */
   about?(): string;
 }
 

@@ -22,14 +22,13 @@ import { FrameRouter, type RouterWorker, UNSOUND } from './frame-router.ts';
 import { StreamSender } from './stream-sender.ts';
 
 /**
- * The first byte of a note (a small control message) selects its recipient. This value selects the peer's application
- * thread; values from 0 upward select the shared-memory and RDMA negotiators. Older releases ignore notes with this
- * value.
+ * The first byte of a note selects its recipient. This value selects the peer's application thread; values from 0
+ * upward select the shared-memory and RDMA negotiators. Older releases ignore notes with this value.
  */
 const APP_MESSAGE_NOTE = 255;
 /**
- * The largest message that can be sent to a peer's application thread. The message travels in a note (a small control
- * message), of which one byte is needed for the type code.
+ * The largest message that can be sent to a peer's application thread. The message travels in a note, of which one byte
+ * is needed for the type code.
  */
 export const APP_MESSAGE_BYTES_MAX = NOTE_BYTES_MAX - 1;
 
@@ -84,8 +83,8 @@ interface Upgrade {
 }
 
 /**
- * The first byte of a note (a small control message) that carries the counter of the sender's generation stamp. The
- * value is far above the codes of the channel upgraders.
+ * The first byte of a note that carries the counter of the sender's generation stamp. The value is far above the codes
+ * of the channel upgraders.
  */
 const STAMP_COUNTER_NOTE = 254;
 
@@ -220,8 +219,8 @@ export class PeerLink {
    */
   isDue(): boolean {
     const channels = this.#fast ?? this.#connection?.sockets;
-    if (channels === undefined) return this.#senders.some((pump) => pump.hasWaiting());
-    return this.#senders.some((pump, lane) => pump.isDue(channels[lane] as Channel));
+    if (channels === undefined) return this.#senders.some((sender) => sender.hasWaiting());
+    return this.#senders.some((sender, lane) => sender.isDue(channels[lane] as Channel));
   }
 
   #sender(lane: number): StreamSender {
@@ -296,8 +295,8 @@ export class PeerLink {
   }
 
   #discard(): void {
-    for (const pump of this.#senders) {
-      const frames = pump.discard();
+    for (const sender of this.#senders) {
+      const frames = sender.discard();
       if (frames > 0) this.#ports.status.addDropsOut(frames);
     }
   }
@@ -322,8 +321,8 @@ export class PeerLink {
   }
 
   /**
-   * Sends a note (a small control message) over the control socket. `kindCode` becomes the note's first byte, and tells
-   * the peer which handler the note is for.
+   * Sends a note over the control socket. `kindCode` becomes the note's first byte, and tells the peer which handler
+   * the note is for.
    */
   #sendNote(connection: Connection, kindCode: number, bytes: Uint8Array): void {
     if (connection !== this.#connection) return;

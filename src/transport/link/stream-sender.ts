@@ -1,6 +1,6 @@
 /**
  * The sending half of one stream (bulk or control) to one peer. It takes frames from the outbound ring buffers of all
- * group workers, round-robin, and sends them over one channel in bursts (batches of frames).
+ * group workers, round-robin, and sends them over one channel in bursts.
  *
  *   ring of worker 0 ─┐
  *   ring of worker 1 ─┼─ one burst from each in turn ─▶ channel        in flight, oldest first: [ring, bytes] …
@@ -36,10 +36,7 @@ export class StreamSender {
     this.#meter = meter;
   }
 
-  /**
-   * Sends as many waiting frames as `channel` accepts, and returns the number of bursts (batches of frames) that were
-   * sent.
-   */
+  /** Sends as many waiting frames as `channel` accepts, and returns the number of bursts that were sent. */
   pump(channel: Channel): number {
     if (channel !== this.#channel) {
       if (this.#flights.length > 0) return 0;

@@ -114,10 +114,7 @@ export interface TransportData {
   shards: number;
   /** All members of the cluster, including this node. */
   members: TransportMember[];
-  /**
-   * The description of the cluster that this node sends in response to a probe (a connection that only asks for the
-   * node's identity and the cluster's members).
-   */
+  /** The description of the cluster that this node sends in response to a probe. */
   about?: string;
   /** The address to listen on. With port 0 the system chooses a port, which the 'ready' message reports. */
   listen: { host: string; port: number };
@@ -181,10 +178,7 @@ export type TransportControl =
    * member.
    */
   | { kind: 'member'; member: TransportMember; links: TransportLink[] }
-  /**
-   * Replaces the description of the cluster that this node sends in response to a probe (a request for its identity and
-   * the cluster's members).
-   */
+  /** Replaces the description of the cluster that this node sends in response to a probe. */
   | { kind: 'about'; text: string }
   /** Closes all links permanently, because this node was removed or has stopped serving. */
   | { kind: 'leave' };

@@ -1,4 +1,4 @@
-/** The pump turns while there is work, sleeps while there is none, and always lets the event loop in. */
+/** The loop turns while there is work, sleeps while there is none, and always lets the event loop in. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CompletionLoop } from '../../../../src/engine/calls/completion-loop.ts';
@@ -7,7 +7,7 @@ import { DOORBELL_ASLEEP, DOORBELL_WORDS } from '../../../../src/platform/memory
 import { until } from '../../../support/until.ts';
 
 interface Fixture {
-  pump: CompletionLoop;
+  loop: CompletionLoop;
   doorbell: Doorbell;
   /** Work that the coming turns will find. */
   work: number;
@@ -20,7 +20,7 @@ async function withPump(check: (fixture: Fixture) => Promise<void>): Promise<voi
   const block = new SharedArrayBuffer(DOORBELL_WORDS * 4);
   const waker = new AtomicsWaker(block);
   const fixture = { work: 0, turns: 0, doorbell: new Doorbell(block, 0, waker) } as Fixture;
-  fixture.pump = new CompletionLoop(new Sleeper(block, 0, waker), () => {
+  fixture.loop = new CompletionLoop(new Sleeper(block, 0, waker), () => {
     fixture.turns += 1;
     if (fixture.work === 0) return 0;
     fixture.work -= 1;
@@ -29,7 +29,7 @@ async function withPump(check: (fixture: Fixture) => Promise<void>): Promise<voi
   try {
     await check(fixture);
   } finally {
-    await fixture.pump.stop();
+    await fixture.loop.stop();
     clearInterval(alive);
   }
 }
@@ -41,15 +41,15 @@ const test = suite('engine/calls/completion-loop');
 test('the loop keeps polling while it finds work', () =>
   withPump(async (fixture) => {
     fixture.work = 50;
-    fixture.pump.start();
-    while (fixture.work > 0) await fixture.pump.nextWake();
+    fixture.loop.start();
+    while (fixture.work > 0) await fixture.loop.nextWake();
     assert.ok(fixture.turns >= 50);
   }));
 
 test('the event loop runs between two polls', () =>
   withPump(async (fixture) => {
     fixture.work = 10;
-    fixture.pump.start();
+    fixture.loop.start();
     assert.ok(fixture.work >= 9);
     await loopTurn();
     assert.ok(fixture.work > 0, 'all work was done without a turn of the loop');
@@ -57,10 +57,10 @@ test('the event loop runs between two polls', () =>
 
 test('the doorbell wakes the loop', () =>
   withPump(async (fixture) => {
-    fixture.pump.start();
+    fixture.loop.start();
     let turns = fixture.turns;
     for (let ring = 0; ring < 20; ring += 1) {
-      const woken = fixture.pump.nextWake();
+      const woken = fixture.loop.nextWake();
       while (!fixture.doorbell.ring()) await loopTurn();
       await woken;
       assert.ok(fixture.turns > turns);
@@ -70,20 +70,20 @@ test('the doorbell wakes the loop', () =>
 
 test('the loop polls periodically even without the doorbell', () =>
   withPump(async (fixture) => {
-    fixture.pump.start();
+    fixture.loop.start();
     const before = fixture.turns;
-    await fixture.pump.nextWake();
-    await fixture.pump.nextWake();
+    await fixture.loop.nextWake();
+    await fixture.loop.nextWake();
     assert.ok(fixture.turns > before);
   }));
 
 test('nextWake resolves when the loop stops, and at once afterwards', () =>
   withPump(async (fixture) => {
-    fixture.pump.start();
-    const waiting = fixture.pump.nextWake();
-    await fixture.pump.stop();
+    fixture.loop.start();
+    const waiting = fixture.loop.nextWake();
+    await fixture.loop.stop();
     await waiting;
-    await fixture.pump.nextWake();
+    await fixture.loop.nextWake();
     const { turns } = fixture;
     fixture.work = 1;
     await loopTurn();
@@ -105,19 +105,19 @@ async function spinsOf(schedule: (call: () => void) => void, callsPerReply = 1):
     return 1;
   };
   const spin = (): boolean => ++state.spins < 0;
-  const pump = new CompletionLoop(new Sleeper(block, 0, waker), turn, undefined, {
+  const loop = new CompletionLoop(new Sleeper(block, 0, waker), turn, undefined, {
     inFlight: () => state.inFlight,
     spin,
   });
   const isWaiting = (): boolean => !state.isAnswered && state.inFlight > 0 && words[0] === DOORBELL_ASLEEP;
-  pump.start();
+  loop.start();
   for (let call = 0; call < 20; call++) {
     await until(isWaiting);
     state.isAnswered = true;
     new Doorbell(block, 0, waker).ring();
   }
   await until(isWaiting);
-  await pump.stop();
+  await loop.stop();
   return state.spins;
 }
 

@@ -54,74 +54,74 @@ function make(workers = 2, ringBytes = 1 << 12) {
     producer.publish();
     return true;
   };
-  return { pump: new StreamSender(rings, meter), put, meter, channel: new FakeChannel() };
+  return { sender: new StreamSender(rings, meter), put, meter, channel: new FakeChannel() };
 }
 
 test('the frames queued in a ring are sent as one burst', () => {
-  const { pump, put, channel, meter } = make();
+  const { sender, put, channel, meter } = make();
   for (let mark = 1; mark <= 5; mark++) put(0, mark);
-  assert.is(pump.pump(channel), 1);
+  assert.is(sender.pump(channel), 1);
   assert.equal(channel.sizes, [320]);
   assert.is(channel.flushes, 1);
   assert.equal({ frames: meter.frames, bytes: meter.bytes }, { frames: 5, bytes: 320 });
 });
 
 test('a busy ring does not keep the others waiting', () => {
-  const { pump, put, channel } = make(2, BURST_BYTES_TARGET * 4);
+  const { sender, put, channel } = make(2, BURST_BYTES_TARGET * 4);
   for (let i = 0; i < 3; i++) put(0, 1, BURST_BYTES_TARGET);
   put(1, 2);
-  pump.pump(channel);
+  sender.pump(channel);
   assert.equal(channel.sent, [1, 2, 1, 1]);
 });
 
 test('a full channel is given no more data, and nothing is lost', () => {
-  const { pump, put, channel } = make();
+  const { sender, put, channel } = make();
   channel.bursts = 1;
   put(0, 1);
   put(1, 2);
-  assert.is(pump.pump(channel), 1);
-  assert.not.ok(pump.isDue(channel));
+  assert.is(sender.pump(channel), 1);
+  assert.not.ok(sender.isDue(channel));
   channel.bursts = 5;
-  assert.ok(pump.isDue(channel));
-  assert.is(pump.pump(channel), 1);
+  assert.ok(sender.isDue(channel));
+  assert.is(sender.pump(channel), 1);
   assert.equal(channel.sent, [1, 2]);
 });
 
 test('ring bytes are released in the order in which they were sent, also in parts', () => {
-  const { pump, put, channel } = make(1, 256);
+  const { sender, put, channel } = make(1, 256);
   assert.ok(put(0, 1, 128) && put(0, 2, 128));
-  pump.pump(channel);
+  sender.pump(channel);
   assert.not.ok(put(0, 3));
-  pump.release(channel, 64);
+  sender.release(channel, 64);
   assert.ok(put(0, 3));
-  pump.release(channel, 192);
-  assert.throws(() => pump.release(channel, 64), /only bytes that were sent/);
+  sender.release(channel, 192);
+  assert.throws(() => sender.release(channel, 64), /only bytes that were sent/);
 });
 
 test('a stream switches channels only when the old one has nothing in flight', () => {
-  const { pump, put, channel } = make(1);
+  const { sender, put, channel } = make(1);
   const faster = new FakeChannel();
   put(0, 1);
-  pump.pump(channel);
+  sender.pump(channel);
   put(0, 2);
-  assert.is(pump.pump(faster), 0);
-  assert.not.ok(pump.isDue(faster));
-  pump.release(channel, 64);
-  assert.is(pump.pump(faster), 1);
-  pump.release(channel, 64);
+  assert.is(sender.pump(faster), 0);
+  assert.not.ok(sender.isDue(faster));
+  sender.release(channel, 64);
+  assert.is(sender.pump(faster), 1);
+  sender.release(channel, 64);
   assert.equal(faster.sent, [2], 'a late word of the old channel releases nothing');
-  pump.release(faster, 64);
+  sender.release(faster, 64);
 });
 
 test('losing a channel releases its in-flight bytes, and queued frames are dropped and counted', () => {
-  const { pump, put, channel } = make(1, 256);
+  const { sender, put, channel } = make(1, 256);
   put(0, 1, 128);
-  pump.pump(channel);
+  sender.pump(channel);
   put(0, 2);
   put(0, 3);
-  pump.lose(channel);
-  assert.is(pump.discard(), 2);
-  assert.not.ok(pump.hasWaiting());
+  sender.lose(channel);
+  assert.is(sender.discard(), 2);
+  assert.not.ok(sender.hasWaiting());
   assert.ok(put(0, 4, 128) && put(0, 5), 'the whole ring is free');
 });
 
