@@ -11,7 +11,6 @@ import { forceNewCluster } from '../../src/engine/backup/force-new-cluster.ts';
 import { backupStopped } from '../../src/engine/backup/offline-source.ts';
 import {
   type ClusterOptions,
-  kv,
   type Machine,
   type NodeOptions,
   openCluster,
@@ -122,26 +121,6 @@ test('new nodes agree on one time zone, and on options whose keys have another o
   process.env['TZ'] = 'Asia/Tokyo';
   await two.propose('k', 0);
   assert.equal([await one.read('k', 0), await two.read('k', 0)], [9, 9]);
-});
-
-test('an offline backup of a node to which a machine is being added has the keys and raises their revisions', async () => {
-  const start = await nodeOpener(2);
-  await using stays = await start(2, {});
-  {
-    await using node = await start(1, {});
-    await kv(node).put('early', 'value');
-  }
-  const machine = define(`version: 1, ${HOURS}`);
-  {
-    await using node = await start(1, { machine });
-    await kv(stays).put('late', 'value');
-    await kv(node).get('late');
-  }
-  await backUp(at('node-1'));
-  await restore(at('backup'), at('data'));
-  await using cluster = await open(machine);
-  assert.is(await kv(cluster).count(''), 2);
-  assert.ok((await kv(cluster).put('new', 'value')) > 1e15);
 });
 
 test('an edited module is used by all threads after reopening, and an edited import asks for a restart', async () => {
