@@ -180,7 +180,7 @@ export class Operator implements Members {
     return mark;
   }
 
-  /** Runs an offline tool, which a power cut may interrupt once. */
+  /** Runs an offline tool, which a power cut may interrupt once. Sometimes it is run again after its success. */
   async runTool(host: Host, tool: Tool): Promise<void> {
     this.around.trace(
       `synod ${tool.name}${tool.without === undefined ? '' : ` --without ${tool.without}`} at node ${host.id}`,
@@ -194,6 +194,13 @@ export class Operator implements Members {
         // The retry may fail because the first run had already completed before the power cut.
         if (tool.name !== 'recover' || !host.has('restored.json')) throw again;
       });
+    });
+    if (!this.prng.fork(`repeat ${this.around.world.events}`).chance(0.15)) return;
+    this.count('repeated tool');
+    this.around.trace(`synod ${tool.name} again at node ${host.id}`);
+    await host.runTool(tool).catch((error: SynodError) => {
+      // These two may refuse a directory that they have already written, but must leave it intact.
+      if ((tool.name !== 'restore' && tool.name !== 'recover') || !error.code?.startsWith('ERR_SYNOD_')) throw error;
     });
   }
 

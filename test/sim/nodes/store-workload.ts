@@ -86,8 +86,7 @@ export class StoreWorkload implements Workload {
     if (this.#sequences.at(-1)?.isRetired !== false) this.#sequences.push(new Sequence(`{s${this.#sequences.length}}`));
     const sequence = this.#sequences[this.#sequences.length - 1];
     const endpoint = this.#clients.pick();
-    // A remote client may reorder calls that are not awaited.
-    const isBurst = features.has('unawaited calls') && endpoint !== 'remote' && prng.chance(0.4);
+    const isBurst = features.has('unawaited calls') && prng.chance(0.4);
     const calls = this.#draw(sequence, isBurst ? prng.range(2, 5) : 1);
     const used = [
       ...Object.keys(CALLS).filter((feature) => calls.some(({ name }) => CALLS[feature].includes(name))),
@@ -97,7 +96,10 @@ export class StoreWorkload implements Workload {
     ];
     const began = operator.timeline.now();
     const outcomes = await coverage.during(used, () => this.#clients.sendWithRetries(endpoint, calls));
-    if (operator.timeline.isIntactSince(began)) this.#check(sequence, endpoint, calls, outcomes);
+    // A remote write whose outcome is unknown may apply after the later ones.
+    const isOrdered =
+      endpoint !== 'remote' || outcomes.slice(0, -1).every((outcome) => isAnswered(outcome) || isRefused(outcome));
+    if (isOrdered && operator.timeline.isIntactSince(began)) this.#check(sequence, endpoint, calls, outcomes);
     else {
       sequence.isRetired = true;
       for (const key of sequence.keys) if (calls.some((call) => mayChange(call, key))) sequence.unknown.add(key);
