@@ -22,6 +22,7 @@ import {
 } from '../../platform/memory/layout.ts';
 import { machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
+import { STATE_FOLDERS } from '../../storage/datadir/spare-state.ts';
 import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { readSnapshot, readSnapshotName } from '../../storage/snapshot/format.ts';
 import { ENTRY_HEADER_BYTES, ENTRY_VALUE_LENGTH_WORD } from '../../storage/wal/format.ts';
@@ -42,11 +43,12 @@ const namesIn = (directory: string): string[] => (existsSync(directory) ? readdi
 
 export function detectMachine(directory: string): Detected {
   const dataDirs = [directory, join(directory, 'replica-0'), join(directory, 'replica-1')];
-  const inSnapshots = (dataDir: string): Detected[] =>
-    namesIn(join(dataDir, 'snapshots'))
+  const inSnapshots = (folder: string): Detected[] =>
+    namesIn(folder)
       .filter((name) => name.startsWith('group-'))
-      .map((group) => detectInSnapshot(join(dataDir, 'snapshots', group)));
-  const found = new Set(dataDirs.flatMap(inSnapshots));
+      .map((group) => detectInSnapshot(join(folder, group)));
+  const folders = dataDirs.flatMap((dataDir) => STATE_FOLDERS.map((name) => join(dataDir, name)));
+  const found = new Set(folders.flatMap(inSnapshots));
   const named = [...found].filter((one) => typeof one === 'object').sort((a, b) => b.version - a.version);
   if (named.length > 0 || found.has('kv')) return named[0] ?? 'kv';
   const logs = dataDirs.flatMap((dataDir) =>

@@ -9,6 +9,8 @@ import { syncDirectory } from './files.ts';
 
 const SNAPSHOTS = 'snapshots';
 const SPARE = 'spare-snapshots';
+/** The folders that may hold a directory's state. */
+export const STATE_FOLDERS = [SNAPSHOTS, SPARE] as const;
 
 /** True if every shard has a snapshot in the directory. */
 export function hasEverySnapshot(directory: string, shards: number): boolean {
