@@ -401,7 +401,13 @@ export class Node extends Engine {
   override async close(): Promise<void> {
     this.#availability.close();
     this.#members.close(closed());
-    await Promise.all([super.close(), this.#endpoint?.close(this.#config.closeTimeoutMs)]);
+    try {
+      await Promise.all([super.close(), this.#endpoint?.close(this.#config.closeTimeoutMs)]);
+    } finally {
+      // The calls that wait for this node's first handshakes now fail with ERR_SYNOD_CLOSED.
+      this.#negotiation.close();
+      this.rollout?.releaseCalls();
+    }
   }
 
   protected override async stopWorkers(): Promise<void> {

@@ -106,6 +106,12 @@ export class FeatureNegotiation {
     this.#decide(this.#routing);
   }
 
+  /** Releases the calls that still wait. The node must be closed, so that it refuses them. Nothing is stored. */
+  close(): void {
+    this.#isOpen = false;
+    this.#decide(this.#routing);
+  }
+
   /**
    * Resolves once the members have agreed on how keys map to shards. Rejects if the timeout expires or the signal is
    * aborted first.

@@ -5,11 +5,14 @@
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { kv } from '../../../src/client/store/open.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
+import { detectMachine } from '../../../src/engine/backup/detect-machine.ts';
 import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts';
 import { restore } from '../../../src/engine/backup/restore.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { setStateAside } from '../../../src/storage/datadir/spare-state.ts';
 import { effort } from '../../support/effort.ts';
 import { ROOT } from './disk.ts';
 import { acceptUntilItVotes, EPISODES, expectVote } from './episodes.ts';
@@ -448,6 +451,37 @@ test('removing the last voter with old code switches no shard that still needs i
   // Loading takes real time, so it happens before time becomes virtual.
   await loadHostedMachine(next);
   await expectToPass([3, 6], script, { machine: old, shards: 8 });
+});
+
+for (const machine of ['kv', urlOf({ kind: 'plain', version: 1, defect: 'none' })])
+  test(`close ends the calls that wait for a new node's peers (${machine === 'kv' ? 'kv' : 'machine'})`, async () => {
+    const script: Script = async (operator) => {
+      const host = operator.newHost({ members: [1, 2], bootstrap: true }, 1);
+      host.start();
+      await operator.until('the node is open', () => host.node !== undefined);
+      const node = host.node as Node;
+      const outcomes: unknown[] = [];
+      await host.execute(() => {
+        const [store, options] = [kv(node), { timeout: 60_000 }];
+        for (const call of [store.put('{a}b', 'v', options), store.get('{a}b', options), store.count({}, options)])
+          call.catch((error: { code: string }) => outcomes.push(error.code));
+      });
+      await host.stop('close');
+      assert.equal(outcomes, new Array(3).fill('ERR_SYNOD_CLOSED'));
+    };
+    await expectToPass([1], script, { machine });
+  });
+
+test('a restored directory still shows its machine once a start has set the state aside', async () => {
+  await expectToPass([1], async (operator) => {
+    const [host] = await operator.bootstrap([1]);
+    await operator.expectService(host);
+    assert.ok(await host.backUp());
+    const copy = `${ROOT}/copy`;
+    await host.execute(() => restore(host.paths.backup, copy));
+    await host.execute(() => setStateAside(copy));
+    assert.is(await host.execute(() => detectMachine(copy)), 'kv');
+  });
 });
 
 test.run();

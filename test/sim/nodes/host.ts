@@ -7,6 +7,7 @@ import { openNode } from '../../../src/engine/open-node.ts';
 import { type Call, type Outcome, perform } from './calls.ts';
 import { Disk, type Entry, ROOT } from './disk.ts';
 import type { History } from './history.ts';
+import { THREAD_FAILURE } from './threads.ts';
 import { executeTool, type Paths, type Tool } from './tools.ts';
 import { Process, type World } from './world.ts';
 
@@ -197,7 +198,8 @@ export class Host {
     } catch (error) {
       const { code, message } = error as SynodError;
       this.around.trace(`  the backup of node ${this.id} fails: ${message}`);
-      return CALL_ERRORS.test(code) || this.isFaulty ? false : falseIfKilled(error);
+      const isExpected = CALL_ERRORS.test(code) || this.isFaulty || String(message).includes(THREAD_FAILURE);
+      return isExpected ? false : falseIfKilled(error);
     } finally {
       this.#isBackingUp = false;
     }

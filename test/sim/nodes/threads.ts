@@ -18,6 +18,7 @@ import { type Resource, type SimEvent, Thread, type World } from './world.ts';
 const WAKE_MS = 0.1;
 /** A worker that always has work lets the other threads run after this many iterations. */
 const TURNS_MAX = 16;
+export const THREAD_FAILURE = 'the thread cannot load its module';
 
 export class SimPort extends EventEmitter {
   peer: SimPort | undefined;
@@ -184,7 +185,7 @@ export class SimPool extends EventEmitter {
       if (data.block === undefined && process.failsThreadStart) {
         process.failsThreadStart = false;
         // As in piscina, the task stays queued.
-        world.schedule(world.current, 1, () => this.emit('error', new Error('the thread cannot load its module')));
+        world.schedule(world.current, 1, () => this.emit('error', new Error(THREAD_FAILURE)));
         return;
       }
       // The steps of one snapshot must stay in order, so only the long tasks start after a random delay.
