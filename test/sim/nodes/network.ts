@@ -17,6 +17,8 @@ export class Network {
   latencyMs = 1;
   /** The rate in bytes per millisecond at which each socket of a slow host sends. */
   readonly slow = new Map<number, number>();
+  /** When the last of all bytes that have been sent arrives. The backlog of a slow link outlasts its slowness. */
+  drainedMs = 0;
   /** The sockets that have carried HTTP. */
   readonly httpSockets = new Set<SimSocket>();
   #ports = 0;
@@ -228,6 +230,7 @@ class SimSocket extends Duplex implements Resource {
     // The small gap keeps rounding from reordering two arrivals.
     this.#lastArrival = Math.max(this.#lastArrival + 1e-6, world.now + this.#network.latency());
     this.#lastArrival += (bytes?.length ?? 0) / (this.#network.slow.get(this.thread.process.host) ?? Infinity);
+    this.#network.drainedMs = Math.max(this.#network.drainedMs, this.#lastArrival);
     world.schedule(peer.thread, this.#lastArrival - world.now, () => peer.destroyed || peer.push(bytes));
   }
 }

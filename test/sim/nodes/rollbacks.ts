@@ -229,7 +229,10 @@ class Walk {
     const members = this.#members;
     await this.#runOnly(members);
     let serving = await this.#maybeSlowly(members, () => this.#serve(members, LONG_MS));
-    if (serving.length < members.length) serving = await this.#serve(members, LONG_MS);
+    if (serving.length < members.length) {
+      const backlogMs = Math.max(0, operator.network.drainedMs - around.world.now);
+      serving = await this.#serve(members, LONG_MS + backlogMs);
+    }
     const lacksVote = (host: Host): boolean => serving.length === 0 || host.node?.status().withoutVote?.length !== 0;
     const waiting = [...this.#rolledBack].filter((host) => !isShutOut(host) && lacksVote(host));
     // Beside a majority that serves, two rolled-back voters still wait for each other.
