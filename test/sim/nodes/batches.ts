@@ -12,7 +12,7 @@ const SELF = fileURLToPath(import.meta.url);
 /** All nodes die at the end of a story. V8 would then discard the code that it has optimized for their objects. */
 const V8_FLAGS = ['--retain-maps-for-n-gc=1000000', '--no-flush-bytecode', '--no-allocation-site-pretenuring'];
 /** Optimized code still dies with the closures that it has inlined, so less of it is made. */
-const COMPILER_FLAGS = ['--interrupt-budget=500000', '--max-inlined-bytecode-size-cumulative=200'];
+const COMPILER_FLAGS = ['--max-inlined-bytecode-size-cumulative=200'];
 const HEAP_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=32', '--min-semi-space-size=32'];
 /**
  * By default, glibc raises this threshold whenever a large buffer is freed. It then takes the nodes' large and mostly
