@@ -250,7 +250,7 @@ export interface Migration {
 export interface Migrated {
   /** A digest of the migration's writes, or 0. */
   digest: number;
-  /** True if `migrate` ran without reading `context.version`, and so converted the state to its own code's version. */
+  /** True if `migrate` changed the state without reading `context.version`, and so produced its own code's version. */
   ignoredVersion: boolean;
 }
 

@@ -71,6 +71,46 @@ test('a state that is ahead of its shard is served by the matching rules, and re
   assert.throws(() => replica.restart(shop(2)), /version 3/);
 });
 
+test('a migrate that has nothing to convert leaves a shard as the code of the logged version does', () => {
+  const convertAll = (prices: number[], from: number) => prices.map((price) => convert(price, from, 3));
+  const plain = (version: number) =>
+    defineMachine<Command, unknown, unknown, number[]>({
+      version,
+      init: () => [],
+      migrate: (prices, from) => (version < 3 ? prices : convertAll(prices, from)),
+      apply(prices, { price }, context) {
+        if (price > 5) prices.push(price);
+        return context.version;
+      },
+      query: (prices) => prices[0],
+    });
+  const stored = (version: number) =>
+    defineMachine<Command, unknown, unknown>({
+      version,
+      state: 'store',
+      migrate(state, from) {
+        for (const price of convertAll(state.get('prices') ?? [], from)) state.put('prices', [price]);
+      },
+      apply(state, { price }, context) {
+        state.put(price > 5 ? 'prices' : 'other', [price]);
+        return context.version;
+      },
+      query: (state) => state.get<number[]>('prices')?.[0],
+    });
+  for (const machine of [plain, stored])
+    for (const atSwitch of [2, 3]) {
+      const replica = new AppliedMachine(machine(1));
+      replica.switchTo(1);
+      replica.propose('a', { price: 5 });
+      replica.restart(machine(atSwitch));
+      replica.switchTo(2);
+      assert.is(replica.propose('a', { price: 500 }), 2);
+      replica.restart(machine(3));
+      replica.switchTo(3);
+      assert.is(replica.read('a'), 519);
+    }
+});
+
 test('switches of an earlier release keep its results, and a later switch does not repeat their steps', () => {
   for (const [isEarlierRelease, price] of [
     [true, 538],
