@@ -167,7 +167,9 @@ export class SnapshotReceiver {
     if (this.isRestoring || !this.#isUseful(watermark) || !Number.isSafeInteger(size) || size <= 0) return;
     const receiving = this.#receiving;
     if (receiving !== undefined) {
-      const isGone = from === receiving.from && message[SNAPSHOT_OFFER_WHY] === OFFER_INSTEAD;
+      // A snapshot that is taken again at the same slot replaces the earlier one, and may have another size.
+      const isReplaced = receiving.target.watermark === watermark && receiving.size !== size;
+      const isGone = from === receiving.from && (isReplaced || message[SNAPSHOT_OFFER_WHY] === OFFER_INSTEAD);
       if (receiving.isPublishing || !(isGone || this.isSilent)) return;
       const isSame = receiving.target.watermark === watermark && receiving.size === size;
       if (!isGone && (isSame || from === receiving.from)) {

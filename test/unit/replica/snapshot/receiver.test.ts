@@ -173,6 +173,14 @@ test('a peer with a newer snapshot is first asked for the partial one, and the n
   assert.equal(asked.at(-1), [1, 10, 0, FETCH_FROM]);
 });
 
+test('a transfer starts over if its sender has replaced the snapshot with one of another size', () => {
+  const { asked, offer, part, bytes, receiver } = make();
+  offer();
+  part(0, 16);
+  receiver.onOffer(message(SNAPSHOT_OFFER, { from: 1, slot: 9, aux: bytes.length + 8 }));
+  assert.equal([asked.at(-1), receiver.progress], [[1, 9, 0, FETCH_FROM], { bytes: 0, size: bytes.length + 8 }]);
+});
+
 test('a snapshot that fails verification makes its sender check its own copy', () => {
   const { asked, offer, part, bytes, medium, receiver } = make();
   offer();
