@@ -33,6 +33,8 @@ import {
 
 const NAME = /^([0-9a-f]{16})\.snap$/;
 const HEX_DIGITS = 16;
+/** These failures of a task say nothing about its file. */
+const NOT_CHECKED = /^(the snapshot thread failed|EMFILE|ENFILE|ENOMEM)\b/;
 
 /**
  * A task for a thread that may block. 'flush' writes a part of `file` to disk. 'publish' makes the file durable,
@@ -183,7 +185,8 @@ export class FileSnapshotStore implements SnapshotStore {
   verify(watermark: Slot): () => number {
     let state = SNAPSHOT_PUBLISHING;
     this.#request(wholeOf('verify', this.#path(watermark), watermark), (failure) => {
-      state = failure === '' ? SNAPSHOT_PUBLISHED : SNAPSHOT_FAILED;
+      // The file may be the only copy. A peer that finds it damaged asks for another check.
+      state = failure === '' || NOT_CHECKED.test(failure) ? SNAPSHOT_PUBLISHED : SNAPSHOT_FAILED;
     });
     return () => state;
   }

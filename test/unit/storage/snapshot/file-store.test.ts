@@ -157,6 +157,15 @@ test('the snapshot worker reads a published file to its end and reports whether 
   assert.is(late(), SNAPSHOT_FAILED);
 });
 
+test('a check that cannot run does not condemn the file', () => {
+  const medium = open();
+  for (const failure of ['the snapshot thread failed: no module', 'EMFILE: too many open files', 'EIO: i/o error']) {
+    const answer = medium.verify(5);
+    medium.settle((tasks.at(-1) as PublishTask).id, failure);
+    assert.is(answer(), failure.startsWith('EIO') ? SNAPSHOT_FAILED : SNAPSHOT_PUBLISHED);
+  }
+});
+
 test('one damaged file is kept for inspection, and disk usage counts all files', () => {
   const medium = open();
   for (const watermark of [5, 6]) {
