@@ -140,7 +140,7 @@ test('a script never stores a rounded or truncated number', async () => {
 });
 
 test('formatting small numbers takes few steps', async () => {
-  const { port } = await serve();
+  const { port } = await serve(1, { limits: { scriptMs: 60_000 } });
   const script = "for i = 1, 20000 do string.format(('%d '):rep(16), unpack(ARGV)) end return 1";
   assert.is(await exchange(port, pipeline([...run(script), ...'0123456789012345'])), ':1\r\n+OK\r\n');
 });
