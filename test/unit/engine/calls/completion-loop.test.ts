@@ -1,4 +1,4 @@
-/** The loop turns while there is work, sleeps while there is none, and always lets the event loop in. */
+/** The loop polls while there is work, sleeps while there is none, and regularly yields to the event loop. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CompletionLoop } from '../../../../src/engine/calls/completion-loop.ts';
