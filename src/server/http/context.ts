@@ -6,6 +6,7 @@
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
 import type { MachineStatus } from '../../api/status.ts';
+import { KEY_HEADROOM_BYTES } from '../../base/limits.ts';
 import type { HttpSessions, OpenSession } from './sessions.ts';
 
 export interface RouteContext {
@@ -71,6 +72,11 @@ interface PayloadGate {
 export function admit(target: ClientTarget, key: string, payload: Uint8Array, isCommand: boolean): Uint8Array {
   const isShardOf = (other: string): boolean => target.shardOf(other) === target.shardOf(key);
   return target.rollout?.gate?.admit(payload, isCommand, { key, isShardOf }) ?? payload;
+}
+
+/** The bytes by which a body may exceed `payloadBytesMax`, because a client adds the routing key for a machine. */
+export function keyHeadroom(target: ClientTarget): number {
+  return target.rollout?.gate === undefined ? 0 : KEY_HEADROOM_BYTES;
 }
 
 /** The fields that the status of a cluster and that of a node have in common. */

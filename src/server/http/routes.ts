@@ -21,10 +21,10 @@ import { pipeline } from 'node:stream/promises';
 import type { ReadOptions } from '../../api/options.ts';
 import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
-import { GROUPS_MAX, KEY_HEADROOM_BYTES } from '../../base/limits.ts';
+import { GROUPS_MAX } from '../../base/limits.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
 import type { RequiredRole } from './auth.ts';
-import { admit, type RouteContext, type TargetStatus, unreadyShards } from './context.ts';
+import { admit, keyHeadroom, type RouteContext, type TargetStatus, unreadyShards } from './context.ts';
 import { HttpError, type HttpExchange } from './exchange.ts';
 import { KV_PATH, knownRouting, serveKey } from './kv-routes.ts';
 import { OPENAPI } from './openapi.ts';
@@ -135,8 +135,7 @@ function metrics(exchange: HttpExchange, { target, ownMetrics }: RouteContext): 
 /** Reads a command or query. A new node can add the routing key for a machine only once it has met its peers. */
 async function payloadOf(exchange: HttpExchange, context: RouteContext, timeout: number): Promise<Uint8Array> {
   const { target } = context;
-  const headroom = target.rollout?.gate === undefined ? 0 : KEY_HEADROOM_BYTES;
-  const body = await exchange.body(context.payloadBytesMax, headroom);
+  const body = await exchange.body(context.payloadBytesMax, keyHeadroom(target));
   if (target.rollout?.gate !== undefined && target.routing instanceof Promise)
     await KvCalls.of(target).inOrder(() => {}, { timeout, signal: exchange.signal });
   return body;

@@ -7,8 +7,7 @@
  *   POST /session/close?token=
  */
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
-import { KEY_HEADROOM_BYTES } from '../../base/limits.ts';
-import type { RouteContext } from './context.ts';
+import { keyHeadroom, type RouteContext } from './context.ts';
 import type { HttpExchange } from './exchange.ts';
 import { knownRouting } from './kv-routes.ts';
 
@@ -39,8 +38,7 @@ export async function proposeInSession(exchange: HttpExchange, context: RouteCon
   const token = exchange.text('token');
   const number = exchange.integer('number', 1, Number.MAX_SAFE_INTEGER);
   const timeout = exchange.timeout(context.timeoutMs);
-  const headroom = target.rollout?.gate === undefined ? 0 : KEY_HEADROOM_BYTES;
-  const body = await exchange.body(context.payloadBytesMax + headroom);
+  const body = await exchange.body(context.payloadBytesMax, keyHeadroom(target));
   let key = keyOfCommand?.(body);
   // Validating the command calls this function to ask whether a key is in the session's shard. That shard is not known
   // yet, so the function only records the key, and `checkShard` verifies it later.
