@@ -5,6 +5,7 @@
 import { moduleUrl } from '../../platform/module-url.ts';
 import { makeThreadPool, type ThreadPool } from '../../platform/thread-pool.ts';
 import type { WorkerMessage } from '../../replica/worker/protocol.ts';
+import { THREAD_FAILED } from '../../storage/snapshot/file-store.ts';
 
 export type PublishTask = Extract<WorkerMessage, { kind: 'publish' }>['task'];
 
@@ -47,7 +48,7 @@ export class SnapshotPublisher {
       await this.#pool.run({ ...task, native: this.#native });
       return '';
     } catch (error) {
-      if (this.#failure !== earlier) return `the snapshot thread failed: ${String(this.#failure?.error)}`;
+      if (this.#failure !== earlier) return `${THREAD_FAILED}: ${String(this.#failure?.error)}`;
       return error instanceof Error ? error.message : String(error);
     }
   }

@@ -33,8 +33,10 @@ import {
 
 const NAME = /^([0-9a-f]{16})\.snap$/;
 const HEX_DIGITS = 16;
+/** The start of a task's failure if its thread has failed. */
+export const THREAD_FAILED = 'the snapshot thread failed';
 /** These failures of a task say nothing about its file. */
-const NOT_CHECKED = /^(the snapshot thread failed|EMFILE|ENFILE|ENOMEM)\b/;
+const NOT_CHECKED = new RegExp(`^(${THREAD_FAILED}|EMFILE|ENFILE|ENOMEM)\\b`);
 
 /**
  * A task for a thread that may block. 'flush' writes a part of `file` to disk. 'publish' makes the file durable,
