@@ -300,13 +300,15 @@ export class CatchUp {
    * ensures K3: if the first requested slot is truncated, the newest snapshot is offered instead
    * ensures K10: an empty request is a probe; it is answered with its first slot, or not at all
    * ensures K11: a snapshot that is cheaper than the slots it covers is offered too, once per FAR_SLOTS slots
+   * ensures K12: a snapshot is offered instead of the slots that it covers up to a version switch, because the member
+   * may run later code, whose migration can give another result
    */
   onFetch(message: Float64Array): void {
     const state = this.#state;
     this.note(message[M_FROM] as MemberIndex, message[M_COMMIT] as Slot);
     const first = message[M_SLOT] as Slot;
     const isProbe = message[FETCH_END] === first;
-    if (first < state.truncationPoint) {
+    if (first < state.truncationPoint || first < Math.min(state.switchEnd, state.snapshotWatermark)) {
       if (!isProbe) this.#offer(message[M_FROM] as MemberIndex);
       return;
     }

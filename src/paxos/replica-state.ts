@@ -195,6 +195,8 @@ export class ReplicaState {
   stopSlot: Slot = -1;
   /** The first slot that is still in this replica's log. Earlier slots were deleted after a snapshot covered them. */
   truncationPoint: Slot = 0;
+  /** No applied slot from this one on switches the machine's version. */
+  switchEnd: Slot = 0;
   /**
    * The newest durable snapshot covers all slots below `snapshotWatermark` and is `snapshotBytes` long. Both are 0 if
    * there is no snapshot.

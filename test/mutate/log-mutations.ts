@@ -108,6 +108,20 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
     ['unit/paxos/catch-up', 'property/catch-up'],
   ),
   m(
+    'replica/group/driver',
+    'this.applier.version.switches !== switches',
+    'false',
+    'a new member repeats a migration with later code (K12)',
+    ['sim/nodes/cases'],
+  ),
+  m(
+    'replica/group/driver',
+    'this.applier.version.active > 0',
+    'false',
+    'a new member repeats a migration of restarted peers with later code (K12)',
+    ['sim/nodes/cases'],
+  ),
+  m(
     'paxos/leader-heartbeat',
     'configuration.quorums.voters & ~this.#burdened',
     'configuration.quorums.voters',

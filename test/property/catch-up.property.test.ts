@@ -1,6 +1,6 @@
 /**
  * Checks what a replica serves to lagging peers, and how snapshots affect it, for any state and request: K1, K2, K3,
- * K4, K6, K7, K8, K9, K10, K11.
+ * K4, K6, K7, K8, K9, K10, K11, K12.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -101,6 +101,23 @@ test('K11: a snapshot is offered beside the log only if it is cheaper, and never
       const kinds = drain(state.outbox).map(({ kind }) => kind);
       assert.equal(kinds, isCheaper ? ['LEARNED', 'SNAPSHOT_OFFER'] : ['LEARNED']);
     }),
+  );
+});
+
+test('K12: a version switch is served only until a snapshot covers it, and every fetch gets an answer', () => {
+  fc.assert(
+    fc.property(fc.nat(39), fc.nat(40), fc.nat(39), (switchSlot, watermark, first) => {
+      const { state, catchUp } = make({ commit: 40, truncation: 0, votes: [] });
+      state.switchEnd = switchSlot + 1;
+      catchUp.published(watermark, 1000, 0);
+      catchUp.onFetch(message(FETCH, { slot: first, aux: 40 }));
+      const actions = drain(state.outbox);
+      const served = actions.filter(({ kind }) => kind === 'LEARNED').map(({ slot }) => slot);
+      if (watermark > switchSlot) assert.not.ok(served.includes(switchSlot));
+      if (first > switchSlot) assert.is(served[0], first);
+      assert.ok(served[0] === first || (actions[0].kind === 'SNAPSHOT_OFFER' && actions[0].slot > first));
+    }),
+    { numRuns: 300 },
   );
 });
 

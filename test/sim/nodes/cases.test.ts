@@ -14,15 +14,17 @@ import type { Node } from '../../../src/engine/node.ts';
 import { loadHostedMachine } from '../../../src/machine/load.ts';
 import { setStateAside } from '../../../src/storage/datadir/spare-state.ts';
 import { effort } from '../../support/effort.ts';
+import { Coverage } from './coverage.ts';
 import { ROOT } from './disk.ts';
 import { acceptUntilItVotes, EPISODES, expectVote } from './episodes.ts';
 import { expectToPass } from './expect.ts';
 import { trouble } from './fragile-machine.ts';
 import { History } from './history.ts';
 import { DIRECTORY, type Host, KEYS } from './host.ts';
-import { urlOf } from './ledger.ts';
+import { type Account, urlOf } from './ledger.ts';
 import type { Operator } from './operator.ts';
 import { type Script, seedsFrom } from './simulate.ts';
+import { createStage } from './story.ts';
 
 const test = suite('sim node cases');
 
@@ -452,6 +454,37 @@ test('removing the last voter with old code switches no shard that still needs i
   await loadHostedMachine(next);
   await expectToPass([3, 6], script, { machine: old, shards: 8 });
 });
+
+for (const isRestarted of [false, true])
+  test(`a new member with later code does not repeat a migration of ${isRestarted ? 'restarted' : 'running'} peers`, async () => {
+    const releases = [1, 2, 3].map((version) => urlOf({ kind: 'plain', version, defect: 'none' }));
+    const script: Script = async (operator) => {
+      const [key] = KEYS;
+      operator.hasMachine = true;
+      const { ledger } = createStage(operator, new Coverage(), new Set(), operator.prng).workloads;
+      const [host] = await operator.bootstrap([1]);
+      const write = () => operator.until('a command is applied', () => ledger.call(host, key, true));
+      const restart = async () => {
+        await host.stop('close');
+        host.start();
+        await write();
+      };
+      await write();
+      host.machine = releases[1];
+      await restart();
+      await operator.until('the switch has a snapshot', () => host.node?.status().shards[0].snapshot.taken === 1);
+      if (isRestarted) await restart();
+      operator.machine = releases[2];
+      const added = await operator.offer(2);
+      await operator.change(host, { voters: [host, added], standbys: [] });
+      const read = () => added.perform([{ name: 'read', keys: [key], command: { key, value: '' } }]);
+      const [{ result }] = await added.execute(read);
+      assert.equal((result as Account).versions, [1, 2]);
+    };
+    // Loading takes real time, so it happens before time becomes virtual.
+    for (const release of releases) await loadHostedMachine(release);
+    await expectToPass([1], script, { machine: releases[0], shards: 1, snapshotsKept: 3 });
+  });
 
 for (const machine of ['kv', urlOf({ kind: 'plain', version: 1, defect: 'none' })])
   test(`close ends the calls that wait for a new node's peers (${machine === 'kv' ? 'kv' : 'machine'})`, async () => {

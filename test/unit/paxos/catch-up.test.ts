@@ -247,6 +247,21 @@ test('K11: a snapshot is offered beside the log if it is cheaper', () => {
   );
 });
 
+test('K12: a snapshot is offered instead of the slots up to a version switch', () => {
+  const { state, catchUp } = make();
+  const answer = (slot: number) => {
+    catchUp.onFetch(message(FETCH, { slot, aux: slot + 1 }));
+    return drain(state.outbox).map(({ kind }) => kind);
+  };
+  state.window.advance(20);
+  state.switchEnd = 10;
+  assert.equal(answer(9), ['LEARNED']);
+  catchUp.published(12, 1000, 0);
+  assert.equal([answer(0), answer(9), answer(10)], [['SNAPSHOT_OFFER'], ['SNAPSHOT_OFFER'], ['LEARNED']]);
+  catchUp.withdrawn(0, 0);
+  assert.equal(answer(9), ['LEARNED']);
+});
+
 test('a replica that is far behind moves from the leader to a follower that answers its probe', () => {
   const { state, catchUp } = make();
   const learner = new Learner(state);
