@@ -1,5 +1,5 @@
 /**
- * Runs many seeds in child processes that are tuned for them. A seed that kills its process counts as a failure, and the
+ * Runs many seeds in child processes that are tuned for them. A seed that kills or blocks its process counts as a failure, and the
  * run goes on. This file is also the child's entry point.
  */
 import { fork } from 'node:child_process';
@@ -19,6 +19,11 @@ const HEAP_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=32', '--min-s
  * untouched buffers from its heap, must clear them, and never returns their pages.
  */
 const MALLOC = { MALLOC_MMAP_THRESHOLD_: `${1 << 16}`, MALLOC_TRIM_THRESHOLD_: `${1 << 26}` };
+
+/** A process is replaced after this many seeds, because its heaps fragment and it keeps all its optimized code. */
+const SEEDS_PER_PROCESS = 1000;
+/** A process that reports no result for this long is in an endless loop. */
+const SILENCE_MS = 600_000;
 
 /** The seeds from `from` up to, but not including, `end`, in steps of `step`. */
 interface Batch {
@@ -49,14 +54,18 @@ export async function simulateInBatches(
   const work = async (batch: Batch): Promise<void> => {
     while (batch.from < batch.end && !isStopped) {
       const execArgv = [...process.execArgv, ...V8_FLAGS, ...COMPILER_FLAGS, ...HEAP_FLAGS];
-      const child = fork(SELF, [JSON.stringify(batch)], { execArgv, env: { ...process.env, ...MALLOC } });
+      const end = Math.min(batch.end, batch.from + SEEDS_PER_PROCESS * batch.step);
+      const child = fork(SELF, [JSON.stringify({ ...batch, end })], { execArgv, env: { ...process.env, ...MALLOC } });
+      const watchdog = setTimeout(() => child.kill('SIGKILL'), SILENCE_MS);
       const report = (result: NodesResult): void => {
+        watchdog.refresh();
         batch.from += batch.step;
         isStopped ||= !onResult(result);
         if (isStopped) child.kill();
       };
       const [code, signal] = await once(child.on('message', report), 'close');
-      if (batch.from < batch.end) report(crashOf(batch.from, signal ?? code));
+      if (batch.from < end) report(crashOf(batch.from, signal ?? code));
+      clearTimeout(watchdog);
     }
   };
   const batchOf = (_: unknown, job: number) => ({

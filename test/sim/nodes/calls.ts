@@ -15,6 +15,11 @@ export const CALL_MS = 1000;
 export const HOLD_MS = 800;
 const WORK_MS = 200;
 const timeout = CALL_MS;
+export const NOT_APPLIED = /^ERR_SYNOD_(TIMEOUT|NO_LEADER|CLOSED|UPGRADING|ABORTED|UNREACHABLE)$/;
+const MAYBE_APPLIED = /^(ERR_SYNOD_(OUTCOME_UNKNOWN|REPLY_EVICTED|LOST)|killed)$/;
+
+/** True if the faults of a story can cause an error with this code. */
+export const isExplained = (code: string): boolean => NOT_APPLIED.test(code) || MAYBE_APPLIED.test(code);
 
 export interface Call {
   name: keyof typeof CALLS;
@@ -139,7 +144,9 @@ const CALLS = {
   /** Writes a key under the lock of the same name. */
   async lock({ handle, store, key, value }: Context) {
     const held = await lock(handle, key, { ttlMs: HOLD_MS, timeout });
-    const revision = await store.put(key, value, { held, timeout }).catch(() => undefined);
+    const revision = await store.put(key, value, { held, timeout }).catch((error: { code: string }) => {
+      if (!isExplained(error.code)) throw error;
+    });
     await held.release();
     return { token: held.token, revision };
   },
@@ -161,14 +168,23 @@ const CALLS = {
 
   addJob: ({ handle, key, value, options }: Context) => queue<string>(handle, key).add(value, options),
 
-  /** Processes jobs for a moment. Each job writes the key that consists of the queue's name and its value. */
-  work: ({ handle, store, key }: Context) =>
-    within(WORK_MS, (signal) =>
+  /**
+   * Processes jobs for a moment. Each job writes the key that consists of the queue's name and its value. Resolves with
+   * the values of the jobs that have done so.
+   */
+  async work({ handle, store, key }: Context) {
+    const done: string[] = [];
+    await within(WORK_MS, (signal) =>
       queue<string>(handle, key, { attemptsMax: 1000 }).process(
-        async (job) => void (await store.put(key + job.value, '1', { timeout })),
+        async ({ value }) => {
+          await store.put(key + value, '1', { timeout });
+          done.push(value);
+        },
         { ttlMs: HOLD_MS, concurrency: 4, signal, timeout },
       ),
-    ),
+    );
+    return done;
+  },
 
   propose: (context: Context) => callMachine('propose', context.command, context),
   read: (context: Context) => callMachine('read', context.key, context),

@@ -1,14 +1,12 @@
 /** Sends the calls of the workloads to embedded handles and to a remote client, and classifies their errors. */
 import { isDeepStrictEqual } from 'node:util';
 import { type Client, openClient } from '../../../src/client/remote/client.ts';
-import { CALL_MS, type Call, type Outcome, perform } from './calls.ts';
+import { CALL_MS, type Call, isExplained, NOT_APPLIED, type Outcome, perform } from './calls.ts';
 import type { Coverage } from './coverage.ts';
 import { type Host, Killed } from './host.ts';
 import type { Operator } from './operator.ts';
 
 const RETRIES_MAX = 4;
-const NOT_APPLIED = /^ERR_SYNOD_(TIMEOUT|NO_LEADER|CLOSED|UPGRADING|ABORTED|UNREACHABLE)$/;
-const MAYBE_APPLIED = /^(ERR_SYNOD_(OUTCOME_UNKNOWN|REPLY_EVICTED|LOST)|killed)$/;
 
 /** A node's embedded handle, or the remote client. */
 export type Endpoint = Host | 'remote';
@@ -45,7 +43,7 @@ export class Clients {
     const wasFaulty = isFaulty();
     const outcomes = await this.#send(endpoint, calls);
     for (const [at, { code, message }] of outcomes.entries()) {
-      if (code === undefined || NOT_APPLIED.test(code) || MAYBE_APPLIED.test(code)) continue;
+      if (code === undefined || isExplained(code)) continue;
       if (!wasFaulty && !isFaulty()) around.world.fail(`${calls[at].name} at ${nameOf(endpoint)} fails: ${message}`);
     }
     return outcomes;

@@ -90,11 +90,18 @@ async function outage(operator: Operator): Promise<void> {
   await bringBack();
 }
 
+const watermarks = ({ node }: Host): number[] => node?.status().shards.map((one) => one.commitWatermark) ?? [];
+
+/** `host` has just reported that it is ready. If it is a voter, it must accept the slots that follow `chosen`. */
+function expectWithinWindow({ voters, around }: Operator, host: Host, chosen: readonly number[]): void {
+  if (voters.includes(host) && watermarks(host).some((watermark, shard) => watermark + WINDOW_SLOTS < chosen[shard]))
+    around.world.fail(`node ${host.id} is ready but cannot vote: it is at slots ${watermarks(host)} of ${chosen}`);
+}
+
 /** A voter misses many slots, and perhaps a snapshot. As soon as it reports that it is ready, it must be able to vote. */
 async function longAbsence(operator: Operator): Promise<void> {
   const { prng, network } = operator;
   const [absent, writer] = operator.shuffled(operator.voters);
-  const watermarks = ({ node }: Host): number[] => node?.status().shards.map((one) => one.commitWatermark) ?? [];
   await operator.stop([absent]);
   const { latencyMs } = network;
   network.latencyMs = 0.2;
@@ -110,10 +117,7 @@ async function longAbsence(operator: Operator): Promise<void> {
     if (absent.process === undefined) absent.start();
     return absent.node !== undefined && absent.execute(isReady).catch(falseIfKilled);
   });
-  if (watermarks(absent).some((watermark, shard) => watermark + WINDOW_SLOTS < missed[shard]))
-    operator.around.world.fail(
-      `node ${absent.id} is ready but cannot vote: it is at slots ${watermarks(absent)} of ${missed}`,
-    );
+  expectWithinWindow(operator, absent, missed);
   network.latencyMs = latencyMs;
   await expectVote(operator, absent);
 }
@@ -215,10 +219,12 @@ async function removedNodeReturns(operator: Operator): Promise<void> {
 /** A member returns with a copy of any age, perhaps from a time when it was the only voter. */
 async function oldCopy(operator: Operator): Promise<void> {
   const { host, directory, commandLine } = operator.prng.pick(operator.copies);
+  const chosen = watermarks(host);
   await operator.stop([host]);
   host.putBack(directory, false);
   host.start(operator.prng.chance(0.6) ? commandLine : { members: idsOf(operator.members) });
   await operator.ready([host]);
+  expectWithinWindow(operator, host, chosen);
   await expectVote(operator, host);
 }
 
@@ -255,6 +261,7 @@ async function lostDisk(operator: Operator): Promise<void> {
   const { prng, members } = operator;
   const former = members.find((member) => operator.soleVoters.has(member));
   const host = former !== undefined && prng.chance(0.8) ? former : prng.pick(members);
+  const chosen = watermarks(host);
   if (prng.chance(0.2)) {
     operator.count('rejoin before the others');
     await operator.stop(members);
@@ -266,6 +273,7 @@ async function lostDisk(operator: Operator): Promise<void> {
   await operator.idle(300);
   await operator.start(members);
   await operator.ready([host]);
+  expectWithinWindow(operator, host, chosen);
   operator.network.latencyMs = latencyMs;
   await expectVote(operator, host);
 }

@@ -119,6 +119,11 @@ export class History {
     };
   }
 
+  /** True if a write of `value` to `key` has begun. */
+  wasWritten(key: string, value: string): boolean {
+    return this.#written.get(value)?.key === key;
+  }
+
   #observe(node: number, key: string, position: Position): void {
     const { era, revision, value } = position;
     const name = `${key} ${revision}`;

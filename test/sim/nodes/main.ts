@@ -10,7 +10,7 @@ import { simulateInBatches } from './batches.ts';
 import { runOnProcesses } from './real-world.ts';
 import { shrink } from './shrink.ts';
 import { type NodesResult, simulateNodes } from './simulate.ts';
-import { EPISODES_MAX, type StoryOptions } from './story.ts';
+import { EPISODES_MAX, isPart, STORY_EPISODES, type StoryOptions } from './story.ts';
 import { Totals } from './totals.ts';
 
 const SEEDS_MAX = 10_000_000;
@@ -23,12 +23,12 @@ const PORTS_PER_EPISODE = 40;
 const STEPS_SHOWN = 40;
 
 const flag = (name: string, doc: string) => ({ name, default: false, allowed: 'no value', doc });
-const list = (name: string, doc: string) => ({
+const list = (name: string, doc: string, isKnown: (item: string) => boolean) => ({
   name,
   default: undefined,
-  allowed: 'a list with commas',
+  allowed: 'a list with commas, of names from the table of a run',
   doc,
-  parse: String,
+  parse: (text: string) => (text.split(',').every(isKnown) ? text : undefined),
 });
 const FLAGS = [
   whole('seeds', 100, 1, SEEDS_MAX, 'number of seeds'),
@@ -39,8 +39,8 @@ const FLAGS = [
   whole('seconds', undefined, 1, 1_000_000, 'start no further seed after this time'),
   whole('jobs', 1, 1, 256, 'number of simulating processes'),
   whole('episodes', undefined, 1, 1000, 'episodes per seed; each seed draws the number by default'),
-  list('without', 'features, and episodes by name or number, to leave out'),
-  list('only', 'the episodes to draw from'),
+  list('without', 'features, and episodes by name or number, to leave out', isPart),
+  list('only', 'the episodes to draw from', (name) => Object.hasOwn(STORY_EPISODES, name)),
   flag('processes', 'run on real processes'),
   flag('first', 'stop at the first violation'),
   flag('trace', "print the operator's steps and the nodes' logs"),
@@ -87,7 +87,8 @@ await runCommand('npm run verify -- nodes', FLAGS, async (values) => {
     if (!isFailure) return hasTime();
     console.log(`VIOLATION seed ${result.seed}, at ${result.violation}\n  ${result.summary.slice(-2).join(' ')}`);
     printReplay(result.seed, omitted);
-    if (failures.length === 0) failures.push(result);
+    // A seed that has ended its process has no parts, and would end this process too.
+    if (failures.length === 0 && result.parts.length > 0) failures.push(result);
     return values['first'] !== true && hasTime();
   };
   if (isReal) {

@@ -9,7 +9,17 @@ import type { Tool } from './tools.ts';
 
 /** How long any step may take while a majority is healthy, in virtual milliseconds. */
 const PATIENCE_MS = 30_000;
+/** The longest time from the start of one wait to the start of the next. */
+const HANG_MS = 4 * PATIENCE_MS;
 const POLL_MS = 50;
+/** These exceed the number of disk changes that a tool usually makes. */
+const DISK_CHANGES: Readonly<Record<Tool['name'], number>> = {
+  accept: 40,
+  backup: 40,
+  recover: 64,
+  reshard: 400,
+  restore: 64,
+};
 const STOPS: readonly Stop[] = ['close', 'kill', 'power cut'];
 
 export interface Members {
@@ -100,6 +110,7 @@ export class Operator implements Members {
 
   async until(what: string, holds: () => Promise<boolean> | boolean): Promise<void> {
     const { world } = this.around;
+    world.deadline = { wait: what, time: world.now + this.allow(HANG_MS) };
     for (const end = world.now + this.allow(PATIENCE_MS); !(await holds()); await world.sleep(POLL_MS))
       if (world.now > end) {
         for (const host of this.members) this.around.trace(`  node ${host.id} is at ${host.describe()}`);
@@ -185,14 +196,18 @@ export class Operator implements Members {
     this.around.trace(
       `synod ${tool.name}${tool.without === undefined ? '' : ` --without ${tool.without}`} at node ${host.id}`,
     );
-    const cutAt = this.prng.chance(0.3) ? this.prng.range(1, tool.name === 'reshard' ? 400 : 40) : Infinity;
+    const cutAt = this.prng.chance(0.3) ? this.prng.range(1, DISK_CHANGES[tool.name]) : Infinity;
     await host.runTool(tool, cutAt).catch(async (error: unknown) => {
       if (!(error instanceof Killed)) throw error;
       this.count('power cut in a tool');
-      if (tool.name === 'restore') host.wipe();
       await host.runTool(tool).catch((again: SynodError) => {
+        if (tool.name === 'restore' && again.code === 'ERR_SYNOD_DIRECTORY_MISMATCH') {
+          host.wipe();
+          return host.runTool(tool);
+        }
         // The retry may fail because the first run had already completed before the power cut.
         if (tool.name !== 'recover' || !host.has('restored.json')) throw again;
+        return undefined;
       });
     });
     if (!this.prng.fork(`repeat ${this.around.world.events}`).chance(0.15)) return;

@@ -18,6 +18,8 @@ import type { Process } from './world.ts';
 const EXIT_MS = 20_000;
 /** The time that all threads of a process get to stop after SIGSTOP. */
 const STOP_MS = 30;
+/** A node whose id is a multiple of this runs without the addon, so that both implementations meet in one cluster. */
+const FALLBACK_IDS = 5;
 /** A snapshot of a volume differs from a copy in that this file keeps its inode. */
 const STAMP = 'stamp.json';
 
@@ -124,7 +126,7 @@ export class ProcessHost extends Host {
   /** Resolves with a stand-in that has the methods of a node that the episodes use. */
   protected override async open({ logger, ...options }: NodeOptions, process: Process): Promise<Node> {
     const child = await this.#fork(process, (text) => logger?.info({}, text));
-    await child.request('open', options);
+    await child.request('open', { ...options, ...(this.id % FALLBACK_IDS === 0 && { native: 'off' }) });
     const call =
       (method: string) =>
       (...args: unknown[]) =>

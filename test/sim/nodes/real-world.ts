@@ -10,6 +10,7 @@ import { Disk } from './disk.ts';
 import { Network } from './network.ts';
 import { ProcessHost, type Site, signal } from './process-host.ts';
 import { type NodesResult, Run } from './simulate.ts';
+import { compareStoredStates } from './stored-states.ts';
 import type { StoryOptions } from './story.ts';
 import { Process, type SimEvent, type Thread, World } from './world.ts';
 
@@ -52,6 +53,7 @@ class RealWorld extends World {
     while (!this.#isOver && this.violation === '') {
       await delay(CLOCK_MS);
       this.now = performance.now() - this.#startMs;
+      this.checkDeadline();
     }
     this.#isOver = true;
   }
@@ -87,7 +89,7 @@ export async function runOnProcesses(
   process.on('uncaughtException', onError);
   for (const name of SIGNALS) process.on(name, onSignal);
   try {
-    return await run.play(options);
+    return await run.play(options, compareStoredStates);
   } finally {
     run.story?.closeClients();
     await Promise.all(hosts.map((host) => host.end()));

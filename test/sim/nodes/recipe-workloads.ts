@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Entry } from '../../../src/client/store/types.ts';
 import { type Call, HOLD_MS } from './calls.ts';
-import { type Clients, isAnswered, isRefused, nameOf } from './clients.ts';
+import { type Clients, type Endpoint, isAnswered, isRefused, nameOf } from './clients.ts';
 import { KEYS } from './host.ts';
 import { releaseOf } from './ledger.ts';
 import type { LedgerWorkload } from './ledger-workload.ts';
@@ -31,14 +31,20 @@ export class LockWorkload implements Workload {
   }
 
   async round(): Promise<void> {
-    await this.#clients.coverage.during('locks', () => Promise.all([this.#hold(), this.#hold()]));
+    const hold = () => this.#hold(this.#clients.pick());
+    await this.#clients.coverage.during('locks', () => Promise.all([hold(), hold()]));
   }
 
-  async #hold(): Promise<void> {
+  finish({ host }: Dump): Promise<void> {
+    return this.#clients.operator.until(`node ${host.id} writes under a lock`, () => this.#hold(host));
+  }
+
+  /** Resolves with true if the guarded write was acknowledged. */
+  async #hold(endpoint: Endpoint): Promise<boolean> {
     const { timeline, around } = this.#clients.operator;
-    const [began, endpoint] = [timeline.now(), this.#clients.pick()];
+    const began = timeline.now();
     const [outcome] = await this.#clients.send(endpoint, [{ name: 'lock', keys: [LOCK], values: ['1'] }]);
-    if (!isAnswered(outcome) || !timeline.isIntactSince(began)) return;
+    if (!isAnswered(outcome) || !timeline.isIntactSince(began)) return false;
     const { token, revision } = outcome.result as { token: number; revision: number | undefined };
     for (const other of this.#holders) {
       if (other.token === token || (other.time < began && other.token > token))
@@ -47,6 +53,7 @@ export class LockWorkload implements Workload {
         around.world.fail(`a former holder of a lock has written: the tokens are ${token} and ${other.token}`);
     }
     this.#holders.push({ token, revision, time: timeline.now() });
+    return revision !== undefined;
   }
 }
 
@@ -54,7 +61,11 @@ export class LockWorkload implements Workload {
 export class QueueWorkload implements Workload {
   readonly #clients: Clients;
   readonly #prng: Prng;
-  #added: { value: string; time: number }[] = [];
+  /** `doneAt` is the time of the first reply which showed that the job had made its write. */
+  #added: { value: string; time: number; doneAt: number }[] = [];
+  /** The number of workers, and the last time at which one may have done a job without reporting it. */
+  #workers = 0;
+  #unreportedAt = 0;
   readonly #refused: string[] = [];
   #jobs = 0;
 
@@ -63,19 +74,39 @@ export class QueueWorkload implements Workload {
     this.#prng = prng;
   }
 
-  /** With holes, the removal of a job may survive the write that the job made. */
-  lose({ time, hasHoles }: Loss): void {
-    this.#added = this.#added.filter((job) => job.time <= time && !hasHoles);
+  /**
+   * With holes, the removal of a job may survive the write that the job made after the mark. After a rollback, that can
+   * also happen to a job that has not run yet.
+   */
+  lose({ time, hasHoles, repeatsTokens }: Loss): void {
+    const isUncertain = this.#workers > 0 || this.#unreportedAt > time || repeatsTokens;
+    this.#added = this.#added.filter(
+      (job) => job.time <= time && (!hasHoles || job.doneAt <= time || (job.doneAt === Infinity && !isUncertain)),
+    );
+    for (const job of this.#added) if (job.doneAt > time) job.doneAt = Infinity;
   }
 
   async round(): Promise<void> {
     const { operator, coverage } = this.#clients;
     const [began, value] = [operator.timeline.now(), `${++this.#jobs}`];
-    const call: Call = { name: this.#prng.chance(0.7) ? 'addJob' : 'work', keys: [QUEUE], values: [value] };
+    if (!this.#prng.chance(0.7)) return coverage.during('queues', () => this.#work());
+    const call: Call = { name: 'addJob', keys: [QUEUE], values: [value] };
     const [outcome] = await coverage.during('queues', () => this.#clients.send(this.#clients.pick(), [call]));
-    if (call.name === 'addJob' && isRefused(outcome)) this.#refused.push(QUEUE + value);
-    if (call.name === 'addJob' && isAnswered(outcome) && operator.timeline.isIntactSince(began))
-      this.#added.push({ value, time: operator.timeline.now() });
+    if (isRefused(outcome)) this.#refused.push(QUEUE + value);
+    if (isAnswered(outcome) && operator.timeline.isIntactSince(began))
+      this.#added.push({ value, time: operator.timeline.now(), doneAt: Infinity });
+  }
+
+  async #work(): Promise<void> {
+    const { timeline } = this.#clients.operator;
+    const began = timeline.now();
+    this.#workers += 1;
+    const [outcome] = await this.#clients.send(this.#clients.pick(), [{ name: 'work', keys: [QUEUE] }]);
+    this.#workers -= 1;
+    if (!isAnswered(outcome) || !timeline.isIntactSince(began)) this.#unreportedAt = timeline.now();
+    else
+      for (const job of this.#added)
+        if ((outcome.result as string[]).includes(job.value)) job.doneAt = Math.min(job.doneAt, timeline.now());
   }
 
   async finish({ host }: Dump): Promise<void> {
@@ -154,7 +185,8 @@ export class MassExpiry implements Workload {
         );
     if (!this.#isDone) return;
     const [{ result = holds }] = await clients.send(clients.pick(), [{ name: 'count', keys: [EXPIRING] }]);
-    // Log time is rounded to milliseconds.
+    // The clock of real processes advances only at events, and log time is rounded to milliseconds.
+    if ((result as number) < holds) await world.sleep(0);
     if ((result as number) < holds && world.now + 2 < startMs + ttlMs && timeline.isIntactSince(began))
       world.fail(`keys have expired early: ${result} of ${holds} are left`);
     await world.sleep(Math.max(0, startMs + ttlMs - network.latencyMs - world.now));
@@ -174,28 +206,45 @@ export class MassExpiry implements Workload {
 
 const largeValue = (round: number): string => ''.padEnd(3000, `${round} `);
 
-/** Writes enough bytes that logs and snapshots take a while to travel. */
+/** Writes enough bytes that logs and snapshots take a while to travel. The last acknowledged value must survive. */
 export class LargeValues implements Workload {
   readonly #clients: Clients;
   #rounds = 0;
+  #acknowledged: { round: number; time: number }[] = [];
 
   constructor(clients: Clients) {
     this.#clients = clients;
   }
 
+  lose({ time }: Loss): void {
+    this.#acknowledged = this.#acknowledged.filter((write) => write.time <= time);
+  }
+
   async round(): Promise<void> {
-    const call: Call = { name: 'putMany', keys: [`${BULK}0`, `${BULK}1`], values: [largeValue(++this.#rounds)] };
-    await this.#clients.coverage.during('large values', () => this.#clients.send(this.#clients.pick(), [call]));
+    const { operator, coverage } = this.#clients;
+    const [began, round] = [operator.timeline.now(), ++this.#rounds];
+    const call: Call = { name: 'putMany', keys: [`${BULK}0`, `${BULK}1`], values: [largeValue(round)] };
+    const [outcome] = await coverage.during('large values', () => this.#clients.send(this.#clients.pick(), [call]));
+    if (isAnswered(outcome) && operator.timeline.isIntactSince(began))
+      this.#acknowledged.push({ round, time: operator.timeline.now() });
   }
 
   async audit({ host }: Dump): Promise<void> {
     const entry = await this.#clients.insist<Entry<string> | undefined>(host, { name: 'get', keys: [`${BULK}0`] });
-    if (entry !== undefined && entry.value !== largeValue(Number.parseInt(entry.value, 10)))
-      this.#clients.operator.around.world.fail(`node ${host.id} has a large value that was never written`);
+    const { world } = this.#clients.operator.around;
+    const round = entry === undefined ? 0 : Number.parseInt(entry.value, 10);
+    if (entry !== undefined && entry.value !== largeValue(round))
+      world.fail(`node ${host.id} has a large value that was never written`);
+    // A write with an unknown outcome may have been applied at any later time.
+    const rounds = [0, ...this.#acknowledged.map((write) => write.round)];
+    if (rounds.slice(0, -1).includes(round))
+      world.fail(`node ${host.id} lacks an acknowledged large value: it has number ${round} of ${rounds.at(-1)}`);
   }
 }
 
-/** Stale reads in one process must never go backward. */
+const STALE_READ: Call = { name: 'get', keys: [KEYS[0]], options: { consistency: 'stale' } };
+
+/** Stale reads return written values, never go backward in one process, and catch up in the end. */
 export class StaleReads implements Workload {
   readonly #clients: Clients;
   #revisions = new WeakMap<Process, number>();
@@ -213,15 +262,23 @@ export class StaleReads implements Workload {
     const [began, host] = [operator.timeline.now(), this.#clients.pick()];
     if (host === 'remote' || host.process === undefined) return;
     const { process } = host;
-    const call: Call = { name: 'get', keys: [KEYS[0]], options: { consistency: 'stale' } };
-    const [outcome] = await coverage.during('stale reads', () => this.#clients.send(host, [call]));
+    const [outcome] = await coverage.during('stale reads', () => this.#clients.send(host, [STALE_READ]));
     if (!isAnswered(outcome) || process !== host.process || !operator.timeline.isIntactSince(began)) return;
-    const [before = 0, { revision = 0 } = {}] = [
-      this.#revisions.get(process),
-      outcome.result as Entry<string> | undefined,
-    ];
+    const entry = outcome.result as Entry<string> | undefined;
+    const [before, revision] = [this.#revisions.get(process) ?? 0, entry?.revision ?? 0];
+    if (entry !== undefined && !operator.around.history.wasWritten(KEYS[0], entry.value))
+      operator.around.world.fail(
+        `a stale read at node ${host.id} returns a value that was never written: ${entry.value}`,
+      );
     if (revision < before)
       operator.around.world.fail(`stale reads at node ${host.id} go backward: from revision ${before} to ${revision}`);
     this.#revisions.set(process, revision);
+  }
+
+  finish({ host }: Dump): Promise<void> {
+    const read = (call: Call) => this.#clients.insist(host, call);
+    return this.#clients.operator.until(`a stale read at node ${host.id} is current`, async () =>
+      isDeepStrictEqual(await read({ name: 'get', keys: [KEYS[0]] }), await read(STALE_READ)),
+    );
   }
 }

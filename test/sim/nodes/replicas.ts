@@ -44,17 +44,17 @@ const { applyValue, image, restore } = Applier.prototype;
 const { applyChosen } = GroupDriver.prototype;
 const replyMemory = makeReplyMemory();
 
-function hashOf(chunks: readonly Uint8Array[]): string {
+/** Clears the padding in `chunks`, which must therefore be copies. */
+export function hashOfImage(chunks: readonly Uint8Array[]): string {
+  const [, , sessions] = new Float64Array(chunks[1].buffer);
+  for (const replies of chunks.slice(2, 2 + sessions)) clearPadding(replies);
   const hash = createHash('sha1');
   for (const chunk of chunks) hash.update(chunk);
   return hash.digest('base64');
 }
 
 function imageOf(applier: Applier): Uint8Array[] {
-  const chunks = Array.from({ [Symbol.iterator]: () => image.call(applier) }, (chunk) => new Uint8Array(chunk));
-  const [, , sessions] = new Float64Array(chunks[1].buffer);
-  for (const replies of chunks.slice(2, 2 + sessions)) clearPadding(replies);
-  return chunks;
+  return Array.from({ [Symbol.iterator]: () => image.call(applier) }, (chunk) => new Uint8Array(chunk));
 }
 
 /** The padding between the stored replies of a session is never read, and differs between replicas. */
@@ -153,12 +153,12 @@ export class ReplicaOracle {
     const isRestored = isFirst && this.#prng.chance(isInterrupted ? 0.7 : 0.5 / replica.slotsPerImage);
     if ((slot * (this.#isAfterEpisode ? LATE_FACTOR : 1)) % replica.slotsPerImage !== 0 && !isRestored) return;
     const chunks = imageOf(applier);
-    const hash = hashOf(chunks);
+    const hash = hashOfImage(chunks);
     const size = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
     replica.slotsPerImage = SLOTS_MIN << Math.max(0, Math.ceil(Math.log2(size / SMALL_IMAGE_BYTES) / 2));
     this.#compare('states', `after ${place}`, hash, host.id);
     if (replica.copy !== undefined) this.#operator.tally('compared restored copies');
-    if (replica.copy !== undefined && hashOf(imageOf(replica.copy.applier)) !== hash)
+    if (replica.copy !== undefined && hashOfImage(imageOf(replica.copy.applier)) !== hash)
       world.fail(
         `a replica that was restored at slot ${replica.copy.slot} differs from node ${host.id} after ${place}`,
       );

@@ -102,12 +102,15 @@ export class Run {
     this.operator = new Operator(around, network, prng);
   }
 
-  async play(script: Script | StoryOptions): Promise<NodesResult> {
+  /** `checkEnd` runs after a story. */
+  async play(script: Script | StoryOptions, checkEnd?: Script): Promise<NodesResult> {
     const { operator } = this;
     const { world, history } = operator.around;
     const story = new Story(new Prng(this.#seed).fork('story'), typeof script === 'function' ? {} : script);
     this.story = story;
-    await world.run(() => (typeof script === 'function' ? script(operator) : story.play(operator)));
+    await world.run(() =>
+      typeof script === 'function' ? script(operator) : story.play(operator).then(() => checkEnd?.(operator)),
+    );
     return {
       ...{ seed: this.#seed, violation: world.violation, virtualMs: world.now, events: world.events },
       counts: { ...operator.counts, writes: history.writes, reads: history.reads },

@@ -42,7 +42,7 @@ export class StoreModel {
 
   /** True if `entry` is what a read of `key` must return. */
   explains(key: string, entry: Entry<string> | undefined): boolean {
-    return isDeepStrictEqual(this.#read(key, entry), entry);
+    return isDeepStrictEqual(this.clone().#read(key, entry), entry);
   }
 
   /** Applies a call, and returns the reply that it must have. `claimed` is its actual reply, if there was one. */
@@ -127,7 +127,7 @@ export class StoreModel {
 
   #read(key: string, claimed: Claimed): object | undefined {
     const found = this.find(key);
-    return found && { value: found.value, revision: revisionOf(found, claimed) };
+    return found && { value: found.value, revision: this.#revisionOf(found, claimed) };
   }
 
   /** A watch may end early, but must not skip, repeat or reorder a change. */
@@ -135,14 +135,25 @@ export class StoreModel {
     const first = this.changes.findIndex(({ revision }) => revision === after) + 1;
     return this.changes.slice(first, first + claimed.length).map((change, at) => {
       const { key, value } = change;
-      const revision = revisionOf(change, claimed[at]);
+      const revision = this.#revisionOf(change, claimed[at]);
       return value === undefined
         ? { type: 'delete', key, revision, isExpired: false }
         : { type: 'put', key, value, revision };
     });
   }
-}
 
-function revisionOf({ revision, above }: Version, claimed: Claimed): number | string {
-  return revision ?? (claimed?.revision > above ? claimed.revision : `a revision above ${above}`);
+  /** The first reply that shows the revision of a change fixes it. Changes of different keys may share a revision. */
+  #revisionOf(change: Version, claimed: Claimed): number | string {
+    if (change.revision !== undefined) return change.revision;
+    const [place, revision] = [this.changes.indexOf(change), claimed?.revision];
+    const isOrdered = this.changes.every((other, at) => {
+      if (other.revision === undefined) return true;
+      return other.revision === revision ? other.key !== change.key : other.revision < revision === at < place;
+    });
+    if (!(revision > change.above && isOrdered)) return `a revision above ${change.above}, in the order of the changes`;
+    // Clones share their versions.
+    this.changes[place] = { ...change, revision };
+    this.#revision = Math.max(this.#revision, revision);
+    return revision;
+  }
 }

@@ -201,6 +201,21 @@ export class StoreWorkload implements Workload {
     });
   }
 
+  /** In a healthy cluster, a watch must also deliver the writes since an earlier revision. */
+  async finish({ host }: Dump): Promise<void> {
+    if (!this.#clients.features.has('watches')) return;
+    await this.#clients.operator.until(`a resumed watch at node ${host.id} delivers`, async () => {
+      const keys = [`{w}${++this.#values}`];
+      const puts = ['1', '2'].map((value): Call => ({ name: 'put', keys, values: [value] }));
+      const [after, revision] = (await this.#clients.send(host, puts)).map(
+        ({ result }) => result as number | undefined,
+      );
+      if (after === undefined) return false;
+      const [{ result }] = await this.#clients.send(host, [{ name: 'watch', keys, after, count: 1 }]);
+      return isDeepStrictEqual(result, [{ type: 'put', key: keys[0], value: '2', revision }]);
+    });
+  }
+
   async audit(dump: Dump): Promise<void> {
     if (this.#clients.features.has('watches')) await this.#auditWatch(dump);
     for (const { keys, unknown, possible } of this.#sequences) {

@@ -18,6 +18,21 @@ test('the store model takes a revision from a reply only if it rises', () => {
   assert.is(model.apply({ name: 'put', keys: ['l'], values: ['2'] }, 7), 'a revision above 7');
 });
 
+test('the store model keeps the first revision that a read shows', () => {
+  const model = new StoreModel();
+  const read = (revision: number) => model.apply({ name: 'get', keys: ['k'] }, { value: '2', revision });
+  model.apply({ name: 'put', keys: ['k'], values: ['1'] }, 5);
+  model.apply({ name: 'increment', keys: ['k'], values: ['1'] });
+  const overtaken = model.clone();
+  assert.equal([read(9), read(6)], new Array(2).fill({ value: '2', revision: 9 }));
+  assert.is(model.apply({ name: 'put', keys: ['l'], values: ['1'] }, 6), 'a revision above 9');
+  overtaken.apply({ name: 'put', keys: ['l'], values: ['1'] }, 8);
+  assert.equal(
+    [7, 9, 6].map((revision) => overtaken.explains('k', { value: '2', revision })),
+    [true, false, true],
+  );
+});
+
 test('the store model notices a change that a watch skips', () => {
   const model = new StoreModel();
   for (const revision of [1, 2, 3]) model.apply({ name: 'put', keys: ['k'], values: [`${revision}`] }, revision);

@@ -131,6 +131,10 @@ export interface StoryOptions {
   only?: readonly string[] | undefined;
 }
 
+/** True if `StoryOptions.without` can name `part`. */
+export const isPart = (part: string): boolean =>
+  /^(\d+|overlaps|machine|standbys)$/.test(part) || Object.hasOwn(SHARES, part) || Object.hasOwn(STORY_EPISODES, part);
+
 export function createStage(operator: Operator, coverage: Coverage, features: ReadonlySet<string>, prng: Prng): Stage {
   const clients = new Clients(operator, coverage, features);
   const workloads = new Workloads(clients, prng);

@@ -4,6 +4,7 @@ import { formatPairs, pairOf } from './coverage.ts';
 import { canOverlap, FEATURES } from './story.ts';
 
 const RAREST_SHOWN = 8;
+const MISSING_SHOWN = 4;
 
 function pairsThat(isPossible: boolean): string[] {
   return FEATURES.flatMap((one, at) =>
@@ -41,7 +42,10 @@ export class Totals {
 
   get progress(): string {
     const cost = `, ${Math.round(this.#cpuMs / 1000)} CPU s, at most ${Math.round(this.#residentBytes / 2 ** 20)} MiB per process`;
-    return `${this.ran} seeds, ${this.failed} failed, ${this.missingPairs.length} pairs to go${this.#cpuMs > 0 ? cost : ''}`;
+    const { missingPairs } = this;
+    const names =
+      missingPairs.length > 0 && missingPairs.length <= MISSING_SHOWN ? ` (${missingPairs.join('; ')})` : '';
+    return `${this.ran} seeds, ${this.failed} failed, ${missingPairs.length} pairs to go${names}${this.#cpuMs > 0 ? cost : ''}`;
   }
 
   print(): void {

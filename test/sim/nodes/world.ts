@@ -81,6 +81,8 @@ export class World {
   violation = '';
   /** Short intervals fire at most this often, as on a busy machine. They would cause a fifth of all events. */
   shortIntervalMs = 1;
+  /** The operator's latest wait, and the time by which the next one must begin. It ends a run in which a call hangs. */
+  deadline = { wait: '', time: Infinity };
   readonly #heap: SimEvent[] = [];
   #serial = 0;
   #eventsAtInstant = 0;
@@ -124,6 +126,11 @@ export class World {
 
   fail(text: string): void {
     this.violation ||= `${(this.now / 1000).toFixed(3)} s: ${text}`;
+  }
+
+  protected checkDeadline(): void {
+    if (this.now > this.deadline.time)
+      this.fail(`no progress: a step hangs at or after the wait until ${this.deadline.wait}`);
   }
 
   /** Reports an uncaught error. A killed thread may throw anything, because its system calls fail. */
@@ -172,6 +179,7 @@ export class World {
     if (this.#eventsAtInstant > EVENTS_PER_INSTANT_MAX)
       this.fail(`node ${thread.process.host} is in a busy loop: ${String(run).replace(/\s+/g, ' ').slice(0, 200)}`);
     this.now = time;
+    this.checkDeadline();
     this.current = thread;
     this.events += 1;
     try {
