@@ -67,4 +67,11 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
     'story: fencing tokens repeat after a restore of a shard without kv state',
     STORIES,
   ),
+  m(
+    'engine/availability',
+    'slotsBehind > VOTING_LAG_SLOTS_MAX',
+    'false',
+    'story: a node that is too far behind to vote reports that it is ready',
+    STORIES,
+  ),
 ];

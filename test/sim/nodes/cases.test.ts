@@ -457,7 +457,7 @@ test('removing the last voter with old code switches no shard that still needs i
 
 for (const isRestarted of [false, true])
   test(`a new member with later code does not repeat a migration of ${isRestarted ? 'restarted' : 'running'} peers`, async () => {
-    const releases = [1, 2, 3].map((version) => urlOf({ kind: 'plain', version, defect: 'none' }));
+    const releases = [0, 1, 3].map((version) => urlOf({ kind: 'plain', version, defect: 'none' }));
     const script: Script = async (operator) => {
       const [key] = KEYS;
       operator.hasMachine = true;
@@ -465,7 +465,7 @@ for (const isRestarted of [false, true])
       const [host] = await operator.bootstrap([1]);
       const write = () => operator.until('a command is applied', () => ledger.call(host, key, true));
       const restart = async () => {
-        await host.stop('close');
+        await host.stop('kill');
         host.start();
         await write();
       };
@@ -479,11 +479,11 @@ for (const isRestarted of [false, true])
       await operator.change(host, { voters: [host, added], standbys: [] });
       const read = () => added.perform([{ name: 'read', keys: [key], command: { key, value: '' } }]);
       const [{ result }] = await added.execute(read);
-      assert.equal((result as Account).versions, [1, 2]);
+      assert.equal((result as Account).versions, [0, 1]);
     };
     // Loading takes real time, so it happens before time becomes virtual.
     for (const release of releases) await loadHostedMachine(release);
-    await expectToPass([1], script, { machine: releases[0], shards: 1, snapshotsKept: 3 });
+    await expectToPass([1], script, { machine: releases[0], shards: 1 });
   });
 
 for (const machine of ['kv', urlOf({ kind: 'plain', version: 1, defect: 'none' })])

@@ -16,6 +16,7 @@ const SELECTED: readonly [seeds: number[], only: string[]][] = [
   [[2, 18], ['failing migration']],
   [[7], ['older backup']],
   [[992], []],
+  [[12], ['long absence']],
   [
     [146, 153],
     ['added machine', 'offline backup'],
