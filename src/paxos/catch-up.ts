@@ -300,8 +300,8 @@ export class CatchUp {
    * ensures K3: if the first requested slot is truncated, the newest snapshot is offered instead
    * ensures K10: an empty request is a probe; it is answered with its first slot, or not at all
    * ensures K11: a snapshot that is cheaper than the slots it covers is offered too, once per FAR_SLOTS slots
-   * ensures K12: a snapshot is offered instead of the slots that it covers up to a version switch, because the member
-   * may run later code, whose migration can give another result
+   * ensures K12: a slot below both the last version switch and the newest snapshot is not served, because the member may
+   * run later code, whose migration can give another result; the snapshot is offered instead
    */
   onFetch(message: Float64Array): void {
     const state = this.#state;

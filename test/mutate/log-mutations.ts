@@ -122,6 +122,13 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
     ['sim/nodes/cases'],
   ),
   m(
+    'replica/snapshot/manager',
+    'state.switchEnd = watermark;',
+    '',
+    'after a restart, a short lag costs a whole snapshot (K12)',
+    ['sim/nodes/cases'],
+  ),
+  m(
     'paxos/leader-heartbeat',
     'configuration.quorums.voters & ~this.#burdened',
     'configuration.quorums.voters',

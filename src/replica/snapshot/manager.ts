@@ -43,7 +43,7 @@ import { SnapshotReceiver } from './receiver.ts';
 import { SnapshotSchedule } from './schedule.ts';
 import { FETCH_FROM, SnapshotSender } from './sender.ts';
 import type { SnapshotThrottle } from './throttle.ts';
-import { isDamage, readContext, restoreSnapshot, SnapshotWriter } from './writer.ts';
+import { isDamage, readContext, readMachineVersion, restoreSnapshot, SnapshotWriter } from './writer.ts';
 
 /**
  * A replica that is missing the snapshot for its truncated log asks a peer for a snapshot at this interval, in ticks.
@@ -218,7 +218,20 @@ export class SnapshotManager {
     for (const _step of restoreSnapshot(store, clusterId, watermark, driver, crc, onBytes));
     driver.startFrom(watermark, size, members, tail);
     driver.restored(watermark);
+    this.#lowerSwitchEnd();
     this.#describe();
+  }
+
+  /** No switch lies between two snapshots of one machine version, so peers may fetch the log from the older one on. */
+  #lowerSwitchEnd(): void {
+    const { driver, store, clusterId, crc } = this.#options;
+    const { state } = driver.replica;
+    for (const watermark of store.list().reverse()) {
+      if (watermark >= state.switchEnd) continue;
+      const name = { clusterId, group: driver.groupId, watermark };
+      if (readMachineVersion(store, name, crc) !== driver.applier.version.active) return;
+      state.switchEnd = watermark;
+    }
   }
 
   /** Requests a snapshot of this group. It starts as soon as no other snapshot is in progress. */

@@ -13,13 +13,16 @@ import {
   readSnapshotChain,
   readSnapshotMembers,
   SnapshotEncoder,
+  type SnapshotName,
 } from '../../storage/snapshot/format.ts';
 import {
+  type OpenSnapshot,
   SNAPSHOT_FAILED,
   SNAPSHOT_PUBLISHED,
   type SnapshotStore,
   type SnapshotTarget,
 } from '../../storage/snapshot/store.ts';
+import { machineOfImage } from '../apply/machine-version.ts';
 import type { GroupDriver } from '../group/driver.ts';
 
 /**
@@ -276,6 +279,20 @@ export function readContext(store: SnapshotStore, watermark: Slot): SnapshotCont
     return { members: readSnapshotMembers(source), tail: readSnapshotChain(source) };
   } finally {
     source.close();
+  }
+}
+
+/** Returns the machine version that is active in a snapshot, or undefined if the snapshot cannot be read. */
+export function readMachineVersion(store: SnapshotStore, name: SnapshotName, crc: Crc): number | undefined {
+  let source: OpenSnapshot | undefined;
+  try {
+    source = store.open(name.watermark);
+    const [head] = readSnapshot(source, name, crc);
+    return machineOfImage(head)?.version ?? 0;
+  } catch {
+    return undefined;
+  } finally {
+    source?.close();
   }
 }
 

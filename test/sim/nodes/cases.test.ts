@@ -486,6 +486,22 @@ for (const isRestarted of [false, true])
     await expectToPass([1], script, { machine: releases[0], shards: 1 });
   });
 
+test('restarted peers with a versioned machine still serve the log since their previous snapshot', async () => {
+  const script: Script = async (operator) => {
+    const [late, ...others] = await operator.bootstrap([1, 2, 3]);
+    await operator.until('the first switch has its snapshots', () =>
+      operator.members.every(({ node }) => node?.status().shards[0].snapshot.taken === 1),
+    );
+    await late.stop('close');
+    await operator.expectService(others[0]);
+    await Promise.all(others.map((host) => host.stop('close')));
+    for (const host of operator.members) host.start();
+    await operator.expectService(late);
+    assert.is(late.node?.status().shards[0].snapshot.installed, 0);
+  };
+  await expectToPass([1], script, { machine: urlOf({ kind: 'plain', version: 1, defect: 'none' }), shards: 1 });
+});
+
 for (const machine of ['kv', urlOf({ kind: 'plain', version: 1, defect: 'none' })])
   test(`close ends the calls that wait for a new node's peers (${machine === 'kv' ? 'kv' : 'machine'})`, async () => {
     const script: Script = async (operator) => {
