@@ -157,6 +157,8 @@ export class SnapshotSender {
     const opened = this.#source(watermark);
     if (opened === undefined) {
       this.#serving[from] = undefined;
+      // Someone has deleted the newest snapshot. Offering it again would repeat this request forever.
+      if (watermark === this.#options.driver.replica.state.snapshotWatermark) this.#setAside(watermark);
       this.offer(from, true);
       return;
     }

@@ -132,6 +132,14 @@ test('a request for a deleted snapshot is answered with an offer of the newest, 
   );
 });
 
+test('a newest snapshot that is missing is withdrawn and replaced, not offered again', () => {
+  const { kit, medium, fetch, drain, damaged } = make();
+  kit.driver.replica.state.snapshotWatermark = 5;
+  medium.remove(5);
+  fetch(1, 0);
+  assert.equal([drain(), kit.driver.replica.state.snapshotWatermark, damaged], [[], 0, [0]]);
+});
+
 test('a suspect snapshot is verified in the background and not served meanwhile, and a damaged one is set aside', () => {
   const { kit, medium, fetch, drain, damaged } = make();
   kit.driver.replica.state.snapshotWatermark = 5;
