@@ -1,6 +1,6 @@
 /**
- * Runs many seeds in child processes that are tuned for them. A seed that kills or blocks its process counts as a failure, and the
- * run goes on. This file is also the child's entry point.
+ * Runs many seeds in child processes that are tuned for them. A seed that kills or blocks its process counts as a
+ * failure, and the run goes on. This file is also the child's entry point.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

@@ -12,7 +12,7 @@ const PATIENCE_MS = 30_000;
 /** The longest time from the start of one wait to the start of the next. */
 const HANG_MS = 4 * PATIENCE_MS;
 const POLL_MS = 50;
-/** These exceed the number of disk changes that a tool usually makes. */
+/** A power cut strikes a tool before one of its first so many disk changes, which usually are all of them. */
 const DISK_CHANGES: Readonly<Record<Tool['name'], number>> = {
   accept: 40,
   backup: 40,

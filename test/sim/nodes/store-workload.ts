@@ -61,7 +61,13 @@ class Sequence {
     this.keptUntil = Math.min(this.keptUntil, time);
     if (!hasHoles) return;
     const [first, ...others] = this.possible;
-    for (const key of this.keys) if (others.some((model) => model.find(key) !== first.find(key))) this.unknown.add(key);
+    const lastChange = ({ changes }: StoreModel, key: string): unknown => {
+      const at = changes.findLastIndex((change) => change.key === key);
+      return [at, changes[at]?.value];
+    };
+    for (const key of this.keys)
+      if (others.some((model) => !isDeepStrictEqual(lastChange(model, key), lastChange(first, key))))
+        this.unknown.add(key);
   }
 }
 

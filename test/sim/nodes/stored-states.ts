@@ -1,6 +1,7 @@
 /** Compares the replicas of real processes, which `replicas.ts` cannot watch, through their snapshot files. */
 import { join } from 'node:path';
 import { crc32c } from '../../../src/base/crc32c.ts';
+import type { Node } from '../../../src/engine/node.ts';
 import { SNAPSHOTS } from '../../../src/storage/datadir/node-metadata.ts';
 import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../../src/storage/snapshot/file-store.ts';
 import { readSnapshot, readSnapshotName, type SnapshotName } from '../../../src/storage/snapshot/format.ts';
@@ -17,12 +18,12 @@ function hashOfFile(path: string): string {
   }
 }
 
-/** Ends the hosts' clients, and requires that all members then store the same state at the same slot. */
+/** Stops the calls that each host makes by itself, and requires that all members then store the same state at the same slot. */
 export async function compareStoredStates(operator: Operator): Promise<void> {
   const { members, around } = operator;
   if (members.length === 1) return;
   for (const host of members) host.hasClient = false;
-  for (const { shard, appliedWatermark } of members[0].node?.status().shards ?? []) {
+  for (const { shard, appliedWatermark } of (members[0].node as Node).status().shards) {
     if (appliedWatermark === 0) continue;
     const folders = members.map(({ paths }) => join(paths.directory, SNAPSHOTS, `group-${shard}`));
     let slot = 0;
