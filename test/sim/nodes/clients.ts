@@ -38,12 +38,14 @@ export class Clients {
 
   /** Makes calls without waiting in between. An error that no fault of the story explains fails the run. */
   async send(endpoint: Endpoint, calls: readonly Call[]): Promise<Outcome[]> {
-    const { members, around } = this.operator;
+    const { members, around, timeline } = this.operator;
     const isFaulty = (): boolean => members.some((host) => host.isFaulty);
-    const wasFaulty = isFaulty();
+    const [wasFaulty, began] = [isFaulty(), timeline.now()];
     const outcomes = await this.#send(endpoint, calls);
     for (const [at, { code, message }] of outcomes.entries()) {
       if (code === undefined || isExplained(code)) continue;
+      // A remote watch can outlive its cluster, and the next one has no earlier changes.
+      if (code === 'ERR_SYNOD_REVISION_GONE' && !timeline.isIntactSince(began)) continue;
       if (!wasFaulty && !isFaulty()) around.world.fail(`${calls[at].name} at ${nameOf(endpoint)} fails: ${message}`);
     }
     return outcomes;
