@@ -10,6 +10,7 @@
  *
  *   ACCEPT, LEARNED   AUX2 = origin + 1, AUX = the hash at COMMIT or, in LEARNED, at SLOT
  *   ACCEPTED          AUX2 = origin + 1, VALUE_CRC = the hash at COMMIT
+ *   FORWARD           AUX2 = origin + 1, SLOT = the hash at COMMIT
  *   after the header of other requests and responses   | WATERMARK (2) | ORIGIN (2) | HASH | LAST_TERM |
  *
  * Release 0.3 ignores these fields and sends none, so it is neither compared nor sent a HISTORY frame.
@@ -22,6 +23,7 @@ import {
   ACCEPT,
   ACCEPTED,
   FETCH,
+  FORWARD,
   HEARTBEAT,
   HEARTBEAT_REPLY,
   HISTORY,
@@ -120,6 +122,7 @@ export class HistoryGuard {
   stamp(words: Int32Array, word: number): void {
     const chain = this.#chain;
     const kind = (words[word + FRAME_TYPE_WORD] >>> 8) & 0xff;
+    if (kind === FORWARD) writeSlot(words, word + FRAME_COMMIT_WORD, chain.end);
     if (hasHashInHeader(kind)) {
       const at = word + (kind === LEARNED ? FRAME_SLOT_WORD : FRAME_COMMIT_WORD);
       const watermark = fromWords(words[at], words[at + 1]);
@@ -151,10 +154,19 @@ export class HistoryGuard {
     ) {
       this.#send(from, 1);
       this.#onMismatch(message);
-    } else if (!wasDiffering) return kind !== HISTORY;
+    } else if (!wasDiffering) return kind !== HISTORY && !this.#isFromLongerLog(message);
     // The peer is probably ahead, so only it can tell whether the logs still differ.
     else if (hasTrailer && kind !== HISTORY) this.#send(from, 0);
     return false;
+  }
+
+  /**
+   * True if a member forwards commands to a leader whose log is too short to compare. The session ids of these commands
+   * may name other sessions in this log.
+   */
+  #isFromLongerLog(message: Float64Array): boolean {
+    const { replica } = this.#ports;
+    return message[M_KIND] === FORWARD && replica.isLeader && message[M_COMMIT] > replica.state.window.nextSlot;
   }
 
   #headerDiffers(message: Float64Array, words: Int32Array, word: number): boolean {
@@ -223,10 +235,11 @@ export class HistoryGuard {
 }
 
 function hasHashInHeader(kind: number): boolean {
-  return kind === ACCEPT || kind === ACCEPTED || kind === LEARNED;
+  return kind === ACCEPT || kind === ACCEPTED || kind === LEARNED || kind === FORWARD;
 }
 
 function hashWordOf(kind: number): number {
+  if (kind === FORWARD) return FRAME_SLOT_WORD;
   return kind === ACCEPTED ? FRAME_VALUE_CRC_WORD : FRAME_AUX_WORD;
 }
 

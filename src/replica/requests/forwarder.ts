@@ -31,6 +31,7 @@ import {
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { encodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
 import type { Transport } from '../../transport/transport.ts';
+import type { HistoryGuard } from '../group/history-guard.ts';
 import type { LaneServer } from './lane-server.ts';
 
 export interface ForwarderOptions {
@@ -39,6 +40,7 @@ export interface ForwarderOptions {
   epoch: Epoch;
   transport: Transport;
   bulk: BulkCopy;
+  history: Pick<HistoryGuard, 'stamp'>;
   /** Monotonic milliseconds, which the event loop updates once per iteration. */
   clockMs: Float64Array;
 }
@@ -47,6 +49,7 @@ export class Forwarder {
   readonly #groupId: GroupId;
   readonly #transport: Transport;
   readonly #bulk: BulkCopy;
+  readonly #history: ForwarderOptions['history'];
   readonly #clockMs: Float64Array;
   readonly #message = new Float64Array(MESSAGE_FIELDS);
   /**
@@ -73,6 +76,7 @@ export class Forwarder {
     this.#groupId = options.groupId;
     this.#transport = options.transport;
     this.#bulk = options.bulk;
+    this.#history = options.history;
     this.#clockMs = options.clockMs;
     this.#message[M_KIND] = FORWARD;
     this.#message[M_FROM] = options.self;
@@ -145,6 +149,7 @@ export class Forwarder {
     message[M_VALUE_CRC] = run[M_VALUE_CRC];
     message[FORWARD_PASSED] = 1;
     encodeFrame(transport.outWords, offset >> 2, this.#groupId, message);
+    this.#history.stamp(transport.outWords, offset >> 2);
     message[FORWARD_PASSED] = 0;
     transport.publish();
     return true;
@@ -166,6 +171,7 @@ export class Forwarder {
       return false;
     }
     encodeFrame(transport.outWords, offset >> 2, this.#groupId, message);
+    this.#history.stamp(transport.outWords, offset >> 2);
     transport.publish();
     return true;
   }

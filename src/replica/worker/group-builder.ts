@@ -344,6 +344,7 @@ export class GroupBuilder {
       epoch: driver.replica.state.configuration.epoch,
       transport: this.#transport,
       bulk: this.#bulk,
+      history: driver.history,
       clockMs: this.#clock.ms,
       driver,
       memberCount,

@@ -6,6 +6,7 @@ import { Configuration } from '../../../../src/paxos/configuration.ts';
 import * as M from '../../../../src/paxos/message.ts';
 import { Quorums } from '../../../../src/paxos/quorum.ts';
 import { Replica } from '../../../../src/paxos/replica.ts';
+import { LEADER } from '../../../../src/paxos/replica-state.ts';
 import { ForkError, HistoryGuard } from '../../../../src/replica/group/history-guard.ts';
 import { LogChain } from '../../../../src/replica/group/log-chain.ts';
 import type { GroupObserver } from '../../../../src/replica/group/ports.ts';
@@ -22,6 +23,7 @@ class Member {
   readonly clock = { ms: new Float64Array(1), read: () => {} };
   readonly warned: number[] = [];
   readonly sent: Int32Array[] = [];
+  readonly replica: Replica;
   readonly #guard: HistoryGuard;
   readonly #self: number;
   readonly #epoch: number;
@@ -35,6 +37,7 @@ class Member {
     chain.extend(log.length);
     const configuration = new Configuration(epoch, [1, 2, 3], self, new Quorums(3, undefined, undefined, voters));
     const replica = new Replica({ configuration, timing: TIMING, prng: new Prng(1), sameValue: () => true });
+    this.replica = replica;
     const outWords = new Int32Array(32);
     const claim = (_to: number, size: number): number => outWords.fill(0).fill(size, 0, 1)[1];
     const transport = { outWords, claim, publish: () => this.sent.push(outWords.slice()) } as unknown as Transport;
@@ -69,14 +72,23 @@ class Member {
 const isFork = (error: unknown): boolean => error instanceof ForkError;
 const STAMPED = [
   ...[M.PREPARE, M.PROMISE, M.ACCEPT, M.ACCEPTED, M.HEARTBEAT, M.HEARTBEAT_REPLY, M.STATUS_QUERY, M.STATUS_REPLY],
-  ...[M.FETCH, M.LEARNED, M.READ_INDEX, M.READ_INDEX_REPLY, M.TRANSFER],
+  ...[M.FETCH, M.LEARNED, M.READ_INDEX, M.READ_INDEX_REPLY, M.TRANSFER, M.FORWARD],
 ];
 
-test('T20: no vote, fetched value or read index passes between logs that differ in any earlier slot', () => {
+test('T20: no vote, fetched value, read index or command passes between logs that differ in any earlier slot', () => {
   for (const kind of STAMPED) {
     assert.not(new Member(0, 'abcd').admits(new Member(1, 'xbc').frame(kind)), M.kindName(kind));
     assert.ok(new Member(0, 'abcd').admits(new Member(1, 'abc').frame(kind)), M.kindName(kind));
   }
+});
+
+test('a leader takes no commands from a member whose log is longer than its own', () => {
+  const leader = new Member(0, 'ab');
+  const from = (log: string) => leader.admits(new Member(1, log).frame(M.FORWARD));
+  leader.replica.state.window.advance(2);
+  assert.ok(from('axc'), 'a relay may lag');
+  leader.replica.state.role = LEADER;
+  assert.equal([from('ab'), from('axc')], [true, false]);
 });
 
 test('the member that is behind is told, and then drops frames without a hash too', () => {
@@ -85,7 +97,7 @@ test('the member that is behind is told, and then drops frames without a hash to
   assert.not(ahead.admits(behind.frame(M.HEARTBEAT_REPLY)));
   ahead.deliver(behind);
   assert.not(behind.admits(ahead.frame(M.SNAPSHOT_OFFER)));
-  assert.not(ahead.admits(behind.frame(M.FORWARD)));
+  assert.not(ahead.admits(behind.frame(M.FORWARD, true)));
   assert.equal([ahead.warned, behind.warned, ahead.sent, behind.sent], [[2], [1], [], []]);
 });
 

@@ -17,6 +17,7 @@ function make() {
     epoch: 1,
     transport: {} as Transport,
     bulk: portableBulk,
+    history: { stamp: () => {} },
     clockMs: new Float64Array(1),
     driver: driver as unknown as GroupDriver,
     memberCount: 3,
