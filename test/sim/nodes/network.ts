@@ -53,7 +53,11 @@ export class Network {
         const accepted = new SimSocket(this, server.thread);
         socket.peer = accepted;
         accepted.peer = socket;
-        this.world.schedule(server.thread, 0, () => server.emit('connection', accepted));
+        // The program learns nothing of a connection that is reset before it is accepted.
+        const ignore = (): void => {};
+        accepted.on('error', ignore);
+        const accept = () => accepted.destroyed || server.emit('connection', accepted.off('error', ignore));
+        this.world.schedule(server.thread, 0, accept);
         socket.connecting = false;
         socket.emit('connect');
       }
