@@ -129,6 +129,13 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
     ['sim/nodes/cases'],
   ),
   m(
+    'replica/group/history-guard',
+    'writeSlot(words, word + FRAME_COMMIT_WORD, chain.end);',
+    ';',
+    'forwarded commands pass between logs that differ (T20)',
+    ['sim/nodes/nodes.long.test'],
+  ),
+  m(
     'paxos/leader-heartbeat',
     'configuration.quorums.voters & ~this.#burdened',
     'configuration.quorums.voters',
