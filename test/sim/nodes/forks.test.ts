@@ -14,6 +14,7 @@ import type { Node } from '../../../src/engine/node.ts';
 import { acceptDirectory } from '../../../src/storage/datadir/accept.ts';
 import { effort } from '../../support/effort.ts';
 import { ROOT } from './disk.ts';
+import { interrupt } from './episodes.ts';
 import { expectToPass } from './expect.ts';
 import { DIRECTORY, type Host } from './host.ts';
 import type { Operator } from './operator.ts';
@@ -384,6 +385,26 @@ scripted("with bootstrap and lostReplicas: 'rejoin', a cluster starts and a wipe
   hosts[0].wipe();
   await operator.ready();
   await expectValue(operator, hosts, 'first');
+});
+
+scripted('a promoted standby counts as ready only once it knows that it votes', async (operator) => {
+  const hosts = await prepare(operator, 1, 2);
+  const [one, two, three] = hosts;
+  start(...hosts);
+  await expectValue(operator, hosts, 'nobody');
+  await operator.ready();
+  const resume = interrupt(operator, three, 'pause');
+  await operator.change(one, { voters: hosts, standbys: [] });
+  const votes = (): boolean | undefined => three.node?.status().members.find(({ id }) => id === three.id)?.votes;
+  assert.is(votes(), false);
+  const [votesWhenReady] = await Promise.all([
+    operator.ready().then(votes),
+    operator.around.world.sleep(300).then(resume),
+  ]);
+  assert.is(votesWhenReady, true);
+  await operator.rejoin(two);
+  await operator.ready();
+  await expectValue(operator, hosts, 'nobody');
 });
 
 test.run();

@@ -38,6 +38,13 @@ export interface Copy {
 
 export const idsOf = (hosts: readonly Host[]): number[] => hosts.map(({ id }) => id);
 
+function describeRights(members: readonly { id: number; votes: boolean }[]): string {
+  return members
+    .map(({ id, votes }) => `${id} ${votes}`)
+    .sort()
+    .join();
+}
+
 export class Operator implements Members {
   readonly around: Surroundings;
   readonly network: Network;
@@ -138,22 +145,19 @@ export class Operator implements Members {
     host.kill(true);
   }
 
-  /** Waits until each host has the current members and votes if it should. A failed start is repeated. */
+  /**
+   * Waits until each host has the current members and votes if it should. A failed start is repeated. Voting rights are
+   * compared too, because a standby that has yet to learn of its promotion reports no shard without a vote.
+   */
   async ready(hosts: readonly Host[] = this.members): Promise<void> {
-    const expected = idsOf(this.members).sort().join();
+    const expected = describeRights(this.members.map((host) => ({ id: host.id, votes: this.voters.includes(host) })));
     for (const host of hosts) {
       await this.until(`node ${host.id} is ready`, () => {
         if (host.process === undefined) host.start();
         const status = host.node?.status();
         if (status === undefined || status.isChanging || status.withoutVote?.length !== 0) return false;
         const isLed = status.shards.every(({ leader, role }) => leader > 0 && role !== 'joining');
-        return (
-          isLed &&
-          status.members
-            .map(({ id }) => id)
-            .sort()
-            .join() === expected
-        );
+        return isLed && describeRights(status.members) === expected;
       });
     }
   }
