@@ -229,6 +229,8 @@ export class Reconfiguration {
       if (isRequest && !state.isRejoining) this.#roles.election.answerStatus(message);
       return false;
     }
+    // A removed member may lack the code for later slots, because a version switch does not wait for it (rule M20).
+    if (kind === LEARNED && state.hasLeft) return false;
     // From another epoch, accept a chosen value only for the very next slot. A later slot might lie past the end of
     // this replica's current epoch, which is not yet known.
     if (kind === LEARNED) return state.nextEpochSlot === 0 && message[M_SLOT] === state.commitWatermark;

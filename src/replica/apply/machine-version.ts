@@ -22,7 +22,7 @@ interface Switch extends MachineIdentity {
 }
 
 /** What the head of an image records about the machine. */
-interface StoredMachine extends MachineIdentity {
+export interface StoredMachine extends MachineIdentity {
   convertedTo?: number;
   rules?: number;
   readsTime?: boolean;
@@ -87,7 +87,8 @@ export class MachineVersion {
    */
   *apply(record: Uint8Array, at: Pick<Migration, 'isUnused' | 'slot' | 'logTimeMs'>): Generator<void, number> {
     const next: Switch = parse(record);
-    this.#check(next);
+    const refusal = this.refusalOf(next);
+    if (refusal !== undefined) throw refusal;
     if ((next.beganAsKv === true) !== this.#beganAsKv) {
       const text = `This replica and the log disagree on whether ${machineLabel(next)} was added to kv data. Replace the replica's directory with an empty one.`;
       throw new SynodError('ERR_SYNOD_DIRECTORY_MISMATCH', text);
@@ -136,7 +137,8 @@ export class MachineVersion {
    */
   restore(head: Uint8Array): void {
     const stored = machineOfImage(head);
-    if (stored !== undefined) this.#check({ ...stored, version: stored.convertedTo ?? stored.version });
+    const refusal = this.refusalOf(stored);
+    if (refusal !== undefined) throw refusal;
     this.#adopt(stored);
     if (stored?.readsTime === true) this.#machine.readsTime = true;
   }
@@ -151,10 +153,13 @@ export class MachineVersion {
     this.#machine.setOrigin?.(this.#beganAsKv, this.isInstalled);
   }
 
-  #check(stored: MachineIdentity): void {
+  /** Returns an error if this process cannot run the machine that a snapshot or a switch record names. */
+  refusalOf(named: StoredMachine | undefined): SynodError | undefined {
+    if (named === undefined) return undefined;
     const { code } = this;
-    if (isSameMachine(stored, code) && stored.version <= code.version) return;
-    throw new SynodError(
+    const stored = { ...named, version: named.convertedTo ?? named.version };
+    if (isSameMachine(stored, code) && stored.version <= code.version) return undefined;
+    return new SynodError(
       'ERR_SYNOD_DIRECTORY_MISMATCH',
       `The shard belongs to ${machineLabel(stored)}, but this process runs ${machineLabel(code)}. Deploy that machine, at that version or a later one.`,
     );

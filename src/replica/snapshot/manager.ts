@@ -43,7 +43,7 @@ import { SnapshotReceiver } from './receiver.ts';
 import { SnapshotSchedule } from './schedule.ts';
 import { FETCH_FROM, SnapshotSender } from './sender.ts';
 import type { SnapshotThrottle } from './throttle.ts';
-import { isDamage, readContext, readMachineVersion, restoreSnapshot, SnapshotWriter } from './writer.ts';
+import { isDamage, readContext, readMachine, restoreSnapshot, SnapshotWriter } from './writer.ts';
 
 /**
  * A replica that is missing the snapshot for its truncated log asks a peer for a snapshot at this interval, in ticks.
@@ -229,7 +229,7 @@ export class SnapshotManager {
     for (const watermark of store.list().reverse()) {
       if (watermark >= state.switchEnd) continue;
       const name = { clusterId, group: driver.groupId, watermark };
-      if (readMachineVersion(store, name, crc) !== driver.applier.version.active) return;
+      if (readMachine(store, name, crc)?.version !== driver.applier.version.active) return;
       state.switchEnd = watermark;
     }
   }
@@ -413,7 +413,8 @@ export class SnapshotManager {
     }
     if (receiver.failed > this.#reportedReceiveFailures) {
       this.#reportedReceiveFailures = receiver.failed;
-      this.#reportFailure("Receiving a peer's snapshot", receiver.failure, 'The transfer will be restarted');
+      const sequel = receiver.lacksCode ? 'The snapshot was discarded' : 'The transfer will be restarted';
+      this.#reportFailure("Receiving a peer's snapshot", receiver.failure, sequel);
     }
     this.figures[SNAPSHOT_FAILURES] = writer.failed + receiver.failed;
     this.figures[SNAPSHOT_SENT_BYTES] = this.sender.sentBytes;

@@ -31,7 +31,7 @@ import {
 } from '../../storage/snapshot/store.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import { FETCH_DOUBTED, FETCH_FROM, FETCH_ON, OFFER_INSTEAD, SNAPSHOT_REPORT_PARTS } from './sender.ts';
-import { giveUp, isDamage, readContext, restoreSnapshot, type SnapshotContext } from './writer.ts';
+import { giveUp, isDamage, readContext, readMachine, restoreSnapshot, type SnapshotContext } from './writer.ts';
 
 /**
  * The bounds of the timeout after which snapshot parts are requested again. The timeout adapts to the round-trip time.
@@ -105,6 +105,8 @@ export class SnapshotReceiver {
    * again, the sender is asked to verify its own copy.
    */
   #doubted: Slot = -1;
+  /** The watermark of the earliest snapshot whose machine this process cannot run. Later ones are not fetched. */
+  #lacksCodeFrom: Slot = Number.POSITIVE_INFINITY;
   installed = 0;
   /** The number of transfers that resumed after an interruption. */
   resumed = 0;
@@ -119,6 +121,10 @@ export class SnapshotReceiver {
 
   get isBusy(): boolean {
     return this.#receiving !== undefined || this.isRestoring;
+  }
+
+  get lacksCode(): boolean {
+    return this.#lacksCodeFrom !== Number.POSITIVE_INFINITY;
   }
 
   get isRestoring(): boolean {
@@ -151,6 +157,7 @@ export class SnapshotReceiver {
    */
   #isUseful(watermark: Slot): boolean {
     const { driver } = this.#options;
+    if (watermark >= this.#lacksCodeFrom) return false;
     if (driver.replica.state.lacksImage) return driver.continuesFrom(watermark);
     return watermark > driver.replica.commitWatermark;
   }
@@ -295,8 +302,27 @@ export class SnapshotReceiver {
       throw error;
     }
     this.#receiving = undefined;
-    this.#install(receiving.target, context);
+    if (!this.#discardIfCodeLacks(receiving.target.watermark)) this.#install(receiving.target, context);
     return 1;
+  }
+
+  /**
+   * Deletes a received snapshot if this process cannot run its machine, and returns true in that case. A link can
+   * outlast a version switch, which does not wait for a removed node.
+   */
+  #discardIfCodeLacks(watermark: Slot): boolean {
+    const { driver, store, clusterId, crc } = this.#options;
+    const machine = readMachine(store, { clusterId, group: driver.groupId, watermark }, crc);
+    const refusal = machine?.kind === 'kv' ? undefined : driver.applier.version.refusalOf(machine);
+    if (refusal === undefined) return false;
+    this.#lacksCodeFrom = watermark;
+    this.#reportError(refusal.message.replace(/\.$/, ''));
+    try {
+      store.remove(watermark);
+    } catch {
+      // If the file stays, the next start with this code is refused for the same reason.
+    }
+    return true;
   }
 
   /**

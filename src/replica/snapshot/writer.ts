@@ -22,7 +22,7 @@ import {
   type SnapshotStore,
   type SnapshotTarget,
 } from '../../storage/snapshot/store.ts';
-import { machineOfImage } from '../apply/machine-version.ts';
+import { machineOfImage, type StoredMachine } from '../apply/machine-version.ts';
 import type { GroupDriver } from '../group/driver.ts';
 
 /**
@@ -282,13 +282,13 @@ export function readContext(store: SnapshotStore, watermark: Slot): SnapshotCont
   }
 }
 
-/** Returns the machine version that is active in a snapshot, or undefined if the snapshot cannot be read. */
-export function readMachineVersion(store: SnapshotStore, name: SnapshotName, crc: Crc): number | undefined {
+/** Returns the machine that is active in a snapshot, or undefined if the snapshot cannot be read. */
+export function readMachine(store: SnapshotStore, name: SnapshotName, crc: Crc): StoredMachine | undefined {
   let source: OpenSnapshot | undefined;
   try {
     source = store.open(name.watermark);
     const [head] = readSnapshot(source, name, crc);
-    return machineOfImage(head)?.version ?? 0;
+    return machineOfImage(head) ?? { kind: 'kv', version: 0 };
   } catch {
     return undefined;
   } finally {

@@ -156,6 +156,15 @@ test('M19: a lagging member takes chosen values from a later epoch in order, but
   assert.is(replica.commitWatermark, 1);
 });
 
+test('M20: a removed member learns no slot of the next epoch, even if it had asked for it', () => {
+  const replica = arrive();
+  replica.epochs.enter(new Configuration(2, [0, 2, 3], 0, new Quorums(3, undefined, undefined, 0b110), 1));
+  replica.state.hasLeft = true;
+  persist(replica);
+  assert.equal(step(replica, LEARNED, { from: 1, slot: 2, length: 8, commit: 9 }, 2), []);
+  assert.is(replica.commitWatermark, 2);
+});
+
 test('M20: a standby without a leader polls the others, and never campaigns', () => {
   const replica = arrive();
   replica.epochs.enter(new Configuration(2, [1, 2, 3], 0, new Quorums(3, undefined, undefined, 0b110)));
