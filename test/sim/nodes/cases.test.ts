@@ -12,6 +12,7 @@ import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts
 import { restore } from '../../../src/engine/backup/restore.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { GroupDriver } from '../../../src/replica/group/driver.ts';
 import { setStateAside } from '../../../src/storage/datadir/spare-state.ts';
 import { effort } from '../../support/effort.ts';
 import { Coverage } from './coverage.ts';
@@ -485,6 +486,69 @@ for (const isRestarted of [false, true])
     for (const release of releases) await loadHostedMachine(release);
     await expectToPass([1], script, { machine: releases[0], shards: 1 });
   });
+
+test('a removed node keeps its own snapshots if a peer offers one from after a switch', async () => {
+  const [old, next] = [1, 2].map((version) => urlOf({ kind: 'store', version, defect: 'none' }));
+  const script: Script = async (operator) => {
+    const { world } = operator.around;
+    const [one, two, leaving] = await operator.bootstrap([1, 2, 3]);
+    for (const host of [one, two]) {
+      await host.stop('close');
+      host.machine = next;
+      await operator.ready();
+    }
+    await operator.until('all links are up', () => isLinked(leaving));
+    // The node misses its removal and the switch, but keeps its links.
+    const { onFrame } = GroupDriver.prototype;
+    GroupDriver.prototype.onFrame = function (...frame) {
+      if (world.current.process !== leaving.process) onFrame.apply(this, frame);
+    };
+    try {
+      await operator.change(one, { voters: [one, two], standbys: [] });
+      await operator.until('the switch has its snapshots', () =>
+        [one, two].every(({ node }) => node?.status().machine?.activeVersion === 2),
+      );
+      await world.sleep(300);
+    } finally {
+      GroupDriver.prototype.onFrame = onFrame;
+    }
+    await world.sleep(4000);
+    assert.is(leaving.node?.status().shards[0].snapshot.failures, 1);
+    await leaving.stop('kill');
+    leaving.start();
+    await operator.until('node 3 is open', () => leaving.node !== undefined);
+  };
+  // Loading takes real time, so it happens before time becomes virtual.
+  await loadHostedMachine(next);
+  await expectToPass([1], script, { machine: old, shards: 1 });
+});
+
+test('the previous code repairs a node whose later code replays a switch with another result', async () => {
+  const releases = [1, 2, 3].map((version) => urlOf({ kind: 'store', version, defect: 'none' }));
+  const script: Script = async (operator) => {
+    operator.hasMachine = true;
+    const { ledger } = createStage(operator, new Coverage(), new Set(), operator.prng).workloads;
+    const [host] = await operator.bootstrap([1]);
+    const write = () => operator.until('a command is applied', () => ledger.call(host, KEYS[0], true));
+    await write();
+    await host.stop('close');
+    const snapshots = `${DIRECTORY}/snapshots`;
+    const before = host.disk.copy(host.disk.get(snapshots), true);
+    host.machine = releases[1];
+    await operator.expectService(host);
+    await write();
+    await operator.around.world.sleep(200);
+    await host.stop('kill');
+    host.disk.put(snapshots, before);
+    host.machine = releases[2];
+    await operator.expectService(host);
+    await write();
+  };
+  // Loading takes real time, so it happens before time becomes virtual.
+  for (const release of releases) await loadHostedMachine(release);
+  const [{ trace }] = await expectToPass([1], script, { machine: releases[0], shards: 1, snapshotLogBytes: 0 });
+  assert.is(trace.filter((line) => line.includes('gets the previous code')).length, 1);
+});
 
 test('restarted peers with a versioned machine still serve the log since their previous snapshot', async () => {
   const script: Script = async (operator) => {

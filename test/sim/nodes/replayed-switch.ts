@@ -1,0 +1,37 @@
+/**
+ * Recognizes a limit that changing-a-machine.md states: a node replays a version switch from its own log with later
+ * code whose `migrate` ignores `context.version`. The start is refused, and the previous code must run once.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { crc32c } from '../../../src/base/crc32c.ts';
+import type { SynodError } from '../../../src/base/errors.ts';
+import { machineOfImage } from '../../../src/replica/apply/machine-version.ts';
+import { SNAPSHOTS } from '../../../src/storage/datadir/node-metadata.ts';
+import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../../src/storage/snapshot/file-store.ts';
+import { readSnapshot, readSnapshotName, type SnapshotName } from '../../../src/storage/snapshot/format.ts';
+import { releaseOf, urlOf } from './ledger.ts';
+
+function versionOfNewestSnapshot(folder: string): number {
+  const slot = listSnapshots(folder).at(-1);
+  if (slot === undefined) return 0;
+  const source = openSnapshotFile(join(folder, snapshotFileName(slot)));
+  try {
+    const [head] = readSnapshot(source, readSnapshotName(source) as SnapshotName, crc32c);
+    return machineOfImage(head)?.version ?? 0;
+  } finally {
+    source.close();
+  }
+}
+
+/** Returns the code that logged the switch if `error` is that refusal. The caller must run in the node's process. */
+export function codeOfReplayedSwitch(error: SynodError, directory: string, machine: string): string | undefined {
+  if (error.code !== 'ERR_SYNOD_REPLAY_DIFFERS' || !machine.includes('ledger-machine')) return undefined;
+  const release = releaseOf(machine);
+  // Only these releases have such a `migrate`.
+  if (release.kind === 'raw' || release.version % 2 === 0) return undefined;
+  const { version } = JSON.parse(readFileSync(join(directory, 'machine.json'), 'utf8'));
+  const shard = /of shard (\d+)/.exec(error.message)?.[1];
+  const stored = versionOfNewestSnapshot(join(directory, SNAPSHOTS, `group-${shard}`));
+  return stored < version && version < release.version ? urlOf({ ...release, version, defect: 'none' }) : undefined;
+}
