@@ -17,7 +17,7 @@
  * @hot
  */
 import { fromWords, highWord } from '../../base/bits.ts';
-import { MEMBERS_MAX } from '../../base/limits.ts';
+import { ACCEPTOR_WINDOW_SLOTS, MEMBERS_MAX } from '../../base/limits.ts';
 import type { GroupId, MemberIndex, Slot } from '../../base/types.ts';
 import {
   ACCEPT,
@@ -154,19 +154,23 @@ export class HistoryGuard {
     ) {
       this.#send(from, 1);
       this.#onMismatch(message);
-    } else if (!wasDiffering) return kind !== HISTORY && !this.#isFromLongerLog(message);
+    } else if (!wasDiffering)
+      return kind !== HISTORY && !(kind === FORWARD && this.#isUnconfirmed(message, words, word));
     // The peer is probably ahead, so only it can tell whether the logs still differ.
     else if (hasTrailer && kind !== HISTORY) this.#send(from, 0);
     return false;
   }
 
   /**
-   * True if a member forwards commands to a leader whose log is too short to compare. The session ids of these commands
-   * may name other sessions in this log.
+   * True if the sender of a FORWARD frame has chosen values that this replica has not even accepted. That proves no
+   * fork, but the session ids of the commands may name other sessions in this log. The sender will repeat the frame.
    */
-  #isFromLongerLog(message: Float64Array): boolean {
-    const { replica } = this.#ports;
-    return message[M_KIND] === FORWARD && replica.isLeader && message[M_COMMIT] > replica.state.window.nextSlot;
+  #isUnconfirmed(message: Float64Array, words: Int32Array, word: number): boolean {
+    const ahead = message[M_COMMIT] - this.#chain.end;
+    if (ahead <= 0) return false;
+    return (
+      ahead > ACCEPTOR_WINDOW_SLOTS || this.#chain.expectedHashAt(message[M_COMMIT]) !== words[word + FRAME_SLOT_WORD]
+    );
   }
 
   #headerDiffers(message: Float64Array, words: Int32Array, word: number): boolean {

@@ -64,6 +64,13 @@ export class LogChain {
     return (this.#read(watermark) + this.#offset) | 0;
   }
 
+  /** Returns the hash that a `watermark` above the end will have if the noted values are chosen. */
+  expectedHashAt(watermark: Slot): number {
+    let hash = this.hashAt(this.end);
+    for (let cell = this.end + 1; cell <= watermark; cell++) hash = (hash + this.#read(cell)) | 0;
+    return hash;
+  }
+
   /** Returns the term of the last slot below the known `watermark`, or 0 if that slot is unknown. */
   lastTermAt(watermark: Slot): number {
     return watermark > this.#first ? (this.#read(watermark) - this.#read(watermark - 1)) | 0 : 0;

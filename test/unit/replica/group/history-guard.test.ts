@@ -6,7 +6,6 @@ import { Configuration } from '../../../../src/paxos/configuration.ts';
 import * as M from '../../../../src/paxos/message.ts';
 import { Quorums } from '../../../../src/paxos/quorum.ts';
 import { Replica } from '../../../../src/paxos/replica.ts';
-import { LEADER } from '../../../../src/paxos/replica-state.ts';
 import { ForkError, HistoryGuard } from '../../../../src/replica/group/history-guard.ts';
 import { LogChain } from '../../../../src/replica/group/log-chain.ts';
 import type { GroupObserver } from '../../../../src/replica/group/ports.ts';
@@ -23,7 +22,6 @@ class Member {
   readonly clock = { ms: new Float64Array(1), read: () => {} };
   readonly warned: number[] = [];
   readonly sent: Int32Array[] = [];
-  readonly replica: Replica;
   readonly #guard: HistoryGuard;
   readonly #self: number;
   readonly #epoch: number;
@@ -37,7 +35,6 @@ class Member {
     chain.extend(log.length);
     const configuration = new Configuration(epoch, [1, 2, 3], self, new Quorums(3, undefined, undefined, voters));
     const replica = new Replica({ configuration, timing: TIMING, prng: new Prng(1), sameValue: () => true });
-    this.replica = replica;
     const outWords = new Int32Array(32);
     const claim = (_to: number, size: number): number => outWords.fill(0).fill(size, 0, 1)[1];
     const transport = { outWords, claim, publish: () => this.sent.push(outWords.slice()) } as unknown as Transport;
@@ -82,13 +79,13 @@ test('T20: no vote, fetched value, read index or command passes between logs tha
   }
 });
 
-test('a leader takes no commands from a member whose log is longer than its own', () => {
-  const leader = new Member(0, 'ab');
-  const from = (log: string) => leader.admits(new Member(1, log).frame(M.FORWARD));
-  leader.replica.state.window.advance(2);
-  assert.ok(from('axc'), 'a relay may lag');
-  leader.replica.state.role = LEADER;
-  assert.equal([from('ab'), from('axc')], [true, false]);
+test('commands from a longer log pass only if its further values are the ones that were accepted', () => {
+  const behind = new Member(0, 'ab');
+  const from = (log: string) => behind.admits(new Member(1, log).frame(M.FORWARD));
+  assert.equal(['ab', 'abc', 'axc'].map(from), [true, false, false]);
+  behind.chain.note(2, 8, 'c'.charCodeAt(0));
+  assert.equal(['abc', 'abx', 'axc', 'abcd'].map(from), [true, false, false, false]);
+  assert.equal([behind.warned, behind.sent], [[], []]);
 });
 
 test('the member that is behind is told, and then drops frames without a hash too', () => {
