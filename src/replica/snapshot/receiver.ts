@@ -313,9 +313,12 @@ export class SnapshotReceiver {
   #discardIfCodeLacks(watermark: Slot): boolean {
     const { driver, store, clusterId, crc } = this.#options;
     const machine = readMachine(store, { clusterId, group: driver.groupId, watermark }, crc);
-    const refusal = machine?.kind === 'kv' ? undefined : driver.applier.version.refusalOf(machine);
+    if (machine === undefined || machine.kind === 'kv') return false;
+    const { version } = driver.applier;
+    const refusal = version.refusalOf(machine);
     if (refusal === undefined) return false;
-    this.#lacksCodeFrom = watermark;
+    // If only this peer's state is ahead of the shard's version, another peer's snapshot may still be usable.
+    if (version.refusalOf({ ...machine, convertedTo: machine.version }) !== undefined) this.#lacksCodeFrom = watermark;
     this.#reportError(refusal.message.replace(/\.$/, ''));
     try {
       store.remove(watermark);
