@@ -107,6 +107,8 @@ export class SnapshotReceiver {
   #doubted: Slot = -1;
   /** The watermark of the earliest snapshot whose machine this process cannot run. Later ones are not fetched. */
   #lacksCodeFrom: Slot = Number.POSITIVE_INFINITY;
+  /** The last snapshot of each peer that was discarded for its machine. Peers keep offering it to a replica that lags. */
+  readonly #discarded = new Map<MemberIndex, { watermark: Slot; size: number }>();
   installed = 0;
   /** The number of transfers that resumed after an interruption. */
   resumed = 0;
@@ -124,7 +126,7 @@ export class SnapshotReceiver {
   }
 
   get lacksCode(): boolean {
-    return this.#lacksCodeFrom !== Number.POSITIVE_INFINITY;
+    return this.#discarded.size > 0;
   }
 
   get isRestoring(): boolean {
@@ -172,6 +174,8 @@ export class SnapshotReceiver {
     const size = message[SNAPSHOT_OFFER_BYTES];
     const from = message[M_FROM] as MemberIndex;
     if (this.isRestoring || !this.#isUseful(watermark) || !Number.isSafeInteger(size) || size <= 0) return;
+    const discarded = this.#discarded.get(from);
+    if (discarded?.watermark === watermark && discarded.size === size) return;
     const receiving = this.#receiving;
     if (receiving !== undefined) {
       // A snapshot that is taken again at the same slot replaces the earlier one, and may have another size.
@@ -302,7 +306,7 @@ export class SnapshotReceiver {
       throw error;
     }
     this.#receiving = undefined;
-    if (!this.#discardIfCodeLacks(receiving.target.watermark)) this.#install(receiving.target, context);
+    if (!this.#discardIfCodeLacks(receiving)) this.#install(receiving.target, context);
     return 1;
   }
 
@@ -310,13 +314,14 @@ export class SnapshotReceiver {
    * Deletes a received snapshot if this process cannot run its machine, and returns true in that case. A link can
    * outlast a version switch, which does not wait for a removed node.
    */
-  #discardIfCodeLacks(watermark: Slot): boolean {
+  #discardIfCodeLacks({ from, size, target: { watermark } }: Receiving): boolean {
     const { driver, store, clusterId, crc } = this.#options;
     const machine = readMachine(store, { clusterId, group: driver.groupId, watermark }, crc);
     if (machine === undefined || machine.kind === 'kv') return false;
     const { version } = driver.applier;
     const refusal = version.refusalOf(machine);
     if (refusal === undefined) return false;
+    this.#discarded.set(from, { watermark, size });
     // If only this peer's state is ahead of the shard's version, another peer's snapshot may still be usable.
     if (version.refusalOf({ ...machine, convertedTo: machine.version }) !== undefined) this.#lacksCodeFrom = watermark;
     this.#reportError(refusal.message.replace(/\.$/, ''));

@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { ACCEPT, M_AUX, SNAPSHOT_OFFER, SNAPSHOT_PART, TRANSFER } from '../../../../src/paxos/message.ts';
+import { IMAGE_HEAD_BYTES, type StoredMachine } from '../../../../src/replica/apply/machine-version.ts';
 import { recoverRecord } from '../../../../src/replica/group/recovery.ts';
 import { SnapshotReceiver } from '../../../../src/replica/snapshot/receiver.ts';
 import {
@@ -12,6 +13,7 @@ import {
   OFFER_INSTEAD,
   SNAPSHOT_REPORT_PARTS,
 } from '../../../../src/replica/snapshot/sender.ts';
+import { SnapshotEncoder } from '../../../../src/storage/snapshot/format.ts';
 import { KIND_FLOOR, KIND_MARK } from '../../../../src/storage/wal/format.ts';
 import { message } from '../../../support/core.ts';
 import { batchOf, DriverKit, GROUP } from '../../../support/driver-kit.ts';
@@ -61,6 +63,31 @@ function make() {
     while (receiver.isBusy) receiver.work();
   };
   return { kit, medium, receiver, asked, offer, part, tick, bytes, arrive, restore, installs: () => installs };
+}
+
+/** Returns a snapshot that holds only a head, which names `machine`. */
+function imageOf(watermark: number, machine: StoredMachine): Uint8Array {
+  const blocks: Uint8Array[] = [];
+  const encoder = new SnapshotEncoder({ ...NAME, watermark }, crc32c, (block) => blocks.push(block.slice()));
+  encoder.put(Buffer.concat([new Uint8Array(IMAGE_HEAD_BYTES), Buffer.from(JSON.stringify(machine))]), 0);
+  encoder.end();
+  return Buffer.concat(blocks);
+}
+
+/** Returns a receiver whose process runs version 1. `deliver` offers a snapshot, and returns true if it was fetched. */
+function makeWithVersion1() {
+  const { kit, medium, receiver } = make();
+  Object.assign(kit.applier.version.code, { kind: 'user', version: 1 });
+  const deliver = (from: number, slot: number, version: number, convertedTo = version): boolean => {
+    const bytes = imageOf(slot, { kind: 'user', version, convertedTo });
+    receiver.onOffer(message(SNAPSHOT_OFFER, { from, slot, aux: bytes.length }));
+    if (!receiver.isBusy) return false;
+    receiver.onPart(message(SNAPSHOT_PART, { from, slot, aux2: bytes.length, length: bytes.length }), bytes, 0);
+    medium.settle();
+    receiver.work();
+    return true;
+  };
+  return { replica: kit.driver.replica, medium, deliver };
 }
 
 const test = suite('replica/snapshot/receiver');
@@ -355,5 +382,19 @@ for (const loss of ['rot', 'EIO', 'ENOENT']) {
     assert.equal([state.hasState, state.snapshotWatermark, kit.driver.appliedWatermark], [true, 9, 9]);
   });
 }
+
+test('a snapshot of a version that the code lacks is discarded, and no later one is fetched', () => {
+  const { replica, medium, deliver } = makeWithVersion1();
+  assert.equal([deliver(1, 9, 2), deliver(2, 9, 2), deliver(1, 12, 2)], [true, false, false]);
+  assert.equal([replica.commitWatermark, medium.list()], [0, []]);
+});
+
+test('a snapshot whose state was converted beyond the code is fetched only once, and other snapshots still are', () => {
+  const { replica, medium, deliver } = makeWithVersion1();
+  assert.equal([deliver(1, 9, 1, 2), deliver(1, 9, 1, 2), deliver(1, 12, 1, 2)], [true, false, true]);
+  assert.equal([replica.commitWatermark, medium.list()], [0, []]);
+  assert.ok(deliver(2, 12, 1));
+  assert.equal([replica.commitWatermark, medium.list()], [12, [12]]);
+});
 
 test.run();
