@@ -109,7 +109,7 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/group/driver',
-    'this.applier.version.switches !== switches',
+    'this.applier.version.switchSlot === slot',
     'false',
     'a new member repeats a migration with later code (K12)',
     ['sim/nodes/cases'],

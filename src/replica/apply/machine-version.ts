@@ -55,8 +55,8 @@ export class MachineVersion {
    * switches the shard to that machine has been applied.
    */
   isInstalled: boolean;
-  /** The number of version switches that this replica has applied. A snapshot is taken after each switch. */
-  switches = 0;
+  /** The slot of the last version switch that this replica has applied, or -1. A snapshot is taken after each switch. */
+  switchSlot = -1;
   #name: string | undefined;
   #beganAsKv: boolean;
 
@@ -101,7 +101,7 @@ export class MachineVersion {
     const { digest = 0, ignoredVersion = false } = (version > fromVersion && (yield* this.#migrate(migration))) || {};
     const convertedTo = ignoredVersion ? this.code.version : Math.max(version, fromVersion);
     this.#adopt({ ...next, convertedTo, rules: calendarMs === 0 ? version : convertedTo });
-    this.switches += 1;
+    this.switchSlot = at.slot;
     return digest;
   }
 

@@ -317,7 +317,7 @@ export class SnapshotReceiver {
   #discardIfCodeLacks({ from, size, target: { watermark } }: Receiving): boolean {
     const { driver, store, clusterId, crc } = this.#options;
     const machine = readMachine(store, { clusterId, group: driver.groupId, watermark }, crc);
-    if (machine === undefined || machine.kind === 'kv') return false;
+    if (machine === undefined) return false;
     const { version } = driver.applier;
     const refusal = version.refusalOf(machine);
     if (refusal === undefined) return false;

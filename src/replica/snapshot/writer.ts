@@ -282,13 +282,13 @@ export function readContext(store: SnapshotStore, watermark: Slot): SnapshotCont
   }
 }
 
-/** Returns the machine that is active in a snapshot, or undefined if the snapshot cannot be read. */
+/** Returns the machine that a snapshot names, or undefined if it names none or cannot be read. */
 export function readMachine(store: SnapshotStore, name: SnapshotName, crc: Crc): StoredMachine | undefined {
   let source: OpenSnapshot | undefined;
   try {
     source = store.open(name.watermark);
     const [head] = readSnapshot(source, name, crc);
-    return machineOfImage(head) ?? { kind: 'kv', version: 0 };
+    return machineOfImage(head);
   } catch {
     return undefined;
   } finally {

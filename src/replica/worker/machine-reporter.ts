@@ -61,10 +61,10 @@ export class MachineReporter {
    * requests a snapshot, so that a restart does not replay the switch and run the `init` or `migrate` of newer code.
    */
   reportVersion(): void {
-    const { active, isInstalled, switches } = this.#driver.applier.version;
+    const { active, isInstalled, switchSlot } = this.#driver.applier.version;
     if (!isInstalled || active === this.#version) return;
     this.#version = active;
-    if (switches > 0) this.#snapshots?.request();
+    if (switchSlot >= 0) this.#snapshots?.request();
     this.#post({ kind: 'machineVersion', groupId: this.#driver.groupId, version: active });
   }
 }
