@@ -73,16 +73,16 @@ function start(...hosts: Host[]): void {
   for (const host of hosts) host.start();
 }
 
-/** Starts voters and standbys with the ids from 1 on, writes 'nobody', and closes all nodes. */
+/** Starts voters and standbys with the ids from 1 on, writes 'before', and closes all nodes. */
 async function prepare(operator: Operator, voterCount: number, standbyCount = 0): Promise<Host[]> {
   const voters = await operator.bootstrap(seedsFrom(1, voterCount));
   const standbys: Host[] = [];
   for (const id of seedsFrom(voterCount + 1, standbyCount)) standbys.push(await operator.offer(id));
   if (standbyCount > 0) await operator.change(voters[0], { voters, standbys });
   await operator.ready();
-  await write(operator, voters[0], 'nobody');
+  await write(operator, voters[0], 'before');
   const hosts = operator.members;
-  await expectValue(operator, hosts, 'nobody');
+  await expectValue(operator, hosts, 'before');
   await close(...hosts);
   for (const host of hosts)
     Object.assign(host, { hasClient: false, commandLine: { members: seedsFrom(1, hosts.length) } });
@@ -272,7 +272,7 @@ scripted('a sole voter on a copy waits for its standbys, until accept names all 
     await accept(voter, without);
   }
   voter.start();
-  await expectValue(operator, [voter], 'nobody');
+  await expectValue(operator, [voter], 'before');
 });
 
 for (const without of [undefined, [5], [4, 5]])
@@ -329,7 +329,7 @@ scripted(
     await operator.until('node 3 is open', () => three.node !== undefined);
     one.start();
     await operator.ready();
-    await expectValue(operator, hosts, 'nobody');
+    await expectValue(operator, hosts, 'before');
   },
 );
 
@@ -353,12 +353,12 @@ async function restoreThree(operator: Operator): Promise<Host[]> {
 scripted("a restored cluster starts with lostReplicas: 'rejoin', and a recovered node with join", async (operator) => {
   const hosts = await restoreThree(operator);
   start(...hosts);
-  await expectValue(operator, hosts, 'nobody');
+  await expectValue(operator, hosts, 'before');
   await close(...hosts);
   const [survivor] = hosts;
   await survivor.tool(() => forceNewCluster(DIRECTORY));
   survivor.start({ members: [survivor.id], join: true });
-  await expectValue(operator, [survivor], 'nobody');
+  await expectValue(operator, [survivor], 'before');
 });
 
 scripted('a restored node starts alone if it met another, but the one with the state never came', async (operator) => {
@@ -368,7 +368,7 @@ scripted('a restored node starts alone if it met another, but the one with the s
   await close(three, four);
   assert.match(await accept(three).then(String, String), /only itself in --members/);
   three.start({ members: [three.id] });
-  await expectValue(operator, [three], 'nobody');
+  await expectValue(operator, [three], 'before');
 });
 
 scripted("with bootstrap and lostReplicas: 'rejoin', a cluster starts and a wiped node rejoins", async (operator) => {
@@ -391,7 +391,7 @@ scripted('a promoted standby counts as ready only once it knows that it votes', 
   const hosts = await prepare(operator, 1, 2);
   const [one, two, three] = hosts;
   start(...hosts);
-  await expectValue(operator, hosts, 'nobody');
+  await expectValue(operator, hosts, 'before');
   await operator.ready();
   const resume = interrupt(operator, three, 'pause');
   await operator.change(one, { voters: hosts, standbys: [] });
@@ -404,7 +404,7 @@ scripted('a promoted standby counts as ready only once it knows that it votes', 
   assert.is(votesWhenReady, true);
   await operator.rejoin(two);
   await operator.ready();
-  await expectValue(operator, hosts, 'nobody');
+  await expectValue(operator, hosts, 'before');
 });
 
 test.run();

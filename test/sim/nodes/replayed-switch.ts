@@ -4,24 +4,18 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { crc32c } from '../../../src/base/crc32c.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { machineOfImage } from '../../../src/replica/apply/machine-version.ts';
 import { SNAPSHOTS } from '../../../src/storage/datadir/node-metadata.ts';
-import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../../src/storage/snapshot/file-store.ts';
-import { readSnapshot, readSnapshotName, type SnapshotName } from '../../../src/storage/snapshot/format.ts';
+import { listSnapshots, snapshotFileName } from '../../../src/storage/snapshot/file-store.ts';
 import { releaseOf, urlOf } from './ledger.ts';
+import { chunksOfFile } from './stored-states.ts';
 
 function versionOfNewestSnapshot(folder: string): number {
   const slot = listSnapshots(folder).at(-1);
   if (slot === undefined) return 0;
-  const source = openSnapshotFile(join(folder, snapshotFileName(slot)));
-  try {
-    const [head] = readSnapshot(source, readSnapshotName(source) as SnapshotName, crc32c);
-    return machineOfImage(head)?.version ?? 0;
-  } finally {
-    source.close();
-  }
+  const [head] = chunksOfFile(join(folder, snapshotFileName(slot)));
+  return machineOfImage(head)?.version ?? 0;
 }
 
 /** Returns the code that logged the switch if `error` is that refusal. The caller must run in the node's process. */

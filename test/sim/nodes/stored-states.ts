@@ -8,15 +8,18 @@ import { readSnapshot, readSnapshotName, type SnapshotName } from '../../../src/
 import type { Operator } from './operator.ts';
 import { hashOfImage } from './replicas.ts';
 
-function hashOfFile(path: string): string {
+/** Yields the chunks of a snapshot file. */
+export function* chunksOfFile(path: string): Generator<Uint8Array> {
   const source = openSnapshotFile(path);
   try {
-    const chunks = readSnapshot(source, readSnapshotName(source) as SnapshotName, crc32c);
-    return hashOfImage(Array.from(chunks, (chunk) => new Uint8Array(chunk)));
+    yield* readSnapshot(source, readSnapshotName(source) as SnapshotName, crc32c);
   } finally {
     source.close();
   }
 }
+
+const hashOfFile = (path: string): string =>
+  hashOfImage(Array.from(chunksOfFile(path), (chunk) => new Uint8Array(chunk)));
 
 /** Stops the calls that each host makes by itself, and requires that all members then store the same state at the same slot. */
 export async function compareStoredStates(operator: Operator): Promise<void> {
