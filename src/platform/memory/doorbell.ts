@@ -120,9 +120,11 @@ export class Sleeper {
     return Atomics.exchange(this.words, this.word, DOORBELL_AWAKE) === DOORBELL_AWAKE;
   }
 
-  /** Ends a pending `asyncWait` early. The thread that started the wait calls this itself. */
+  /**
+   * Ends a pending `asyncWait` early. The thread that started the wait calls this itself. The wait may be pending even
+   * if the word is AWAKE, because a ringer can be terminated between its swap and its wake-up call.
+   */
   cancelWait(): void {
-    if (Atomics.load(this.words, this.word) !== DOORBELL_ASLEEP) return;
     this.cancel();
     this.waker.wake(this.word);
   }

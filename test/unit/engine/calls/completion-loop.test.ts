@@ -9,6 +9,7 @@ import { until } from '../../../support/until.ts';
 interface Fixture {
   loop: CompletionLoop;
   doorbell: Doorbell;
+  block: SharedArrayBuffer;
   /** Work that the coming turns will find. */
   work: number;
   turns: number;
@@ -19,7 +20,7 @@ async function withPump(check: (fixture: Fixture) => Promise<void>): Promise<voi
   const alive = setInterval(() => {}, 1000);
   const block = new SharedArrayBuffer(DOORBELL_WORDS * 4);
   const waker = new AtomicsWaker(block);
-  const fixture = { work: 0, turns: 0, doorbell: new Doorbell(block, 0, waker) } as Fixture;
+  const fixture = { work: 0, turns: 0, block, doorbell: new Doorbell(block, 0, waker) } as Fixture;
   fixture.loop = new CompletionLoop(new Sleeper(block, 0, waker), () => {
     fixture.turns += 1;
     if (fixture.work === 0) return 0;
@@ -75,6 +76,16 @@ test('the loop polls periodically even without the doorbell', () =>
     await fixture.loop.nextWake();
     await fixture.loop.nextWake();
     assert.ok(fixture.turns > before);
+  }));
+
+test('the loop polls and stops although a ringer was terminated before its wake-up call', () =>
+  withPump(async ({ loop, block }) => {
+    const terminated = new Doorbell(block, 0, { park: () => {}, wake: () => {} });
+    loop.start();
+    assert.ok(terminated.ring());
+    await loop.nextWake();
+    assert.ok(terminated.ring());
+    await loop.stop();
   }));
 
 test('nextWake resolves when the loop stops, and at once afterwards', () =>
