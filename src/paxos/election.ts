@@ -293,7 +293,7 @@ export class Election {
     assert(this.#leaderlessMembers !== 0, 'a pre-vote must start by counting this replica');
     state.see(message[M_BALLOT]);
     if (message[STATUS_REPLY_HEARS] === 1) {
-      this.#reachThrough(message[M_FROM] as MemberIndex);
+      this.#reachThrough(message[M_FROM] as MemberIndex, message[M_COMMIT] as Slot);
       return;
     }
     if (message[M_FROM] === state.relay) state.relay = -1;
@@ -314,12 +314,12 @@ export class Election {
   /**
    * Makes `member` the relay to a leader that is alive but that this replica cannot reach. Requests for the leader then
    * go through `member`. Since no heartbeats arrive, this replica sends periodic status queries to learn the commit
-   * watermark.
+   * watermark. A member whose `commit` watermark lags drops this replica's commands, so a later responder replaces it.
    */
-  #reachThrough(member: MemberIndex): void {
+  #reachThrough(member: MemberIndex, commit: Slot): void {
     const state = this.#state;
     state.relay = member;
-    this.#queryTick = -1;
+    if (commit >= state.commitWatermark) this.#queryTick = -1;
     this.#relayPollTick = state.tick + 2 * state.timing.heartbeatTicks;
     this.#deadline = state.tick + this.#timeout();
   }

@@ -74,6 +74,17 @@ test('C1: a quorum that hears no leader starts the campaign', () => {
   assert.is(state.role, CANDIDATE);
 });
 
+test('the relay is the first responder that hears a leader and does not lag', () => {
+  const relayAfter = (...commits: number[]): number => {
+    const { state, election, wait } = make();
+    state.window.advance(10);
+    wait();
+    for (const [index, commit] of commits.entries()) election.onStatusReply(reply(index + 1, 1, commit));
+    return state.relay;
+  };
+  assert.equal([relayAfter(10, 20), relayAfter(9, 10), relayAfter(10, 9), relayAfter(9)], [1, 2, 1, 1]);
+});
+
 test('C1: a member that hears a leader prevents the campaign', () => {
   const { state, election, wait } = make();
   wait();
