@@ -195,7 +195,10 @@ class Walk {
     const operator = this.#operator;
     const { timeline, around, prng } = operator;
     const serving = new Set<Host>();
-    const endMs = around.world.now + operator.allow(ms);
+    const allowedMs = operator.allow(ms);
+    const endMs = around.world.now + allowedMs;
+    // This wait may rightly take all its time, which after a slow link can exceed the limit for a hang.
+    around.world.deadline = { wait: `nodes ${idsOf(hosts)} serve`, time: around.world.deadline.time + allowedMs };
     const mark = timeline.mark();
     const call = async (host: Host): Promise<void> => {
       while (around.world.now < endMs && !isShutOut(host) && !serving.has(host))
