@@ -19,8 +19,11 @@ test.before.each((context) => {
 });
 test.after.each(({ folder }) => rmSync(folder, { recursive: true, force: true }));
 
+/** A run that hangs is killed before the test runner gives up, so that the failure shows how far it got. */
+const HANG_LIMIT = { timeout: 240_000, killSignal: 'SIGKILL' } as const;
+
 function demo(cwd: string, ...args: string[]) {
-  return spawnSync(process.execPath, [MAIN, 'demo', ...args], { cwd, encoding: 'utf8' });
+  return spawnSync(process.execPath, [MAIN, 'demo', ...args], { cwd, encoding: 'utf8', ...HANG_LIMIT });
 }
 
 /** The one line of a run with --json. */
