@@ -3,6 +3,7 @@
  * delays no command.
  */
 import { moduleUrl } from '../../platform/module-url.ts';
+import { endThreads } from '../../platform/thread-end.ts';
 import { makeThreadPool, type ThreadPool } from '../../platform/thread-pool.ts';
 import type { WorkerMessage } from '../../replica/worker/protocol.ts';
 import { THREAD_FAILED } from '../../storage/snapshot/file-store.ts';
@@ -59,7 +60,7 @@ export class SnapshotPublisher {
    */
   async close(): Promise<void> {
     // The pool reports its timeout as an error.
-    await this.#pool.close();
+    await endThreads(() => this.#pool.close());
     await this.#failure?.ended;
   }
 }

@@ -5,6 +5,7 @@
  *   CallingThread   the thread that opened the node; only `synod node` uses it, which is itself supervised
  */
 import type { MessagePort, Worker } from 'node:worker_threads';
+import { endThreads } from '../../platform/thread-end.ts';
 import { makeThreadPool, type ThreadPool } from '../../platform/thread-pool.ts';
 
 /** The longest wait for a task to stop at close. After that its thread is terminated. */
@@ -57,20 +58,21 @@ export class PoolThread implements TaskThread {
     return this.#pool.run(data, { filename: entry.href, name: 'run', transferList: [data.control] });
   }
 
-  terminate(id: number): Promise<unknown> | undefined {
+  terminate(id: number): Promise<unknown> {
     this.#noteThreads();
-    return this.#threads.get(id)?.terminate();
+    return endThreads(() => this.#threads.get(id)?.terminate());
   }
 
   reap(): Promise<unknown> {
     const discarded = [...this.#threads.values()].filter((thread) => !this.#pool.threads.includes(thread));
-    return Promise.all(discarded.map((thread) => thread.terminate()));
+    return terminateAll(discarded);
   }
 
   async leave(hasEnded: boolean): Promise<void> {
     this.#tasks -= 1;
-    if (this.#tasks === 0) await (hasEnded ? this.#pool.close({ force: true }) : this.#pool.destroy());
-    else if (!hasEnded) await Promise.all(this.#pool.threads.map((thread) => thread.terminate()));
+    if (this.#tasks === 0)
+      await endThreads(() => (hasEnded ? this.#pool.close({ force: true }) : this.#pool.destroy()));
+    else if (!hasEnded) await terminateAll(this.#pool.threads);
   }
 
   #noteThreads(): void {
@@ -81,6 +83,10 @@ export class PoolThread implements TaskThread {
       thread.once('exit', () => this.#threads.delete(id));
     }
   }
+}
+
+function terminateAll(threads: readonly Worker[]): Promise<void> {
+  return endThreads(() => Promise.all(threads.map((thread) => thread.terminate())));
 }
 
 /** Its tasks need no terminating: while the supervisor runs, they do not, and they stop at their next iteration. */

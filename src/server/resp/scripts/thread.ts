@@ -5,6 +5,7 @@
  */
 import { checkRoomForThreads } from '../../../platform/address-space.ts';
 import { moduleUrl } from '../../../platform/module-url.ts';
+import { endThreads } from '../../../platform/thread-end.ts';
 import { makeThreadPool, type ThreadPool } from '../../../platform/thread-pool.ts';
 import { CommandError } from '../replies.ts';
 import { type Outcome, PROGRESS_JOB, PROGRESS_SERIAL, PROGRESS_TASK, type Task } from './protocol.ts';
@@ -107,7 +108,7 @@ export class ScriptThread {
   }
 
   #discard(): void {
-    this.#pool?.destroy().catch(() => {});
+    endThreads(() => this.#pool?.destroy()).catch(() => {});
     this.#pool = undefined;
     this.#progress = newProgress();
   }

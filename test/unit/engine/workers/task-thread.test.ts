@@ -1,4 +1,5 @@
 /** Two supervised tasks on one thread. */
+import { spawnSync } from 'node:child_process';
 import { threadId } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -53,6 +54,26 @@ test('the watchdog replaces a blocked thread, and both tasks restart on the new 
     both.tasks.every(({ restarts, isUp, ready }) => restarts > 0 && isUp && ready?.threadId !== before),
   );
   assert.is(new Set(both.threads()).size, 1);
+});
+
+test('ending a thread during a background compilation does not abort the process', () => {
+  const program = `(async () => {
+    const { PoolThread } = await import('${new URL('../../../../src/engine/workers/task-thread.js', import.meta.url)}');
+    const entry = new URL('${new URL('./compiling-task.js', import.meta.url)}');
+    for (const isKilled of [false, true]) {
+      const thread = new PoolThread(entry, {});
+      thread.join(() => {});
+      const id = await thread.run(entry, { control: new MessageChannel().port1 });
+      if (isKilled) await thread.terminate(id);
+      await thread.leave(true);
+    }
+    console.log('ended');
+  })()`;
+  // The old generation has less room than the young one, so V8 wants to start marking.
+  const heap = ['--min-semi-space-size=16', '--initial-old-space-size=16'];
+  const flags = ['--allow-natives-syntax', '--concurrent-recompilation-delay=100', ...heap];
+  const { stdout, stderr } = spawnSync(process.execPath, [...flags, '-e', program], { encoding: 'utf8' });
+  assert.is(stdout, 'ended\n', stderr);
 });
 
 test.run();
