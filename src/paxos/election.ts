@@ -314,12 +314,13 @@ export class Election {
   /**
    * Makes `member` the relay to a leader that is alive but that this replica cannot reach. Requests for the leader then
    * go through `member`. Since no heartbeats arrive, this replica sends periodic status queries to learn the commit
-   * watermark. A member whose `commit` watermark lags drops this replica's commands, so a later responder replaces it.
+   * watermark. A member whose `commit` watermark lags may drop this replica's commands, so it is only a last resort.
    */
   #reachThrough(member: MemberIndex, commit: Slot): void {
     const state = this.#state;
-    state.relay = member;
-    if (commit >= state.commitWatermark) this.#queryTick = -1;
+    const isCurrent = commit >= state.commitWatermark;
+    if (isCurrent || state.relay < 0) state.relay = member;
+    if (isCurrent) this.#queryTick = -1;
     this.#relayPollTick = state.tick + 2 * state.timing.heartbeatTicks;
     this.#deadline = state.tick + this.#timeout();
   }

@@ -82,7 +82,7 @@ test('the relay is the first responder that hears a leader and does not lag', ()
     for (const [index, commit] of commits.entries()) election.onStatusReply(reply(index + 1, 1, commit));
     return state.relay;
   };
-  assert.equal([relayAfter(10, 20), relayAfter(9, 10), relayAfter(10, 9), relayAfter(9)], [1, 2, 1, 1]);
+  assert.equal([relayAfter(10, 20), relayAfter(9, 10), relayAfter(10, 9), relayAfter(9, 8)], [1, 2, 1, 1]);
 });
 
 test('C1: a member that hears a leader prevents the campaign', () => {
