@@ -115,6 +115,8 @@ export class SnapshotReceiver {
   /** The number of failed attempts to receive or restore a snapshot, and the reason for the last failure. */
   failed = 0;
   failure = '';
+  /** True if the last failure was a snapshot whose machine this process cannot run. */
+  lacksCode = false;
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
@@ -123,10 +125,6 @@ export class SnapshotReceiver {
 
   get isBusy(): boolean {
     return this.#receiving !== undefined || this.isRestoring;
-  }
-
-  get lacksCode(): boolean {
-    return this.#discarded.size > 0;
   }
 
   get isRestoring(): boolean {
@@ -324,7 +322,7 @@ export class SnapshotReceiver {
     this.#discarded.set(from, { watermark, size });
     // If only this peer's state is ahead of the shard's version, another peer's snapshot may still be usable.
     if (version.refusalOf({ ...machine, convertedTo: machine.version }) !== undefined) this.#lacksCodeFrom = watermark;
-    this.#reportError(refusal.message.replace(/\.$/, ''));
+    this.#reportError(refusal.message.replace(/\.$/, ''), true);
     try {
       store.remove(watermark);
     } catch {
@@ -425,8 +423,9 @@ export class SnapshotReceiver {
     this.#abandon();
   }
 
-  #reportError(error: unknown): void {
+  #reportError(error: unknown, lacksCode = false): void {
     this.failed += 1;
+    this.lacksCode = lacksCode;
     this.failure = error instanceof Error ? error.message : String(error);
   }
 
