@@ -44,7 +44,7 @@ export class ScriptThread {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#pool?.destroy();
+    await endThreads(() => this.#pool?.destroy());
   }
 
   async #drain(): Promise<void> {
