@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 /** The entry point of the `synod` command. Each subcommand is loaded on demand. */
 import { createRequire } from 'node:module';
+import { collectGarbage } from '../platform/memory/gc-pressure.ts';
 import { dispatch } from './args/dispatch.ts';
 import { describeError, exitCodeOf } from './args/exit-codes.ts';
 import { COMMANDS } from './command-list.ts';
@@ -30,3 +31,7 @@ try {
   console.error(describeError(error, args.includes('--json')));
   process.exitCode = exitCodeOf(error);
 }
+
+// At exit, Node.js waits for V8's background compiler jobs, and deadlocks if one of them waits for a garbage collection
+// (nodejs/node#54918). A collection now leaves them room to allocate.
+collectGarbage();

@@ -24,6 +24,22 @@ test('--version prints the version of the package', () => {
   assert.is(run('--version').stdout, `${version}\n`);
 });
 
+test('the process exits although a background compiler job finds the heap at its limit', () => {
+  // The job allocates a number, and the buffers count towards the limit.
+  const preload = `
+    const constants = { half: 0.5 };
+    const add = (x) => x + constants.half;
+    %PrepareFunctionForOptimization(add); add(1.5); add(2.5);
+    %OptimizeFunctionOnNextCall(add, 'concurrent'); add(3.5);
+    globalThis.buffers = Array.from({ length: 25 }, () => new ArrayBuffer(2 ** 20));`;
+  const script = `import { runInThisContext as run } from 'node:vm';
+    const { log } = console; console.log = (text) => { log(text); run(${JSON.stringify(preload)}); };`;
+  const flags = ['--allow-natives-syntax', '--concurrent-recompilation-delay=100', '--initial-old-space-size=8'];
+  const args = [...flags, '--import', `data:text/javascript,${encodeURIComponent(script)}`, MAIN, '--version'];
+  const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 120_000 });
+  assert.is(status, 0, stderr);
+});
+
 test('without a command, the help is printed and the exit code is 2', () => {
   const { status, stdout } = run();
   assert.is(status, 2);
