@@ -7,7 +7,10 @@
  * If the machine declares a version, a replica whose hash differs from the majority's is stopped. Without a version the
  * difference is only reported, because the machine may have been written before Synod compared states, or the operator
  * may be deploying new code node by node.
+ *
+ * A difference shows nondeterminism only between members that applied the same commands, so each hash names its log.
  */
+import type { StateReport } from '../replica/worker/protocol.ts';
 
 export interface ComparisonPorts {
   /** The node id of each replica in this process. */
@@ -17,12 +20,6 @@ export interface ComparisonPorts {
   send(nodeId: number, bytes: Uint8Array): void;
   stop(shard: number, replica: number, watermark: number): void;
   reportDivergence(shard: number, text: string): void;
-}
-
-interface StateHash {
-  groupId: number;
-  watermark: number;
-  hash: number;
 }
 
 const PREFIX = Buffer.from('{"stateHash":');
@@ -39,7 +36,7 @@ export class StateComparison {
    * The hashes of the replicas' machine states, keyed by shard, then by the log position at which the hash was
    * computed, then by node id.
    */
-  readonly #hashes = new Map<number, Map<number, Map<number, number>>>();
+  readonly #hashes = new Map<number, Map<number, Map<number, StateReport>>>();
   /** The shards whose divergence was reported. */
   readonly #reported = new Set<number>();
 
@@ -49,8 +46,8 @@ export class StateComparison {
     this.#readsNotes = readsNotes;
   }
 
-  onLocal(replica: number, { groupId, watermark, hash }: StateHash): void {
-    const stateHash = { groupId, watermark, hash };
+  onLocal(replica: number, { groupId, watermark, hash, log }: StateReport): void {
+    const stateHash = { groupId, watermark, hash, log };
     const note = Buffer.from(JSON.stringify({ stateHash }));
     for (const id of this.#ports.others().filter(this.#readsNotes)) this.#ports.send(id, note);
     this.#add(this.#ports.localIds[replica], stateHash);
@@ -60,7 +57,7 @@ export class StateComparison {
   onPeerMessage(nodeId: number, bytes: Uint8Array): boolean {
     if (Buffer.compare(bytes.subarray(0, PREFIX.length), PREFIX) !== 0) return false;
     try {
-      const { stateHash } = JSON.parse(Buffer.from(bytes).toString()) as { stateHash: StateHash };
+      const { stateHash } = JSON.parse(Buffer.from(bytes).toString()) as { stateHash: StateReport };
       if ([stateHash.groupId, stateHash.watermark, stateHash.hash].every(Number.isInteger))
         this.#add(nodeId, stateHash);
     } catch {
@@ -69,11 +66,17 @@ export class StateComparison {
     return true;
   }
 
-  #add(nodeId: number, { groupId: shard, watermark, hash }: StateHash): void {
-    const recent = this.#hashes.get(shard) ?? new Map<number, Map<number, number>>();
-    const hashes = recent.get(watermark) ?? new Map<number, number>();
-    this.#hashes.set(shard, recent.set(watermark, hashes.set(nodeId, hash)));
+  #add(nodeId: number, report: StateReport): void {
+    const { groupId: shard, watermark } = report;
+    const recent = this.#hashes.get(shard) ?? new Map<number, Map<number, StateReport>>();
+    const reports = recent.get(watermark) ?? new Map<number, StateReport>();
+    this.#hashes.set(shard, recent.set(watermark, reports.set(nodeId, report)));
     if (recent.size > WATERMARKS_KEPT) recent.delete(Math.min(...recent.keys()));
+    const hashes = new Map<number, number>();
+    for (const id of [...this.#ports.localIds, ...this.#ports.others()]) {
+      const other = reports.get(id);
+      if (other !== undefined && !haveOtherLogs(report, other)) hashes.set(id, other.hash);
+    }
     if (new Set(hashes.values()).size > 1) this.#onDifference(shard, watermark, hashes);
   }
 
@@ -93,4 +96,8 @@ export class StateComparison {
       `The replicas of shard ${shard} have different states at slot ${watermark}. Either their code differed without a new version, or the machine is not deterministic. Look for clocks or randomness in init and migrate; for I/O, performance.now(), node:crypto or module variables in apply; and for a query that changes the state.`,
     );
   }
+}
+
+function haveOtherLogs({ log: a }: StateReport, { log: b }: StateReport): boolean {
+  return a?.origin === b?.origin && a?.hash !== b?.hash;
 }

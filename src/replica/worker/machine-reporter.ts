@@ -3,6 +3,7 @@
  * all of its state, and hashes of its state.
  */
 import { VERSION_ADVICE } from '../../machine/state-image.ts';
+import type { StateHash } from '../apply/state-scanner.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { SnapshotManager } from '../snapshot/manager.ts';
 import type { WorkerMessage } from './protocol.ts';
@@ -52,8 +53,14 @@ export class MachineReporter {
     if (this.#wasHashable && !scanner.isHashable && (plainState.keepsOnlyData ?? plainState.mustBeExact))
       this.#post({ kind: 'warning', message: `The state of shard ${groupId} ${UNSTORABLE}` });
     this.#wasHashable = scanner.isHashable;
-    if (scanner.result !== undefined) this.#post({ kind: 'stateHash', groupId, ...scanner.result });
+    if (scanner.result !== undefined) this.#reportHash(scanner.result);
     scanner.result = undefined;
+  }
+
+  #reportHash({ watermark, hash }: StateHash): void {
+    const { chain, groupId } = this.#driver;
+    const log = chain.knows(watermark) ? { origin: chain.origin, hash: chain.hashAt(watermark) } : undefined;
+    this.#post({ kind: 'stateHash', groupId, watermark, hash, log });
   }
 
   /**

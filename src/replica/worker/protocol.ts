@@ -322,7 +322,7 @@ export type WorkerMessage =
    * A hash of the state of the group's machine after all slots below `watermark` were applied. It is sent only for
    * machines whose state is a plain JavaScript value.
    */
-  | { kind: 'stateHash'; groupId: number; watermark: number; hash: number }
+  | ({ kind: 'stateHash' } & StateReport)
   /** At startup, the worker has read `bytes` of its WAL or of a snapshot, out of at most `total`. */
   | { kind: 'progress'; what: 'log' | 'snapshot'; bytes: number; total: number }
   /**
@@ -338,3 +338,11 @@ export type WorkerMessage =
    * `applied`.
    */
   | { kind: 'inspected'; requestId: number; status: number; applied: number; reply: Uint8Array };
+
+export interface StateReport {
+  groupId: number;
+  watermark: number;
+  hash: number;
+  /** The hash of the log from slot `origin` to the watermark. It is missing if unknown, or if the peer runs 0.3. */
+  log?: { origin: number; hash: number } | undefined;
+}
