@@ -196,6 +196,24 @@ for (const without of [undefined, [2]])
     assert.not(isExcluded(standby));
   });
 
+scripted('a standby that was away while a majority went back to old copies stops', async (operator) => {
+  const hosts = await prepare(operator, 3, 1);
+  const [one, two, three, standby] = hosts;
+  const copies = [one.copy(), two.copy()];
+  start(one, two, standby);
+  await write(operator, one, 'first');
+  await expectValue(operator, [standby], 'first');
+  await takeSnapshot(operator, standby);
+  await close(one, two, standby);
+  for (const [at, copy] of copies.entries()) hosts[at].putBack(copy, false);
+  start(three, one, two);
+  for (const _write of [1, 2, 3]) await write(operator, three, 'second');
+  await operator.ready([one, two, three]);
+  for (const host of hosts) host.isFaulty = true;
+  standby.start();
+  await expectForked(operator, standby);
+});
+
 /** Standby 2 misses the writes of the only voter, whose directory is then replaced by a copy from before them. */
 async function rollBackSoleVoter(operator: Operator): Promise<Host[]> {
   const [voter, behind, ahead] = await prepare(operator, 1, 2);

@@ -148,7 +148,10 @@ class Walk {
     const isAccepted = hosts.some((host) => this.#accepted.has(host));
     if (isAccepted) for (const host of others) this.#absent.add(host);
     const lostVotes = operator.voters.filter((host) => this.#rolledBack.has(host)).length;
-    if (isAccepted || lostVotes >= this.#majority) this.#admit(this.#heldBy(hosts), operator.voters.length <= 2);
+    // If all voters run, they need no `accept` and exclude nobody, so an absent standby may return with what they lost.
+    const lacksOnlyStandbys = others.length > 0 && others.every((host) => operator.standbys.includes(host));
+    const isUndetected = operator.voters.length <= 2 || (lacksOnlyStandbys && !isAccepted);
+    if (isAccepted || lostVotes >= this.#majority) this.#admit(this.#heldBy(hosts), isUndetected);
     for (const isLate of [false, true])
       for (const host of hosts)
         if (host.process === undefined && this.#rolledBack.has(host) === isLate)
