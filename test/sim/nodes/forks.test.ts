@@ -425,4 +425,29 @@ scripted('a promoted standby counts as ready only once it knows that it votes', 
   await expectValue(operator, hosts, 'before');
 });
 
+scripted('an exclusion that only an excluded standby remembers still holds, and recover helps', async (operator) => {
+  const [one, two, three, standby] = await prepare(operator, 3, 1);
+  const copies = [two.copy(), three.copy()];
+  two.putBack(copies[0], false);
+  await accept(two, [1]);
+  start(three, standby, two);
+  await write(operator, two, 'first');
+  await operator.until(
+    'the standby has the exclusion',
+    () => standby.disk.find(`${DIRECTORY}/absent.json`) !== undefined,
+  );
+  await close(two, three, standby);
+  for (const [at, host] of [two, three].entries()) host.putBack(copies[at], false);
+  await accept(two, [3, 4]);
+  start(one, two);
+  await write(operator, two, 'second');
+  standby.start();
+  await operator.until('both exclusions hold', () => [one, standby].every(isExcluded));
+  assert.match(await read(two), /^ERR_/);
+  await close(one, two, standby);
+  await two.tool(() => forceNewCluster(DIRECTORY));
+  two.start({ members: [two.id] });
+  await expectValue(operator, [two], 'second');
+});
+
 test.run();
