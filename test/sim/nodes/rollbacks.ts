@@ -239,6 +239,7 @@ class Walk {
       const backlogMs = Math.max(0, operator.network.drainedMs - around.world.now);
       serving = await this.#serve(members, LONG_MS + backlogMs);
     }
+    if (this.#hasLostQuorum()) serving = [];
     const lacksVote = (host: Host): boolean => serving.length === 0 || host.node?.status().withoutVote?.length !== 0;
     const waiting = [...this.#rolledBack].filter((host) => !isShutOut(host) && lacksVote(host));
     // Beside a majority that serves, two rolled-back voters still wait for each other.
@@ -247,7 +248,7 @@ class Walk {
       serving = await this.#serve(members, LONG_MS);
     }
     if (!timeline.isOpen) return;
-    serving = serving.filter((host) => !isShutOut(host));
+    serving = this.#hasLostQuorum() ? [] : serving.filter((host) => !isShutOut(host));
     if (serving.length > 0) {
       await this.#stage.workloads.audit(serving);
       await this.#rebuild(serving);
@@ -263,6 +264,13 @@ class Walk {
     for (const host of operator.members) await operator.expectService(host);
     for (const host of members) host.isFaulty = false;
     timeline.close();
+  }
+
+  /** True if too few votes are left beside a voter that is shut out, which may happen just after the others served. */
+  #hasLostQuorum(): boolean {
+    const { voters } = this.#operator;
+    const voting = voters.filter((host) => !isShutOut(host) && !host.node?.status().withoutVote?.length);
+    return voters.some(isShutOut) && voting.length < this.#majority;
   }
 
   /** The members that do not serve rejoin. That needs three voters and an answer from each, so some are removed instead. */
