@@ -51,6 +51,7 @@ export class Election {
    * timeout (`#deadline`).
    */
   #relayPollTick: Tick = 0;
+  #relayAnswerTick: Tick = 0;
   #leaderlessMembers = 0;
   /** The highest commit watermark among the members that reported, in this pre-vote round, that they hear no leader. */
   #leaderlessCommit: Slot = 0;
@@ -314,14 +315,17 @@ export class Election {
   /**
    * Makes `member` the relay to a leader that is alive but that this replica cannot reach. Requests for the leader then
    * go through `member`. Since no heartbeats arrive, this replica sends periodic status queries to learn the commit
-   * watermark. A member whose `commit` watermark lags may drop this replica's commands, so it is only a last resort.
+   * watermark. A member whose `commit` watermark lags may drop this replica's commands, so it is only a last
+   * resort: it replaces a relay that has missed two polls.
    */
   #reachThrough(member: MemberIndex, commit: Slot): void {
     const state = this.#state;
     const isCurrent = commit >= state.commitWatermark;
-    if (isCurrent || state.relay < 0) state.relay = member;
+    const pollTicks = 2 * state.timing.heartbeatTicks;
+    if (isCurrent || state.relay < 0 || state.tick - this.#relayAnswerTick > 2 * pollTicks) state.relay = member;
+    if (member === state.relay) this.#relayAnswerTick = state.tick;
     if (isCurrent) this.#queryTick = -1;
-    this.#relayPollTick = state.tick + 2 * state.timing.heartbeatTicks;
+    this.#relayPollTick = state.tick + pollTicks;
     this.#deadline = state.tick + this.#timeout();
   }
 

@@ -85,6 +85,20 @@ test('the relay is the first responder that hears a leader and does not lag', ()
   assert.equal([relayAfter(10, 20), relayAfter(9, 10), relayAfter(10, 9), relayAfter(9, 8)], [1, 2, 1, 1]);
 });
 
+test('a lagging responder replaces a relay that no longer answers', () => {
+  const { state, election, wait } = make();
+  state.window.advance(10);
+  wait();
+  election.onStatusReply(reply(1, 1, 10));
+  const relays = [1, 2, 3].map(() => {
+    drain(state.outbox);
+    wait();
+    election.onStatusReply(reply(2, 1, 9));
+    return state.relay;
+  });
+  assert.equal(relays, [1, 1, 2]);
+});
+
 test('C1: a member that hears a leader prevents the campaign', () => {
   const { state, election, wait } = make();
   wait();
