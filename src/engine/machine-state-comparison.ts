@@ -23,20 +23,15 @@ export interface ComparisonPorts {
 }
 
 const PREFIX = Buffer.from('{"stateHash":');
-/**
- * The number of recent log positions per shard whose hashes are kept, so that lagging replicas can still be compared.
- */
-const WATERMARKS_KEPT = 16;
+/** The number of recent reports that are kept per shard and member, so that lagging replicas can still be compared. */
+const REPORTS_KEPT = 16;
 
 export class StateComparison {
   readonly #ports: ComparisonPorts;
   readonly #version: number;
   readonly #readsNotes: (nodeId: number) => boolean;
-  /**
-   * The hashes of the replicas' machine states, keyed by shard, then by the log position at which the hash was
-   * computed, then by node id.
-   */
-  readonly #hashes = new Map<number, Map<number, Map<number, StateReport>>>();
+  /** By shard and node id, the newest report first. */
+  readonly #reports = new Map<number, Map<number, StateReport[]>>();
   /** The shards whose divergence was reported. */
   readonly #reported = new Set<number>();
 
@@ -68,15 +63,20 @@ export class StateComparison {
 
   #add(nodeId: number, report: StateReport): void {
     const { groupId: shard, watermark } = report;
-    const recent = this.#hashes.get(shard) ?? new Map<number, Map<number, StateReport>>();
-    const reports = recent.get(watermark) ?? new Map<number, StateReport>();
-    this.#hashes.set(shard, recent.set(watermark, reports.set(nodeId, report)));
-    if (recent.size > WATERMARKS_KEPT) recent.delete(Math.min(...recent.keys()));
-    const hashes = new Map<number, number>();
-    for (const id of [...this.#ports.localIds, ...this.#ports.others()]) {
-      const other = reports.get(id);
-      if (other !== undefined && !haveOtherLogs(report, other)) hashes.set(id, other.hash);
+    const { localIds, others } = this.#ports;
+    const members = [...localIds, ...others()];
+    const byNode = this.#reports.get(shard) ?? new Map<number, StateReport[]>();
+    this.#reports.set(shard, byNode.set(nodeId, [report, ...(byNode.get(nodeId) ?? [])].slice(0, REPORTS_KEPT)));
+    const reports = new Map<number, StateReport>();
+    for (const [id, recent] of byNode) {
+      const found = recent.find((one) => one.watermark === watermark);
+      if (!members.includes(id)) byNode.delete(id);
+      else if (found !== undefined) reports.set(id, found);
     }
+    const own = localIds.map((id) => reports.get(id)).find((one) => one !== undefined);
+    if (own === undefined) return;
+    const hashes = new Map<number, number>();
+    for (const [id, other] of reports) if (!haveOtherLogs(own, other)) hashes.set(id, other.hash);
     if (new Set(hashes.values()).size > 1) this.#onDifference(shard, watermark, hashes);
   }
 
