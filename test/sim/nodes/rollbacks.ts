@@ -281,8 +281,8 @@ class Walk {
     await operator.stop(broken);
     const isKept = (host: Host): boolean => !removed.includes(host);
     const isWaiting = serving.some(({ node }) => node?.status().withoutVote?.length !== 0);
-    const removed =
-      voters.length < 3 ? broken : broken.filter((host) => voters.includes(host)).slice(isWaiting ? 0 : 1);
+    const surplus = broken.filter((host) => voters.includes(host)).slice(isWaiting ? 0 : 1);
+    const removed = voters.length - surplus.length < 3 ? broken : surplus;
     if (removed.length > 0) {
       await operator.change(serving[0], { voters: voters.filter(isKept), standbys: standbys.filter(isKept) });
       operator.removed = operator.removed.filter(isKept);
