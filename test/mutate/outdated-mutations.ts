@@ -80,6 +80,13 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     FORKS,
   ),
   m(
+    'engine/membership/peer-watch',
+    ' || this.#mayMajorityBeOld()',
+    '',
+    'outdated: a majority on old copies serves without a standby that knows more (T21)',
+    FORKS,
+  ),
+  m(
     'transport/worker/event-loop',
     'if (!this.#links.isSettled)',
     '',

@@ -195,8 +195,8 @@ export class MembershipChanges {
   }
 
   /** Notes a completed handshake, which precedes the link's first frame. */
-  onHello(memberIndex: MemberIndex): void {
-    this.#peers.onAnswer(this.entries.find(({ place }) => place === memberIndex)?.id ?? 0);
+  onHello(memberIndex: MemberIndex, isVerified: boolean): void {
+    this.#peers.onHello(this.entries.find(({ place }) => place === memberIndex)?.id ?? 0, isVerified);
   }
 
   #onLaterSet(by: number, about: AboutCluster | undefined): void {

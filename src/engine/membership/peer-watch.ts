@@ -3,11 +3,12 @@
  * and T21). A member counts as reachable until a probe of it has failed.
  *
  *   standby that is reachable, or that proved a rollback ─▶ awaited
+ *   a majority of several voters may be old copies ─▶ every standby is awaited
  *   after `synod accept`: unreachable for ABSENT_MS ─▶ excluded;   every other standby ─▶ awaited
  */
 import type { MemberEntry } from '../../paxos/member-set.ts';
 import type { EpochStatus } from '../../replica/worker/protocol.ts';
-import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
+import { FIRST_START, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { StampExchange } from '../identity/stamp-exchange.ts';
 
 /**
@@ -17,7 +18,7 @@ import type { StampExchange } from '../identity/stamp-exchange.ts';
 const ABSENT_MS = 5000;
 
 export interface PeerWatchPorts {
-  directory: Pick<OpenedNodeDirectory, 'isUnverified' | 'isAccepted' | 'witnesses'>;
+  directory: Pick<OpenedNodeDirectory, 'isUnverified' | 'unverifiedReason' | 'isAccepted' | 'witnesses'>;
   epochStatus: EpochStatus;
   exclusions: Pick<StampExchange, 'excludeAbsent' | 'excludedIds' | 'awaitsMajority'> | undefined;
   members(): readonly MemberEntry[];
@@ -30,10 +31,18 @@ export class PeerWatch {
   readonly #ports: PeerWatchPorts;
   /** By node id, when the first and the last of the probes failed since the member last answered. */
   readonly #failures = new Map<number, { firstMs: number; lastMs: number }>();
+  /** The ids of the members that were verified at their last handshake. */
+  readonly #verified = new Set<number>();
 
   constructor(ports: PeerWatchPorts) {
     this.#ports = ports;
     Object.assign(ports.epochStatus, this.#conditions());
+  }
+
+  onHello(id: number, isVerified: boolean): void {
+    if (isVerified) this.#verified.add(id);
+    else this.#verified.delete(id);
+    this.onAnswer(id);
   }
 
   onAnswer(id: number): void {
@@ -65,13 +74,22 @@ export class PeerWatch {
     const { directory, exclusions, members, isUp } = this.#ports;
     const { isAccepted = false, witnesses = [] } = directory;
     const excluded = isAccepted ? (exclusions?.excludedIds ?? []) : [];
+    const awaitsAll = isAccepted || this.#mayMajorityBeOld();
     const isAwaited = ({ id, place }: MemberEntry): boolean =>
-      isAccepted ? !excluded.includes(id) : witnesses.includes(id) || !this.#failures.has(id) || isUp(place);
+      awaitsAll ? !excluded.includes(id) : witnesses.includes(id) || !this.#failures.has(id) || isUp(place);
     return {
       isAccepted,
       excludedMembers: maskOf(members().filter(({ id }) => excluded.includes(id))),
       awaitedStandbys: maskOf(members().filter((member) => !member.isVoter && isAwaited(member))),
     };
+  }
+
+  /** If so, a standby may hold chosen values that no voter has. An empty directory is no copy. */
+  #mayMajorityBeOld(): boolean {
+    const { directory, members } = this.#ports;
+    const voters = members().filter(({ isVoter }) => isVoter);
+    const unverified = voters.filter(({ id }) => !this.#verified.has(id));
+    return directory.unverifiedReason !== FIRST_START && voters.length > 1 && 2 * unverified.length > voters.length;
   }
 }
 

@@ -432,7 +432,7 @@ export class LinkManager {
 
   #onHello({ member }: Peer, hello: Hello): void {
     const newMark = hello.stamp?.mark === member.mark ? undefined : hello.stamp?.mark;
-    this.#ports.reports.onPeerHello(member.memberIndex, hello.keys, hello.level, hello.incarnation);
+    this.#ports.reports.onPeerHello(member.memberIndex, hello);
     if (noteHello(member, hello)) this.#reportSeen(member);
     this.admission.heard(member.memberIndex, newMark);
   }

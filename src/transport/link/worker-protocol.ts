@@ -4,7 +4,7 @@ import type { Reason } from '../../api/link-reasons.ts';
 import type { AnnouncedMachine } from '../../api/machine-identity.ts';
 import type { ExcludedMember, GenerationStamp } from '../../base/generation-stamp.ts';
 import type { Elsewhere } from '../connection/dialer.ts';
-import type { KeyRule, ReportedStamp } from '../connection/hello.ts';
+import type { Hello, KeyRule, ReportedStamp } from '../connection/hello.ts';
 import type { PeerRejection } from '../connection/rejections.ts';
 import type { TlsFiles } from '../tls/checks.ts';
 
@@ -193,7 +193,7 @@ export type TransportMessage =
   /** A connection was rejected or aborted. `memberIndex` is -1 if the peer was not identified as a member. */
   | { kind: 'refused'; memberIndex: number; isByPeer: boolean; address: string; reason: string; message: string }
   /** Sent for each hello from a member. It reports the member's key-to-shard rule and protocol version. */
-  | { kind: 'told'; memberIndex: number; keys: KeyRule; level: number; incarnation?: number }
+  | { kind: 'told'; memberIndex: number; keys: KeyRule; level: number; incarnation?: number; isVerified: boolean }
   /**
    * Reports the state machine that a peer announced in a handshake, even if the peer was rejected because of it.
    * `machine` is undefined for earlier releases, which announce none.
@@ -227,8 +227,7 @@ export type TransportMessage =
 export interface LinkReports {
   onLink(memberIndex: number, isUp: boolean, kind: 'tcp' | 'tls', reason: Reason | ''): void;
   onRefusal(refusal: PeerRejection, message: string): void;
-  /** Called for each hello from a member, with the member's key-to-shard rule and protocol version. */
-  onPeerHello(memberIndex: number, keys: KeyRule | undefined, level: number, incarnation: number): void;
+  onPeerHello(memberIndex: number, hello: Hello): void;
   /** Called with a message that the application thread of the member `memberIndex` has sent to this node. */
   onPeerMessage?(memberIndex: number, bytes: Uint8Array): void;
   /**

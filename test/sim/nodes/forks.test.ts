@@ -196,7 +196,8 @@ for (const without of [undefined, [2]])
     assert.not(isExcluded(standby));
   });
 
-scripted('a standby that was away while a majority went back to old copies stops', async (operator) => {
+/** Voters 1 and 2 return to copies from before a write that only the standby still holds. All voters start. */
+async function rollBackMajority(operator: Operator): Promise<Host[]> {
   const hosts = await prepare(operator, 3, 1);
   const [one, two, three, standby] = hosts;
   const copies = [one.copy(), two.copy()];
@@ -207,11 +208,46 @@ scripted('a standby that was away while a majority went back to old copies stops
   await close(one, two, standby);
   for (const [at, copy] of copies.entries()) hosts[at].putBack(copy, false);
   start(three, one, two);
-  for (const _write of [1, 2, 3]) await write(operator, three, 'second');
-  await operator.ready([one, two, three]);
-  for (const host of hosts) host.isFaulty = true;
+  await operator.around.world.sleep(7000);
+  for (const host of [one, two, three]) assert.match(await read(host), /^ERR_/);
+  await close(one, two);
+  return hosts;
+}
+
+scripted('a majority on old copies waits for an absent standby, and continues from its data', async (operator) => {
+  const hosts = await rollBackMajority(operator);
+  const [one, two, , standby] = hosts;
+  for (const host of [one, two]) await accept(host);
+  start(standby, one, two);
+  await expectValue(operator, hosts, 'first');
+});
+
+scripted('a majority on old copies continues without a standby that accept has excluded', async (operator) => {
+  const [one, two, three, standby] = await rollBackMajority(operator);
+  for (const host of [one, two]) await accept(host, [standby.id]);
+  start(one, two);
+  await write(operator, three, 'second');
   standby.start();
-  await expectForked(operator, standby);
+  await operator.until('the standby is excluded', () => isExcluded(standby));
+  await expectValue(operator, [one, two, three], 'second');
+});
+
+scripted('voters that were all moved serve once their standby has started', async (operator) => {
+  const hosts = await prepare(operator, 3, 1);
+  for (const host of hosts) host.putBack(host.copy(), false);
+  start(...hosts.slice(0, 3));
+  await operator.around.world.sleep(7000);
+  assert.match(await read(hosts[0]), /^ERR_/);
+  hosts[3].start();
+  await expectValue(operator, hosts, 'before');
+});
+
+scripted('one of two voters is moved, and votes although the standby is down', async (operator) => {
+  const [one, two] = await prepare(operator, 2, 1);
+  one.putBack(one.copy(), false);
+  start(one, two);
+  await write(operator, one, 'first');
+  await expectValue(operator, [two], 'first');
 });
 
 /** Standby 2 misses the writes of the only voter, whose directory is then replaced by a copy from before them. */

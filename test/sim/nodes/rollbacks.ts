@@ -148,10 +148,7 @@ class Walk {
     const isAccepted = hosts.some((host) => this.#accepted.has(host));
     if (isAccepted) for (const host of others) this.#absent.add(host);
     const lostVotes = operator.voters.filter((host) => this.#rolledBack.has(host)).length;
-    // If all voters run, they need no `accept` and exclude nobody, so an absent standby may return with what they lost.
-    const lacksOnlyStandbys = others.length > 0 && others.every((host) => operator.standbys.includes(host));
-    const isUndetected = operator.voters.length <= 2 || (lacksOnlyStandbys && !isAccepted);
-    if (isAccepted || lostVotes >= this.#majority) this.#admit(this.#heldBy(hosts), isUndetected);
+    if (isAccepted || lostVotes >= this.#majority) this.#admit(this.#heldBy(hosts), operator.voters.length <= 2);
     for (const isLate of [false, true])
       for (const host of hosts)
         if (host.process === undefined && this.#rolledBack.has(host) === isLate)
@@ -266,11 +263,11 @@ class Walk {
     timeline.close();
   }
 
-  /** True if too few votes are left beside a voter that is shut out, which may happen just after the others served. */
+  /** True if too few votes are left beside an excluded voter, which may happen just after the others served. */
   #hasLostQuorum(): boolean {
     const { voters } = this.#operator;
     const voting = voters.filter((host) => !isShutOut(host) && !host.node?.status().withoutVote?.length);
-    return voters.some(isShutOut) && voting.length < this.#majority;
+    return voters.some(({ node }) => node?.status().isExcluded === true) && voting.length < this.#majority;
   }
 
   /** The members that do not serve rejoin. That needs three voters and an answer from each, so some are removed instead. */
