@@ -23,7 +23,7 @@ export interface Noticed {
 }
 
 type VerificationState = Pick<OpenedNodeDirectory, 'isUnverified' | 'isRolledBack' | 'unverifiedReason'> &
-  Partial<Pick<OpenedNodeDirectory, 'isReplacement'>>;
+  Partial<Pick<OpenedNodeDirectory, 'isReplacement' | 'isAccepted'>>;
 
 type Acceptance = Pick<ExcludedMembers, 'awaitedIds' | 'excludedIds'>;
 
@@ -55,13 +55,15 @@ export function warnWhileRejoining(
 
 function unverifiedWarning(
   node: Noticed,
-  { unverifiedReason, isRolledBack }: VerificationState,
+  { unverifiedReason, isRolledBack, isAccepted }: VerificationState,
   path: string | undefined,
   { awaitedIds, excludedIds }: Acceptance = { awaitedIds: [], excludedIds: [] },
 ): string {
   // While an accepted node awaits members, none of its links is up.
   const away = node.links.filter(({ node: id, state }) =>
-    awaitedIds.length > 0 ? awaitedIds.includes(id) : state !== 'up' && !excludedIds.includes(id),
+    awaitedIds.length > 0
+      ? awaitedIds.includes(id)
+      : state !== 'up' && !(isAccepted === true && excludedIds.includes(id)),
   );
   const isStalled = isRolledBack && node.status().shards.some(({ leader }) => leader === 0);
   if (away.length === 0 && !isStalled) return '';

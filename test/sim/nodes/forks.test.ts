@@ -242,6 +242,18 @@ scripted('voters that were all moved serve once their standby has started', asyn
   await expectValue(operator, hosts, 'before');
 });
 
+scripted('moved voters do not wait for a standby that one of them has excluded, now or earlier', async (operator) => {
+  const voters = (await prepare(operator, 3, 1)).slice(0, 3);
+  for (const value of ['first', 'second']) {
+    for (const host of voters) host.putBack(host.copy(), false);
+    if (value === 'first') await accept(voters[0], [4]);
+    start(...voters);
+    await write(operator, voters[1], value);
+    await operator.ready(voters);
+    await close(...voters);
+  }
+});
+
 scripted('one of two voters is moved, and votes although the standby is down', async (operator) => {
   const [one, two] = await prepare(operator, 2, 1);
   one.putBack(one.copy(), false);
