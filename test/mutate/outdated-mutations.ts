@@ -81,8 +81,8 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'engine/membership/peer-watch',
-    'if (this.#mayMajorityBeOld())',
-    'if (false)',
+    ' || this.#mayMajorityBeOld()',
+    '',
     'outdated: a majority on old copies serves without a standby that knows more (T21)',
     FORKS,
   ),

@@ -104,13 +104,6 @@ export class StampExchange {
     return this.#excludedMembers?.excludedIds ?? [];
   }
 
-  /** True if any `synod accept`, at whichever node, has excluded the directory that member `id` is known to have. */
-  hasExcluded(id: number): boolean {
-    const { givenUp = [], refused = [] } = this.#excludedMembers ?? {};
-    const known = [0, this.#directory.peer(id).incarnation];
-    return [...givenUp, ...refused].some((one) => one.id === id && known.includes(one.incarnation));
-  }
-
   /** True after `synod accept` until a majority has connected. */
   get awaitsMajority(): boolean {
     return this.#excludedMembers?.awaitsMajority === true;

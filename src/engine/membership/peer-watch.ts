@@ -3,7 +3,7 @@
  * and T21). A member counts as reachable until a probe of it has failed.
  *
  *   standby that is reachable, or that proved a rollback ─▶ awaited
- *   a majority of several voters may be old copies ─▶ every standby that is not excluded is awaited
+ *   a majority of several voters may be old copies ─▶ every standby is awaited
  *   after `synod accept`: unreachable for ABSENT_MS ─▶ excluded;   every other standby ─▶ awaited
  */
 import type { MemberEntry } from '../../paxos/member-set.ts';
@@ -20,7 +20,7 @@ const ABSENT_MS = 5000;
 export interface PeerWatchPorts {
   directory: Pick<OpenedNodeDirectory, 'isUnverified' | 'unverifiedReason' | 'isAccepted' | 'witnesses'>;
   epochStatus: EpochStatus;
-  exclusions: Pick<StampExchange, 'excludeAbsent' | 'excludedIds' | 'hasExcluded' | 'awaitsMajority'> | undefined;
+  exclusions: Pick<StampExchange, 'excludeAbsent' | 'excludedIds' | 'awaitsMajority'> | undefined;
   members(): readonly MemberEntry[];
   isUp(memberIndex: number): boolean;
   /** Sends `epochStatus` to the workers after it has changed. */
@@ -74,11 +74,9 @@ export class PeerWatch {
     const { directory, exclusions, members, isUp } = this.#ports;
     const { isAccepted = false, witnesses = [] } = directory;
     const excluded = isAccepted ? (exclusions?.excludedIds ?? []) : [];
-    const isAwaited = ({ id, place }: MemberEntry): boolean => {
-      if (isAccepted) return !excluded.includes(id);
-      if (this.#mayMajorityBeOld()) return exclusions?.hasExcluded(id) !== true;
-      return witnesses.includes(id) || !this.#failures.has(id) || isUp(place);
-    };
+    const awaitsAll = isAccepted || this.#mayMajorityBeOld();
+    const isAwaited = ({ id, place }: MemberEntry): boolean =>
+      awaitsAll ? !excluded.includes(id) : witnesses.includes(id) || !this.#failures.has(id) || isUp(place);
     return {
       isAccepted,
       excludedMembers: maskOf(members().filter(({ id }) => excluded.includes(id))),

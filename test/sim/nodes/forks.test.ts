@@ -13,7 +13,7 @@ import { restore } from '../../../src/engine/backup/restore.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { acceptDirectory } from '../../../src/storage/datadir/accept.ts';
 import { effort } from '../../support/effort.ts';
-import { ROOT } from './disk.ts';
+import { type Entry, ROOT } from './disk.ts';
 import { interrupt } from './episodes.ts';
 import { expectToPass } from './expect.ts';
 import { DIRECTORY, type Host } from './host.ts';
@@ -242,16 +242,30 @@ scripted('voters that were all moved serve once their standby has started', asyn
   await expectValue(operator, hosts, 'before');
 });
 
-scripted('moved voters do not wait for a standby that one of them has excluded, now or earlier', async (operator) => {
-  const voters = (await prepare(operator, 3, 1)).slice(0, 3);
-  for (const value of ['first', 'second']) {
-    for (const host of voters) host.putBack(host.copy(), false);
-    if (value === 'first') await accept(voters[0], [4]);
+scripted('copies that have excluded a standby wait for it, because it may have rejoined since', async (operator) => {
+  const hosts = await prepare(operator, 3, 1);
+  const voters = hosts.slice(0, 3);
+  const restore = async (copies: Entry[], isAccepted: boolean): Promise<void> => {
+    await close(...hosts);
+    for (const [at, host] of voters.entries()) host.putBack(copies[at], false);
+    if (isAccepted) for (const host of voters) await accept(host, [4]);
     start(...voters);
-    await write(operator, voters[1], value);
-    await operator.ready(voters);
-    await close(...voters);
-  }
+  };
+  await restore(
+    voters.map((host) => host.copy()),
+    true,
+  );
+  await write(operator, voters[0], 'first');
+  await operator.ready(voters);
+  await expectValue(operator, voters, 'first');
+  const copies = voters.map((host) => host.copy());
+  await operator.rejoin(hosts[3]);
+  await write(operator, voters[0], 'second');
+  await restore(copies, false);
+  await operator.around.world.sleep(7000);
+  for (const host of voters) assert.match(await read(host), /^ERR_/);
+  await restore(copies, true);
+  await expectValue(operator, voters, 'first');
 });
 
 scripted('one of two voters is moved, and votes although the standby is down', async (operator) => {

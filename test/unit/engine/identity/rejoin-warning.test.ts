@@ -16,6 +16,7 @@ function notice(
   isRolledBack = false,
   isUnverified = true,
   doubt = 'its directory is a copy',
+  excludedIds: number[] = [],
 ): Promise<string> {
   // The notice itself keeps no process alive.
   const alive = setInterval(() => {}, 1000);
@@ -39,9 +40,15 @@ function notice(
       { isUnverified, isRolledBack, unverifiedReason: doubt, isReplacement: !isUnverified },
       path,
       1,
+      { awaitedIds: [], excludedIds },
     );
   });
 }
+
+test('a copy names an absent member even if an earlier synod accept has excluded it', async () => {
+  const links: Link[] = [2, 3].map((node) => ({ node, state: 'down', reason: 'unreachable' }));
+  assert.match(await notice(links, './data', false, true, undefined, [3]), 'run synod accept ./data --without 2,3,');
+});
 
 test('the warning names the absent members and synod accept', async () => {
   const text = await notice(
