@@ -8,7 +8,7 @@ import type { Command, MachineModule, Reply, StateMachine } from '../../../src/a
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import type { ApplyContext, Timer } from '../../../src/machine/machine-definition.ts';
 import type { StoreState } from '../../../src/machine/store-transaction.ts';
-import { type Account, type LedgerCommand, releaseOf, VERSIONS } from './ledger.ts';
+import { type Account, type LedgerCommand, MIGRATION_FAILURE, releaseOf, VERSIONS } from './ledger.ts';
 
 const release = releaseOf(import.meta.url);
 export const name = 'ledger';
@@ -39,7 +39,7 @@ function fired(before: Account, timer: Timer<string>, { logTimeMs }: ApplyContex
 
 /** Runs the steps that an account of version `from` lacks, up to version `to`. */
 function migrated(account: Account, from: number, to: number): Account {
-  if (release.defect === 'failing migration' && to === version) throw new Error('a typing error in migrate');
+  if (release.defect === 'failing migration' && to === version) throw new Error(MIGRATION_FAILURE);
   const steps = Array.from({ length: to - from }, (_, index) => from + 1 + index);
   return { ...account, versions: [...account.versions, ...steps] };
 }

@@ -50,3 +50,6 @@ export function releaseOf(url: string): Release {
 export const RELEASES: readonly Release[] = MACHINE_KINDS.flatMap((kind) =>
   VERSIONS.flatMap((version) => DEFECTS.map((defect) => ({ kind, version, defect }))),
 );
+
+/** What a release with a failing migration throws. */
+export const MIGRATION_FAILURE = 'a typing error in migrate';

@@ -2,10 +2,12 @@
  * The episodes that can strike at any moment of another one. Each leaves the members as they are and ends by itself, so
  * the other episode must still make all the progress that it expects.
  */
+import type { SynodError } from '../../../src/base/errors.ts';
 import type { Prng } from '../../../src/base/prng.ts';
 import { describeBackup } from './backups.ts';
 import { interrupt } from './episodes.ts';
 import type { Host } from './host.ts';
+import { MIGRATION_FAILURE } from './ledger.ts';
 import type { Backup, Stage } from './stage.ts';
 
 const OUTAGE_MS = 2000;
@@ -41,7 +43,14 @@ export const OVERLAPS: Readonly<Record<string, Overlap>> = {
     if (!(await operator.serves(host)) || host.process !== process) return undefined;
     const other = operator.newHost({ members: [] });
     other.putBack(host.copy(), true);
-    await other.runTool({ name: 'backup' });
+    try {
+      await other.runTool({ name: 'backup' });
+    } catch (error) {
+      // The log may end with a switch to a release whose migration throws.
+      const { code, message } = error as SynodError;
+      if (code === 'ERR_SYNOD_MACHINE_FAILED' && message.includes(MIGRATION_FAILURE)) return undefined;
+      throw error;
+    }
     return { ...backup, machine: undefined, file: other.backup };
   },
 };
