@@ -66,7 +66,7 @@ test('a node announces its key routing rule to the others', async () => {
   });
   assert.equal(
     { ...heard(), incarnation: 0 },
-    { kind: 'told', memberIndex: 1, keys: 'tag', level: LEVEL, incarnation: 0 },
+    { kind: 'told', memberIndex: 1, keys: 'tag', level: LEVEL, incarnation: 0, isVerified: true },
   );
   for (const { built, data } of [
     { built: first, data: one },
