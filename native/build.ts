@@ -4,7 +4,7 @@
  *   sources ── one compiler per CPU ──▶ dist/native/objects (shared by all targets) ── link ──▶ target
  *
  *   --double   the same sources over the test device in test/native/double → dist/test/native/double.node
- *   --bare     the baselines of the benchmarks, from bench/bare → dist/bench/bare.node
+ *   --bare     the baselines of the benchmarks, from bench/floors/bare → dist/bench/floors/bare.node
  *
  * This is part of `npm run build`, and prints one line with the result. It fails the build only if NATIVE=required,
  * because the TypeScript fallbacks are used if there is no addon. It runs from dist/native and finds the package by the
@@ -65,8 +65,8 @@ function doubleOf(root: string, units: string[], headers: string[]): Build {
 
 function bareOf(root: string, units: string[], headers: string[]): Build {
   const shared = units.filter((file) => ['uring.cc', 'persist.cc'].includes(basename(file)));
-  const own = listFiles(join(root, 'bench', 'bare')).filter(isUnit);
-  const target = join(root, 'dist', 'bench', 'bare.node');
+  const own = listFiles(join(root, 'bench', 'floors', 'bare')).filter(isUnit);
+  const target = join(root, 'dist', 'bench', 'floors', 'bare.node');
   return { root, target, units: [...shared, ...own], inputs: [...headers, ...own], flags: [] };
 }
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { openBarePaths } from '../../../bench/bare-path.ts';
+import { openBarePaths } from '../../../bench/floors/bare-path.ts';
 
 const BLOCK = 8192;
 const WRITES = 10;

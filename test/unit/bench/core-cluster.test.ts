@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { CoreCluster } from '../../../bench/core-cluster.ts';
+import { CoreCluster } from '../../../bench/suites/paxos/core-cluster.ts';
 
 const test = suite('bench core cluster');
 

@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { DEFAULTS, FLAGS, helpText, parseFlags, SUITES } from '../../../bench/flags.ts';
+import { DEFAULTS, FLAGS, helpText, parseFlags, SUITES } from '../../../bench/harness/flags.ts';
 import { FlagError, kebabCase } from '../../../src/cli/args/flags.ts';
 
 const test = suite('bench flags');

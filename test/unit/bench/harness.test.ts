@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { DEFAULTS } from '../../../bench/flags.ts';
-import { runCase, type Subject, windowed } from '../../../bench/harness.ts';
-import { describeMachine } from '../../../bench/machine.ts';
+import { DEFAULTS } from '../../../bench/harness/flags.ts';
+import { runCase, type Subject, windowed } from '../../../bench/harness/harness.ts';
+import { describeMachine } from '../../../bench/harness/machine.ts';
 import { Histogram } from '../../../src/base/histogram.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'synod-bench-test-'));

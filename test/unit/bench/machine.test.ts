@@ -8,9 +8,9 @@ import {
   parseProcStat,
   parseWrittenBytes,
   STEAL_PERCENT_MAX,
-} from '../../../bench/machine.ts';
-import { predict } from '../../../bench/scaling.ts';
-import { threadTimes, usedBetween } from '../../../bench/thread-time.ts';
+} from '../../../bench/harness/machine.ts';
+import { threadTimes, usedBetween } from '../../../bench/harness/thread-time.ts';
+import { predict } from '../../../bench/suites/model/scaling.ts';
 
 const test = suite('bench machine');
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Row } from '../../../bench/row.ts';
+import type { Row } from '../../../bench/harness/row.ts';
 import { effort } from '../../support/effort.ts';
 
 const MAIN = fileURLToPath(new URL('../../../bench/main.js', import.meta.url));

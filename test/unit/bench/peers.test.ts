@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { compare, failureOf } from '../../../bench/compare.ts';
+import { compare, failureOf } from '../../../bench/harness/compare.ts';
+import type { Row } from '../../../bench/harness/row.ts';
 import { buildRaft, runRaft } from '../../../bench/peers/c-raft.ts';
 import { missingRedis, runRedis } from '../../../bench/peers/redis.ts';
-import { peersTable } from '../../../bench/peers-table.ts';
-import type { Row } from '../../../bench/row.ts';
+import { peersTable } from '../../../bench/suites/peers/peers-table.ts';
 
 const test = suite<{ directory: string }>('bench peers');
 test.before.each((context) => {

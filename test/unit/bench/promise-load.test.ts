@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { PromiseLoad } from '../../../bench/promise-load.ts';
+import { PromiseLoad } from '../../../bench/loads/promise-load.ts';
 import { Histogram } from '../../../src/base/histogram.ts';
 
 const test = suite('bench promise load');

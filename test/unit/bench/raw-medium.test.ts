@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { FILE_BYTES, RawDisk } from '../../../bench/raw-medium.ts';
+import { FILE_BYTES, RawDisk } from '../../../bench/floors/raw-medium.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'synod-bench-test-'));
 const BLOCK = 4096;

@@ -1,7 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { median, medianLines, withoutRepeat } from '../../../bench/repeat.ts';
-import type { Row } from '../../../bench/row.ts';
+import { median, medianLines, withoutRepeat } from '../../../bench/harness/repeat.ts';
+import type { Row } from '../../../bench/harness/row.ts';
 
 const test = suite('bench repeat');
 

@@ -1,10 +1,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { DEFAULTS } from '../../../bench/flags.ts';
-import type { Disturbance, Machine } from '../../../bench/machine.ts';
-import type { Row } from '../../../bench/row.ts';
-import { failedRow, makeRow, round, toJson, toText } from '../../../bench/row.ts';
-import { sweepTable } from '../../../bench/sweep-table.ts';
+import { DEFAULTS } from '../../../bench/harness/flags.ts';
+import type { Disturbance, Machine } from '../../../bench/harness/machine.ts';
+import type { Row } from '../../../bench/harness/row.ts';
+import { failedRow, makeRow, round, toJson, toText } from '../../../bench/harness/row.ts';
+import { sweepTable } from '../../../bench/suites/shards/sweep-table.ts';
 
 const test = suite('bench row');
 

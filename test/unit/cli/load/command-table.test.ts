@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RawRing } from '../../../../bench/raw-ring.ts';
+import { RawRing } from '../../../../bench/floors/raw-ring.ts';
 import type { Command, Reply } from '../../../../src/api/state-machine.ts';
 import { EncodedCommands } from '../../../../src/cli/load/command-table.ts';
 import { KEY_BYTES, makeKeyTables } from '../../../../src/cli/load/key-table.ts';

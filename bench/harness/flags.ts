@@ -1,0 +1,192 @@
+/**
+ * The flags of `npm run bench`, which use the parser of the `synod` command.
+ *
+ *   npm run bench -- [suite …] [--flag value …]
+ */
+import {
+  anyText,
+  describeFlags,
+  FlagError,
+  type FlagSetting,
+  integerIn,
+  numberIn,
+  oddIn,
+  oneOf,
+  parseCall,
+} from '../../src/cli/args/flags.ts';
+
+export const SUITES: readonly string[] = [
+  ...[
+    'calls',
+    'ring',
+    'paxos',
+    'apply',
+    'log',
+    'recovery',
+    'transport',
+    'limits',
+    'engine',
+    'nodes',
+    'shards',
+    'reshard',
+    'snapshots',
+    'growth',
+    'store',
+    'recipes',
+    'machines',
+    'model',
+    'peers',
+  ],
+];
+export const DURABILITIES: readonly string[] = ['auto', 'dax', 'direct', 'buffered', 'fs', 'memory'];
+
+export interface Settings {
+  suites: readonly string[];
+  /** Selects the cases whose name contains this text. */
+  only: string;
+  seconds: number;
+  json: boolean;
+  smoke: boolean;
+  /**
+   * Makes the engine benchmarks report the median time that a command spends in each stage (ring, log, quorum, apply,
+   * reply).
+   */
+  stages: boolean;
+  shards: number;
+  replicas: number;
+  workers: number | 'per-group';
+  payload: number;
+  keys: number;
+  inFlight: number;
+  durability: string;
+  /**
+   * Sizes in MiB: `stateMb` of the machine's state, `logMb` of the log written after a snapshot, and `streamMb` of the
+   * snapshot that is streamed to another replica.
+   */
+  stateMb: number;
+  logMb: number;
+  streamMb: number;
+  /**
+   * The size of each write in the raw-log disk baseline. For a fair comparison, set it to the engine's median flush
+   * size.
+   */
+  flushBytes: number;
+  sweep: readonly number[];
+  directory: string;
+  /** The path of a built checkout of an earlier Synod version to compare with, or '' for no comparison. */
+  base: string;
+  svg: string | undefined;
+  seed: number;
+  repeat: number;
+  help: boolean;
+}
+
+const KIB = 1024;
+const PAYLOAD_MIN = 48;
+const FLUSH_BYTES_MAX = 4 * KIB * KIB;
+const IN_FLIGHT_MAX = 1_000_000;
+const KEYS_MAX = 10_000_000;
+const SHARDS_MAX = 16_384;
+
+type Body = Pick<FlagSetting, 'allowed' | 'parse'>;
+type Flag = FlagSetting & { name: keyof Settings };
+
+const flag = (name: keyof Settings, preset: FlagSetting['default'], doc: string, body: Body): Flag => ({
+  ...{ name, default: preset, doc },
+  ...body,
+});
+const NO_VALUE: Body = { allowed: 'no value' };
+
+export const FLAGS: readonly Flag[] = [
+  flag('seconds', 3, 'measured time per case', numberIn(0.01, 3600)),
+  flag('json', false, 'print one line of JSON per case and nothing else', NO_VALUE),
+  flag('smoke', false, 'run every case briefly to check that it works, and report result hashes', NO_VALUE),
+  flag('stages', false, 'engine cases: report the median time that a command spends in each stage', NO_VALUE),
+  flag('only', '', 'run only the cases whose name contains this text', { allowed: 'text', parse: (text) => text }),
+  flag('shards', 4, 'shards', integerIn(1, SHARDS_MAX)),
+  flag('replicas', 3, 'replicas', oddIn(1, 15)),
+  flag('workers', 1, 'workers per replica', orWord('per-group', integerIn(1, 64))),
+  flag('payload', 64, 'bytes per command', multipleOf(8, integerIn(PAYLOAD_MIN, 64 * KIB))),
+  flag('keys', 100_000, 'keys', integerIn(16, KEYS_MAX)),
+  flag(
+    'inFlight',
+    16_384,
+    'commands in flight over all lanes; the promise cases use 10000',
+    integerIn(1, IN_FLIGHT_MAX),
+  ),
+  flag('durability', 'auto', 'log device of the durable cases', oneOf(DURABILITIES)),
+  flag(
+    'flushBytes',
+    32 * KIB,
+    'bytes per write in the disk baseline (rawLogBytesPerSecond)',
+    multipleOf(4 * KIB, integerIn(4 * KIB, FLUSH_BYTES_MAX)),
+  ),
+  flag('stateMb', KIB, "snapshots suite: size of the machine's state in MiB", integerIn(1, 4 * KIB)),
+  flag(
+    'logMb',
+    100,
+    'snapshots suite: MiB of log written after the snapshot, which a restart must replay',
+    integerIn(1, 4 * KIB),
+  ),
+  flag('streamMb', 4 * KIB, 'size in MiB of the snapshot that is streamed to another replica', integerIn(1, 64 * KIB)),
+  flag('sweep', '1,2,4,8', 'shard counts of the shards suite', {
+    allowed: `comma-separated numbers from 1 to ${SHARDS_MAX}, such as 1,2,4,8`,
+    parse: (text) => (countsOf(text).includes(undefined) ? undefined : text),
+  }),
+  flag('directory', '.synod-bench', 'directory for the logs', anyText('a path')),
+  flag('base', '', 'a built checkout that the calls and machines suites compare with', {
+    allowed: 'a path',
+    parse: (text) => text,
+  }),
+  flag('svg', undefined, 'calls suite: the file for the latency curves', anyText('a path')),
+  flag('seed', 1, 'seed of keys and commands', integerIn(0, Number.MAX_SAFE_INTEGER)),
+  flag('repeat', 1, 'number of runs, each in its own process; the medians are reported', integerIn(1, 99)),
+  flag('help', false, 'show this help', NO_VALUE),
+];
+
+/**
+ * The flag defaults for `--smoke`. A smoke run only checks that each case works, so it uses a short duration and little
+ * data.
+ */
+const SMOKE: Readonly<Record<string, number | string>> = {
+  ...{ seconds: 0.08, keys: 4096, sweep: '2', stateMb: 2, logMb: 1, streamMb: 4 },
+};
+
+export function parseFlags(args: readonly string[]): Settings {
+  const isSmoke = args.includes('--smoke');
+  const table = FLAGS.map((one) => (isSmoke && one.name in SMOKE ? { ...one, default: SMOKE[one.name] } : one));
+  const { values, words } = parseCall(
+    table,
+    args,
+    SUITES.map(() => 'suite?'),
+  );
+  const unknown = words.find((word) => !SUITES.includes(word));
+  if (unknown !== undefined) throw new FlagError(unknown, `unknown suite; the suites are ${SUITES.join(', ')}`);
+  const settings = { ...values, suites: words.length > 0 ? words : SUITES, sweep: countsOf(String(values['sweep'])) };
+  return settings as unknown as Settings;
+}
+
+export const DEFAULTS: Settings = parseFlags([]);
+
+export function helpText(): string {
+  return `npm run bench -- [${SUITES.join(' | ')} …] [flags]\n${describeFlags(FLAGS)}`;
+}
+
+function countsOf(text: string): (number | undefined)[] {
+  const { parse } = integerIn(1, SHARDS_MAX);
+  return text.split(',').map((count) => parse?.(count) as number | undefined);
+}
+
+function multipleOf(unit: number, { allowed, parse }: Body): Body {
+  return {
+    allowed: `${allowed}, a multiple of ${unit}`,
+    parse: (text) => {
+      const value = parse?.(text);
+      return typeof value === 'number' && value % unit === 0 ? value : undefined;
+    },
+  };
+}
+
+function orWord(word: string, { allowed, parse }: Body): Body {
+  return { allowed: `${allowed} or ${word}`, parse: (text) => (text === word ? text : parse?.(text)) };
+}

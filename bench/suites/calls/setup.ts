@@ -1,0 +1,127 @@
+/**
+ * Shared setup for the calls benchmark: loading the Synod builds under test, opening prefilled stores, starting other
+ * engines for comparison, and running the measurement rounds.
+ */
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import * as synod from '../../../src/index.ts';
+import { compare, type Measure, type Others, type Rounds } from '../../harness/compare.ts';
+import type { Settings } from '../../harness/flags.ts';
+import type { Context } from '../../harness/harness.ts';
+import type { Figures } from '../../harness/row.ts';
+import { warmUp as untilCompiled } from '../../harness/thread-time.ts';
+import { buildRaft, type PeerLoad, type PeerRun, runRaft } from '../../peers/c-raft.ts';
+import { missingRedis, runRedis } from '../../peers/redis.ts';
+
+export type Build = typeof synod;
+
+export const ROUNDS = 7;
+const FILL_CALLS = 4096;
+
+/**
+ * Returns a string of `bytes` characters. `String.repeat` is avoided because V8 would store its result as a rope, which
+ * is slower to encode.
+ */
+export const textOf = (bytes: number): string => Buffer.alloc(bytes, 'v').toString();
+
+/** Returns `count` keys. `at(n)` cycles through all of them in a scattered order, so that CPU caches do not help. */
+export function keysOf(count: number, prefix = 'key-'): { all: string[]; at(n: number): string } {
+  const all = Array.from({ length: count }, (_, n) => `${prefix}${n}`);
+  return { all, at: (n) => all[(n * 7919) % count] };
+}
+
+/** Returns the Synod builds to measure: the current one, followed by the earlier one that `--base` names, if any. */
+export async function buildsOf({ base }: Settings): Promise<Build[]> {
+  if (base === '') return [synod];
+  return [synod, await import(pathToFileURL(resolve(base, 'dist/src/index.js')).href)];
+}
+
+/**
+ * Opens a cluster and prefills every key through the kv store API. The first such write also enables the store's change
+ * history, so its cost is included in the measurements.
+ */
+export async function openStore(
+  { settings, scratch }: Context,
+  stack: Closers,
+  build: Build,
+  options: synod.ClusterOptions = {},
+): Promise<synod.Store> {
+  const { replicas, shards, workers, durability } = settings;
+  const directory = durability === 'memory' ? {} : { directory: scratch() };
+  const cluster = await build.openCluster({
+    ...directory,
+    replicas,
+    shards,
+    workers,
+    durability: durability as 'auto',
+    ...options,
+  });
+  stack.push(() => cluster.close());
+  const store = build.kv(cluster);
+  const [{ all }, value] = [keysOf(settings.keys), textOf(settings.payload)];
+  for (let n = 0; n < all.length; n += FILL_CALLS)
+    await Promise.all(all.slice(n, n + FILL_CALLS).map((key) => store.put(key, value)));
+  return store;
+}
+
+export type Closers = (() => unknown)[];
+
+/** Runs a benchmark case, and then calls the cleanup functions that the case pushed onto `stack`, in reverse order. */
+export async function closing(run: (stack: Closers) => Promise<Figures>): Promise<Figures> {
+  const stack: Closers = [];
+  try {
+    return await run(stack);
+  } finally {
+    for (const close of stack.reverse()) await close();
+  }
+}
+
+/**
+ * Returns measurements of the engines that Synod is compared with, C raft and Redis. A smoke run gets none, because
+ * they take seconds to start and the peers suite already runs them.
+ */
+export function peersOf(
+  { settings, scratch }: Context,
+  load: Omit<PeerLoad, 'seconds'>,
+  figure: keyof PeerRun,
+): Others {
+  if (settings.smoke) return {};
+  const raft = buildRaft(scratch());
+  const loadOf = (ms: number): PeerLoad => ({ ...load, seconds: ms / 1000 });
+  return {
+    cRaft:
+      'missing' in raft ? raft.missing : async (ms) => (await runRaft(raft.program, scratch(), loadOf(ms)))[figure],
+    redis: missingRedis() ?? (async (ms) => (await runRedis(scratch(), loadOf(ms)))[figure]),
+  };
+}
+
+export const windowMs = ({ seconds }: Settings): number => (1000 * seconds) / ROUNDS;
+
+/**
+ * Runs each load for the measured time, in which the leaders settle, and then for at most four times as long until V8
+ * has optimized every thread.
+ */
+export async function warmUp({ smoke, seconds }: Settings, measures: readonly Measure[]): Promise<void> {
+  for (const measure of smoke ? [] : measures) {
+    await measure(1000 * seconds);
+    await untilCompiled(measure, seconds / 2);
+  }
+}
+
+/**
+ * Warms up, and then measures `builds` and `others` in alternating rounds. The first entry of `builds` is the current
+ * Synod build, and the optional second is an earlier build to compare with. The builds' windows are `stretch` times as
+ * long as those of the others.
+ */
+export async function inRounds(
+  settings: Settings,
+  builds: readonly Measure[],
+  others: Others,
+  unit: Rounds['unit'] = 'PerSecond',
+  stretch = 1,
+): Promise<Figures> {
+  await warmUp(settings, builds);
+  const rounds = settings.smoke ? 1 : ROUNDS;
+  const [own, base] = builds.map((build) => (ms: number) => build(stretch * ms));
+  return compare(own, { base, ...others }, { rounds, ms: windowMs(settings), unit });
+}
