@@ -9,39 +9,11 @@ import { type BenchCase, runCase } from './harness/harness.ts';
 import { describeMachine, type Machine } from './harness/machine.ts';
 import { repeat } from './harness/repeat.ts';
 import { type Row, toJson, toText } from './harness/row.ts';
+import { SUITE_LIST } from './suites/list.ts';
 import { peersTable } from './suites/peers/peers-table.ts';
 import { sweepTable } from './suites/shards/sweep-table.ts';
 
 const EXIT_USAGE = 2;
-
-/**
- * The loader of each benchmark suite. Suites are imported on demand, so that a run loads only the modules that it
- * needs.
- */
-const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<BenchCase[]>>> = {
-  calls: async () => (await import('./suites/calls/calls.bench.ts')).callsCases(),
-  ring: async () => (await import('./suites/ring/ring.bench.ts')).ringCases(),
-  paxos: async () => (await import('./suites/paxos/paxos.bench.ts')).paxosCases(),
-  apply: async () => (await import('./suites/apply/apply.bench.ts')).applyCases(),
-  recovery: async (settings) => (await import('./suites/recovery/recovery.bench.ts')).recoveryCases(settings),
-  log: async (settings) => (await import('./suites/log/log.bench.ts')).logCases(settings),
-  engine: async (settings) => (await import('./suites/engine/engine.bench.ts')).engineCases(settings),
-  shards: async (settings) => (await import('./suites/shards/shards.bench.ts')).shardsCases(settings),
-  reshard: async (settings) => (await import('./suites/reshard/reshard.bench.ts')).reshardCases(settings),
-  snapshots: async () => (await import('./suites/snapshots/snapshots.bench.ts')).snapshotsCases(),
-  growth: async () => (await import('./suites/growth/growth.bench.ts')).growthCases(),
-  transport: async () => (await import('./suites/transport/transport.bench.ts')).transportCases(),
-  nodes: async () => (await import('./suites/nodes/nodes.bench.ts')).nodesCases(),
-  store: async () => (await import('./suites/store/store.bench.ts')).storeCases(),
-  recipes: async (settings) => (await import('./suites/recipes/recipes.bench.ts')).recipesCases(settings),
-  machines: async () => (await import('./suites/machines/machines.bench.ts')).machinesCases(),
-  model: async (settings) => (await import('./suites/model/model.bench.ts')).modelCases(settings),
-  peers: async (settings) => [
-    ...(await import('./suites/peers/peers.bench.ts')).peersCases(settings),
-    ...(await import('./suites/peers/client.bench.ts')).clientCases(),
-  ],
-  limits: async () => (await import('./suites/limits/limits.bench.ts')).limitsCases(),
-};
 
 /** A smoke run skips these cases, because each differs little from another case. */
 const VARIANTS = [
@@ -77,7 +49,7 @@ async function main(args: readonly string[]): Promise<number> {
  */
 async function casesOf(suite: string, settings: Settings): Promise<BenchCase[]> {
   try {
-    return await SUITE_CASES[suite](settings);
+    return await SUITE_LIST[suite].cases(settings);
   } catch (error) {
     return [{ suite, name: `load${settings.only}`, run: () => Promise.reject(error) }];
   }

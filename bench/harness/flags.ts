@@ -14,30 +14,9 @@ import {
   oneOf,
   parseCall,
 } from '../../src/cli/args/flags.ts';
+import { SUITE_LIST } from '../suites/list.ts';
 
-export const SUITES: readonly string[] = [
-  ...[
-    'calls',
-    'ring',
-    'paxos',
-    'apply',
-    'log',
-    'recovery',
-    'transport',
-    'limits',
-    'engine',
-    'nodes',
-    'shards',
-    'reshard',
-    'snapshots',
-    'growth',
-    'store',
-    'recipes',
-    'machines',
-    'model',
-    'peers',
-  ],
-];
+export const SUITES: readonly string[] = Object.keys(SUITE_LIST);
 export const DURABILITIES: readonly string[] = ['auto', 'dax', 'direct', 'buffered', 'fs', 'memory'];
 
 export interface Settings {

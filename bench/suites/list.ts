@@ -1,0 +1,94 @@
+/**
+ * The list of suites, in the order in which `all` runs them. To add a suite, give it a folder and an entry here. Suites
+ * are imported on demand, so that a run loads only the modules that it needs.
+ */
+import type { Settings } from '../harness/flags.ts';
+import type { BenchCase } from '../harness/harness.ts';
+
+export interface Suite {
+  /** What the suite measures, for `--list`. */
+  about: string;
+  cases(settings: Settings): Promise<BenchCase[]>;
+}
+
+export const SUITE_LIST: Readonly<Record<string, Suite>> = {
+  calls: {
+    about: 'more calls of the store: large values, expiry, an HTTP server, latency under load, and a start',
+    cases: async () => (await import('./calls/calls.bench.ts')).callsCases(),
+  },
+  ring: {
+    about: 'records through a ring and a lane, in one thread and between two',
+    cases: async () => (await import('./ring/ring.bench.ts')).ringCases(),
+  },
+  paxos: {
+    about: 'three Paxos cores in one thread, with 100 commands per slot',
+    cases: async () => (await import('./paxos/paxos.bench.ts')).paxosCases(),
+  },
+  apply: {
+    about: 'sessions, state machine and digest of one replica',
+    cases: async () => (await import('./apply/apply.bench.ts')).applyCases(),
+  },
+  log: {
+    about: 'the time from append to durable by device, value size and queue depth, beside plain writes in C++',
+    cases: async (settings) => (await import('./log/log.bench.ts')).logCases(settings),
+  },
+  recovery: {
+    about: 'the WAL scan at startup, beside plain reads of the same files',
+    cases: async (settings) => (await import('./recovery/recovery.bench.ts')).recoveryCases(settings),
+  },
+  transport: {
+    about: 'round trips and streams between two processes over TCP, TLS, shared memory and libfabric',
+    cases: async () => (await import('./transport/transport.bench.ts')).transportCases(),
+  },
+  limits: {
+    about: 'the most that this machine could do with the same bytes',
+    cases: async () => (await import('./limits/limits.bench.ts')).limitsCases(),
+  },
+  engine: {
+    about: 'whole commands through lanes and promises, and reads',
+    cases: async (settings) => (await import('./engine/engine.bench.ts')).engineCases(settings),
+  },
+  nodes: {
+    about: 'three processes over loopback: throughput, fail-over, member changes, backup and idle shards',
+    cases: async () => (await import('./nodes/nodes.bench.ts')).nodesCases(),
+  },
+  shards: {
+    about: 'lanes and puts for each shard count in --sweep',
+    cases: async (settings) => (await import('./shards/shards.bench.ts')).shardsCases(settings),
+  },
+  reshard: {
+    about: 'changing 4 shards to 7, beside a backup plus a restore',
+    cases: async (settings) => (await import('./reshard/reshard.bench.ts')).reshardCases(settings),
+  },
+  snapshots: {
+    about: 'latency during a snapshot, and the speed of writing, loading and sending one',
+    cases: async () => (await import('./snapshots/snapshots.bench.ts')).snapshotsCases(),
+  },
+  growth: {
+    about: 'the memory budget, and the bytes written per byte of commands',
+    cases: async () => (await import('./growth/growth.bench.ts')).growthCases(),
+  },
+  store: {
+    about: 'the store beside raw promises, ranges, 10,000 watches and memory per key',
+    cases: async () => (await import('./store/store.bench.ts')).storeCases(),
+  },
+  recipes: {
+    about: 'watches, locks, leases and queues',
+    cases: async (settings) => (await import('./recipes/recipes.bench.ts')).recipesCases(settings),
+  },
+  machines: {
+    about: 'user state machines',
+    cases: async () => (await import('./machines/machines.bench.ts')).machinesCases(),
+  },
+  model: {
+    about: 'CPU time per command by thread, and a prediction for other numbers of cores',
+    cases: async (settings) => (await import('./model/model.bench.ts')).modelCases(settings),
+  },
+  peers: {
+    about: 'lanes and network clients, beside C raft and redis',
+    cases: async (settings) => [
+      ...(await import('./peers/peers.bench.ts')).peersCases(settings),
+      ...(await import('./peers/client.bench.ts')).clientCases(),
+    ],
+  },
+};
