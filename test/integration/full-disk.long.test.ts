@@ -15,6 +15,7 @@ import type { FullNodeReport } from './full-node-child.ts';
 const CHILD = fileURLToPath(new URL('./full-disk-child.js', import.meta.url));
 const NODE_CHILD = fileURLToPath(new URL('./full-node-child.js', import.meta.url));
 const RESTART_CHILD = fileURLToPath(new URL('./full-restart-child.js', import.meta.url));
+const SMALL_CHILD = fileURLToPath(new URL('./small-disk-child.js', import.meta.url));
 const NAMESPACE = ['--user', '--map-root-user', '--mount'];
 const SPACE = '360m';
 const NODE_SPACE = '150m';
@@ -40,6 +41,16 @@ for (const durability of canMount ? ['buffered', 'fs'] : []) {
     assert.match(report.warnings.join('\n'), 'has no space');
     assert.match(report.warnings.join('\n'), 'is healthy again');
     assert.is(report.found, report.acknowledged);
+  });
+
+  test(`${durability}: a disk that the log has filled is freed, and default settings then never fill it`, () => {
+    const root = mkdtempSync(join(tmpdir(), 'synod-small-disk-'));
+    const script = 'mount -t tmpfs -o size=250m tmpfs "$1" && exec "$2" "$3" "$1" "$4"';
+    const args = [...NAMESPACE, 'sh', '-c', script, 'sh', root, process.execPath, SMALL_CHILD, durability];
+    const { status, stdout, stderr } = spawnSync('unshare', args, { encoding: 'utf8', timeout: RUN_MS_MAX });
+    rmSync(root, { recursive: true, force: true });
+    assert.is(status, 0, stderr);
+    assert.equal(JSON.parse(stdout), { filled: 'ERR_SYNOD_DISK_FULL', kept: 'kept', errors: [] });
   });
 
   test(`${durability}: a log that has hardly been written starts again on a full disk`, () => {

@@ -85,7 +85,7 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/snapshot/manager',
-    'isHeld ? Math.min(this.writer.releasable, needed) : this.writer.releasable',
+    'isHeld && !isDiskFull ? Math.min(this.writer.releasable, needed) : this.writer.releasable',
     'this.writer.releasable',
     'the log is truncated although a live member needs it',
     ['unit/replica/snapshot/manager'],

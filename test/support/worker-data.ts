@@ -41,6 +41,7 @@ export function makeWorkerData(control: MessagePort, overrides: Partial<WorkerDa
       everyBytes: 0,
       everyMs: 0,
       kept: 2,
+      logs: 1,
       sendBytesPerSecond: 0,
       turn: { block: new SharedArrayBuffer(SNAPSHOT_TURN_BYTES), worker: 0 },
     },

@@ -79,6 +79,8 @@ export interface GroupSnapshotsOptions {
   interval?(): number;
   /** See `ScheduleOptions`. */
   busyInterval?(): number;
+  /** True while the disk has no space for the WAL's next segment. The group then frees as much as it can. */
+  isDiskFull?(): boolean;
   /** An absolute limit on the WAL bytes kept for a lagging member. */
   heldBytesMax?: number;
   /**
@@ -131,8 +133,11 @@ export class SnapshotManager {
   #reportedInstalled = 0;
   #soughtTick = 0;
   #soughtMember = -1;
-  /** The size of the worker's snapshots for which the interval was last computed. */
+  /** The size of the worker's snapshots, and the WAL position, for which the interval was last computed. */
   #stateBytes = 0;
+  #intervalPosition: LogPosition = 0;
+  /** The WAL position at which a full disk last made this group request a snapshot. */
+  #fullPosition: LogPosition = -LOG_SEGMENT_BYTES;
 
   constructor(options: GroupSnapshotsOptions) {
     const { driver, store, clusterId, crc, transport, bulk, turn, everyMs, prng } = options;
@@ -263,9 +268,10 @@ export class SnapshotManager {
   isBlockingTruncation(position: LogPosition, first: LogPosition): boolean {
     const { state, isLeader } = this.driver.replica;
     if (state.truncationPoint >= this.driver.appliedWatermark) return false;
+    const isFreeing = this.#freeFullDisk(position) && this.#isAsked;
     const isHeld = this.writer.releasable > state.truncationPoint;
-    this.#followState();
-    return isHeld || this.#schedule.isDue(first, position, this.#options.turn.nowMs, isLeader);
+    this.#updateInterval(position);
+    return isFreeing || isHeld || this.#schedule.isDue(first, position, this.#options.turn.nowMs, isLeader);
   }
 
   /**
@@ -287,13 +293,14 @@ export class SnapshotManager {
    * amount of work done. The WAL spans the positions from `first` to `position`.
    */
   work(position: LogPosition, first: LogPosition = 0): number {
+    const isFull = this.#freeFullDisk(position);
     this.#maybeBegin(first, position);
     if (this.driver.replica.state.lacksImage) this.#seek();
     if (this.writer.isTaking) this.#options.turn.use();
     if (this.#isOutrun(position)) this.#options.turn.reportBehind();
     const logBlocks = this.writer.isTaking ? Math.floor((position - this.#begunAtPosition) / SNAPSHOT_BLOCK_BYTES) : 0;
     const work = this.writer.work(logBlocks) + this.receiver.work() + this.#send();
-    if (this.writer.releasable > this.driver.replica.state.truncationPoint) this.#release(position, first);
+    if (this.writer.releasable > this.driver.replica.state.truncationPoint) this.#release(position, first, isFull);
     if (work > 0) this.#look();
     return work;
   }
@@ -317,9 +324,30 @@ export class SnapshotManager {
     this.#options.warn(`A snapshot of shard ${this.driver.groupId} cannot be sent to a peer: ${reason}.`);
   }
 
-  /** Recomputes the interval after any group of the worker has a new snapshot. */
-  #followState(): void {
-    if (this.#stateBytes === this.#options.turn.stateBytes) return;
+  /**
+   * On a full disk, gives up the older snapshots and the log that only they need, and requests a snapshot that covers
+   * the rest of the log. Returns true if the disk is full.
+   */
+  #freeFullDisk(position: LogPosition): boolean {
+    if (this.#options.isDiskFull?.() !== true) return false;
+    this.writer.keepOnlyNewest();
+    // A full WAL still grows a little, and a failed snapshot is retried by the schedule.
+    if (this.#options.everyBytes > 0 && position - this.#fullPosition >= LOG_SEGMENT_BYTES / 2) {
+      this.#fullPosition = position;
+      this.request();
+    }
+    return true;
+  }
+
+  /**
+   * Recomputes the interval after any group of the worker has a new snapshot, and four times per interval, because the
+   * free disk space may have changed.
+   */
+  #updateInterval(position: LogPosition): void {
+    const { everyBytes } = this.#schedule;
+    const isOld = everyBytes > 0 && position - this.#intervalPosition >= everyBytes / 4;
+    if (!isOld && this.#stateBytes === this.#options.turn.stateBytes) return;
+    this.#intervalPosition = position;
     this.#stateBytes = this.#options.turn.stateBytes;
     this.#schedule.everyBytes = intervalOf(this.#options);
   }
@@ -327,7 +355,7 @@ export class SnapshotManager {
   #maybeBegin(first: LogPosition, position: LogPosition): void {
     const { turn } = this.#options;
     const { replica, groupId, appliedWatermark } = this.driver;
-    this.#followState();
+    this.#updateInterval(position);
     const isDue = this.#schedule.isDue(first, position, turn.nowMs, replica.isLeader);
     this.#awaitsPermit = false;
     if (!isDue && !this.#isAsked) return;
@@ -378,9 +406,9 @@ export class SnapshotManager {
   /**
    * Truncates the part of the log that the retained snapshots cover. Slots are kept, up to a size limit, if a live
    * member still needs them to catch up, including a member that is receiving a snapshot. Without those slots, the
-   * member would need another snapshot, perhaps repeatedly.
+   * member would need another snapshot, perhaps repeatedly. A full disk keeps nothing for them.
    */
-  #release(position: LogPosition, first: LogPosition): void {
+  #release(position: LogPosition, first: LogPosition, isDiskFull: boolean): void {
     const { replica } = this.driver;
     const { snapshotWatermark, snapshotBytes, timing, truncationPoint } = replica.state;
     if (this.#heldFrom < 0) this.#heldFrom = position;
@@ -393,7 +421,7 @@ export class SnapshotManager {
       ? replica.commitWatermark
       : replica.catchUp.neededBy(ALIVE_TIMEOUTS * timing.electionTimeoutTicks);
     const needed = Math.min(lacked, this.sender.servedFrom);
-    const point = isHeld ? Math.min(this.writer.releasable, needed) : this.writer.releasable;
+    const point = isHeld && !isDiskFull ? Math.min(this.writer.releasable, needed) : this.writer.releasable;
     if (point > truncationPoint) replica.snapshotPublished(snapshotWatermark, snapshotBytes, point);
     if (point === this.writer.releasable) this.#heldFrom = -1;
   }

@@ -75,6 +75,8 @@ export class SnapshotWriter {
   bytesKeptMost = 0;
   /** All retained snapshots cover the slots below this one, so the log may be truncated there. */
   releasable: Slot = 0;
+  /** The newest snapshot at the last call of `keepOnlyNewest`. */
+  #soleWatermark: Slot = 0;
 
   constructor(driver: GroupDriver, store: SnapshotStore, clusterId: number, crc: Crc, snapshotsKept: number) {
     assert(snapshotsKept >= 1, 'at least one snapshot must be kept');
@@ -156,6 +158,25 @@ export class SnapshotWriter {
    */
   withdraw(): void {
     this.releasable = 0;
+  }
+
+  /**
+   * Deletes the snapshots before the newest one, and allows the log to be truncated up to it. On a full disk, the space
+   * is worth more than the fallback for a damaged snapshot.
+   */
+  keepOnlyNewest(): void {
+    const { snapshotWatermark } = this.#driver.replica.state;
+    if (snapshotWatermark === this.#soleWatermark) return;
+    this.#soleWatermark = snapshotWatermark;
+    try {
+      const stored = this.#store.list();
+      // The newest snapshot is not listed if it was found damaged.
+      if (!stored.includes(snapshotWatermark)) return;
+      this.releasable = snapshotWatermark;
+      for (const watermark of stored) if (watermark < snapshotWatermark) this.#store.remove(watermark);
+    } catch (error) {
+      this.#fail(error);
+    }
   }
 
   /** Abandons the snapshot being written, for example because a peer's snapshot replaces the state. */

@@ -15,7 +15,7 @@ import { NativeMachine, nativeOpener } from '../../machine/native-machine.ts';
 import { Configuration } from '../../paxos/configuration.ts';
 import type { ReplicaState, Timing } from '../../paxos/replica-state.ts';
 import type { MachineBinding } from '../../platform/addon/binding.ts';
-import { freeBytesIn } from '../../platform/free-space.ts';
+import { measureVolume, type VolumeSpace } from '../../platform/free-space.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell } from '../../platform/memory/doorbell.ts';
 import {
@@ -49,6 +49,7 @@ import { StaleFloor } from '../requests/stale-floor.ts';
 import { type GroupSnapshotsOptions, SnapshotManager } from '../snapshot/manager.ts';
 import { busyInterval, durableInterval } from '../snapshot/schedule.ts';
 import { SnapshotThrottle } from '../snapshot/throttle.ts';
+import { fittingInterval } from '../snapshot/volume.ts';
 import { GroupRunner } from './group-runner.ts';
 import { HeapMeter, threadHeap } from './heap-meter.ts';
 import { MachineReporter } from './machine-reporter.ts';
@@ -77,10 +78,12 @@ const FOUNDED = 0.5;
  * restart matches no new task.
  */
 const PUBLISH_IDS_PER_START = 2 ** 20;
+/** All groups of a worker share one measurement of the free disk space for this long. */
+const VOLUME_CACHE_MS = 100;
 
 type SnapshotPlace = Pick<
   GroupSnapshotsOptions,
-  'store' | 'settle' | 'interval' | 'busyInterval' | 'heldBytesMax' | 'forceTruncationBytes' | 'kept'
+  'store' | 'settle' | 'interval' | 'busyInterval' | 'isDiskFull' | 'heldBytesMax' | 'forceTruncationBytes' | 'kept'
 >;
 
 /**
@@ -168,6 +171,8 @@ export class GroupBuilder {
   readonly #simulation: SimulationPorts;
   readonly #hasOwnHeap: boolean;
   #publishIds = 0;
+  #volume: VolumeSpace | undefined;
+  #volumeAtMs = Number.NEGATIVE_INFINITY;
   readonly #status = new Map<GroupId, StatusWriter>();
   readonly #sessions = new Map<GroupId, SessionTable>();
   readonly #machines = new Map<GroupId, StateMachine>();
@@ -284,7 +289,7 @@ export class GroupBuilder {
     const { commitWatermark, window } = driver.replica.state;
     const chosen = Math.max(commitWatermark, status.rememberApplied());
     driver.staleFloor = new StaleFloor(chosen, window.nextSlot, this.#clock.ms);
-    const snapshots = this.#simulation.snapshotsOf?.(driver) ?? this.#makeSnapshots(group, driver, logData);
+    const snapshots = this.#simulation.snapshotsOf?.(driver) ?? this.#makeSnapshots(group, driver, logData, log);
     snapshots?.start();
     const setup = this.#data.machineSetup ?? {};
     const replayFailure = this.#replay(driver, snapshots);
@@ -359,7 +364,7 @@ export class GroupBuilder {
    * Creates a group's snapshot manager. Snapshots are kept in memory if the WAL is in memory, and otherwise in files.
    * Returns undefined if no snapshot storage is configured.
    */
-  #makeSnapshots(group: GroupData, driver: GroupDriver, log: LogData): SnapshotManager | undefined {
+  #makeSnapshots(group: GroupData, driver: GroupDriver, log: LogData, wal: Wal): SnapshotManager | undefined {
     const { snapshots } = this.#data;
     const { groupId } = group;
     const memory = log.images?.get(groupId);
@@ -376,15 +381,28 @@ export class GroupBuilder {
     if (snapshots.directory === '') return undefined;
     const snapshotStore = this.#fileSnapshots(join(snapshots.directory, `group-${groupId}`), log.clusterId, groupId);
     const settle = (id: number, failure: string): void => void snapshotStore.settle(id, failure);
-    const interval = (): number => durableInterval(snapshots.everyBytes, this.#turn.stateBytes);
+    const interval = (): number => {
+      const { stateBytes } = this.#turn;
+      const fitting = fittingInterval(snapshots, stateBytes, this.#measureVolume(log));
+      return Math.min(durableInterval(snapshots.everyBytes, stateBytes), fitting);
+    };
     return this.#snapshotsOn(driver, log.clusterId, {
       store: snapshotStore,
       settle,
       interval,
       busyInterval: () =>
-        busyInterval(snapshots.everyBytes, this.#turn.stateBytes, () => freeBytesIn(snapshots.directory)),
+        busyInterval(snapshots.everyBytes, this.#turn.stateBytes, () => this.#measureVolume(log)?.freeBytes ?? 0),
+      isDiskFull: () => wal.isFull,
       kept: snapshots.kept,
     });
+  }
+
+  #measureVolume({ directory }: LogData): VolumeSpace | undefined {
+    if (this.#turn.nowMs - this.#volumeAtMs >= VOLUME_CACHE_MS) {
+      this.#volumeAtMs = this.#turn.nowMs;
+      this.#volume = measureVolume(directory);
+    }
+    return this.#volume;
   }
 
   #fileSnapshots(directory: string, clusterId: number, groupId: GroupId): FileSnapshotStore {

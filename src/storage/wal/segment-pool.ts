@@ -10,6 +10,7 @@
 import { join } from 'node:path';
 import { LOG_SEGMENT_BYTES, LOG_SPARE_SEGMENTS_MAX } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
+import { measureVolume } from '../../platform/free-space.ts';
 import { DIRECTORY_FLUSH_FLAGS } from '../../platform/os.ts';
 import { segmentFileName } from './segment-reader.ts';
 
@@ -83,10 +84,17 @@ export class SegmentPool {
     // Only a full-size file is recycled. A segment whose unused end was truncated at a restart no longer has all of its
     // disk space allocated.
     const isWhole = this.#fs.statSync(path, { throwIfNoEntry: false })?.size === LOG_SEGMENT_BYTES;
-    const isKept = isWhole && this.#paths.length < LOG_SPARE_SEGMENTS_MAX;
+    const isKept = isWhole && this.#hasRoom();
     const isGone = this.#remove(() => (isKept ? this.#fs.renameSync(path, spare) : this.#fs.unlinkSync(path)));
     syncDirectory(this.#directory, this.#fs);
     if (isGone && isKept) this.#paths.push(spare);
+  }
+
+  /** True if another file may be kept. On a nearly full volume, snapshots and other WALs need its space. */
+  #hasRoom(): boolean {
+    if (this.#paths.length >= LOG_SPARE_SEGMENTS_MAX) return false;
+    const space = measureVolume(this.#directory);
+    return space === undefined || space.freeBytes >= LOG_SPARE_SEGMENTS_MAX * LOG_SEGMENT_BYTES;
   }
 
   /** Runs `action`, which renames or deletes a file. Returns false if the file no longer existed. */
@@ -109,7 +117,7 @@ export class SegmentPool {
       if (!NAME.test(name)) continue;
       const path = join(this.#directory, name);
       const isWhole = this.#fs.statSync(path).size === LOG_SEGMENT_BYTES;
-      if (isWhole && this.#paths.length < LOG_SPARE_SEGMENTS_MAX) this.#paths.push(path);
+      if (isWhole && this.#hasRoom()) this.#paths.push(path);
       else this.#fs.unlinkSync(path);
     }
   }

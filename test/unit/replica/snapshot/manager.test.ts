@@ -423,4 +423,56 @@ test('backpressure starts when the WAL outruns a snapshot, and ends when the sna
   assert.not(snapshots.needsBackpressure);
 });
 
+test('S16: a full disk gives up the older snapshot, takes a new one, and truncates the log up to it', () => {
+  const kit = new DriverKit(0, 1);
+  kit.lead();
+  let isFull = false;
+  const made = make(kit, undefined, { isDiskFull: () => isFull });
+  const { snapshots, medium } = made;
+  const stored = () => [medium.list(), kit.driver.replica.state.truncationPoint];
+  for (let i = 0; i < 2; i++) {
+    apply(kit, 3);
+    take(made);
+  }
+  apply(kit, 3);
+  assert.not(snapshots.isBlockingTruncation(0, 0));
+  assert.equal(stored(), [[3, 6], 3]);
+  isFull = true;
+  assert.ok(snapshots.isBlockingTruncation(0, 0), 'an idle group is woken');
+  while (snapshots.work(0) > 0);
+  assert.equal(stored(), [[6], 6], 'there is space for the new snapshot');
+  medium.settle('');
+  snapshots.work(0);
+  snapshots.work(0);
+  assert.equal(stored(), [[9], 9]);
+});
+
+test('S16: a full disk keeps the older snapshot and its log if the newest was found damaged', () => {
+  const kit = new DriverKit(0, 1);
+  kit.lead();
+  let isFull = false;
+  const made = make(kit, undefined, { everyBytes: 0, isDiskFull: () => isFull });
+  for (let i = 0; i < 2; i++) {
+    apply(kit, 3);
+    take(made);
+  }
+  made.medium.setAside(6);
+  isFull = true;
+  made.snapshots.work(0);
+  assert.equal([made.medium.list(), kit.driver.replica.state.truncationPoint], [[3], 3]);
+});
+
+test('a snapshot becomes due earlier if the free space shrinks while the log grows', () => {
+  const kit = new DriverKit(0, 1);
+  kit.lead();
+  let interval = 10 * EVERY;
+  const { snapshots } = make(kit, undefined, { interval: () => interval });
+  apply(kit, 3);
+  snapshots.work(3 * EVERY);
+  assert.not(snapshots.isBusy);
+  interval = EVERY;
+  snapshots.work(6 * EVERY);
+  assert.ok(snapshots.isBusy);
+});
+
 test.run();
