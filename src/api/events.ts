@@ -28,6 +28,9 @@ export interface EngineEvents {
   stopped: [{ shard: number; replica: number; error: SynodError }];
   /** The link to another node has come up or gone down. */
   link: [{ node: number; isUp: boolean; transport: string; reason: string }];
-  /** A problem that does not stop the cluster but may need attention. The same text goes to the `logger`. */
+  /**
+   * A problem that does not stop the cluster but may need attention. The same text goes to the `logger`. Without a
+   * logger or a listener, it is shown once through `process.emitWarning`.
+   */
   warning: [string];
 }

@@ -10,6 +10,7 @@ import { type Codec, json } from '../api/codecs.ts';
 import { refuseJsonLoss } from '../api/json-loss.ts';
 import type { Command, MachineOptions, Migration } from '../api/state-machine.ts';
 import { decodeAt, EXTENDED_BYTES, isExtended, KEYED_HEADER_BYTES, keyEnd } from '../api/typed-protocol.ts';
+import { describeUnixTime, looksLikeUnixTime } from '../base/durations.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
 import { emptyCommand } from './command-batch.ts';
 import { CommandRandom, deterministicSources, WideRandom } from './determinism.ts';
@@ -26,6 +27,8 @@ import {
 const NOTHING = new Uint8Array(0);
 /** About 140 years. */
 const DELAY_MS_MAX = 2 ** 42;
+/** The number of different mistakes that one replica of a shard reports. */
+const MISTAKES_MAX = 64;
 
 export class CallContext {
   readonly options: unknown;
@@ -35,6 +38,7 @@ export class CallContext {
   /** Describes a problem with a timer. It stays set until the worker has reported it. */
   timerFailure: string | undefined;
   #hasWarned = false;
+  readonly #mistakes = new Set<string>();
   /** True if the current payload has the extended form. */
   isExtended = false;
   /** The current routing key is `#bytes[keyAt, #keyEnd)`. */
@@ -85,6 +89,14 @@ export class CallContext {
 
   get key(): string {
     return readUtf8(this.#bytes, this.keyAt, this.#keyEnd);
+  }
+
+  /** Warns about a mistake in the machine's code, once for each `kind`. `describe` is called only then. */
+  warnOnce(kind: string, describe: () => string): void {
+    const { warn } = this.#sources;
+    if (warn === undefined || this.#mistakes.has(kind) || this.#mistakes.size >= MISTAKES_MAX) return;
+    this.#mistakes.add(kind);
+    warn(`In shard ${this.#groupId}, ${describe()}`);
   }
 
   /** Begins a command or query. Returns the offset at which its routing key ends, or -1 if it has none. */
@@ -166,6 +178,10 @@ export class CallContext {
     const delayMs = isDate ? when.getTime() - (this.#call?.calendarMs ?? 0) : when;
     if (typeof delayMs !== 'number' || !(delayMs <= DELAY_MS_MAX))
       throw new RangeError(`Invalid time for a timer: expected milliseconds or a Date, got ${inspect(when)}.`);
+    if (!isDate && looksLikeUnixTime(delayMs)) {
+      const what = `the delay of the timer ${JSON.stringify(name)}`;
+      this.warnOnce('delay', () => `${describeUnixTime(what, delayMs)} Pass a Date for a point in time.`);
+    }
     // A timer is never due in the batch that sets it, so a handler that sets its own timer again cannot loop.
     this.#change(name, Math.max(1, Math.ceil(delayMs)), isDate, value === undefined ? NOTHING : this.#encode(value));
   };

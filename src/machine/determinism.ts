@@ -1,13 +1,17 @@
 /**
- * Makes `Date.now()`, `new Date()` and `Math.random()` equal on all replicas while a command is applied.
+ * Makes `Date.now()`, `new Date()`, `Temporal.Now` and `Math.random()` equal on all replicas while a command is applied,
+ * and warns if the command asks `crypto` for random values. Those are not replaced, because they must be unpredictable.
  *
  * A thread of Synod replaces these globals before it imports the user's module, because libraries keep references to
  * them. The replacements behave as usual outside `apply`. In any other thread, as under `simulate`, they are in place
  * only during `apply`. The shared state is stored under a global symbol, because a user's module may import another copy
  * of this package than the worker does.
  */
+import nodeCrypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
 import { types } from 'node:util';
 import type { Command } from '../api/state-machine.ts';
+import { framesOf, SEE_SAFE_CODE, withStacks } from './mistakes.ts';
 import { isProcessZone, type Replace, TimeZone } from './time-zone.ts';
 
 interface Sources {
@@ -18,6 +22,8 @@ interface Sources {
   nowMs: number;
   /** Set while a command is applied. */
   random: (() => number) | undefined;
+  /** Reports a mistake in the machine's code. Only a thread of Synod has it. */
+  readonly warn?: ((text: string) => void) | undefined;
   uninstall?: () => void;
 }
 
@@ -29,11 +35,11 @@ export const deterministicSources = (): Sources => globals[SOURCES] ?? new Borro
 
 /**
  * Replaces the globals of this thread, which must belong to Synod, and returns a function that puts them back. Local
- * times use `timeZone`, if it is given.
+ * times use `timeZone`, if it is given. `warn` receives the mistakes that are noticed in the machine's code.
  */
-export function installEnvironment(timeZone: string | undefined): () => void {
+export function installEnvironment(timeZone: string | undefined, warn?: (text: string) => void): () => void {
   globals[SOURCES]?.uninstall?.();
-  const sources: Sources = { nowMs: 0, random: undefined };
+  const sources: Sources = { nowMs: 0, random: undefined, warn };
   const isForeign = timeZone !== undefined && !isProcessZone(timeZone);
   const restore = replaceGlobals(sources, isForeign ? new TimeZone(timeZone) : undefined);
   globals[SOURCES] = sources;
@@ -97,9 +103,66 @@ function replaceGlobals(sources: Sources, zone: TimeZone | undefined): () => voi
   replace(RealDate, 'now', now);
   replace(RealDate.prototype, 'constructor', date);
   replace(globalThis, 'Date', date);
+  replaceTemporalNow(replace, sources, zone);
+  const { warn } = sources;
+  if (warn !== undefined) watchCrypto(replace, sources, warn);
   return () => {
     for (const [target, name, value] of originals) Reflect.set(target, name, value);
+    if (warn !== undefined) syncBuiltinESMExports();
   };
+}
+
+/** The parts of `Temporal` that are used here. Node.js has it from release 26 on. */
+interface TemporalApi {
+  Now: { instant(): Instant; timeZoneId(): string };
+  Instant: { fromEpochMilliseconds(ms: number): Instant };
+}
+interface Instant {
+  toZonedDateTimeISO(zone: unknown): Record<`toPlain${'DateTime' | 'Date' | 'Time'}`, () => unknown>;
+}
+
+function replaceTemporalNow(replace: Replace, sources: Sources, zone: TimeZone | undefined): void {
+  const { Temporal } = globalThis as { Temporal?: TemporalApi };
+  if (Temporal?.Now === undefined) return;
+  const { Now, Instant } = Temporal;
+  const [realInstant, realZone] = [Now.instant.bind(Now), Now.timeZoneId?.bind(Now)];
+  const instant = (): Instant => (sources.nowMs === 0 ? realInstant() : Instant.fromEpochMilliseconds(sources.nowMs));
+  const timeZoneId = (): string => zone?.name ?? realZone();
+  const zoned = (given: unknown = timeZoneId()) => instant().toZonedDateTimeISO(given);
+  replace(Now, 'instant', instant);
+  replace(Now, 'timeZoneId', timeZoneId);
+  replace(Now, 'zonedDateTimeISO', zoned);
+  for (const part of ['DateTime', 'Date', 'Time'] as const)
+    replace(Now, `plain${part}ISO`, (given: unknown) => zoned(given)[`toPlain${part}`]());
+}
+
+const NODE_RANDOM = ['randomUUID', 'randomUUIDv7', 'randomBytes', 'randomInt', 'randomFillSync'];
+/** `getRandomValues` of `node:crypto` calls the one of Web Crypto. */
+const WEB_RANDOM = ['randomUUID', 'getRandomValues'];
+
+/** Warns, with a stack, the first time that a command calls one of the random functions of `crypto`. */
+function watchCrypto(replace: Replace, sources: Sources, warn: (text: string) => void): void {
+  let hasWarned = false;
+  const watch = (target: object, name: string): void => {
+    const original: unknown = Reflect.get(target, name);
+    if (typeof original !== 'function') return;
+    const apply = (...call: Parameters<typeof Reflect.apply>): unknown => {
+      if (sources.random !== undefined && !hasWarned) {
+        hasWarned = true;
+        const site = {};
+        withStacks(() => Error.captureStackTrace(site, apply));
+        warn(
+          `The machine called crypto.${name}(), which gives each replica and each replay another result. Create the ` +
+            `value in the caller, and send it in the command. ${SEE_SAFE_CODE}${framesOf(site)}`,
+        );
+      }
+      return Reflect.apply(...call);
+    };
+    replace(target, name, new Proxy(original, { apply }));
+  };
+  for (const name of NODE_RANDOM) watch(nodeCrypto, name);
+  for (const name of WEB_RANDOM) watch(Object.getPrototypeOf(nodeCrypto.webcrypto), name);
+  syncBuiltinESMExports();
 }
 
 /**

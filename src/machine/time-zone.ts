@@ -68,7 +68,7 @@ export function isProcessZone(name: string): boolean {
 }
 
 export class TimeZone {
-  readonly #name: string;
+  readonly name: string;
   readonly #offsets: Intl.DateTimeFormat;
   readonly #names: Intl.DateTimeFormat;
   readonly #Date = Date;
@@ -79,7 +79,7 @@ export class TimeZone {
     const [, sign, hours, minutes] = /^(?:GMT)?([+-])(\d\d):(\d\d)$/.exec(recorded) ?? [];
     const offset = (sign === '+' ? -1 : 1) * (60 * Number(hours) + Number(minutes));
     const timeZone = sign === undefined ? recorded : zoneOfOffset(offset);
-    this.#name = timeZone;
+    this.name = timeZone;
     this.#offsets = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
     this.#names = new Intl.DateTimeFormat(undefined, { timeZone, timeZoneName: 'long' });
   }
@@ -145,7 +145,7 @@ export class TimeZone {
     defineText('toString', (date) => `${this.#dateText(date)} ${this.#timeText(date)}`);
     const zoned = ([locales, options]: unknown[]): unknown[] => {
       const given = options as Intl.DateTimeFormatOptions | undefined;
-      return [locales, Object.create(Object(given), { timeZone: { value: given?.timeZone ?? this.#name } })];
+      return [locales, Object.create(Object(given), { timeZone: { value: given?.timeZone ?? this.name } })];
     };
     for (const name of ['toLocaleString', 'toLocaleDateString', 'toLocaleTimeString']) {
       const original = methods[name];

@@ -52,7 +52,7 @@ export async function buildWorker(
 ): Promise<BuiltWorker> {
   // Tests and simulators build workers in the main thread, whose globals are not ours.
   if (data.machineSetup?.environment !== undefined && !isMainThread)
-    installEnvironment(data.machineSetup.environment.timeZone);
+    installEnvironment(data.machineSetup.environment.timeZone, (message) => post({ kind: 'warning', message }));
   const createMachine = await loadHostedMachine(data.machine, data.machineSetup);
   const binding = addon ?? loadNative(data.native).binding;
   onLoaded();

@@ -1,0 +1,35 @@
+/** Which warnings reach `process.emitWarning`. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { ProcessWarnings } from '../../../src/base/process-warnings.ts';
+import { checkTtl } from '../../../src/client/store/operations.ts';
+import { processWarningsOf } from '../../support/process-warnings.ts';
+
+const test = suite('base/process-warnings');
+
+test('a warning is shown once, even if it recurs with other numbers and names', async () => {
+  const warnings = new ProcessWarnings();
+  const shown = await processWarningsOf(() => {
+    for (const [shard, name] of ['a', 'b"c', 'd'].entries())
+      warnings.emit(`Shard ${shard} lost ${JSON.stringify(name)}.`);
+    warnings.emit('The disk is full.');
+  });
+  assert.equal(shown, ['Shard 0 lost "a".', 'The disk is full.']);
+});
+
+test('a flood of different warnings ends after a hundred', async () => {
+  const warnings = new ProcessWarnings();
+  const shown = await processWarningsOf(() => {
+    for (let i = 1; i < 300; i++) warnings.emit('x'.repeat(i));
+  });
+  assert.is(shown.length, 100);
+});
+
+test('a Unix time as a time to live is accepted with a warning, and a century without one', async () => {
+  const [century, unixMs] = [100 * 365 * 86_400_000, Date.now() + 1000];
+  assert.equal(await processWarningsOf(() => assert.is(checkTtl(century), century)), []);
+  const shown = await processWarningsOf(() => assert.is(checkTtl(unixMs), unixMs));
+  assert.match(shown.join(), /^ttlMs is \d+, which looks like a Unix time/);
+});
+
+test.run();
