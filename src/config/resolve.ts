@@ -51,10 +51,10 @@ export function resolveSettings(settings: readonly Setting[], layers: readonly L
   return resolved;
 }
 
-function readFrom({ name, allowed, read }: Setting, given: Given | undefined): Given | undefined {
+function readFrom({ name, allowed, read, expectedFor }: Setting, given: Given | undefined): Given | undefined {
   if (given?.value === undefined) return undefined;
   const value = read(given.value);
-  if (value === undefined) fail(name, given.source, given.value, allowed);
+  if (value === undefined) fail(name, given.source, given.value, expectedFor?.(given.value) ?? allowed);
   return { value, source: given.source };
 }
 

@@ -28,6 +28,7 @@ import {
   WINDOW_SLOTS_MAX,
 } from '../base/limits.ts';
 import { address, members } from './addresses.ts';
+import { size } from './sizes.ts';
 import {
   aFunction,
   integer,
@@ -215,31 +216,31 @@ export const SETTINGS: readonly Setting[] = [
   both(
     'memoryBytesMax',
     'auto',
-    wordOr(['auto'], zeroOr(MEMORY_BYTES_MIN, MEMORY_BYTES_MAX)),
+    wordOr(['auto'], size(zeroOr(MEMORY_BYTES_MIN, MEMORY_BYTES_MAX))),
     "memory that the process may use; commands that grow the state are rejected before it is reached; auto is the container's limit or the machine's memory, and 0 means no limit",
   ),
   both(
     'payloadBytesMax',
     PAYLOAD_BYTES_MAX,
-    integer(PAYLOAD_BYTES_MIN, PAYLOAD_BYTES_MAX),
+    size(integer(PAYLOAD_BYTES_MIN, PAYLOAD_BYTES_MAX)),
     'maximum size of a command or query; an existing cluster keeps the limit that it was created with',
   ),
   both(
     'laneBytes',
     REQUEST_RING_BYTES,
-    powerOfTwo(RING_BYTES_MIN, LANE_BYTES_MAX),
+    size(powerOfTwo(RING_BYTES_MIN, LANE_BYTES_MAX)),
     "size of a lane's request ring; by default it is raised to fit two commands of payloadBytesMax",
   ),
   both(
     'completionBytes',
     COMPLETION_BYTES_MIN,
-    powerOfTwo(COMPLETION_BYTES_MIN, LANE_BYTES_MAX),
+    size(powerOfTwo(COMPLETION_BYTES_MIN, LANE_BYTES_MAX)),
     "size of each of a lane's completion rings",
   ),
   both(
     'batchBytes',
     BATCH_BYTES_TARGET,
-    integer(BATCH_BYTES_MIN, BATCH_BYTES_MAX),
+    size(integer(BATCH_BYTES_MIN, BATCH_BYTES_MAX)),
     'size at which a batch of commands is closed',
   ),
   both('windowSlots', WINDOW_SLOTS_MAX, integer(1, WINDOW_SLOTS_MAX), 'maximum number of batches in flight per shard'),
@@ -252,14 +253,14 @@ export const SETTINGS: readonly Setting[] = [
   both(
     'memoryLogBytes',
     MEMORY_LOG_BYTES_DEFAULT,
-    multiple(LOG_SEGMENT_BYTES, 2 * LOG_SEGMENT_BYTES, MEMORY_LOG_BYTES_MAX),
+    size(multiple(LOG_SEGMENT_BYTES, 2 * LOG_SEGMENT_BYTES, MEMORY_LOG_BYTES_MAX)),
     "maximum size of a worker's log with durability memory",
   ),
   both(
     'snapshotLogBytes',
     SNAPSHOT_LOG_BYTES_DEFAULT,
-    integer(0, MEMORY_LOG_BYTES_MAX),
-    'log bytes per worker after which its shards take snapshots and the log is truncated, or the size of their last snapshots if that is more; 0 turns this trigger off',
+    size(integer(0, MEMORY_LOG_BYTES_MAX)),
+    'log bytes per worker after which its shards take snapshots and the log is truncated, or the size of their last snapshots if that is more; less if the disk has little free space; 0 turns this trigger off',
   ),
   both(
     'snapshotIntervalMs',
@@ -276,7 +277,7 @@ export const SETTINGS: readonly Setting[] = [
   both(
     'snapshotSendBytesPerSecond',
     SNAPSHOT_SEND_DEFAULT,
-    zeroOr(SNAPSHOT_SEND_MIN, MEMORY_LOG_BYTES_MAX),
+    size(zeroOr(SNAPSHOT_SEND_MIN, MEMORY_LOG_BYTES_MAX)),
     'rate limit per worker for sending snapshots to lagging replicas; 0 means no limit',
   ),
   // Settings for protocol timers and timeouts.

@@ -97,8 +97,8 @@ export interface CommonConfig {
   memoryLogBytes: number;
   /**
    * Each time a worker thread has written this many bytes to its log, its shards take snapshots and the log is
-   * truncated. If their last snapshots are larger, that size applies instead. 0 turns off snapshots by log size.
-   * Default: 256 MiB.
+   * truncated. If their last snapshots are larger, that size applies instead. Snapshots are taken earlier if the disk
+   * has little free space. 0 turns off snapshots by log size. Default: 256 MiB.
    */
   snapshotLogBytes: number;
   /**
@@ -230,7 +230,10 @@ export interface NodeConfig extends CommonConfig {
 /** An address in any accepted form: `'host:port'`, a port number or `{ host, port }`. */
 type WrittenAddress = string | number | Address | undefined;
 type Given<T> = { [Name in keyof T]?: T[Name] | undefined };
-type WithMachineUrl<T> = Omit<T, 'machine' | 'workers' | 'leaseMs' | 'monitorListen'> & {
+/** A number of bytes with a unit, such as `'512MiB'`, `'2Gi'` or `'2GB'`. */
+type WrittenSize = `${number}${'' | ' '}${'B' | 'kB' | `${'K' | 'M' | 'G' | 'T'}${'B' | 'i' | 'iB'}`}`;
+type WithSizes<T> = { [Name in keyof T]: Name extends `${string}Bytes${string}` ? T[Name] | WrittenSize : T[Name] };
+type WithMachineUrl<T> = Omit<WithSizes<T>, 'machine' | 'workers' | 'leaseMs' | 'monitorListen'> & {
   monitorListen: WrittenAddress;
   leaseMs: number | 'auto';
   machine: string | URL;

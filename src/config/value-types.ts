@@ -17,6 +17,8 @@ export interface Range {
    * settings that can be given only in code.
    */
   parse?: (text: string) => unknown;
+  /** Returns a description that explains better than `allowed` why this invalid value was rejected, if there is one. */
+  expectedFor?: ((value: unknown) => string | undefined) | undefined;
   /** True if the setting's command-line flag may be given without a value, which then means true. */
   isSwitch?: boolean;
 }
@@ -70,6 +72,7 @@ export function wordOr(words: readonly string[], other: Range): Range {
     allowed: `${other.allowed}, or ${quoted}`,
     read: (value) => (words.includes(value as string) ? value : other.read(value)),
     parse: (text) => (words.includes(text) ? text : other.parse?.(text)),
+    expectedFor: other.expectedFor,
   };
 }
 

@@ -4,6 +4,7 @@
  */
 import { parseArgs } from 'node:util';
 import { suggestName } from '../../base/suggest.ts';
+import { parseSize } from '../../config/sizes.ts';
 
 export type FlagValue = string | number | boolean;
 
@@ -149,6 +150,14 @@ export function integerIn(min: number, max: number): SettingBody {
     return value >= min && value <= max ? value : undefined;
   };
   return { allowed: `a whole number from ${min} to ${max}`, parse };
+}
+
+export function sizeIn(min: number, max: number): SettingBody {
+  const parse = (text: string): number | undefined => {
+    const value = parseSize(text) ?? Number.NaN;
+    return value >= min && value <= max ? value : undefined;
+  };
+  return { allowed: `a whole number from ${min} to ${max}, or a size in KiB or KB`, parse };
 }
 
 export function numberIn(min: number, max: number): SettingBody {

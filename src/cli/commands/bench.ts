@@ -8,7 +8,7 @@ import { kv } from '../../client/store/open.ts';
 import type { Store } from '../../client/store/types.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, clientOptionsOf, commandHelp } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
-import { type FlagSetting, integerIn, numberIn, parseCall } from '../args/flags.ts';
+import { type FlagSetting, integerIn, numberIn, parseCall, sizeIn } from '../args/flags.ts';
 import { withProgress } from '../output/progress.ts';
 
 const SECONDS_MAX = 3600;
@@ -27,7 +27,7 @@ const OWN_FLAGS: readonly FlagSetting[] = [
     ...integerIn(1, IN_FLIGHT_MAX),
     doc: 'number of concurrent calls',
   },
-  { name: 'value', default: 64, ...integerIn(0, VALUE_BYTES_MAX), doc: 'size of each value in bytes' },
+  { name: 'value', default: 64, ...sizeIn(0, VALUE_BYTES_MAX), doc: 'size of each value in bytes' },
   { name: 'keys', default: 1000, ...integerIn(1, KEYS_MAX), doc: 'number of keys, named synod-bench-0 and so on' },
   { name: 'reads', default: 0, ...integerIn(0, 100), doc: 'percentage of calls that are gets' },
   { name: 'seed', default: 1, ...integerIn(0, 2 ** 32 - 1), doc: 'seed for the choice of keys and calls' },

@@ -11,6 +11,7 @@ import {
   oddIn,
   oneOf,
   parseFlags,
+  sizeIn,
 } from '../args/flags.ts';
 
 export interface DemoOptions {
@@ -57,7 +58,7 @@ export const DEMO_SETTINGS: readonly FlagSetting[] = [
   { name: 'replicas', default: 3, ...oddIn(1, MEMBERS_MAX), doc: 'replicas in this process' },
   { name: 'shards', default: 4, ...integerIn(1, SHARDS_MAX), doc: 'independent Paxos groups' },
   { name: 'workers', default: 1, ...workersSetting(), doc: 'worker threads per replica' },
-  { name: 'payload', default: 64, ...integerIn(PAYLOAD_BYTES_MIN, PAYLOAD_BYTES_MAX), doc: 'bytes per command' },
+  { name: 'payload', default: 64, ...sizeIn(PAYLOAD_BYTES_MIN, PAYLOAD_BYTES_MAX), doc: 'bytes per command' },
   { name: 'keys', default: KEYS_DEFAULT, ...integerIn(KEYS_PER_SHARD_MIN, KEYS_MAX), doc: 'number of distinct keys' },
   { name: 'seconds', default: 10, ...numberIn(1, 3600), doc: 'duration of the load' },
   {

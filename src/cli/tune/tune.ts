@@ -13,7 +13,17 @@ import {
 } from '../../base/limits.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
-import { anyText, FlagError, type FlagSetting, integerIn, numberIn, oddIn, oneOf, parseCall } from '../args/flags.ts';
+import {
+  anyText,
+  FlagError,
+  type FlagSetting,
+  integerIn,
+  numberIn,
+  oddIn,
+  oneOf,
+  parseCall,
+  sizeIn,
+} from '../args/flags.ts';
 import { bytesNeeded, freeDiskBytes, missingSpace } from '../load/free-space.ts';
 import { ScratchDirectory } from '../load/scratch-directory.ts';
 import { withProgress } from '../output/progress.ts';
@@ -36,7 +46,7 @@ const SHARDS_TRIED = [1, 4, 8, 16];
 const WORKERS_TRIED_MAX = 4;
 
 const FLAGS: readonly FlagSetting[] = [
-  { name: 'payload', default: 64, ...integerIn(PAYLOAD_MIN, PAYLOAD_BYTES_SMALL), doc: 'size of a command in bytes' },
+  { name: 'payload', default: 64, ...sizeIn(PAYLOAD_MIN, PAYLOAD_BYTES_SMALL), doc: 'size of a command in bytes' },
   {
     name: 'inFlight',
     default: SESSION_INFLIGHT_MAX,

@@ -19,7 +19,7 @@ test("auto is the container's limit, or else the machine's memory", () => {
 });
 
 test('a budget in the wrong unit is rejected', () => {
-  for (const memoryBytesMax of [512, -1, 1.5 * MIB + 0.5, '1GB' as never])
+  for (const memoryBytesMax of [512, -1, 1.5 * MIB + 0.5, '1G' as never])
     assert.throws(() => validateOptions({ durability: 'memory', memoryBytesMax }), /memoryBytesMax: .* is invalid/);
 });
 

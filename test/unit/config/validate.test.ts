@@ -119,7 +119,7 @@ test('the error for an invalid value names the setting, the value and the range'
     [{ workers: 'all' }, /^workers: "all" .* or 'per-group', 'auto'$/],
     [{ machine: '' }, /^machine: "" /],
     [{ durability: 'disk' }, /^durability: "disk" .* auto, dax, direct, buffered, fs, memory$/],
-    [{ payloadBytesMax: 2 ** 20 + 1 }, /^payloadBytesMax: 1048577 .* 64 to 1048576$/],
+    [{ payloadBytesMax: 2 ** 20 + 1 }, /^payloadBytesMax: 1048577 .* 64 to 1048576, in bytes/],
     [{ laneBytes: 100_000 }, /^laneBytes: 100000 .* a power of two/],
     [{ memoryLogBytes: 2 ** 24 }, /^memoryLogBytes: 16777216 .* 33554432 to /],
     [{ memoryLogBytes: 2 ** 25 + 1 }, /a multiple of 16777216/],

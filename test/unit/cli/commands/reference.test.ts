@@ -7,6 +7,7 @@ import { kebabCase } from '../../../../src/cli/args/flags.ts';
 import { COMMANDS } from '../../../../src/cli/command-list.ts';
 import { DEMO_SETTINGS } from '../../../../src/cli/demo/options.ts';
 import { type Scope, SETTINGS, type Setting } from '../../../../src/config/settings.ts';
+import { WITH_UNIT } from '../../../../src/config/sizes.ts';
 import { ROUTES } from '../../../../src/server/http/routes.ts';
 
 const PAGE = readFileSync(new URL('../../../../../src/docs/reference.md', import.meta.url), 'utf8');
@@ -38,6 +39,7 @@ function settingsTable(isCommon: boolean): string {
 function brief(allowed: string): string {
   return allowed
     .replace('a whole number, ', '')
+    .replace(WITH_UNIT, '')
     .replace(/^one of /, '')
     .replace('host:port, [IPv6]:port, or a port of 127.0.0.1; ports 0 to 65535', 'an address');
 }
