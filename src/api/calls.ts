@@ -20,6 +20,11 @@ export interface Receiver<Context> {
   fail(context: Context, error: unknown): void;
   /** The number of calls that a command stands for, if it is not one. */
   callsOf?(context: Context): number;
+  /**
+   * True if the caller may have left, for example by closing its connection. Its command is then not sent again or
+   * late, and fails with ERR_SYNOD_ABORTED unless it was applied.
+   */
+  isGone?(context: Context): boolean;
 }
 
 /** Sends commands and queries to the shard of `key`. The caller may reuse the payload as soon as a method returns. */

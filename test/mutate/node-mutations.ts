@@ -15,6 +15,27 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     ['unit/replica/requests/forwarder', ...SIM],
   ),
   m(
+    'platform/memory/lane-reader',
+    'this.awaitsReview = true;',
+    '',
+    'commands whose callers are gone are sent again without a review (S18)',
+    ['unit/engine/calls/late-commands'],
+  ),
+  m(
+    'engine/calls/lane-client',
+    'this.#numbers[FENCED] = last;',
+    'this.#numbers[FENCED] = this.writer.oldestNumber - 1;',
+    'commands that were applied before a fence are taken back, and so dropped or applied twice (S18)',
+    SIM,
+  ),
+  m(
+    'engine/calls/proposals',
+    'else if (this.keepsNumbers)',
+    'else if (false)',
+    'an explicit session drops a command, and lastApplied then counts another one in its place (S18)',
+    ['unit/engine/calls/late-commands'],
+  ),
+  m(
     'replica/requests/forward-queue',
     'this.#bulk.crc32c(this.bytes, at, size) !== crc',
     'false',

@@ -111,6 +111,10 @@ export class FaultCounts {
   noDescriptor = 0;
   largeCommand = 0;
   withdrawnCommand = 0;
+  /** Fences of a session, and the commands that they took back and that were then dropped or submitted again. */
+  fence = 0;
+  droppedCommand = 0;
+  resubmittedCommand = 0;
   poisonedGroup = 0;
   /** The number of reconfigurations. It is only a statistic, and may be 0 in a passing swarm. */
   reconfiguration = 0;

@@ -108,6 +108,8 @@ export interface FaultMix {
   poison: number;
   /** Chance per tick that a client withdraws the commands that no worker has passed on yet. */
   withdrawal: number;
+  /** Chance that a client gives up on commands that take long, and drops them before they are sent again. */
+  impatience: number;
 }
 
 export const NO_FAULTS: FaultMix = {
@@ -161,6 +163,7 @@ export const NO_FAULTS: FaultMix = {
   largeCommand: 0,
   poison: 0,
   withdrawal: 0,
+  impatience: 0,
   distanceTicks: 0,
   linkBytesPerTick: 0,
   realTiming: 0,
@@ -217,6 +220,7 @@ export const MODERATE_FAULTS: FaultMix = {
   largeCommand: 0.02,
   poison: 0.0005,
   withdrawal: 0.01,
+  impatience: 0.15,
   distanceTicks: 8,
   linkBytesPerTick: 1 << 15,
   realTiming: 1,

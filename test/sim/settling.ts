@@ -60,12 +60,14 @@ export class Settling {
     return `${this.#members.map((member) => groupsOf(member) || 'down').join(' ')}, ${waiting} clients wait`;
   }
 
-  /** Describes a member whose machine lacks acknowledged commands of a session, or is '' if there is none. */
+  /** Describes a member whose machine lacks an acknowledged command or has applied a dropped one, or is ''. */
   get loss(): string {
     for (const member of this.#members) {
       if (member.isOut) continue;
-      for (const { group, session, ended } of this.#clients) {
-        const numbers = member.life?.groups[group]?.machine.numbers;
+      for (const { group, session, ended, dropped } of this.#clients) {
+        const { numbers, values } = member.life?.groups[group]?.machine ?? {};
+        const applied = dropped.find((value) => values?.has(value));
+        if (applied !== undefined) return `member ${member.index} applied the dropped command ${applied}`;
         if (this.stopped.has(group)) continue;
         for (const { name, acknowledged } of [...ended, session])
           if (acknowledged > 0 && (numbers?.get(name) ?? 0) < acknowledged)

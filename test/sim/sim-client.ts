@@ -1,7 +1,8 @@
 /**
  * A simulated client of one group. It uses the production lanes (request queues): one for the writes of its session,
  * and one for each read consistency. It writes and reads at random, and adds each completed operation to the history.
- * Faults can resend its requests, delay them, or route them to a member that is not the leader.
+ * Faults can resend its requests, delay them, or route them to a member that is not the leader. An impatient
+ * client gives up on slow commands, and drops them when a worker asks for a review, as engine/calls/proposals does.
  *
  *   single process   the lanes follow the leader, and the client survives the crash of any member
  *   nodes            the lanes stay with the client's node, which forwards them. The client dies with that node, which
@@ -37,6 +38,8 @@ const WRITE_CHANCE = 0.1;
 const READ_CHANCE = 0.02;
 /** The chance that a restarted client resumes its previous session. */
 const RESUME_CHANCE = 0.5;
+/** An impatient client waits up to this long for a command, which is about two elections. */
+const PATIENCE_TICKS_MAX = 150;
 
 /**
  * Completion rings of clients that have died, kept for reuse because clearing a ring is cheaper than allocating one.
@@ -54,6 +57,8 @@ interface Asked {
   key: number;
   value: number;
   at: number;
+  /** The tick at which the caller gives up. */
+  deadline: number;
 }
 
 export class SimClient implements ReadingClient {
@@ -73,6 +78,10 @@ export class SimClient implements ReadingClient {
   readonly #readPrng: Prng;
   readonly #sessionPrng: Prng;
   readonly #sizePrng: Prng;
+  readonly #patiencePrng: Prng;
+  #isImpatient = false;
+  /** The values of the commands that were dropped behind a fence. They must never be applied. */
+  readonly dropped: number[] = [];
   /** The chance that a command is large. */
   largeChance = 0;
   readonly history: History;
@@ -115,6 +124,7 @@ export class SimClient implements ReadingClient {
     this.now = now;
     this.#sessionPrng = prng.fork('sessions');
     this.#sizePrng = prng.fork('sizes');
+    this.#patiencePrng = prng.fork('patience');
     this.session = this.#newSession();
     this.writes = this.#makeLane(LANE_WRITES);
     this.reads = this.#makeReads();
@@ -173,7 +183,7 @@ export class SimClient implements ReadingClient {
       invokedAt: at,
       respondedAt,
     }));
-    this.session.end(this.writes, unanswered);
+    this.session.end(this.writes, unanswered, this.writes.writer.isFencing);
     for (const { rings } of this.lanes) idleRings.push(...(rings as SharedArrayBuffer[]));
     this.counts.clientRestart += 1;
     this.counts.unknownOutcome += this.#askedWrites.length;
@@ -183,7 +193,13 @@ export class SimClient implements ReadingClient {
     this.home = home;
     this.#nextSession();
     this.writes = this.#makeLane(LANE_WRITES);
+    if (this.#isImpatient) this.writes.enableReviews();
     this.reads = this.#makeReads();
+  }
+
+  beImpatient(): void {
+    this.#isImpatient = true;
+    this.writes.enableReviews();
   }
 
   /** Resumes the previous session at random if that is possible, and otherwise starts a new one. */
@@ -247,7 +263,41 @@ export class SimClient implements ReadingClient {
     const answers = this.writes.poll(this.#onWritten, 64) + this.reads.poll();
     this.violation ||= this.session.look(this.writes, this.now());
     if (this.writes.endStatus !== 0) this.#onRefused(this.writes.endStatus);
-    return answers;
+    return answers + (this.#isImpatient && this.#held === 0 ? this.#review() : 0);
+  }
+
+  /** Answers a request for a review, or ends a fence. Returns 1 if it did either. */
+  #review(): number {
+    const { writes } = this;
+    if (writes.isFenced) this.#endFence();
+    else if (!writes.isReviewDue) return 0;
+    else if (this.#askedWrites.slice(writes.firstUndecided - writes.writer.oldestNumber).some(this.#isGone)) {
+      this.counts.fence += 1;
+      this.session.fence();
+      writes.fence();
+    } else writes.approve();
+    return 1;
+  }
+
+  readonly #isGone = ({ deadline }: Asked): boolean => deadline <= this.now();
+
+  /** Drops the commands behind the fence whose callers have given up, and submits the others again. */
+  #endFence(): void {
+    const { writes } = this;
+    const commands: Uint8Array[] = [];
+    writes.endFence((offset, length) => commands.push(writes.memory.slice(offset, offset + length)));
+    for (const [i, asked] of this.#askedWrites.splice(this.#askedWrites.length - commands.length).entries()) {
+      const at = this.#isGone(asked) ? -1 : writes.claim(commands[i].length);
+      if (at < 0) {
+        this.counts.droppedCommand += 1;
+        this.dropped.push(asked.value);
+      } else {
+        this.counts.resubmittedCommand += 1;
+        writes.memory.set(commands[i], at);
+        this.#askedWrites.push(asked);
+      }
+    }
+    writes.publish();
   }
 
   get inFlight(): number {
@@ -262,7 +312,8 @@ export class SimClient implements ReadingClient {
       this.writes.words[at >> 2] = key;
       this.writes.words[(at >> 2) + 1] = this.#nextValue;
       this.writes.words[(at >> 2) + 2] = this.session.name;
-      this.#askedWrites.push({ key, value: this.#nextValue, at: this.now() });
+      const deadline = this.now() + this.#patiencePrng.range(0, PATIENCE_TICKS_MAX);
+      this.#askedWrites.push({ key, value: this.#nextValue, at: this.now(), deadline });
       this.#nextValue += 1;
       this.#send(this.writes);
     }
@@ -283,7 +334,7 @@ export class SimClient implements ReadingClient {
     this.writes.words[at >> 2] = POISON;
     this.writes.words[(at >> 2) + 1] = 0;
     this.writes.words[(at >> 2) + 2] = this.session.name;
-    this.#askedWrites.push({ key: POISON, value: 0, at: this.now() });
+    this.#askedWrites.push({ key: POISON, value: 0, at: this.now(), deadline: Number.POSITIVE_INFINITY });
     this.#send(this.writes);
     return true;
   }

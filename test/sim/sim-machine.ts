@@ -35,6 +35,12 @@ export class SimMachine implements StateMachine {
   readonly registers = new Map<number, number>();
   /** Maps each session's name to its last applied request number. */
   readonly numbers = new Map<number, number>();
+  /**
+   * The values written since the last restore, and the last of them in each session. A client's values rise, so they
+   * expose a command that is duplicated or reordered under a new number.
+   */
+  readonly values = new Set<number>();
+  readonly #lastValues = new Map<number, number>();
   applied = 0;
   /** Describes a violation that the machine has detected, or is empty. The simulator polls it. */
   violation = '';
@@ -58,10 +64,18 @@ export class SimMachine implements StateMachine {
     this.numbers.set(session, command.number);
     const key = command.words[word];
     if (key === FAREWELL) return;
+    if (key !== POISON) this.#checkOrder(session, command.words[word + 1]);
     const before = this.registers.get(key) ?? 0;
     this.registers.set(key, command.words[word + 1]);
     this.applied += 1;
     this.#answer(reply, before, command.length);
+  }
+
+  #checkOrder(session: number, value: number): void {
+    const last = this.#lastValues.get(session) ?? -1;
+    if (value <= last) this.violation ||= `session ${session}: value ${value} applied after ${last}`;
+    this.#lastValues.set(session, value);
+    this.values.add(value);
   }
 
   query(query: Command, reply: Reply): void {
@@ -98,6 +112,8 @@ export class SimMachine implements StateMachine {
     );
     this.registers.clear();
     this.numbers.clear();
+    this.values.clear();
+    this.#lastValues.clear();
     for (const [key, value] of all.slice(0, registers)) this.registers.set(key, value);
     for (const [key, value] of all.slice(registers)) this.numbers.set(key, value);
     if (this.numbers.size !== numbers) this.violation = 'a snapshot lost sessions';

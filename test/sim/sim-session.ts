@@ -39,9 +39,9 @@ export class SimSession {
   }
 
   /** Records that the client died with the given writes unanswered, in the order in which they were sent. */
-  end(lane: LaneClient, unanswered: readonly PendingWrite[]): void {
+  end(lane: LaneClient, unanswered: readonly PendingWrite[], isFencing = false): void {
     this.#isOpened ||= lane.isOpen;
-    if (this.#isResuming) this.#rivals += 1;
+    if (this.#isResuming || isFencing) this.#rivals += 1;
     this.#isResuming = false;
     this.#history.pending.push(...unanswered);
     this.#unsettled.push(...unanswered.map((write, i) => ({ number: this.acknowledged + 1 + i, write })));
@@ -54,6 +54,11 @@ export class SimSession {
 
   resume(): void {
     this.#isResuming = true;
+    this.#attempts += 1;
+  }
+
+  /** Records a fence, which is one more attempt to resume the session. */
+  fence(): void {
     this.#attempts += 1;
   }
 

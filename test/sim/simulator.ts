@@ -105,6 +105,7 @@ export class Simulator {
       const prng = this.#prng.fork(`client ${c}`);
       const client = new SimClient(c, group, places, prng, history, this.#counts, now);
       client.largeChance = this.#faults.largeCommand;
+      if (prng.fork('impatience').chance(this.#faults.impatience)) client.beImpatient();
       if (options.nodes === true) client.home = c % options.replicas;
       this.#clients.push(client);
     }

@@ -54,6 +54,10 @@ export class AbortableCall implements Receiver<unknown> {
     if (this.#unsubscribe()) this.#receiver.fail(this.#context, error);
   }
 
+  isGone(): boolean {
+    return this.#signal.aborted || this.#receiver.isGone?.(this.#context) === true;
+  }
+
   /** Stops listening for an abort of this call. Returns false if the call has already settled. */
   #unsubscribe(): boolean {
     const { calls, listener } = this.#subscription;

@@ -8,6 +8,15 @@
  * numbers. When a replica starts to serve the lane, its worker writes a route marker to that ring. The client accepts
  * only the replies that follow the current marker, so it never frees a request that the serving worker has yet to read
  * (platform/memory/lane-writer).
+ *
+ * A command whose caller is gone must not be sent late, because it could overwrite newer writes. Before a worker sends
+ * commands again, or after they have waited for a leader, it therefore asks for a review (rule S18):
+ *
+ *   isReviewDue ─▶ every caller still waits ─▶ approve
+ *               └▶ fence ─▶ the log resumes the session ─▶ isFenced ─▶ endFence takes back what was not applied
+ *
+ * The commands before the fence keep their replies, and no copy of the others can be applied any more. The owner of the
+ * lane submits those again whose callers still wait. A fence is an ordinary RESUME_SESSION record.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -21,6 +30,9 @@ import {
   COMMAND_NUMBER_HIGH_MASK,
   LANE_KIND_WORD,
   LANE_READS_SESSION,
+  LANE_REVIEW_ASKED_WORD,
+  LANE_REVIEW_PASSED_WORD,
+  LANE_REVIEWS_WORD,
   LANE_ROUTE_CHANGE_WORD,
   LANE_STAMP_WORD,
   RECORD_ALIGNMENT,
@@ -53,11 +65,12 @@ export interface Bell {
 }
 
 /**
- * Indices into the `#numbers` array: the request number of the next expected reply, and the first request number in the
- * batch of replies that is being read.
+ * Indices into the `#numbers` array: the request number of the next expected reply, the first request number in the
+ * batch of replies that is being read, and the last request number that was applied before the latest fence.
  */
 const EXPECTED = 0;
 const FIRST = 1;
+const FENCED = 2;
 
 export class LaneClient {
   readonly laneId: number;
@@ -80,9 +93,11 @@ export class LaneClient {
   /** The index of the local replica that currently serves this lane's requests, or -1 if there is none. */
   routedTo: MemberIndex = -1;
   routedSerial = 0;
+  /** Set once no caller waits for any command of this lane. `poll` then answers the requests for a review itself. */
+  isAbandoned = false;
   readonly #consumers: RingConsumer[];
   readonly #doorbells: readonly Bell[];
-  readonly #numbers = new Float64Array(2);
+  readonly #numbers = new Float64Array(3);
   /**
    * The highest applied log position that this handle has observed in a reply or a local read. A read with `session`
    * consistency must not see an older state. All lanes from one handle to one shard share this one-element array.
@@ -98,6 +113,11 @@ export class LaneClient {
   #isMarked = false;
   #isEnding = false;
   #unsettled = 0;
+  /** The last request for a review that `isReviewDue` has seen, and the last one that was answered. */
+  #asked = 0;
+  #answered = 0;
+  /** The session's id after the fence in progress, or 0 until the fence is applied. */
+  #fencedSession = 0;
 
   constructor(
     laneId: number,
@@ -216,6 +236,75 @@ export class LaneClient {
     this.writer.withdraw(onCommand);
   }
 
+  /** Makes workers ask for a review before they send commands late. The owner must then check `isReviewDue` as it polls. */
+  enableReviews(): void {
+    if (!this.isReads) Atomics.store(this.writer.words, LANE_REVIEWS_WORD, 1);
+  }
+
+  /** True if a worker waits for `approve` or `fence`. */
+  get isReviewDue(): boolean {
+    this.#asked = Atomics.load(this.writer.words, LANE_REVIEW_ASKED_WORD);
+    return this.#asked !== this.#answered && !this.writer.isFencing && this.endStatus === 0;
+  }
+
+  /** The lowest request number that is not known to have been applied. A review covers it and all later ones. */
+  get firstUndecided(): number {
+    return Math.max(this.writer.oldestNumber + this.#unsettled, this.#numbers[FENCED] + 1);
+  }
+
+  /** Lets the worker send all unanswered commands. */
+  approve(): void {
+    this.#answered = this.#asked;
+    Atomics.store(this.writer.words, LANE_REVIEW_PASSED_WORD, this.#asked);
+    this.ring();
+  }
+
+  /** Makes the worker send a fence instead of the unanswered commands. New commands may still be published. */
+  fence(): void {
+    this.#answered = this.#asked;
+    this.writer.beginFence();
+    this.route(this.routedTo, this.routedSerial);
+  }
+
+  /** True once the fence is applied. The lane makes no progress until `endFence` is called. */
+  get isFenced(): boolean {
+    return this.#fencedSession !== 0;
+  }
+
+  /**
+   * Takes back the commands that were not applied before the fence, as `withdraw` does. All claims must have been
+   * published or abandoned.
+   */
+  endFence(onCommand: (offset: number, length: number) => void): void {
+    this.writer.endFence(this.#fencedSession, this.#numbers[FENCED], onCommand);
+    this.#fencedSession = 0;
+    this.route(this.routedTo, this.routedSerial);
+    if (!this.#isEnding) return;
+    // The record that ends the session was taken back too. Its space is free again, so it fits.
+    this.#isEnding = false;
+    this.end();
+  }
+
+  /**
+   * Lets the worker send only the record that ends the session. A fence must not be used here, because it would take
+   * an explicit session back from a handle that has resumed it meanwhile.
+   */
+  #reviewAbandoned(): void {
+    if (this.isFenced) {
+      this.abandon();
+      this.endFence(ignore);
+    }
+    if (!this.isReviewDue) return;
+    if (this.inFlight === 0) this.approve();
+    else if (this.#isEnding) {
+      this.#answered = this.#asked;
+      this.#dropRun();
+      this.writer.free(this.inFlight);
+      this.#numbers[EXPECTED] = this.writer.nextNumber;
+      this.route(this.routedTo, this.routedSerial);
+    }
+  }
+
   unroute(): void {
     if (this.routedTo < 0) return;
     this.#dropRun();
@@ -244,6 +333,7 @@ export class LaneClient {
     }
     if (this.endStatus !== 0) delivered += this.#deliverEnd(onCompleted, limit - delivered);
     if (this.#repliesLeft === 0) this.#settle();
+    if (this.isAbandoned) this.#reviewAbandoned();
     return delivered;
   }
 
@@ -317,7 +407,7 @@ export class LaneClient {
   }
 
   #opened(consumer: RingConsumer): void {
-    if (this.isOpen || this.endStatus !== 0) return;
+    if ((this.isOpen && !this.writer.isFencing) || this.isFenced || this.endStatus !== 0) return;
     const word = this.#replyAt >> 2;
     const status = consumer.words[word + REPLY_STATUS_WORD];
     if (status !== REPLY_SESSION_OPENED) {
@@ -327,6 +417,11 @@ export class LaneClient {
     const payload = word + REPLY_HEADER_BYTES / 4;
     const id = consumer.words[payload];
     const last = fromWords(consumer.words[payload + 2], consumer.words[payload + 3]);
+    if (this.isOpen) {
+      this.#fencedSession = id;
+      this.#numbers[FENCED] = last;
+      return;
+    }
     this.writer.free(1);
     if (this.writer.isResumed) this.#resumeNumbering(last);
     this.writer.setSession(id);
@@ -404,6 +499,8 @@ export class LaneClient {
     this.#settle();
   }
 }
+
+function ignore(): void {}
 
 function failTooLarge(payloadBytesMax: number): never {
   throw new SynodError(

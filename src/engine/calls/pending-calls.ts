@@ -19,7 +19,7 @@ export const DEFAULT_DEADLINE = Number.MAX_VALUE;
 
 const INITIAL_CAPACITY = 64;
 const NEVER = Number.POSITIVE_INFINITY;
-const NOOP_RECEIVER: Receiver<unknown> = { reply() {}, fail() {} };
+const NOOP_RECEIVER: Receiver<unknown> = { reply() {}, fail() {}, isGone: () => true };
 
 export class PendingCalls {
   #mask = INITIAL_CAPACITY - 1;
@@ -91,6 +91,17 @@ export class PendingCalls {
     const call = { receiver, context: this.#slots[2 * index + 1], deadline: this.#deadlines[index] };
     this.#clear(index);
     return call;
+  }
+
+  /** Counts the calls from number `first` to `last` that have already failed, or whose callers have left. */
+  countGone(first: number, last: number): number {
+    let count = 0;
+    for (let number = first; number <= last; number++) {
+      const index = number & this.#mask;
+      const receiver = (this.#slots[2 * index] as Receiver<unknown> | undefined) ?? NOOP_RECEIVER;
+      if (receiver.isGone?.(this.#slots[2 * index + 1]) === true) count += 1;
+    }
+    return count;
   }
 
   /** Removes and returns the calls whose deadline is at or before `now`, in order from `oldest`. */

@@ -196,5 +196,6 @@ function observe<C>(receiver: Receiver<C>, onSettled: (error: SynodError | undef
       onSettled(error as SynodError);
       receiver.fail(context, error);
     },
+    isGone: (context) => receiver.isGone?.(context) === true,
   };
 }

@@ -7,6 +7,9 @@
  *        settled            cursor                 TAIL
  *   ┄┄┄┄┄┄┄┼───────────────────┼──────────────────────┼┄┄┄┄
  *          │ taken, in flight  │ published, not taken │
+ *
+ * Records that are read again, or that had to wait for a leader, may have lost their callers. The reader therefore asks
+ * the client for a review first. The client either approves, or sets a route that fences its session.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -17,11 +20,17 @@ import {
   COMMAND_NUMBER_HIGH_MASK,
   COMMAND_NUMBER_LOW_WORD,
   LANE_DATA_BYTES,
+  LANE_FENCE_BYTES,
+  LANE_FENCE_WORD,
   LANE_FLOOR_WORD,
   LANE_KIND_WORD,
   LANE_OLDEST_WORD,
   LANE_READS_STALE,
+  LANE_REVIEW_ASKED_WORD,
+  LANE_REVIEW_PASSED_WORD,
+  LANE_REVIEWS_WORD,
   LANE_ROUTE_CHANGE_WORD,
+  LANE_ROUTE_FENCES_WORD,
   LANE_ROUTE_NUMBER_WORD,
   LANE_ROUTE_REPLICA_WORD,
   LANE_ROUTE_SERIAL_WORD,
@@ -69,6 +78,14 @@ export class LaneReader {
    * While true, `take` returns no requests. This is backpressure for a client that has too many undelivered replies.
    */
   isPaused = false;
+  /** True if the route asks for a fence. `take` then finds only the record that resumes the session. */
+  isFencing = false;
+  /** True from a request for a review until `take` finds that the client has approved it. */
+  awaitsReview = false;
+  /** The number of this reader's last request for a review. */
+  reviewTicket = 0;
+  /** The size of the fence record while it is in flight, and otherwise 0. */
+  private fenceBytes = 0;
   private readonly mask: number;
   private readonly numbers = new Float64Array(1);
   private cursor = 0;
@@ -117,6 +134,11 @@ export class LaneReader {
     return loadNumber(this.words, LANE_FLOOR_WORD);
   }
 
+  /** True if the client reviews its commands before they are sent late. */
+  get isReviewed(): boolean {
+    return Atomics.load(this.words, LANE_REVIEWS_WORD) === 1;
+  }
+
   /** The id of the lane's session, or 0 until it is open. */
   get session(): number {
     return Atomics.load(this.words, LANE_SESSION_WORD);
@@ -138,13 +160,24 @@ export class LaneReader {
     this.cursor = Atomics.load(words, LANE_ROUTE_START_WORD);
     const low = Atomics.load(words, LANE_ROUTE_NUMBER_WORD);
     this.numbers[0] = fromWords(low, Atomics.load(words, LANE_ROUTE_NUMBER_WORD + 1));
+    this.isFencing = Atomics.load(words, LANE_ROUTE_FENCES_WORD) === 1;
     if (Atomics.load(words, LANE_ROUTE_CHANGE_WORD) !== change) return false;
     this.adoptedChange = change;
     this.serial = leadershipSerial;
     this.runEnd = this.cursor;
     this.settled = this.cursor;
     this.active = serial !== 0 && serial === leadershipSerial && replica === replicaIndex;
+    this.fenceBytes = 0;
+    this.awaitsReview = false;
+    if (this.session !== 0) this.askForReview();
     return this.active;
+  }
+
+  /** Stops reading until the client has approved the unread records, if there are any and it reviews them (rule S18). */
+  private askForReview(): void {
+    if (this.isFencing || this.available() === 0 || !this.isReviewed) return;
+    this.reviewTicket = (Atomics.add(this.words, LANE_REVIEW_ASKED_WORD, 1) + 1) | 0;
+    this.awaitsReview = true;
   }
 
   /**
@@ -162,9 +195,18 @@ export class LaneReader {
    * false if no record is available.
    */
   take(maxBytes: number): boolean {
-    if (this.isPaused) return false;
+    if (this.isFencing) return this.takeFence();
+    if (this.awaitsReview)
+      this.awaitsReview = ((Atomics.load(this.words, LANE_REVIEW_PASSED_WORD) - this.reviewTicket) | 0) < 0;
+    if (this.isPaused || this.awaitsReview) return false;
     this.withdrawn = Atomics.load(this.words, LANE_WITHDRAWN_WORD);
     return (this.withdrawn & 1) === 0 && this.find(maxBytes);
+  }
+
+  private takeFence(): boolean {
+    this.runOffset = 4 * LANE_FENCE_WORD;
+    this.runSize = this.active ? LANE_FENCE_BYTES - this.fenceBytes : 0;
+    return this.runSize > 0;
   }
 
   private find(maxBytes: number): boolean {
@@ -200,6 +242,11 @@ export class LaneReader {
    * while this method does the reverse, so at least one side sees the other's write.
    */
   confirm(): boolean {
+    if (this.isFencing) {
+      this.fenceBytes = LANE_FENCE_BYTES;
+      this.active &&= this.isRouteUnchanged();
+      return this.active;
+    }
     this.announceTaken();
     if (this.isWithdrawn()) return false;
     if (!this.active || !this.isRouteUnchanged()) {
@@ -262,7 +309,7 @@ export class LaneReader {
 
   /** The total size in bytes of the requests that this reader has read and that have not completed yet. */
   get outstanding(): number {
-    return (this.cursor - this.settled) | 0;
+    return (this.cursor - this.settled + this.fenceBytes) | 0;
   }
 
   /** Like `outstanding`, but without the padding at the ring's end, which is large if the writer has wrapped early. */
@@ -290,12 +337,15 @@ export class LaneReader {
 
   /**
    * Moves the cursor back to the oldest request that has not completed, so that requests that may have been lost on the
-   * way to the leader are read and forwarded again. Do not call it between `take` and `confirm`.
+   * way to the leader are read and forwarded again, after the client's review. Do not call it between `take` and
+   * `confirm`.
    */
   rewind(): void {
     this.cursor = this.settled;
     this.runEnd = this.settled;
     this.runSize = 0;
+    this.fenceBytes = 0;
+    this.askForReview();
   }
 
   /**
@@ -346,7 +396,8 @@ export class LaneReader {
    * after it selected another replica or withdrew requests. Otherwise the ring is corrupt, and an assertion fails.
    */
   private rejectInvalid(): boolean {
-    if (this.isWithdrawn()) return false;
+    // A read-modify-write, because on arm64 the plain loads of the record could be ordered after an atomic load.
+    if (Atomics.add(this.words, LANE_WITHDRAWN_WORD, 0) !== this.withdrawn) return false;
     assert(!this.isRouteUnchanged(), 'a lane whose route is unchanged must hold only valid records');
     this.active = false;
     return false;

@@ -18,7 +18,8 @@
  *     current route, and the worker calls `skipBelow` before it completes commands that an earlier leader took.
  *
  * Records that no reader has taken can be withdrawn. LANE_TAKEN marks how far readers may have got, and LANE_WITHDRAWN
- * warns a reader that is about to take more.
+ * warns a reader that is about to take more. Records that were taken can be withdrawn only behind a fence: the session
+ * is resumed under a new id, after which the log rejects every copy that carries the old one.
  * @hot
  */
 import { assert, CONTRACTS, ensures } from '../../base/assert.ts';
@@ -32,6 +33,8 @@ import {
   COMMAND_SESSION_WORD,
   LANE_ATTEMPT_WORD,
   LANE_DATA_BYTES,
+  LANE_FENCE_BYTES,
+  LANE_FENCE_WORD,
   LANE_FLOOR_WORD,
   LANE_FREED_WORD,
   LANE_KIND_WORD,
@@ -39,6 +42,7 @@ import {
   LANE_OLDEST_WORD,
   LANE_READS_STALE,
   LANE_ROUTE_CHANGE_WORD,
+  LANE_ROUTE_FENCES_WORD,
   LANE_ROUTE_NUMBER_WORD,
   LANE_ROUTE_REPLICA_WORD,
   LANE_ROUTE_SERIAL_WORD,
@@ -131,6 +135,8 @@ export class LaneWriter {
   private readonly ends = new Int32Array(SESSION_INFLIGHT_MAX);
   /** The number of records in the ring that open, resume or close the session. They have no request number. */
   private unnumbered = 0;
+  /** True between `beginFence` and `endFence`. */
+  isFencing = false;
 
   constructor(lane: SharedArrayBuffer, firstNumber = 1) {
     this.capacity = dataCapacity(lane, LANE_DATA_BYTES);
@@ -307,6 +313,44 @@ export class LaneWriter {
     Atomics.add(words, LANE_WITHDRAWN_WORD, 1);
   }
 
+  /** Writes the record that resumes the session as a new attempt. From the next `route` on, readers take only that. */
+  beginFence(): void {
+    const { words } = this;
+    assert(this.session !== 0 && !this.isFencing, 'only an open session may be fenced, and only once at a time');
+    // An attempt id is random, so counting up in its high word gives ids that no other client uses.
+    words[LANE_ATTEMPT_WORD + 1] += 1;
+    this.writeHeader(LANE_FENCE_WORD, LANE_FENCE_BYTES, TYPE_RESUME_SESSION, 0, 0);
+    words[LANE_FENCE_WORD + COMMAND_SESSION_WORD] = 0;
+    const payload = LANE_FENCE_WORD + COMMAND_HEADER_BYTES / 4;
+    words.copyWithin(payload, LANE_NONCE_WORD, LANE_NONCE_WORD + 2);
+    words.copyWithin(payload + 2, LANE_ATTEMPT_WORD, LANE_ATTEMPT_WORD + 2);
+    this.isFencing = true;
+  }
+
+  /**
+   * Withdraws every record after command `last`, the last one that was applied before the fence, and continues as
+   * `session`. `onRecord` receives the payloads as in `withdraw`. The caller must then set a new route. Until then no
+   * reader touches the ring, because the route still asks for the fence.
+   */
+  endFence(session: number, last: number, onRecord: (offset: number, length: number) => void): void {
+    const { words, numbers, tail } = this;
+    assert(this.isFencing && this.cursor === tail, 'claims must be published or abandoned before a fence ends');
+    assert(last >= numbers[OLDEST] - 1 && last < numbers[NEXT], 'a fence must lie within the unanswered commands');
+    const first = last < numbers[OLDEST] ? this.oldest : this.ends[last & (SESSION_INFLIGHT_MAX - 1)];
+    for (let position = first; position !== tail; position = this.afterRecord(position)) {
+      const word = this.wordOf(this.pastPadding(position));
+      if (isUnnumbered(words[word + 1] >>> RECORD_TYPE_SHIFT)) this.unnumbered -= 1;
+      else onRecord(4 * word + COMMAND_HEADER_BYTES, words[word] - COMMAND_HEADER_BYTES);
+    }
+    numbers[NEXT] = last + 1;
+    this.tail = first;
+    this.cursor = first;
+    Atomics.store(words, LANE_TAIL_WORD, first);
+    Atomics.store(words, LANE_TAKEN_WORD, first);
+    this.setSession(session);
+    this.isFencing = false;
+  }
+
   /** Returns the position of the record at `position`, skipping any padding before it. */
   private pastPadding(position: number): number {
     const word = this.wordOf(position);
@@ -323,7 +367,7 @@ export class LaneWriter {
   /**
    * Frees the ring space of the oldest `count` requests, which have been answered. Their replies must have come from
    * the replica that is currently selected to serve the lane, because that replica might otherwise still be reading
-   * them.
+   * them. Unanswered requests may be freed only after the record that ends the session, since nothing overwrites them.
    */
   free(count: number): void {
     assert(count >= 0, 'the number of records to free must not be negative');
@@ -379,6 +423,7 @@ export class LaneWriter {
     assert((before & 1) === 0, 'only one thread at a time may write the route');
     Atomics.store(words, LANE_ROUTE_SERIAL_WORD, serial);
     Atomics.store(words, LANE_ROUTE_REPLICA_WORD, replica);
+    Atomics.store(words, LANE_ROUTE_FENCES_WORD, this.isFencing ? 1 : 0);
     Atomics.store(words, LANE_ROUTE_START_WORD, this.oldest);
     Atomics.store(words, LANE_ROUTE_NUMBER_WORD, lowWord(this.numbers[OLDEST]));
     Atomics.store(words, LANE_ROUTE_NUMBER_WORD + 1, highWord(this.numbers[OLDEST]));

@@ -91,6 +91,7 @@ export const BATCH_HEADER_BYTES = 16;
  *        ROUTE_CHANGE    client: odd while the route is being written (seqlock)
  *        LANE_TAKEN      workers: ring position after the last record that any worker may have passed on
  *        LANE_WITHDRAWN  client: odd while it withdraws the records after that position
+ *        ROUTE_FENCES    client: 1 if the replica must pass on the record at LANE_FENCE instead of the ring's records
  *   256  LANE_SESSION    client: 0 until the session is open
  *        LANE_NONCE_LOW, _HIGH     client: identifies the session before it has an id
  *        LANE_KIND       LANE_WRITES, or one of LANE_READS_*
@@ -100,6 +101,10 @@ export const BATCH_HEADER_BYTES = 16;
  *        LANE_STAMP_TAIL client: ring position of the first record of that publish
  *        LANE_STAMP_MS   client: the time of that publish, a Float64 on the clock of `processMs`
  *        LANE_LEASE_HELD, _END, _INDEX   worker: the leader's lease, for local reads (platform/memory/lane-lease)
+ *        LANE_REVIEWS    client: 1 if it reviews its commands before they are sent late (engine/calls/lane-client)
+ *        LANE_REVIEW_ASKED         workers: counts their requests for a review
+ *        LANE_REVIEW_PASSED        client: the last of those requests that it has approved
+ *        LANE_FENCE      client: a RESUME_SESSION record
  *   384  DATA            capacity bytes of command records
  */
 export const LANE_TAIL_WORD = 0;
@@ -112,6 +117,7 @@ export const LANE_ROUTE_NUMBER_WORD = LINE_WORDS + 3;
 export const LANE_ROUTE_CHANGE_WORD = LINE_WORDS + 5;
 export const LANE_TAKEN_WORD = LINE_WORDS + 6;
 export const LANE_WITHDRAWN_WORD = LINE_WORDS + 7;
+export const LANE_ROUTE_FENCES_WORD = LINE_WORDS + 8;
 export const LANE_SESSION_WORD = 2 * LINE_WORDS;
 export const LANE_NONCE_WORD = 2 * LINE_WORDS + 1;
 export const LANE_KIND_WORD = 2 * LINE_WORDS + 3;
@@ -123,6 +129,11 @@ export const LANE_STAMP_MS_WORD = 2 * LINE_WORDS + 10;
 export const LANE_LEASE_HELD_WORD = 2 * LINE_WORDS + 12;
 export const LANE_LEASE_END_WORD = 2 * LINE_WORDS + 13;
 export const LANE_LEASE_INDEX_WORD = 2 * LINE_WORDS + 15;
+export const LANE_REVIEWS_WORD = 2 * LINE_WORDS + 17;
+export const LANE_REVIEW_ASKED_WORD = 2 * LINE_WORDS + 18;
+export const LANE_REVIEW_PASSED_WORD = 2 * LINE_WORDS + 19;
+export const LANE_FENCE_WORD = 2 * LINE_WORDS + 24;
+export const LANE_FENCE_BYTES = 32;
 export const STAMP_ASKED = 1;
 export const STAMP_GIVEN = 2;
 export const LANE_DATA_BYTES = 3 * LINE_BYTES;

@@ -4,8 +4,9 @@
  *
  *   lane ─▶ run of records ─▶ FORWARD ─▶ leader's queue ─▶ batch ─▶ chosen ─▶ applied here ─▶ LaneServer completes
  *
- * If the leader changes or a command is not applied in time, the lane is sent again from its oldest command. The
- * timeout adapts to the network: a command needs four one-way trips, and that time is measured on lanes that were idle.
+ * If the leader changes or a command is not applied in time, the lane is sent again from its oldest command. Its client
+ * first takes back the commands whose callers are gone (engine/calls/lane-client). The timeout adapts to the network:
+ * a command needs four one-way trips, and that time is measured on lanes that were idle.
  * @hot
  */
 
@@ -64,6 +65,8 @@ export class Forwarder {
    * that command has completed. The command's latency serves as a sample of the round-trip time.
    */
   readonly #firstMs = new Float64Array(LANES_PER_GROUP_MAX).fill(-1);
+  /** For each lane, the time since which the link to the leader has had no space for its next run, or -1. */
+  readonly #blockedMs = new Float64Array(LANES_PER_GROUP_MAX).fill(-1);
   readonly #wait = new RetryTimeout(FORWARD_RETRY_MS, FORWARD_RETRY_MS_MAX);
   /**
    * `sent` counts the FORWARD frames sent to the leader. `rewinds` counts how often a client's unanswered commands had
@@ -101,8 +104,9 @@ export class Forwarder {
     for (let i = 0; i < laneServers.length; i++) {
       const laneServer = laneServers[i] as LaneServer;
       if (!laneServer.isActive) continue;
-      this.#watch(laneServer, i);
-      while (laneServer.reader.outstandingRequestBytes < FORWARD_WINDOW_BYTES && this.#sendRun(laneServer, leader))
+      if (laneServer.reader.awaitsReview) this.#movedMs[i] = this.#clockMs[0];
+      else this.#watch(laneServer, i);
+      while (laneServer.reader.outstandingRequestBytes < FORWARD_WINDOW_BYTES && this.#sendRun(laneServer, i, leader))
         sent += 1;
     }
     this.sent += sent;
@@ -129,9 +133,10 @@ export class Forwarder {
 
   #rewindLane(laneServer: LaneServer, i: number): void {
     this.#movedMs[i] = this.#clockMs[0];
-    if (laneServer.reader.outstanding === 0) return;
+    this.#blockedMs[i] = -1;
+    if (laneServer.reader.outstanding !== 0) this.rewinds += 1;
+    // Commands that were never sent need a review too, because they may have waited for a leader.
     laneServer.reader.rewind();
-    this.rewinds += 1;
   }
 
   /**
@@ -155,12 +160,23 @@ export class Forwarder {
     return true;
   }
 
-  #sendRun(laneServer: LaneServer, leader: MemberIndex): boolean {
+  #sendRun(laneServer: LaneServer, i: number, leader: MemberIndex): boolean {
     const { reader } = laneServer;
     const transport = this.#transport;
     if (!reader.take(FORWARD_RUN_BYTES)) return false;
     const offset = transport.claim(leader, FRAME_HEADER_BYTES + reader.runSize, true);
-    if (offset < 0) return false;
+    const now = this.#clockMs[0];
+    if (offset < 0) {
+      if (this.#blockedMs[i] < 0) this.#blockedMs[i] = now;
+      return false;
+    }
+    if (this.#blockedMs[i] >= 0 && now - this.#blockedMs[i] >= FORWARD_RETRY_MS && reader.isReviewed) {
+      // The link was down without a change of leader, so the run is as late as one that is sent again.
+      transport.abandon();
+      this.#rewindLane(laneServer, i);
+      return false;
+    }
+    this.#blockedMs[i] = -1;
     const message = this.#message;
     const at = offset + FRAME_HEADER_BYTES;
     this.#bulk.copy(reader.bytes, reader.runOffset, transport.outBytes, at, reader.runSize);

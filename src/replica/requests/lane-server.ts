@@ -70,6 +70,8 @@ export class LaneServer implements ReplyOwner {
   #markedChange = -1;
   #isAnnounced = false;
   #hasEnded = false;
+  /** The last request for a review for which the client was woken. */
+  #reportedTicket = 0;
 
   /**
    * `canRewind` is true if this replica forwards commands to a remote leader. Forwarded commands can be lost, so the
@@ -118,8 +120,8 @@ export class LaneServer implements ReplyOwner {
   }
 
   /**
-   * Writes the replies to the client's applied commands into its completion ring, and returns their number. It may be
-   * called only while `refresh` returns true.
+   * Writes the replies to the client's applied commands into its completion ring, and returns their number. A new
+   * request for a review counts as one, so that the client is woken. It may be called only while `refresh` returns true.
    *
    * @param mayJudge True if this replica has applied every acknowledged command, so that a session that it does not
    * know must have ended.
@@ -128,9 +130,11 @@ export class LaneServer implements ReplyOwner {
   complete(sessions: SessionTable, mayJudge: boolean, applied: Slot): number {
     if (this.#hasEnded || this.isReads) return 0;
     this.#applied[0] = applied;
-    const session = this.reader.session;
-    if (session === 0) return this.#announce(sessions);
-    let completed = this.reader.isPaused ? this.#copyHeld() : 0;
+    const { session, isFencing, reviewTicket } = this.reader;
+    let completed = reviewTicket === this.#reportedTicket ? 0 : 1;
+    this.#reportedTicket = reviewTicket;
+    if (session === 0 || isFencing) return completed + this.#announce(sessions);
+    if (this.reader.isPaused) completed += this.#copyHeld();
     if (this.reader.isPaused) return completed;
     const index = sessions.lookup(session);
     if (index < 0) {
@@ -273,7 +277,7 @@ export class LaneServer implements ReplyOwner {
     this.completions.words[payload + 1] = 0;
     this.completions.words[payload + 2] = last;
     this.completions.words[payload + 3] = highWord(last);
-    this.#pass(1);
+    if (!this.reader.isFencing) this.#pass(1);
     this.completions.publish();
     this.#isAnnounced = true;
     return 1;
