@@ -61,7 +61,7 @@ export const REASONS = {
   machine: { code: 26, text: 'the state machines differ', isHostile: false },
   oldRelease: {
     code: 29,
-    text: 'it runs a release older than Synod 0.3; upgrade every node to 0.3 first, and then to this release',
+    text: 'it runs Synod 0.3 or older; finish the upgrade to 0.4 first, on every member',
     isHostile: false,
   },
   malformed: { code: 30, text: 'received a malformed burst or frame', isHostile: true },

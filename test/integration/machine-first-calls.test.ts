@@ -3,7 +3,6 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient } from '../../src/client/index.ts';
 import { json, openCluster, openNode, restore } from '../../src/index.ts';
-import { codeOf } from '../support/code-of.ts';
 import { MachineModules, type UntypedMachine } from '../support/machine-modules.ts';
 import { freePorts } from '../support/node-process.ts';
 
@@ -38,8 +37,7 @@ test('embedded, remote and HTTP calls to a restored node keep their keys', async
     first.inBytes.propose('g', json.encode(0)).then((reply) => json.decode(reply.subarray(1))),
     client.propose('h', json.encode(0)).then((reply) => json.decode(reply.subarray(1))),
   ]);
-  assert.is(first.status().machine?.takesKeys, null);
-  assert.is(await codeOf(first.propose('f', 0, { timeout: 1 })), 'ERR_SYNOD_TIMEOUT');
+  assert.is(first.status().machine?.takesKeys, true);
   await using _second = await open(2);
   assert.equal(await replies, ['a', 'b', 'c', 'd', 'e', 'g', 'h']);
 });

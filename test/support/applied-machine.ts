@@ -5,7 +5,7 @@ import { makeReplyMemory } from '../../src/machine/command-batch.ts';
 import { KvSidecar } from '../../src/machine/kv/sidecar.ts';
 import { RECORD_HEADER_BYTES, RECORD_TYPE_SHIFT, TYPE_SWITCH } from '../../src/platform/memory/layout.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
-import { stampBatch } from '../../src/replica/apply/calendar-stamp.ts';
+import { ALLOWS_REQUESTS, stampBatch } from '../../src/replica/apply/calendar-stamp.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { BatchWriter } from './batch-writer.ts';
 import { runSteps } from './run-steps.ts';
@@ -31,7 +31,7 @@ export class AppliedMachine {
   #number = 0;
 
   constructor(machine: Defined) {
-    this.protocol = typedProtocol(machine.definition as CallerDefinition, false, { isExtended: true });
+    this.protocol = typedProtocol(machine.definition as CallerDefinition);
     this.applier = this.#create(machine);
     this.#applyBatch(this.#batch.begin(0).openSession(1, 0));
   }
@@ -62,7 +62,9 @@ export class AppliedMachine {
     for (const payload of payloads) batch.command(this.#sessions.findByNonce(1, 0), ++this.#number, payload);
     const { length } = batch;
     batch.padding(RECORD_HEADER_BYTES);
-    stampBatch(batch.words, batch.offset, length, START_MS + this.logTimeMs + this.downtimeMs, this.allowsRequests);
+    stampBatch(batch.words, batch.offset, length, START_MS + this.logTimeMs + this.downtimeMs);
+    // Earlier releases stamped the time alone.
+    if (!this.allowsRequests) batch.words[((batch.offset + length) >> 2) + 1] &= ~ALLOWS_REQUESTS;
     this.replies = [];
     this.#applyBatch(batch);
     return this.replies;

@@ -215,7 +215,7 @@ export class Client implements ByteHost, AsyncDisposable {
       if (kind === 'raw') checkNamedKey(key, bytes, routing);
       const mode = kind === 'query' ? readMode(options?.consistency) : 'write';
       const delivery = kind === 'query' ? 'repeatable' : deliveryOf(bytes, routing);
-      const keyed = lacksKey(this.#transport.keyedMachine, bytes) ? withKey(key, bytes) : bytes;
+      const keyed = lacksKey(this.#transport.machine, bytes) ? withKey(key, bytes) : bytes;
       const payload = delivery === 'run' && routing.isKvBeside === true ? bytes.subarray(SIDECAR_PREFIX_BYTES) : keyed;
       const timeoutMs = checkTimeout(options?.timeout ?? this.timeoutMs);
       this.#batcher
@@ -345,7 +345,7 @@ export class Client implements ByteHost, AsyncDisposable {
     const limits = this.#limits(options);
     const routing = this.#transport.routing ?? (await this.#fetchRouting(limits));
     if (routing.isKvBeside === false) return undefined;
-    return this.#transport.keyedMachine ?? this.#transport.askMachine(limits);
+    return this.#transport.machine ?? this.#transport.askMachine(limits);
   }
 
   #limits(options?: ProposeOptions): Limits {

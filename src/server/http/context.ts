@@ -7,6 +7,8 @@ import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { KEY_HEADROOM_BYTES } from '../../base/limits.ts';
+import { encodeUpgrade, upgradeVersion } from '../../machine/kv/protocol/encode.ts';
+import { KV_VERSION_LATEST, KV_VERSION_REQUIRED } from '../../machine/kv/protocol/layout.ts';
 import type { HttpSessions, OpenSession } from './sessions.ts';
 
 export interface RouteContext {
@@ -62,16 +64,36 @@ export interface ClientTarget {
 /** Validates a command or query before it is submitted, and returns the bytes to submit (machine/command-gate). */
 interface PayloadGate {
   basicForm(payload: Uint8Array): Uint8Array;
-  admit(payload: Uint8Array, isCommand: boolean, to: { key?: string; isShardOf(key: string): boolean }): Uint8Array;
+  admit(payload: Uint8Array, isCommand: boolean, to: Destination): Uint8Array;
 }
 
-/**
- * Validates a command or query for the shard of `key`, and returns the bytes to submit. If the state machine has no
- * validator (`PayloadGate`), the payload is returned unchanged.
- */
+/** The shard that a payload is sent to, and the caller's routing key if the protocol carries it. */
+interface Destination {
+  key?: string;
+  isShardOf(key: string): boolean;
+}
+
+/** Validates a remote caller's command or query, and returns the bytes to submit. Every entrance passes through here. */
+export function admitTo(
+  target: Pick<ClientTarget, 'rollout'>,
+  to: Destination,
+  payload: Uint8Array,
+  isCommand: boolean,
+): Uint8Array {
+  if (isCommand && upgradeVersion(payload) === KV_VERSION_REQUIRED) return toLatestVersion(payload);
+  return target.rollout?.gate?.admit(payload, isCommand, to) ?? payload;
+}
+
+/** Like `admitTo`, for the shard of `key`. */
 export function admit(target: ClientTarget, key: string, payload: Uint8Array, isCommand: boolean): Uint8Array {
   const isShardOf = (other: string): boolean => target.shardOf(other) === target.shardOf(key);
-  return target.rollout?.gate?.admit(payload, isCommand, { key, isShardOf }) ?? payload;
+  return admitTo(target, { key, isShardOf }, payload, isCommand);
+}
+
+/** Raises a kv upgrade command, which may begin with the sidecar's mark, to the latest version. */
+function toLatestVersion(upgrade: Uint8Array): Uint8Array {
+  const latest = encodeUpgrade(KV_VERSION_LATEST);
+  return Uint8Array.of(...upgrade.subarray(0, upgrade.length - latest.length), ...latest);
 }
 
 /** The bytes by which a body may exceed `payloadBytesMax`, because a client adds the routing key for a machine. */

@@ -7,7 +7,7 @@
  *   POST /session/close?token=
  */
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
-import { keyHeadroom, type RouteContext } from './context.ts';
+import { admitTo, keyHeadroom, type RouteContext } from './context.ts';
 import type { HttpExchange } from './exchange.ts';
 import { knownRouting } from './kv-routes.ts';
 
@@ -46,7 +46,7 @@ export async function proposeInSession(exchange: HttpExchange, context: RouteCon
     key = named;
     return true;
   };
-  const command = target.rollout?.gate?.admit(body, true, { isShardOf }) ?? body;
+  const command = admitTo(target, { isShardOf }, body, true);
   const checkShard = (shard: number): void => {
     if (key === undefined || target.shardOf(key) === shard) return;
     throw new SynodError('ERR_SYNOD_KEY', "The body names a key that is not in the session's shard.");

@@ -57,7 +57,7 @@ test('a new node is ready once it has learned how the others route keys, and ann
       codeThrown(() => node.lane('{a}b')),
       'ERR_SYNOD_NO_LEADER',
     );
-    node.onTransportMessage({ kind: 'told', memberIndex: 0, isVerified: true, keys: 'tag', level: 1 });
+    node.onTransportMessage({ kind: 'told', memberIndex: 0, isVerified: true, keys: 'tag' });
     await node.ready();
     assert.equal(transported, [{ kind: 'keys', keys: 'tag' }]);
     assert.equal(await node.routing, { shards: 2, byTag: true });

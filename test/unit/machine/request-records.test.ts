@@ -98,20 +98,19 @@ test('the schema, requiredVersion and mayGrow see the command inside a request',
     requiredVersion: (amount: unknown) => amount as number,
     mayGrow: (amount: unknown) => amount !== 2,
   } as const;
-  const gate = new CommandGate(definition, 'json', { isExtended: true });
+  const gate = new CommandGate(definition, 'json');
   const { encodeQuery } = new AppliedMachine(till).protocol;
   const request = (amount: number) => encodeRequest(new Uint8Array(16), new Uint8Array(8), 5, encodeQuery('a', amount));
   const anywhere = { isShardOf: () => true };
   assert.equal(gate.admit(request(2), true, anywhere), request(2));
   assert.throws(() => gate.admit(request(0), true, anywhere), /zero/);
   assert.throws(() => gate.admit(request(2), true, { isShardOf: () => false }), /another shard/);
-  assert.throws(() => new CommandGate(definition, 'json').admit(request(2), true, anywhere), /every node/);
   assert.is(gate.requiredVersion(request(2)), 2);
   assert.equal([commandMayGrow(definition, request(2)), commandMayGrow(definition, request(3))], [false, true]);
 });
 
 test('the gate gives a key to payloads for plain state, and leaves an unmarked kv command alone', () => {
-  const gate = new CommandGate({}, 'json', { isExtended: true });
+  const gate = new CommandGate({}, 'json');
   const admit = (payload: Uint8Array, key?: string) =>
     gate.admit(payload, true, { isShardOf: () => true, ...(key && { key }) });
   const value = new TextEncoder().encode('\n1');

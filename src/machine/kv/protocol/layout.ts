@@ -197,9 +197,14 @@ export function sidecarPrefix(): Uint8Array {
   return new TextEncoder().encode('synod.kv.beside\0');
 }
 
-/** The version that callers ask for. Every member that can join a cluster supports it. */
+/**
+ * The version that the store needs, and that remote clients ask for. The node raises their request to the latest one.
+ * They cannot name that themselves, because a node of release 0.3 would log it without understanding it.
+ */
 export const KV_VERSION_REQUIRED = 3;
 export const KV_VERSION_LATEST = 4;
+/** The offset of the shard's version in the reply to an upgrade. That byte is 0 below version 4. */
+export const UPGRADE_REPLY_VERSION_BYTE = 4;
 /** The version of an image is that of its machine plus one. */
 export const IMAGE_VERSION_LATEST = KV_VERSION_LATEST + 1;
 

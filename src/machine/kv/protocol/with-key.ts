@@ -19,7 +19,7 @@ export function lacksKey(machine: MachineForm | undefined, payload: Uint8Array):
   return machine.codec === null || !(payload[0] < KV_OPCODES_END && payload.includes(0));
 }
 
-/** Returns a copy of a payload that lacks its key, with the key. Every member must read that form. */
+/** Returns a copy of a payload that lacks its key, with the key. */
 export function withKey(key: string, payload: Uint8Array): Uint8Array {
   if (!isRequest(payload)) return extend(key, payload);
   return Buffer.concat([payload.subarray(0, REQUEST_HEADER_BYTES), extend(key, withoutId(payload))]);

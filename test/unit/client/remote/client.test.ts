@@ -89,7 +89,7 @@ test('reads whose answers exceed the reply budget are not all repeated in each r
   }
 });
 
-test('bytes for a plain-state machine gain their key when the last member is upgraded', async () => {
+test('a machine is refused while a member may run release 0.3, and then bytes gain their key', async () => {
   const run = async (protocol: 'resp' | 'http'): Promise<void> => {
     const cluster = new KvCluster(1, true, true);
     const machine = { kind: 'plain', codec: 'json', takesKeys: false };
@@ -102,9 +102,9 @@ test('bytes for a plain-state machine gain their key when the last member is upg
     try {
       await using client = openClient({ url: node.url, timeout: 60_000 });
       const query = Buffer.from('"query"');
-      assert.ok(query.equals(await client.read('k', query)));
+      assert.is(await codeOf(client.read('k', query)), 'ERR_SYNOD_UPGRADING');
       machine.takesKeys = true;
-      await until(async () => Buffer.from(extend('k', query)).equals(await client.read('k', query)));
+      assert.ok(Buffer.from(extend('k', query)).equals(await client.read('k', query)));
       assert.is(client.protocol, protocol);
     } finally {
       await node.endpoint.close(10);

@@ -8,22 +8,21 @@ import { ValueCalls } from '../../../../src/client/remote/typed-client.ts';
 const test = suite('client/remote/typed-arguments');
 
 /** Returns calls to a cluster that answers each of them with null, and the payloads that it has received. */
-function open(takesKeys: boolean, hasMachine = true) {
+function open(hasMachine: boolean) {
   const sent: number[][] = [];
   const reply = Buffer.from(`${String.fromCharCode(TYPED_OK)}null`);
   const send = (_key: string, bytes: Uint8Array, receiver: Receiver<unknown>, context: unknown) => {
     sent.push([...bytes]);
     receiver.reply(context, reply, 0, reply.length);
   };
-  const machineStatus = async () => ({ takesKeys, kind: 'plain', codec: 'json' });
+  const machineStatus = async () => ({ takesKeys: true, kind: 'plain', codec: 'json' });
   const client = { sendCommand: send, sendQuery: send, machineStatus };
   return { calls: new ValueCalls(client as never, hasMachine ? {} : undefined), sent };
 }
 
-for (const form of ['basic', 'extended', 'unknown'])
-  test(`a value may be changed after a first call in the ${form} form`, async () => {
-    const isExtended = form !== 'basic';
-    const { calls, sent } = open(isExtended, form !== 'unknown');
+for (const hasMachine of [true, false])
+  test(`a value may be changed after a first call ${hasMachine ? 'with' : 'without'} the machine`, async () => {
+    const { calls, sent } = open(hasMachine);
     const value = { n: 0 };
     const pending: Promise<unknown>[] = [calls.propose('k', value)];
     value.n = 1;
@@ -32,7 +31,7 @@ for (const form of ['basic', 'extended', 'unknown'])
     pending.push(calls.proposeMany([['k', value]]));
     value.n = 3;
     await Promise.all(pending);
-    const { encodeCommand } = typedProtocol({}, false, { isExtended });
+    const { encodeCommand } = typedProtocol({});
     assert.equal(
       sent,
       [0, 1, 2].map((n) => [...encodeCommand('k', { n })]),
@@ -40,7 +39,7 @@ for (const form of ['basic', 'extended', 'unknown'])
   });
 
 test('a first call with a value that cannot be encoded is rejected, and sends nothing', async () => {
-  const { calls, sent } = open(true);
+  const { calls, sent } = open(false);
   assert.instance(await calls.propose('k', { n: 1n }).catch((error) => error), Error);
   assert.equal(sent, []);
 });

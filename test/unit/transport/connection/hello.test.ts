@@ -11,14 +11,13 @@ import {
   helloViolation,
   type Identity,
   type KeyRule,
-  LEVEL,
   reportedStamp,
 } from '../../../../src/transport/connection/hello.ts';
 
 const test = suite('transport/connection/hello');
 
 const SELF: Identity = { clusterId: 2 ** 52 + 3, nodeId: 2, incarnation: 2 ** 40 + 1, bootCounter: 7, shards: 4 };
-const HELLO: Omit<Hello, 'wireVersion' | 'level'> = {
+const HELLO: Omit<Hello, 'wireVersion'> = {
   clusterId: SELF.clusterId,
   nodeId: 1,
   incarnation: 2 ** 51 + 9,
@@ -43,8 +42,8 @@ function altered(word: number, value: number): Uint8Array {
 
 test('a hello round-trips, including numbers beyond 2^32 and rejections', () => {
   const hello = { ...HELLO, refusal: 'oldBoot' as const };
-  assert.equal(decodeHello(encodeHello(hello)), { ...hello, wireVersion: 1, level: LEVEL });
-  assert.equal(decodeHello(encodeHello(HELLO)), { ...HELLO, wireVersion: 1, level: LEVEL });
+  assert.equal(decodeHello(encodeHello(hello)), { ...hello, wireVersion: 1 });
+  assert.equal(decodeHello(encodeHello(HELLO)), { ...HELLO, wireVersion: 1 });
 });
 
 test('nodes that route keys differently do not connect', () => {
@@ -71,7 +70,7 @@ test('any flipped bit is found', () => {
 
 test('a hello of another version is reported as such, and not parsed further', () => {
   assert.is(decodeHello(altered(1, (9 << 16) | 0x101)), 'wireVersion');
-  assert.is(decodeHello(altered(21, 2 << 8)), 'oldRelease');
+  assert.is(decodeHello(altered(21, 3 << 8)), 'oldRelease');
 });
 
 test('a hello with a field out of range is invalid', () => {
@@ -137,7 +136,7 @@ const told = (start: number, mark: number, beat: number, of = SELF.incarnation) 
 
 test('stamps round-trip in the bytes that the first release fills with zeros', () => {
   const hello = { ...SHOWN, stamp: { ...SHOWN.stamp, isVerified: false }, ...told(9, 90, 4) };
-  assert.equal(decodeHello(encodeHello(hello)), { ...hello, wireVersion: 1, level: LEVEL });
+  assert.equal(decodeHello(encodeHello(hello)), { ...hello, wireVersion: 1 });
   const old = encodeHello({ ...HELLO, ...told(9, 90, 4) });
   assert.ok(old.subarray(56, 84).every((byte) => byte === 0));
 });

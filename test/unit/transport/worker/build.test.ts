@@ -2,7 +2,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { LEVEL } from '../../../../src/transport/connection/hello.ts';
 import type { TransportData, TransportMessage } from '../../../../src/transport/link/worker-protocol.ts';
 import { buildTransport } from '../../../../src/transport/worker/build.ts';
 import { makeTransportData } from '../../../support/transport-kit.ts';
@@ -66,7 +65,7 @@ test('a node announces its key routing rule to the others', async () => {
   });
   assert.equal(
     { ...heard(), incarnation: 0 },
-    { kind: 'told', memberIndex: 1, keys: 'tag', level: LEVEL, incarnation: 0, isVerified: true },
+    { kind: 'told', memberIndex: 1, keys: 'tag', incarnation: 0, isVerified: true },
   );
   for (const { built, data } of [
     { built: first, data: one },
