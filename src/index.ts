@@ -64,8 +64,6 @@ export { Cluster } from './engine/cluster.ts';
 export { Engine } from './engine/engine.ts';
 export type { ChangeOptions, MembersWanted } from './engine/membership/changes.ts';
 export { Node } from './engine/node.ts';
-export { openCluster } from './engine/open-cluster.ts';
-export { openNode } from './engine/open-node.ts';
 export type { Inspection } from './engine/workers/inspections.ts';
 export {
   type ApplyContext,
@@ -78,4 +76,6 @@ export {
   type Timer,
 } from './machine/define-machine.ts';
 export type { StoreState, StoreView } from './machine/store-transaction.ts';
+export { openCluster } from './open/open-cluster.ts';
+export { openNode } from './open/open-node.ts';
 export { type MetricsRegistry, registerMetrics } from './server/metrics/prom-client.ts';

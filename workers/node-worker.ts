@@ -5,9 +5,9 @@
  */
 import { SynodError } from '../src/base/errors.ts';
 import { IDLE_MS } from '../src/base/limits.ts';
-import { openNode } from '../src/engine/open-node.ts';
 import { describeOpened, type NodeTaskData, type NodeTaskMessage } from '../src/engine/workers/node-task.ts';
 import { hostThread } from '../src/engine/workers/thread-sharing.ts';
+import { openNode } from '../src/open/open-node.ts';
 import { loadNative } from '../src/platform/addon/binding.ts';
 import { WORKER_HEARTBEAT_WORD } from '../src/platform/memory/layout.ts';
 import { beginTask, noteLoaded } from '../src/platform/memory/task-startup.ts';

@@ -1,9 +1,9 @@
 /** The handle that `openCluster` returns. All replicas of all shards run in this process. */
 
+import { renderMetrics, samplesOf } from '../api/prometheus.ts';
 import type { ClusterStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
 import type { Config } from '../config/index.ts';
-import { renderMetrics, samplesOf } from '../server/metrics/prometheus.ts';
 import { closed } from './calls/errors.ts';
 import { checkBytes } from './calls/validate.ts';
 import { Engine, type EngineParts } from './engine.ts';

@@ -4,11 +4,11 @@ import { type ByteHost, KvCalls, keysOfShards } from '../client/store/kv-calls.t
 import type { ClusterOptions } from '../config/index.ts';
 import type { Opened } from '../engine/calls/typed-handle.ts';
 import type { Cluster } from '../engine/cluster.ts';
-import { openCluster } from '../engine/open-cluster.ts';
 import { encodeAtomic, item } from '../machine/kv/protocol/encode.ts';
 import { DUE_RANGE } from '../machine/kv/protocol/reserved-keys.ts';
 import { KV_OK } from '../machine/kv/protocol/single-key.ts';
 import { definitionOf } from '../machine/load.ts';
+import { openCluster } from '../open/open-cluster.ts';
 
 export interface TimeMachine {
   /**

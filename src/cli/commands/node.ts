@@ -65,7 +65,7 @@ async function open(config: NodeConfig, logger: Logger): Promise<{ opened: Opene
     const thread = new NodeThread(config, logger);
     return { opened: await thread.open(), close: () => thread.close() };
   }
-  const { openNode } = await import('../../engine/open-node.ts');
+  const { openNode } = await import('../../open/open-node.ts');
   const node = await openNode({ ...config, logger });
   return { opened: describeOpened(node), close: () => node.close() };
 }

@@ -2,8 +2,9 @@
  * The demo's dashboard. Its buttons inject real faults under load: they kill a replica's workers, cut a link or
  * transfer a shard's leadership. It shows how many acknowledged commands are missing, which must always be zero.
  */
-import { watch } from '../../engine/start-monitor.ts';
+
 import type { Cluster } from '../../index.ts';
+import { watch } from '../../open/start-monitor.ts';
 import { observeCluster } from '../../server/monitor/observe.ts';
 import type { Order } from '../../server/monitor/overview.ts';
 import { watchFreeSpace } from '../../server/monitor/server.ts';

@@ -2,8 +2,9 @@
  * Counts the client requests that were denied access, by reason. Each denial is also logged, unless an identical denial
  * was logged in the last few seconds.
  */
+
+import type { Sample } from '../../api/prometheus.ts';
 import { LogThrottle } from '../../base/log-throttle.ts';
-import type { Sample } from '../metrics/prometheus.ts';
 import { HttpError } from './exchange.ts';
 
 /**

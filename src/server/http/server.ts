@@ -9,11 +9,11 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
+import { renderMetrics, type Sample } from '../../api/prometheus.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LogThrottle } from '../../base/log-throttle.ts';
 import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
 import { CertifiedSockets } from '../certified-sockets.ts';
-import { renderMetrics, type Sample } from '../metrics/prometheus.ts';
 import { RespServer } from '../resp/server.ts';
 import { acceptUpgrade, UpgradableRequest } from '../resp/upgrade.ts';
 import type { Authorizer, RequiredRole } from './auth.ts';

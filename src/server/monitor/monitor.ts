@@ -181,11 +181,3 @@ function countOf(text: string, letter: string): number {
   for (let at = text.indexOf(letter); at >= 0; at = text.indexOf(letter, at + 1)) count += 1;
   return count;
 }
-
-/** The interface through which a cluster or node uses its monitor. The monitor is closed together with its owner. */
-export interface MonitorHandle {
-  readonly url: string;
-  /** The most recent overview. */
-  readonly overview: Overview | undefined;
-  close(withinMs: number): Promise<void>;
-}

@@ -4,10 +4,10 @@
  * through `resp.listen` (listener.ts). The same limits and access rules apply to both kinds.
  */
 import type { Socket } from 'node:net';
+import type { Sample } from '../../api/prometheus.ts';
 import type { NodeHello } from '../../api/resp-runs.ts';
 import type { Authorizer } from '../http/auth.ts';
 import { AccessRejections } from '../http/rejections.ts';
-import type { Sample } from '../metrics/prometheus.ts';
 import type { Connection } from './connection.ts';
 import {
   DEFAULT_LIMITS,

@@ -3,7 +3,7 @@ import { SynodError } from '../../../src/base/errors.ts';
 import type { Entry as StoreEntry } from '../../../src/client/store/types.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
-import { openNode } from '../../../src/engine/open-node.ts';
+import { openNode } from '../../../src/open/open-node.ts';
 import { type Call, type Outcome, perform } from './calls.ts';
 import { Disk, type Entry, ROOT } from './disk.ts';
 import type { History } from './history.ts';

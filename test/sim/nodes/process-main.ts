@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import type { NodeStatus } from '../../../src/api/status.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
-import { openNode } from '../../../src/engine/open-node.ts';
+import { openNode } from '../../../src/open/open-node.ts';
 import { type Call, perform } from './calls.ts';
 import { executeTool } from './tools.ts';
 

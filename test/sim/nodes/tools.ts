@@ -4,7 +4,7 @@ import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts
 import { backupStopped } from '../../../src/engine/backup/offline-source.ts';
 import { restore } from '../../../src/engine/backup/restore.ts';
 import { writeBackup } from '../../../src/engine/backup/writer.ts';
-import { openCluster } from '../../../src/engine/open-cluster.ts';
+import { openCluster } from '../../../src/open/open-cluster.ts';
 import { acceptDirectory } from '../../../src/storage/datadir/accept.ts';
 
 export interface Tool {

@@ -4,9 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { NodeEndpoint } from '../../../../src/api/endpoints.ts';
 import { openClient } from '../../../../src/client/index.ts';
 import { validateNodeOptions } from '../../../../src/config/index.ts';
-import { type NodeEndpoint, openNodeEndpoint } from '../../../../src/server/http/open.ts';
+import { openNodeEndpoint } from '../../../../src/server/open.ts';
 import { runCli } from '../../../support/run-cli.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 

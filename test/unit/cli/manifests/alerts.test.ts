@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { parse } from 'yaml';
+import { DESCRIPTIONS, nameOf } from '../../../../src/api/prometheus.ts';
 import { ALERTS, alertsFile } from '../../../../src/cli/manifests/alerts.ts';
-import { DESCRIPTIONS, nameOf } from '../../../../src/server/metrics/prometheus.ts';
 
 const test = suite('cli/manifests/alerts');
 

@@ -8,7 +8,7 @@
  *       synod_replica_role{shard="2",replica="0",role="follower"} 1
  *       synod_replica_commands_total{shard="2",replica="0"} 7
  */
-import type { StageHistogram } from '../../base/histogram.ts';
+import type { StageHistogram } from '../base/histogram.ts';
 
 export interface Sample {
   name: string;

@@ -2,29 +2,19 @@
  * Opens a node's HTTP and Redis listeners, if its settings enable them. The listeners use the node's TLS certificates.
  * The certificates and the file of client roles are reloaded when they change.
  */
-import { isLoopback, type NodeConfig, readAccessFile, replyBudgetBytes } from '../../config/index.ts';
-import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
-import { versionOf } from '../../transport/tls/certificates.ts';
-import { renderMetrics } from '../metrics/prometheus.ts';
-import { RedisListener } from '../resp/listener.ts';
-import { RespServer } from '../resp/server.ts';
-import { loadNodeTls } from '../tls.ts';
-import { Authorizer } from './auth.ts';
-import type { ClientTarget } from './context.ts';
-import { HttpServer } from './server.ts';
+import type { NodeEndpoint } from '../api/endpoints.ts';
+import { renderMetrics } from '../api/prometheus.ts';
+import { isLoopback, type NodeConfig, readAccessFile, replyBudgetBytes } from '../config/index.ts';
+import { keyOfKvCommand } from '../machine/kv/protocol/single-key.ts';
+import { versionOf } from '../transport/tls/certificates.ts';
+import { Authorizer } from './http/auth.ts';
+import type { ClientTarget } from './http/context.ts';
+import { HttpServer } from './http/server.ts';
+import { RedisListener } from './resp/listener.ts';
+import { RespServer } from './resp/server.ts';
+import { loadNodeTls } from './tls.ts';
 
 const FILES_CHECK_MS = 2000;
-
-export interface NodeEndpoint {
-  /** The URL of the HTTP listener. It is empty if only the Redis listener (`resp.listen`) is configured. */
-  readonly url: string;
-  readonly respUrl: string | undefined;
-  /** Reloads the certificate files now. */
-  reloadTls(): Promise<void>;
-  /** Returns the listeners' counters as Prometheus text. */
-  metrics(): string;
-  close(withinMs: number): Promise<void>;
-}
 
 /**
  * Opens the node's HTTP and Redis listeners, or resolves with undefined if neither is configured. A listener on a

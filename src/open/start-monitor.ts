@@ -1,15 +1,16 @@
 /** Attaches health monitoring to a handle, and opens the monitor's server if `monitorListen` is set. */
 
+import type { Sample } from '../api/prometheus.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import { type Address, type Config, formatAddress, isLoopback, type NodeConfig } from '../config/index.ts';
+import type { Cluster } from '../engine/cluster.ts';
+import type { Node } from '../engine/node.ts';
 import { healthSamples } from '../server/metrics/prom-client.ts';
-import type { Sample } from '../server/metrics/prometheus.ts';
 import { Monitor, type MonitorSource } from '../server/monitor/monitor.ts';
 import { certificateEndOf, type Extras, observeCluster, observeNode } from '../server/monitor/observe.ts';
+import type { Overview } from '../server/monitor/overview.ts';
 import { PeerStatusExchange } from '../server/monitor/peer-status.ts';
 import { MonitorServer, type MonitorServerOptions, overviewSamples, watchFreeSpace } from '../server/monitor/server.ts';
-import type { Cluster } from './cluster.ts';
-import type { Node } from './node.ts';
 
 export async function startClusterMonitor(cluster: Cluster, config: Config): Promise<void> {
   const extras = extrasOf(cluster, config.directory);
@@ -103,7 +104,7 @@ export async function watch(
   // the application's metrics registry is scraped.
   const onDemand = new Monitor(source);
   healthSamples.set(handle, () => [
-    ...overviewSamples(handle.monitor?.overview ?? onDemand.look(Date.now())),
+    ...overviewSamples((handle.monitor?.overview as Overview | undefined) ?? onDemand.look(Date.now())),
     ...refusalSamples(more.ownMetrics?.() ?? ''),
   ]);
   if (listen === 'off') return;

@@ -5,18 +5,18 @@
 import type { ShardStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
 import { type ClusterOptions, type Config, pinDirectory, validateOptions } from '../config/index.ts';
+import { type Opened, typedHandle } from '../engine/calls/typed-handle.ts';
+import { Cluster } from '../engine/cluster.ts';
+import { type MachineDeployment, prepareMachine } from '../engine/machine-deployment.ts';
+import { awaitDirectory, compileEarly, openHandle, openWorkers } from '../engine/open.ts';
+import { reshardDirectory } from '../engine/resharding/reshard-directory.ts';
+import { hostingOf, workersAsked } from '../engine/workers/topology.ts';
+import { WorkerDataFactory } from '../engine/workers/worker-data.ts';
 import { definitionOf } from '../machine/load.ts';
 import { type OpenedDirectory, openDirectory } from '../storage/datadir/cluster-directory.ts';
 import { mintId } from '../storage/datadir/files.ts';
 import type { HeldDirectory } from '../storage/datadir/lock.ts';
-import { type Opened, typedHandle } from './calls/typed-handle.ts';
-import { Cluster } from './cluster.ts';
-import { type MachineDeployment, prepareMachine } from './machine-deployment.ts';
-import { awaitDirectory, compileEarly, openHandle, openWorkers } from './open.ts';
-import { reshardDirectory } from './resharding/reshard-directory.ts';
 import { startClusterMonitor } from './start-monitor.ts';
-import { hostingOf, workersAsked } from './workers/topology.ts';
-import { WorkerDataFactory } from './workers/worker-data.ts';
 
 /**
  * Opens a cluster of `replicas` replicas in this process. Resolves when every shard has a leader.

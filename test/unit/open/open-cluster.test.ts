@@ -7,11 +7,11 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
 import type { ClusterOptions, Logger } from '../../../src/config/index.ts';
-import { openCluster } from '../../../src/engine/open-cluster.ts';
 import { kv } from '../../../src/machine/kv/protocol/single-key.ts';
+import { openCluster } from '../../../src/open/open-cluster.ts';
 import { effort } from '../../support/effort.ts';
 
-const test = suite('engine/open-cluster');
+const test = suite('open/open-cluster');
 let root = '';
 
 test.before.each(() => {

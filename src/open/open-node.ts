@@ -15,9 +15,23 @@ import {
   validateNodeOptions,
   withClusterLimit,
 } from '../config/index.ts';
+import { type Opened, typedHandle } from '../engine/calls/typed-handle.ts';
+import { StampExchange } from '../engine/identity/stamp-exchange.ts';
+import { type MachineDeployment, prepareMachine } from '../engine/machine-deployment.ts';
+import { initialEpochStatus } from '../engine/membership/announcements.ts';
+import { aboutCluster, MembershipChanges, othersOf } from '../engine/membership/changes.ts';
+import { FeatureNegotiation } from '../engine/membership/feature-negotiation.ts';
+import { joinCluster, storedExclusions } from '../engine/membership/join.ts';
+import { MemberTable } from '../engine/membership/member-table.ts';
+import { Node } from '../engine/node.ts';
+import { awaitDirectory, compileEarly, openHandle, openWorkers } from '../engine/open.ts';
+import { TransportSupervisor } from '../engine/workers/supervisor.ts';
+import { hostingOf, workersAsked } from '../engine/workers/topology.ts';
+import { WorkerDataFactory } from '../engine/workers/worker-data.ts';
 import { definitionOf } from '../machine/load.ts';
 import { firstMembers } from '../paxos/member-set.ts';
 import { moduleUrl } from '../platform/module-url.ts';
+import { openNodeEndpoint } from '../server/open.ts';
 import { loadNodeTls, tlsFilesOf } from '../server/tls.ts';
 import { openNodeDirectory, volatileNodeDirectory } from '../storage/datadir/node-directory.ts';
 import type { JoinedCluster, OpenedNodeDirectory } from '../storage/datadir/node-metadata.ts';
@@ -25,20 +39,7 @@ import { replicaOfNode } from '../storage/datadir/replica-directories.ts';
 import { createProber } from '../transport/connection/probe.ts';
 import type { TransportData, TransportMessage } from '../transport/link/worker-protocol.ts';
 import type { TlsCertificates } from '../transport/tls/certificates.ts';
-import { type Opened, typedHandle } from './calls/typed-handle.ts';
-import { StampExchange } from './identity/stamp-exchange.ts';
-import { type MachineDeployment, prepareMachine } from './machine-deployment.ts';
-import { initialEpochStatus } from './membership/announcements.ts';
-import { aboutCluster, MembershipChanges, othersOf } from './membership/changes.ts';
-import { FeatureNegotiation } from './membership/feature-negotiation.ts';
-import { joinCluster, storedExclusions } from './membership/join.ts';
-import { MemberTable } from './membership/member-table.ts';
-import { Node } from './node.ts';
-import { awaitDirectory, compileEarly, openHandle, openWorkers } from './open.ts';
 import { startNodeMonitor } from './start-monitor.ts';
-import { TransportSupervisor } from './workers/supervisor.ts';
-import { hostingOf, workersAsked } from './workers/topology.ts';
-import { WorkerDataFactory } from './workers/worker-data.ts';
 
 /**
  * Opens one node of a cluster. It resolves once the node has recovered its logs and is listening. Use `node.ready()` to
@@ -72,7 +73,7 @@ export async function openNode<M = unknown>(options: NodeOptions): Promise<Opene
     directory,
     () => makeNode(config, directory, material, machine),
     async (node) => {
-      await node.join();
+      await node.join(() => openNodeEndpoint(node, config, (text) => node.warn(text)));
       void hiddenWarning(config).then((text) => text !== undefined && node.warn(text));
       const moved = movedWarning(config.members, node.status().members);
       if (moved !== undefined) node.warn(moved);

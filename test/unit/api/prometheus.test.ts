@@ -1,9 +1,9 @@
 /** Tests that every field of a status becomes a well-formed metric. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { DESCRIPTIONS, renderMetrics, samplesOf } from '../../../../src/server/metrics/prometheus.ts';
+import { DESCRIPTIONS, renderMetrics, samplesOf } from '../../../src/api/prometheus.ts';
 
-const test = suite('server/metrics/prometheus');
+const test = suite('api/prometheus');
 
 const STATUS = {
   durability: 'auto',

@@ -1,11 +1,12 @@
 /** A node's settings decide whether, where and how its endpoint answers. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type NodeOptions, validateNodeOptions } from '../../../../src/config/index.ts';
-import { type NodeEndpoint, openNodeEndpoint } from '../../../../src/server/http/open.ts';
-import { FakeTarget } from '../../engine/fake-target.ts';
+import type { NodeEndpoint } from '../../../src/api/endpoints.ts';
+import { type NodeOptions, validateNodeOptions } from '../../../src/config/index.ts';
+import { openNodeEndpoint } from '../../../src/server/open.ts';
+import { FakeTarget } from '../engine/fake-target.ts';
 
-const test = suite('server/http/open');
+const test = suite('server/open');
 
 function open(options: NodeOptions): Promise<NodeEndpoint | undefined> {
   const config = validateNodeOptions({ id: 1, members: '1@127.0.0.1:7101', durability: 'memory', ...options });

@@ -6,9 +6,9 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
-import { openNode } from '../../../src/engine/open-node.ts';
+import { openNode } from '../../../src/open/open-node.ts';
 
-const test = suite('engine/open-node');
+const test = suite('open/open-node');
 let directory = '';
 
 test.before.each(() => {

@@ -1,0 +1,21 @@
+/** What a cluster or node knows about the servers in front of it. They are closed together with their owner. */
+
+/** A node's listeners for clients. */
+export interface NodeEndpoint {
+  /** The URL of the HTTP listener. It is empty if only the Redis listener (`resp.listen`) is configured. */
+  readonly url: string;
+  readonly respUrl: string | undefined;
+  /** Reloads the certificate files now. */
+  reloadTls(): Promise<void>;
+  /** Returns the listeners' counters as Prometheus text. */
+  metrics(): string;
+  close(withinMs: number): Promise<void>;
+}
+
+/** The server for the dashboard, probes and metrics. */
+export interface MonitorHandle<Overview = object> {
+  readonly url: string;
+  /** The most recent overview. */
+  readonly overview: Overview | undefined;
+  close(withinMs: number): Promise<void>;
+}
