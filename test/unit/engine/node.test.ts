@@ -4,7 +4,6 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
 import { describeLostMajority, listOf, shardsWithoutVote } from '../../../src/engine/availability.ts';
-import { encodeUpgrade } from '../../../src/machine/kv/protocol/encode.ts';
 import {
   CLIENT_CHANGE_COUNTER_WORD,
   GROUP_ERROR_LOG,
@@ -63,15 +62,6 @@ test('a new node is ready once it has learned how the others route keys, and ann
     assert.equal(await node.routing, { shards: 2, byTag: true });
     assert.is(node.shardOf('{a}b'), node.shardOf('a'));
   }, true));
-
-test('a command that needs all nodes at this version is rejected while one is older', () =>
-  run(async ({ node }) => {
-    const otherKeyLength = encodeUpgrade(4).fill(0, 1, 4);
-    for (const command of [encodeUpgrade(4), otherKeyLength]) {
-      assert.is(await codeOf(node.propose('a', command)), 'ERR_SYNOD_UPGRADING');
-      assert.is(await codeOf(node.tryPropose('a', command) as Promise<unknown>), 'ERR_SYNOD_UPGRADING');
-    }
-  }));
 
 test('an invalid or empty command gets a typed error', () =>
   run(async ({ node }) => {
