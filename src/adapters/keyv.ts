@@ -8,6 +8,9 @@ import { type AdapterOptions, checkAdapterOptions, expiryAfter } from './options
 
 export type { AdapterOptions } from './options.ts';
 
+/** The errors of a `set` after which the cluster still serves the old value, and accepts its deletion. */
+const REFUSALS: readonly string[] = ['ERR_SYNOD_PAYLOAD_TOO_LARGE', 'ERR_SYNOD_STATE_FULL'];
+
 const isInvalidKey = (error: unknown): boolean => (error as SynodError).code === 'ERR_SYNOD_KEY';
 
 /**
@@ -65,8 +68,8 @@ export class KeyvSynod extends EventEmitter {
       return true;
     } catch (error) {
       // Keyv reports the error only as an event, so the cache would go on serving the value that was to be replaced.
-      const isTooLarge = (error as SynodError).code === 'ERR_SYNOD_PAYLOAD_TOO_LARGE';
-      if (isTooLarge && this.#writes.get(name) === write) await this.#store.delete(name);
+      const isRefused = REFUSALS.includes((error as SynodError).code);
+      if (isRefused && this.#writes.get(name) === write) await this.#store.delete(name);
       throw error;
     } finally {
       if (this.#writes.get(name) === write) this.#writes.delete(name);

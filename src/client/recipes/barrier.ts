@@ -5,8 +5,9 @@
 import { checkInteger, checkOptions } from '../store/check-options.ts';
 import type { KeepAlive } from '../store/keep-alive.ts';
 import type { Host } from '../store/kv-calls.ts';
+import { retry } from '../store/retrying.ts';
 import type { HoldOptions } from '../store/types.ts';
-import { aborted, type RecipeStore, recipeStore, throughOutages, ttlOf, withDeadline } from './namespace.ts';
+import { aborted, type RecipeStore, recipeStore, ttlOf, withDeadline } from './namespace.ts';
 import { leave, putHeldKey } from './wait-queue.ts';
 
 /** How long a barrier stays open for processes that arrive late. */
@@ -30,7 +31,10 @@ export async function barrier(
   // Every attempt writes the same key, so that one left over from an outage does not count as another party.
   const key = `party/${crypto.randomUUID()}`;
   return withDeadline(recipe.calls, options, (signal) =>
-    throughOutages(recipe.calls, options, signal, () => waitForParties(recipe, key, parties, ttlMs, signal)),
+    retry(recipe.calls, () => waitForParties(recipe, key, parties, ttlMs, signal), {
+      signal,
+      timeout: options.timeout,
+    }),
   );
 }
 

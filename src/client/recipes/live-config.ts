@@ -9,8 +9,9 @@ import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { checkFunction, checkOptions, invalid, show } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
+import { retry } from '../store/retrying.ts';
 import type { Store } from '../store/types.ts';
-import { recipeStore, throughOutages } from './namespace.ts';
+import { recipeStore } from './namespace.ts';
 
 const KEY = 'value';
 
@@ -156,6 +157,6 @@ export async function liveConfig<Value extends object>(
   const late = () => new SynodError('ERR_SYNOD_TIMEOUT', `The settings ${show(name)} could not be read in time.`);
   const onGiveUp = (): void => void config[Symbol.asyncDispose]();
   const limits = calls.limits(options, Number.POSITIVE_INFINITY);
-  const loaded = throughOutages(calls, options, limits.signal, () => config.begin());
+  const loaded = retry(calls, () => config.begin(), { signal: limits.signal, timeout: options.timeout });
   return waitWithin(loaded, limits, { late, onGiveUp });
 }

@@ -7,7 +7,6 @@ import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/cod
 import { onLimit } from '../../api/deadline.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
-import { withRetries } from '../store/change-feed.ts';
 import { checkInteger, show } from '../store/check-options.ts';
 import { HALF_PAIR, recipeKeys } from '../store/keyspace.ts';
 import { type Host, KvCalls } from '../store/kv-calls.ts';
@@ -89,21 +88,6 @@ export async function withDeadline<Result>(
   } finally {
     cancel();
   }
-}
-
-/**
- * Repeats `wait` when one of its calls gives up at the handle's default timeout. The caller enforces its own `timeout`.
- * Without one, the default still ends a call that must not wait, and a call of a client that has never reached a node,
- * because its address may be wrong. Wrong TLS settings are always reported.
- */
-export function throughOutages<Result>(
-  calls: KvCalls,
-  { timeout, ifAvailable }: ProposeOptions & { ifAvailable?: boolean },
-  signal: AbortSignal | undefined,
-  wait: () => Promise<Result>,
-): Promise<Result> {
-  const mayWait = (): boolean => typeof timeout === 'number' || (ifAvailable !== true && !calls.isUnreached);
-  return withRetries(wait, (error) => signal?.aborted === true || 'isHandshake' in (error as SynodError) || !mayWait());
 }
 
 /** Returns the latest revision of the shard that stores the keys of this lock, queue or other recipe. */

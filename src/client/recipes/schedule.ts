@@ -2,17 +2,17 @@
  * Runs a job once per period across all processes. A lock admits one process at a time, and a key records the last
  * period for which the job completed.
  */
-import { onAbort } from '../../api/deadline.ts';
+import { limitsOf, waitWithin } from '../../api/deadline.ts';
 import { SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { readInspection } from '../../machine/kv/protocol/decode.ts';
 import { calendar, item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import { isPassing, withRetries } from '../store/change-feed.ts';
 import { checkFunction, checkInteger, checkOptions, show } from '../store/check-options.ts';
 import type { KeepAlive } from '../store/keep-alive.ts';
 import { type Host, limitOptions } from '../store/kv-calls.ts';
-import { aborted, type RecipeStore, recipeStore, ttlOf } from './namespace.ts';
+import { isPassing, retry } from '../store/retrying.ts';
+import { type RecipeStore, recipeStore, ttlOf } from './namespace.ts';
 import { type Period, type PeriodOf, type PeriodOptions, periodsOf } from './periods.ts';
 import { enter, leave, type QueueTicket } from './wait-queue.ts';
 
@@ -55,6 +55,7 @@ const LAST = 'last';
  *
  * @returns Resolves when `signal` is aborted.
  * @throws {SynodError} `ERR_SYNOD_CLOSED`: the handle was closed.
+ * @throws {SynodError} `ERR_SYNOD_UNREACHABLE`: the client has never reached a node, or its TLS settings are wrong.
  * @example
  * await schedule(cluster, 'report', ({ period }) => report(period), { cron: '0 3 * * *', signal });
  */
@@ -103,29 +104,25 @@ class Scheduler {
   }
 
   async run(): Promise<void> {
-    const { closeSignal } = this.#lock.calls.host;
-    while (!this.#signal?.aborted) {
+    const { calls } = this.#lock;
+    const signal = this.#signal;
+    const { closeSignal } = calls.host;
+    const wake = AbortSignal.any([signal, closeSignal].filter((one) => one !== undefined));
+    while (!signal?.aborted) {
       if (closeSignal?.aborted) throw new SynodError('ERR_SYNOD_CLOSED', 'The handle of the schedule was closed.');
-      const pauseMs = await this.#whenNotFull(() => this.#runIfDue()).catch((error) => {
-        if (!isPassing(error)) throw error;
-        return Math.min(this.#retryMs, 1000);
-      });
-      await sleep(pauseMs, [this.#signal, closeSignal]);
+      const pauseMs = await retry(calls, () => this.#runIfDue(), { signal }).catch((error) => this.#pauseFor(error));
+      const limits = limitsOf({ timeout: Math.min(pauseMs, TIMER_MS_MAX - 1), signal: wake }, 0);
+      await waitWithin(new Promise(() => {}), limits).catch(() => {});
     }
   }
 
-  /** Repeats `step` while the state is at its memory limit, which a delete can lift at any time. */
-  async #whenNotFull<Result>(step: () => Promise<Result>): Promise<Result> {
-    for (;;) {
-      try {
-        return await step();
-      } catch (error) {
-        if ((error as SynodError)?.code !== 'ERR_SYNOD_STATE_FULL') throw error;
-        this.#onError(error);
-        await sleep(Math.min(this.#retryMs, SLEEP_MS_MAX), [this.#signal, this.#lock.calls.host.closeSignal]);
-        if (this.#signal?.aborted) throw aborted(this.#signal);
-      }
-    }
+  /** Returns the pause after an error that does not end the schedule, and throws any other. */
+  #pauseFor(error: unknown): number {
+    if (this.#signal?.aborted && isPassing(error)) return 0;
+    // A node of release 0.4 refuses the schedule's keys while its state is full.
+    if ((error as SynodError)?.code !== 'ERR_SYNOD_STATE_FULL') throw error;
+    this.#onError(error);
+    return Math.min(this.#retryMs, SLEEP_MS_MAX);
   }
 
   /** Runs the job unless it has completed in the current period. Returns the pause before the next check. */
@@ -184,14 +181,11 @@ class Scheduler {
 
   /** Records a completed run. It counts even if the lock was lost meanwhile, or a slow job would repeat forever. */
   async #complete({ start }: Period, held: KeepAlive): Promise<void> {
-    const { store, name } = this.#record;
+    const { calls, store, name } = this.#record;
     this.#completed = start;
     const keepLater = (last?: number): number =>
       last !== undefined && last > start && last !== this.#reported ? last : start;
-    await withRetries(
-      () => this.#whenNotFull(() => store.update(LAST, keepLater)),
-      () => this.#signal?.aborted === true,
-    );
+    await retry(calls, () => store.update(LAST, keepLater), { signal: this.#signal });
     if (await held.confirm(() => ({ timeout: this.#ttlMs })).catch(() => false)) return;
     const message = `The job ${show(name)} lost its lock while it ran, so another process may have run it too. Set ttlMs to at least twice the time for which the job blocks the thread.`;
     this.#onError(new SynodError('ERR_SYNOD_LOST', message, { cause: held.signal.reason }));
@@ -199,17 +193,3 @@ class Scheduler {
 }
 
 const pauseAfter = ({ end }: Period): number => Math.min(end - Date.now(), SLEEP_MS_MAX);
-
-/** Resolves after `ms`, or as soon as one of the signals is aborted. */
-function sleep(ms: number, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
-  return new Promise((resolve) => {
-    const wake = (): void => {
-      clearTimeout(timer);
-      for (const cancel of cancels) cancel?.();
-      resolve();
-    };
-    const timer = setTimeout(wake, Math.min(Math.max(0, ms), TIMER_MS_MAX));
-    const cancels = signals.map((signal) => signal && onAbort(signal, wake));
-    if (signals.some((signal) => signal?.aborted)) wake();
-  });
-}

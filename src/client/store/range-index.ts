@@ -34,6 +34,11 @@ export class RangeIndex<Value> {
   #size = 0;
   #random = 1;
 
+  /** The number of distinct ranges. */
+  get size(): number {
+    return this.#size;
+  }
+
   add(range: IndexedRange, value: Value): void {
     this.#root = this.#add(this.#root, range, value);
   }
@@ -77,6 +82,15 @@ export class RangeIndex<Value> {
   /** Calls `visit` for each range and value that contain `key`. It must not change the index. */
   find(key: Uint8Array, visit: (value: Value) => void): void {
     findIn(this.#root, binaryText(key), visit);
+  }
+
+  /** True if some range contains `key`. */
+  has(key: Uint8Array): boolean {
+    let isFound = false;
+    this.find(key, () => {
+      isFound = true;
+    });
+    return isFound;
   }
 
   /** Returns at most `countMax` ranges that together cover all indexed ones. */

@@ -1,4 +1,7 @@
-/** Repeats an optimistic `update` or transaction after a conflict, within the call's timeout. */
+/**
+ * The two retry rules of the store and the recipes: `retry` repeats a call through an outage, and `retryOnConflict`
+ * repeats an optimistic `update` or transaction.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { optionsWithin, timedOutUnsent } from '../../api/deadline.ts';
 import type { ProposeOptions } from '../../api/options.ts';
@@ -9,6 +12,52 @@ import { type KvCalls, limitOptions } from './kv-calls.ts';
 export const CONFLICT = Symbol('conflict');
 
 const PAUSE_MS_MAX = 64;
+/** The pause between attempts while no replica answers. */
+export const RETRY_MS = 100;
+
+export interface RetryLimits {
+  /** Ends the retries. Only `work` can end an attempt that is in flight. */
+  signal?: { readonly aborted: boolean } | undefined;
+  /** The caller's own timeout, which it enforces through `signal`. It also allows waiting for a client's first answer. */
+  timeout?: number | undefined;
+  /** Outlasts wrong settings too. It suits work that has begun and has no caller who could correct them. */
+  isPatient?: boolean;
+  /** The pauses do not keep the process alive. */
+  isBackground?: boolean;
+}
+
+/** Turns a condition into a `signal` for `retry`. */
+export const abortedIf = (isOver: () => boolean): { readonly aborted: boolean } => ({
+  get aborted() {
+    return isOver();
+  },
+});
+
+/** True for a transient error. An unknown outcome counts as one, so use this only for calls that are safe to repeat. */
+export function isPassing(error: unknown): error is SynodError {
+  return error instanceof SynodError && (error.retryable || error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN');
+}
+
+/**
+ * Repeats `work` through an outage of any length, until the shard answers or the signal is aborted. It does not wait
+ * if the client's settings are suspect: if the TLS handshake fails, or if no node has ever answered at its address.
+ */
+export async function retry<Result>(
+  calls: KvCalls,
+  work: () => Promise<Result>,
+  { signal, timeout, isPatient = false, isBackground = false }: RetryLimits = {},
+): Promise<Result> {
+  for (;;) {
+    try {
+      return await work();
+    } catch (error) {
+      if (!isPassing(error) || signal?.aborted) throw error;
+      const isSuspect = 'isHandshake' in error || (calls.isUnreached && typeof timeout !== 'number');
+      if (isSuspect && !isPatient) throw error;
+      await pause(RETRY_MS, undefined, { ref: !isBackground });
+    }
+  }
+}
 
 /**
  * Shares the time that is left among the steps of one attempt. The clock runs only while a step waits for the cluster,

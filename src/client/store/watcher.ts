@@ -16,14 +16,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { HistoryChange, RangeAnswer } from '../../machine/kv/protocol/decode.ts';
 import { CHANGE_EXPIRY, CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import {
-  type ChangeListener,
-  type ChangePage,
-  type ChangePoll,
-  feedOf,
-  type ShardFeed,
-  withRetries,
-} from './change-feed.ts';
+import { type ChangeListener, type ChangePage, type ChangePoll, feedOf, type ShardFeed } from './change-feed.ts';
 import type { StoreContext } from './context.ts';
 import { BEGIN, type FeedCursor, foreignRevision, laterPlace, placeAfter, readCursor, writeCursor } from './cursor.ts';
 import { type AnyKey, type KeyRange, keyAfter } from './keyspace.ts';
@@ -31,6 +24,7 @@ import { routesOf } from './listing.ts';
 import { decodeValue } from './operations.ts';
 import { type IndexedRange, indexedRange } from './range-index.ts';
 import { isRerouted } from './rerouting.ts';
+import { abortedIf, retry } from './retrying.ts';
 import type { Keys, Watch, WatchOptions } from './types.ts';
 
 export type Event =
@@ -54,6 +48,7 @@ class Shard implements ChangeListener {
   readonly route: string;
   readonly ranges: readonly IndexedRange[];
   readonly feed: ShardFeed;
+  readonly isPatient = true;
   readonly #onPage: (shard: Shard) => void;
   #poll: ChangePoll | undefined;
   /** The position after the last delivered change. While a poll is pending, `position` may be further. */
@@ -154,6 +149,8 @@ export class Watcher implements Watch<Event> {
    * existing keys.
    */
   #isBusy = false;
+  /** True once the watch has begun to poll. From then on it outlasts wrong TLS settings. */
+  #hasStarted = false;
   #isOver = false;
   #unsubscribe: (() => void) | undefined;
 
@@ -229,7 +226,11 @@ export class Watcher implements Watch<Event> {
     );
     if (after === undefined) return undefined;
     const read = () => this.#store.calls.history(shards[0].route, after, 0);
-    return (await withRetries(read, () => this.#isOver)).status === KV_OK ? undefined : { after, skip: 0 };
+    return (await this.#retry(read)).status === KV_OK ? undefined : { after, skip: 0 };
+  }
+
+  #retry<Answer>(read: () => Promise<Answer>): Promise<Answer> {
+    return retry(this.#store.calls, read, { signal: abortedIf(() => this.#isOver), isPatient: this.#hasStarted });
   }
 
   async #place(shards: Shard[]): Promise<Shard[]> {
@@ -359,6 +360,7 @@ export class Watcher implements Watch<Event> {
    * changes.
    */
   #begin(): void {
+    this.#hasStarted ||= !this.#mustList;
     if (this.#mustList) this.#listing = this.#list();
     else for (const shard of this.#shards) shard.ask();
   }
@@ -443,10 +445,7 @@ export class Watcher implements Watch<Event> {
   async *#listRange(shard: Shard, { from, to }: KeyRange): AsyncGenerator<Event> {
     for (let next: Uint8Array | undefined = from; next !== undefined && !this.#isOver; ) {
       const range: KeyRange = { from: next, to };
-      const page: RangeAnswer = await withRetries(
-        () => this.#store.calls.range(shard.route, range),
-        () => this.#isOver,
-      );
+      const page: RangeAnswer = await this.#retry(() => this.#store.calls.range(shard.route, range));
       const last: Uint8Array | undefined = page.hasMore ? page.entries.at(-1)?.key : undefined;
       shard.listed.push({ last: last ?? (to.length > 0 ? to : undefined), revision: page.revision });
       for (const { key: name, value, revision } of page.entries) {
