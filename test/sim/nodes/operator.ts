@@ -66,6 +66,8 @@ export class Operator implements Members {
   readonly counts: Record<string, number> = {};
   /** Is called whenever all members must have one history. */
   onRepaired = (): void => {};
+  /** Is called before resharding, after which a slot of a shard may hold another value than before. */
+  onResharding = (): void => {};
   readonly #usedIds = new Set<number>();
 
   constructor(around: Surroundings, network: Network, prng: Prng) {

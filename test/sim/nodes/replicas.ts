@@ -86,10 +86,11 @@ export class ReplicaOracle {
     this.#operator = operator;
     this.#prng = prng;
     this.#factories = factories;
-    operator.timeline.listeners.push(() => {
+    operator.onResharding = () => {
       this.#isAgreed = false;
       this.#witnesses.clear();
-    });
+    };
+    operator.timeline.listeners.push(operator.onResharding);
     operator.onRepaired = () => {
       this.#isAgreed = true;
       this.#isAfterEpisode = true;
