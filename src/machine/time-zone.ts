@@ -57,9 +57,6 @@ function zoneOfOffset(minutes: number): string {
   return `Etc/GMT${hours < 0 ? '+' : '-'}${Math.abs(hours)}`;
 }
 
-/** True if `Intl` gives this name to the process's zone, although the process has other local times. */
-export const isMisnomer = (name: string | undefined): boolean => name === reportedZone() && isZoneMisnamed();
-
 /** True if the process's own local times are those of the recorded zone, so that it need not be emulated. */
 export function isProcessZone(name: string): boolean {
   if (name === reportedZone()) return !isZoneMisnamed();

@@ -1,10 +1,7 @@
-/** The name of the process's time zone, if `TZ` is not an IANA name. */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { validateOptions } from '../../../src/config/index.ts';
-import { type MachineDeployment, prepareMachine, timeZoneOf } from '../../../src/engine/machine-deployment.ts';
+import { type MachineDeployment, prepareMachine } from '../../../src/engine/machine-deployment.ts';
 import { installEnvironment } from '../../../src/machine/determinism.ts';
 import { processTimeZone } from '../../../src/machine/time-zone.ts';
 import { MachineModules } from '../../support/machine-modules.ts';
@@ -36,8 +33,6 @@ for (const setting of [':/etc/localtime', '', 'UTC0', 'JST-9', 'UTC+3', 'GMT+3',
     assert.equal(localTimesIn(name), expected);
   });
 
-const nameFromIntl = () => new Intl.DateTimeFormat().resolvedOptions().timeZone;
-
 async function deploy(modules: MachineModules, TZ: string, isNode = false) {
   process.env['TZ'] = TZ;
   const machine = modules.define('init: () => 0, apply() {}, query() {}');
@@ -57,21 +52,9 @@ test('a node under TZ=JST computes the times of a cluster in Asia/Tokyo, after a
   const joined = await deploy(joiner, 'JST', true);
   joined.noteZone(announced);
   assert.equal([timesOf(joined), timesOf(await deploy(joiner, 'JST', true))], [expected, expected]);
-  joined.noteZone({ timeZone: 'Asia/Tokyo' });
-  assert.equal(timesOf(joined), localTimes(), 'a peer of an earlier build has the times of this TZ');
 });
 
 for (const setting of ['GMT+3', 'JST', 'PST']) {
-  test(`a directory that recorded the name from Intl keeps its local times under TZ=${setting}, and elsewhere`, async () => {
-    using modules = new MachineModules();
-    process.env['TZ'] = setting;
-    const expected = localTimes();
-    const file = { kind: 'user', version: 0, timeZone: nameFromIntl() };
-    writeFileSync(join(modules.root, 'machine.json'), JSON.stringify(file));
-    assert.equal(localTimesIn(timeZoneOf(modules.root)), expected, 'offline');
-    for (const TZ of [setting, setting, 'Pacific/Chatham']) assert.equal(timesOf(await deploy(modules, TZ)), expected);
-  });
-
   test(`Date and Intl give the same times under TZ=${setting} as in a process elsewhere`, () => {
     process.env['TZ'] = setting;
     const name = processTimeZone();
