@@ -23,24 +23,15 @@ import type {
   Reply,
   StateMachine,
 } from '../../api/state-machine.ts';
-import { extensionBytes } from '../../api/typed-protocol.ts';
+import { type AdaptedMachine, adaptMachine, type OwnMachine } from '../adapt-machine.ts';
 import { emptyCommand } from '../command-batch.ts';
 import { KvPort } from '../kv-port.ts';
 import { applyRequest, holdsRequest } from '../request-records.ts';
-import { type StoredTimer, Timers } from '../timers.ts';
+import { Timers } from '../timers.ts';
 import { createMachine as createKv } from './builtin.ts';
 import { kvImageChunks } from './image-chunks.ts';
 import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from './protocol/layout.ts';
 import { isMarked, KV_OPCODES_END, skipMark } from './protocol/sidecar-mark.ts';
-
-/** The user's machine. It has `attachStore` if it keeps its state in the kv machine (`state: 'store'`). */
-interface OwnMachine extends StateMachine {
-  attachStore?(kv: StateMachine): void;
-  attachTimers?(timers: Timers): void;
-  /** Handles a timer at the times of `batch`, and returns a digest of the outcome. */
-  fire?(timer: StoredTimer, batch: Command): number;
-  isDistinctFromKv?: boolean;
-}
 
 /** A due time that is never reached. While a due time is finite, the leader logs the time once a second. */
 const KEEP_TIME_MS = Number.MAX_SAFE_INTEGER;
@@ -70,11 +61,9 @@ export class KvSidecar implements StateMachine {
   prefetch?: NonNullable<StateMachine['prefetch']>;
   applyBatch?: NonNullable<StateMachine['applyBatch']>;
 
-  readonly #hasTime: boolean;
   readonly hasTimers: boolean;
-  /** True for a `defineMachine` machine. Other machines may have unrelated members of the same names. */
-  readonly #isTyped: boolean;
-  readonly #toOwn: Pick<StateMachine, 'apply' | 'query'>;
+  readonly #adapted: AdaptedMachine;
+  readonly #toOwn: AdaptedMachine['calls'];
   #port: KvPort | undefined;
   readonly #timers = new Timers((mayCreate) => (mayCreate || this.#kv !== undefined ? this.#openPort() : undefined));
   /** What a timer's handler gets in place of a command. It has session 0, which no command has. */
@@ -95,14 +84,13 @@ export class KvSidecar implements StateMachine {
     this.usesCalendar = own.usesCalendar === true;
     this.#isStoreBacked = own.attachStore !== undefined;
     own.attachStore?.(this.#openKv());
-    this.#isTyped = this.usesCalendar && own.attachTimers !== undefined;
-    this.#toOwn = own.isDistinctFromKv !== undefined && !this.#isTyped ? withoutExtension(own) : own;
-    this.hasTimers = this.#isTyped && own.hasTimers === true;
-    if (this.#isTyped) own.attachTimers?.(this.#timers);
+    this.#adapted = adaptMachine(own, (declared?.version ?? 0) > 0);
+    const { calls, typed, declaring } = this.#adapted;
+    this.#toOwn = calls;
+    this.hasTimers = typed?.hasTimers === true;
+    typed?.attachTimers?.(this.#timers);
     if (declared?.beganAsKv === true) this.setOrigin(true, false);
-    this.#hasTime = supportsTimers(own);
-    if (own.contract === 2 && own.applyBatch !== undefined)
-      this.applyBatch = (batch, replies) => this.#applyBatch(batch, replies);
+    if (declaring?.applyBatch !== undefined) this.applyBatch = (batch, replies) => this.#applyBatch(batch, replies);
     if (own.prefetch !== undefined)
       this.prefetch = (words, payloads, count) => this.#prefetchOwn(words, payloads, count);
   }
@@ -112,7 +100,8 @@ export class KvSidecar implements StateMachine {
   }
 
   *migrateInSteps(migration: Migration): Generator<void, Migrated> {
-    if (this.#isTyped && this.own.migrateInSteps !== undefined) return yield* this.own.migrateInSteps(migration);
+    const { typed } = this.#adapted;
+    if (typed?.migrateInSteps !== undefined) return yield* typed.migrateInSteps(migration);
     this.migrate(migration.fromVersion, migration.version, migration.isUnused);
     return { digest: 0, ignoredVersion: false };
   }
@@ -134,11 +123,11 @@ export class KvSidecar implements StateMachine {
   }
 
   get readsTime(): boolean {
-    return this.#isTyped && this.own.readsTime === true;
+    return this.#adapted.typed?.readsTime === true;
   }
 
   set readsTime(value: boolean) {
-    if (this.#isTyped) this.own.readsTime = value;
+    if (this.#adapted.typed !== undefined) this.#adapted.typed.readsTime = value;
   }
 
   get timerFailure(): string | undefined {
@@ -170,7 +159,7 @@ export class KvSidecar implements StateMachine {
   }
 
   memoryShare(): number {
-    return Math.max(this.#kv?.memoryShare?.() ?? 0, this.own.contract === 2 ? (this.own.memoryShare?.() ?? 0) : 0);
+    return Math.max(this.#kv?.memoryShare?.() ?? 0, this.#adapted.declaring?.memoryShare?.() ?? 0);
   }
 
   get plainState(): StateMachine['plainState'] {
@@ -265,7 +254,7 @@ export class KvSidecar implements StateMachine {
   }
 
   dueMs(): number {
-    const due = (this.#hasTime && this.#isInstalled ? this.own.dueMs?.() : undefined) ?? Number.POSITIVE_INFINITY;
+    const due = (this.#isInstalled ? this.#adapted.timed?.dueMs?.() : undefined) ?? Number.POSITIVE_INFINITY;
     const idle = this.readsTime ? Math.min(due, KEEP_TIME_MS) : due;
     if (this.#kv === undefined) return idle;
     if (this.hasTimers && (this.#hasDueTimer ??= this.#timers.hasDue(this.#logTimeMs[0]))) return this.#logTimeMs[0];
@@ -273,7 +262,7 @@ export class KvSidecar implements StateMachine {
   }
 
   elapse(logTimeMs: number): void {
-    if (this.#hasTime && this.#isInstalled) this.own.elapse?.(logTimeMs);
+    if (this.#isInstalled) this.#adapted.timed?.elapse?.(logTimeMs);
     this.#kv?.elapse?.(logTimeMs);
     this.#logTimeMs[0] = logTimeMs;
     this.#hasDueTimer = undefined;
@@ -298,15 +287,6 @@ export class KvSidecar implements StateMachine {
     else this.#needsOwnImage = !this.#isStoreBacked && (this.declared?.version ?? 0) === 0;
   }
 
-  /**
-   * Restores the user's machine. `version` is passed to `restore` only if the machine declares a version, because other
-   * machines may use the second parameter for something else.
-   */
-  #restoreOwn(chunks: Iterable<Uint8Array>, version: number): ReturnType<StateMachine['restore']> {
-    if (this.own.restoreInSteps !== undefined) return this.own.restoreInSteps(chunks);
-    return (this.declared?.version ?? 0) > 0 ? this.own.restore(chunks, version) : this.own.restore(chunks);
-  }
-
   snapshotBytesKept(): number {
     return (this.own.snapshotBytesKept?.() ?? 0) + (this.#kv?.snapshotBytesKept?.() ?? 0);
   }
@@ -323,43 +303,12 @@ export class KvSidecar implements StateMachine {
     const first = image.next();
     if (first.done !== true && isMark(first.value)) {
       yield* stepsOf(this.#openKv().restore(kvImageChunks(image)));
-      yield* stepsOf(this.#restoreOwn(rest, version));
+      yield* stepsOf(this.#adapted.restore(rest, version));
       return;
     }
     if (this.#isStoreBacked) throw new Error('The snapshot was not written by a store-backed machine.');
     this.#kv = undefined;
-    yield* stepsOf(this.#restoreOwn(withFirst(first, image), version));
-  }
-}
-
-/** Adapts a machine whose module imported `defineMachine` from an earlier release, which reads no extended payload. */
-function withoutExtension(own: OwnMachine): Pick<StateMachine, 'apply' | 'query'> {
-  const shorten = (call: Command): Command => {
-    const skipped = extensionBytes(call.bytes, call.offset, call.length, own.attachStore !== undefined);
-    call.offset += skipped;
-    call.length -= skipped;
-    return call;
-  };
-  return {
-    apply: (command, reply) => own.apply(shorten(command), reply),
-    query: (query, reply) => own.query(shorten(query), reply),
-  };
-}
-
-/**
- * True if the engine should call the machine's `dueMs` and `elapse`. Machines written for the first release may have
- * unrelated methods of these names. A machine without `contract: 2` therefore qualifies only if it has both methods
- * with the documented number of parameters, and `dueMs` returns a number.
- */
-function supportsTimers(own: StateMachine): boolean {
-  if (own.contract === 2) return true;
-  if (typeof own.dueMs !== 'function' || typeof own.elapse !== 'function') return false;
-  if (own.dueMs.length !== 0 || own.elapse.length !== 1) return false;
-  try {
-    const due: unknown = own.dueMs();
-    return typeof due === 'number' && !Number.isNaN(due);
-  } catch {
-    return false;
+    yield* stepsOf(this.#adapted.restore(withFirst(first, image), version));
   }
 }
 

@@ -1,0 +1,73 @@
+/**
+ * Adapts a user's machine of any release to one interface. A module may have been written for an earlier release, or
+ * import `defineMachine` from one, and may then have unrelated members whose names the engine has since taken. All
+ * guesses about a machine's age are made here, once.
+ *
+ *   release 0.1      no `contract`; `dueMs` and `elapse` count only if they look like the documented ones
+ *   before 0.4       `defineMachine` has `isDistinctFromKv`, but no timers, and reads no extended payload
+ */
+import type { Command, StateMachine } from '../api/state-machine.ts';
+import { extensionBytes } from '../api/typed-protocol.ts';
+import type { StoredTimer, Timers } from './timers.ts';
+
+/** A user's machine, with the members by which `defineMachine` connects it to the kv machine beside it. */
+export interface OwnMachine extends StateMachine {
+  /** Present if the machine keeps its state in the kv machine (`state: 'store'`). */
+  attachStore?(kv: StateMachine): void;
+  attachTimers?(timers: Timers): void;
+  /** Handles a timer at the times of `batch`, and returns a digest of the outcome. */
+  fire?(timer: StoredTimer, batch: Command): number;
+  isDistinctFromKv?: boolean;
+}
+
+/** The machine in each of its roles. A role that the machine does not have is undefined. */
+export interface AdaptedMachine {
+  readonly calls: Pick<StateMachine, 'apply' | 'query'>;
+  /** A current `defineMachine` machine, which can have timers and migrates in steps. */
+  readonly typed: OwnMachine | undefined;
+  readonly timed: Pick<StateMachine, 'dueMs' | 'elapse'> | undefined;
+  /** A machine that declares `contract: 2`, and thereby that these members have the documented meaning. */
+  readonly declaring: Pick<StateMachine, 'applyBatch' | 'memoryShare'> | undefined;
+  restore(chunks: Iterable<Uint8Array>, version: number): ReturnType<StateMachine['restore']>;
+}
+
+/** `hasVersion` is true if the machine's module declares a version. */
+export function adaptMachine(own: OwnMachine, hasVersion: boolean): AdaptedMachine {
+  const isTyped = own.usesCalendar === true && own.attachTimers !== undefined;
+  return {
+    calls: own.isDistinctFromKv !== undefined && !isTyped ? withoutExtension(own) : own,
+    typed: isTyped ? own : undefined,
+    timed: own.contract === 2 || hasTimeMethods(own) ? own : undefined,
+    declaring: own.contract === 2 ? own : undefined,
+    restore(chunks, version) {
+      if (own.restoreInSteps !== undefined) return own.restoreInSteps(chunks);
+      // A machine without a version may use the second parameter for something else.
+      return hasVersion ? own.restore(chunks, version) : own.restore(chunks);
+    },
+  };
+}
+
+function withoutExtension(own: OwnMachine): AdaptedMachine['calls'] {
+  const shorten = (call: Command): Command => {
+    const skipped = extensionBytes(call.bytes, call.offset, call.length, own.attachStore !== undefined);
+    call.offset += skipped;
+    call.length -= skipped;
+    return call;
+  };
+  return {
+    apply: (command, reply) => own.apply(shorten(command), reply),
+    query: (query, reply) => own.query(shorten(query), reply),
+  };
+}
+
+/** True if the machine has `dueMs` and `elapse` with the documented parameters, and `dueMs` returns a number. */
+function hasTimeMethods(own: StateMachine): boolean {
+  if (typeof own.dueMs !== 'function' || typeof own.elapse !== 'function') return false;
+  if (own.dueMs.length !== 0 || own.elapse.length !== 1) return false;
+  try {
+    const due: unknown = own.dueMs();
+    return typeof due === 'number' && !Number.isNaN(due);
+  } catch {
+    return false;
+  }
+}
