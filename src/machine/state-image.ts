@@ -2,10 +2,8 @@
  * Encodes and decodes the snapshot of a `defineMachine` machine whose state is a JavaScript value. A snapshot has one
  * of two forms:
  *
- *   the codec's bytes        if they restore the state exactly, or if only a custom codec can encode it
- *   MARK | binary format     every other state (machine/state-writers); MARK is a fixed first chunk
- *
- * The first form is preferred because earlier releases can read it during a rolling upgrade.
+ *   MARK | binary format     MARK is a fixed first chunk; the format is that of machine/state-writers
+ *   the codec's bytes        if only the codec can encode the state; releases up to 0.4 wrote this whenever they could
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type Codec, json } from '../api/codecs.ts';
@@ -13,7 +11,7 @@ import { structured } from '../api/structured-codec.ts';
 import { readJsonState } from './state-json-reader.ts';
 import { readState } from './state-reader.ts';
 import { finishSteps, walkState } from './state-walk.ts';
-import { ACCESSOR, BinaryWriter, CHUNK_BYTES, JsonWriter } from './state-writers.ts';
+import { ACCESSOR, BinaryWriter, CHUNK_BYTES } from './state-writers.ts';
 
 const MARK = new TextEncoder().encode('\0synod.state.1\0');
 /** An image is loaded into one `Buffer`, and Node.js 20 has none that is longer. */
@@ -51,11 +49,6 @@ export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<v
 }
 
 function* chooseImage(state: unknown, codec: Codec<unknown>): Generator<void, StateImage> {
-  if (isJsonCodec(codec)) {
-    const text = new JsonWriter();
-    yield* walkState(state, text);
-    if (!text.isDone) return { chunks: text.chunks };
-  }
   let binary = new BinaryWriter();
   yield* walkState(state, binary);
   if (binary.sharedBuffers.size > 0) {
@@ -63,16 +56,14 @@ function* chooseImage(state: unknown, codec: Codec<unknown>): Generator<void, St
     yield* walkState(state, binary);
   }
   if (binary.unstorable !== undefined) return yield* encodeUnstorable(state, codec, binary);
-  if (codec === structured && !binary.isExtended) return { chunks: binary.chunks };
-  const own = isBuiltinCodec(codec) || binary.hasReferences ? undefined : yield* encodeExactly(state, codec);
-  return { chunks: own ?? [MARK, ...binary.chunks] };
+  return { chunks: [MARK, ...binary.chunks] };
 }
 
 /** Encodes `state` with the codec and returns the chunks, or undefined if they do not decode to an equal state. */
 function* encodeExactly(
   state: unknown,
   codec: Codec<unknown>,
-  hasAccessor = false,
+  hasAccessor: boolean,
 ): Generator<void, Uint8Array[] | undefined> {
   try {
     const image = codec.encode(state).slice();
@@ -93,7 +84,7 @@ function* encodeExactly(
 
 /**
  * Encodes a state that the binary format cannot store, using the machine's codec. A custom codec may preserve the
- * user's classes. JSON turns them into plain objects, as in earlier releases, and the result then reports the loss.
+ * user's classes. JSON turns them into plain objects, and the result then reports the loss.
  * A getter would become a constant, which gives wrong results without an error, so that loss is never accepted.
  */
 function* encodeUnstorable(

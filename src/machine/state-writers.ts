@@ -1,7 +1,6 @@
 /**
- * Serializes a machine's JavaScript state as JSON or in a binary format. The binary format extends that of
- * api/structured-codec with the tags below. A state that needs none of these tags is encoded exactly as by the
- * `structured` codec.
+ * Serializes a machine's JavaScript state in a binary format, which extends that of api/structured-codec with the
+ * tags below.
  *
  *   'r' index                  an object that was written before, counted in the order of writing
  *   'p' count key value …      an object without a prototype
@@ -12,7 +11,7 @@
  *   'h'                        a hole in an array
  */
 import { SHORT_LENGTH } from '../base/utf8.ts';
-import { ARRAY, bytesOfView, OBJECT, type StateVisitor } from './state-walk.ts';
+import { bytesOfView, OBJECT, type StateVisitor } from './state-walk.ts';
 
 export const CHUNK_BYTES = 1 << 18;
 export const ACCESSOR = 'the getter or setter';
@@ -24,8 +23,6 @@ export const VIEW_TYPES = [
 /** The tag characters for arrays, sets, objects and maps, indexed by the kind constants of machine/state-walk. */
 export const CONTAINER_TAGS = 'aeom';
 
-/** The deepest nesting that the `structured` codec accepts. */
-const STRUCTURED_DEPTH_MAX = 1000;
 /**
  * The most objects to track in one `Set` before another is started. V8 limits a `Set` to 2^24 entries, and growing a
  * large one blocks the thread.
@@ -115,74 +112,6 @@ class SeenObjects {
   }
 }
 
-/** Writes the same bytes as `JSON.stringify`, but stops at the first value that JSON would not restore exactly. */
-export class JsonWriter extends ChunkWriter implements StateVisitor {
-  isDone = false;
-  readonly #seen = new SeenObjects();
-
-  #ascii(text: string): void {
-    this.reserve(text.length);
-    for (let i = 0; i < text.length; i++) this.bytes[this.at++] = text.charCodeAt(i);
-  }
-
-  #string(text: string): void {
-    if (text.length <= SHORT_LENGTH) {
-      this.reserve(text.length + 2);
-      const { bytes, at } = this;
-      let i = 0;
-      for (; i < text.length; i++) {
-        const code = text.charCodeAt(i);
-        if (code < 0x20 || code > 0x7e || code === 0x22 || code === 0x5c) break;
-        bytes[at + 1 + i] = code;
-      }
-      if (i === text.length) {
-        bytes[at] = 0x22;
-        bytes[at + 1 + i] = 0x22;
-        this.at += i + 2;
-        return;
-      }
-    }
-    this.copy(Buffer.from(JSON.stringify(text)));
-  }
-
-  primitive(value: unknown): void {
-    if (typeof value === 'string') this.#string(value);
-    else if (value === null || typeof value === 'boolean') this.#ascii(String(value));
-    else if (Number.isFinite(value) && !Object.is(value, -0)) this.#ascii(String(value));
-    else this.isDone = true;
-  }
-
-  leaf(): void {
-    this.isDone = true;
-  }
-
-  hole(): void {
-    this.isDone = true;
-  }
-
-  accessor(): void {
-    this.isDone = true;
-  }
-
-  open(value: object, kind: number): boolean {
-    const isJson = kind === ARRAY || (kind === OBJECT && Object.getPrototypeOf(value) !== null);
-    if (!isJson || this.#seen.add(value) >= 0) this.isDone = true;
-    this.byte(kind === ARRAY ? 0x5b : 0x7b);
-    return !this.isDone;
-  }
-
-  member(index: number, key: string | undefined): void {
-    if (index > 0) this.byte(0x2c);
-    if (key === undefined) return;
-    this.#string(key);
-    this.byte(0x3a);
-  }
-
-  close(_value: object, kind: number): void {
-    this.byte(kind === ARRAY ? 0x5d : 0x7d);
-  }
-}
-
 export class BinaryWriter extends ChunkWriter implements StateVisitor {
   isDone = false;
   /**
@@ -190,9 +119,6 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
    * continues until it finds an accessor.
    */
   unstorable: string | undefined;
-  /** True if the output uses features that the `structured` codec cannot read. */
-  isExtended = false;
-  hasReferences = false;
   hasAccessor = false;
   readonly #seen = new SeenObjects();
   readonly #buffers = new Set<object>();
@@ -202,7 +128,6 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
    * again with a new writer that is given the set.
    */
   readonly sharedBuffers: Set<object>;
-  #depth = 0;
 
   constructor(sharedBuffers: Iterable<object> = []) {
     super();
@@ -251,10 +176,7 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
       }
     }
     if (!LONE_SURROGATE.test(text)) this.#content(tag, Buffer.from(text));
-    else {
-      this.isExtended = true;
-      this.#content('w', Buffer.from(text, 'utf16le'));
-    }
+    else this.#content('w', Buffer.from(text, 'utf16le'));
   }
 
   #refuse(what: string): void {
@@ -282,8 +204,6 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
   #isRepeated(value: object): boolean {
     const index = this.#seen.add(value);
     if (index < 0) return false;
-    this.isExtended = true;
-    this.hasReferences = true;
     this.#word('r', index);
     return true;
   }
@@ -298,7 +218,6 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
   }
 
   hole(): void {
-    this.isExtended = true;
     this.#tag('h');
   }
 
@@ -321,7 +240,6 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
   }
 
   #extendedLeaf(value: object, prototype: unknown): void {
-    this.isExtended = true;
     const type = viewTypeOf(prototype);
     if (type >= 0) {
       this.#word('v', type);
@@ -337,8 +255,6 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
   open(value: object, kind: number, size: number): boolean {
     if (this.#isRepeated(value)) return false;
     const isBare = kind === OBJECT && Object.getPrototypeOf(value) === null;
-    this.#depth += 1;
-    if (isBare || this.#depth > STRUCTURED_DEPTH_MAX) this.isExtended = true;
     this.#word(isBare ? 'p' : CONTAINER_TAGS[kind], size);
     return true;
   }
@@ -347,7 +263,5 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
     if (key !== undefined) this.#string('s', key);
   }
 
-  close(): void {
-    this.#depth -= 1;
-  }
+  close(): void {}
 }

@@ -36,12 +36,12 @@ test('every plain value is restored exactly, with an equal fingerprint', () => {
   for (const state of [...rare, rare]) check(state);
 });
 
-test('a state that the codec keeps has the bytes that earlier releases read', () => {
+test('an image in the format of the codec, as earlier releases wrote it, is restored', () => {
   const check = (text: string): void => {
     const state = JSON.parse(JSON.stringify(JSON.parse(text))) as unknown;
-    assert.ok(Buffer.concat(imageOf(state, json)).equals(json.encode(state)));
+    deepStrictEqual(finishSteps(decodeState([json.encode(state)], json)), state);
     const rich = new Map([[new Set([1n]), [state, new Date(1), Uint8Array.of(1), undefined, Number.NaN]]]);
-    assert.ok(Buffer.concat(imageOf(rich, structured)).equals(structured.encode(rich)));
+    deepStrictEqual(finishSteps(decodeState([structured.encode(rich)], structured)), rich);
   };
   fc.assert(fc.property(fc.json({ stringUnit: 'grapheme' }), check), RUNS);
 });
@@ -157,7 +157,7 @@ test('the stepwise JSON reader agrees with JSON.parse, and reads large images', 
   );
   for (const cut of ['[1', '{"a', '']) assert.throws(() => finishSteps(readJsonState(Buffer.from(cut))), /truncated/);
   const large = Array.from({ length: 17 }, () => 'x'.repeat(1 << 20));
-  const { chunks } = finishSteps(encodeState(large, json));
+  const chunks = [json.encode(large)];
   assert.ok([...decodeState(chunks, json)].length > chunks.length, 'it parses in steps');
   deepStrictEqual(finishSteps(decodeState(chunks, json)), large);
 });
