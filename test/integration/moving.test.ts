@@ -6,8 +6,12 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, type Node, openCluster, openNode } from '../../src/index.ts';
+import { codeOf } from '../support/code-of.ts';
 import { effort } from '../support/effort.ts';
+import type { UntypedMachine } from '../support/machine-modules.ts';
 import { freePorts } from '../support/node-process.ts';
+import { unpackFixture } from '../support/stored-directory.ts';
+import { SHARDS, writeOrders } from './stored-orders.ts';
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `{${index % 7}}:${index}`);
 
@@ -57,5 +61,31 @@ for (const [how, carry] of Object.entries(WAYS).slice(0, effort(1, 2)))
       await Promise.all(nodes.map((node) => node.close()));
     }
   });
+
+test("a replica's folder takes its machine's routing keys, time zone and version along", async () => {
+  const data = join(root, 'data');
+  unpackFixture('orders-cluster-closed-5b3e1354.br', data);
+  const machineOf = (version: number) =>
+    writeOrders(root, new URL('../../src/index.js', import.meta.url).href, 'plain', version);
+  const options = { machine: machineOf(2), shards: SHARDS, spinUs: 0, timeoutMs: 120_000 };
+  await (await openCluster({ ...options, directory: data })).close();
+  const { clusterId } = JSON.parse(await readFile(join(data, 'cluster.json'), 'utf8'));
+  const members = (await freePorts(3)).map((port, index) => `${index + 1}@127.0.0.1:${port}`).join();
+  for (const id of [1, 2]) renameSync(join(data, `replica-${id - 1}`), join(root, `${id}`));
+  const open = (id: number, machine = options.machine) =>
+    openNode<UntypedMachine>({
+      ...options,
+      machine,
+      id,
+      members,
+      directory: join(root, `${id}`),
+      cluster: `moved-${clusterId}`,
+    });
+  assert.is(await codeOf(open(1, machineOf(1))), 'ERR_SYNOD_DIRECTORY_MISMATCH');
+  await using first = await open(1);
+  await using _second = await open(2);
+  assert.is(await first.propose('ann', { euros: 1 }, { id: 'moved' }), 800);
+  assert.is((await first.read('ann', null)).hour, 9, 'the fixture was written in Tokyo');
+});
 
 test.run();

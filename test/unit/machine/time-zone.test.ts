@@ -1,3 +1,5 @@
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { validateOptions } from '../../../src/config/index.ts';
@@ -36,7 +38,8 @@ for (const setting of [':/etc/localtime', '', 'UTC0', 'JST-9', 'UTC+3', 'GMT+3',
 async function deploy(modules: MachineModules, TZ: string, isNode = false) {
   process.env['TZ'] = TZ;
   const machine = modules.define('init: () => 0, apply() {}, query() {}');
-  const deployment = await prepareMachine(validateOptions({ machine, directory: modules.root }), isNode);
+  const deployment = await prepareMachine(validateOptions({ machine, directory: modules.root, replicas: 1 }), isNode);
+  mkdirSync(join(modules.root, 'replica-0'), { recursive: true });
   deployment.record();
   return deployment;
 }
