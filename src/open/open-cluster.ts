@@ -17,6 +17,7 @@ import { type OpenedDirectory, openDirectory } from '../storage/datadir/cluster-
 import { mintId } from '../storage/datadir/files.ts';
 import type { HeldDirectory } from '../storage/datadir/lock.ts';
 import { startClusterMonitor } from './start-monitor.ts';
+import { type StartProbes, withStartProbes } from './start-probes.ts';
 
 /**
  * Opens a cluster of `replicas` replicas in this process. Resolves when every shard has a leader.
@@ -35,8 +36,10 @@ export async function openCluster<M = unknown>(options: ClusterOptions = {}): Pr
   const config = pinDirectory(validateOptions(options));
   if (config.compileEarly) compileEarly();
   await awaitDirectory(config);
-  if (config.reshard) await reshardDirectory(config, startCluster);
-  const cluster = await startCluster(config, await prepareMachine(config, false), Cluster);
+  const cluster = await withStartProbes(config.monitorListen, async (probes) => {
+    if (config.reshard) await reshardDirectory(config, startCluster);
+    return startCluster(config, await prepareMachine(config, false), Cluster, undefined, probes);
+  });
   return typedHandle(cluster, await definitionOf(config.machine)) as Opened<Cluster, M>;
 }
 
@@ -49,6 +52,7 @@ function startCluster<Handle extends Cluster>(
   machine: MachineDeployment,
   Handle: new (...parts: ConstructorParameters<typeof Cluster>) => Handle,
   held?: HeldDirectory,
+  probes?: StartProbes,
 ): Promise<Handle> {
   const directory = takeDirectory(config, held);
   return openHandle(
@@ -63,11 +67,14 @@ function startCluster<Handle extends Cluster>(
       );
       workerData.machine = machine;
       machine.alignReplicas(directory, config);
-      return new Handle({ ...openWorkers(workerData, (ends) => directory.release(ends)), config });
+      const cluster = new Handle({ ...openWorkers(workerData, (ends) => directory.release(ends)), config });
+      probes?.follow(cluster);
+      return cluster;
     },
     async (cluster) => {
       for (const text of directory.warnings) cluster.warn(text);
       await leaders(cluster, config);
+      await probes?.close();
       await startClusterMonitor(cluster, config);
     },
   );

@@ -40,6 +40,7 @@ import { createProber } from '../transport/connection/probe.ts';
 import type { TransportData, TransportMessage } from '../transport/link/worker-protocol.ts';
 import type { TlsCertificates } from '../transport/tls/certificates.ts';
 import { startNodeMonitor } from './start-monitor.ts';
+import { type StartProbes, withStartProbes } from './start-probes.ts';
 
 /**
  * Opens one node of a cluster. It resolves once the node has recovered its logs and is listening. Use `node.ready()` to
@@ -60,8 +61,14 @@ import { startNodeMonitor } from './start-monitor.ts';
  * await node.ready();
  */
 export async function openNode<M = unknown>(options: NodeOptions): Promise<Opened<Node, M>> {
-  let config = pinNodePaths(validateNodeOptions(options));
+  const config = pinNodePaths(validateNodeOptions(options));
   await awaitDirectory(config);
+  const node = await withStartProbes(config.monitorListen, (probes) => startNode(config, probes));
+  return typedHandle(node, await definitionOf(config.machine)) as Opened<Node, M>;
+}
+
+async function startNode(given: NodeConfig, probes: StartProbes): Promise<Node> {
+  let config = given;
   if (config.compileEarly) compileEarly();
   const machine = await prepareMachine(config, true);
   const material = await loadNodeTls(config);
@@ -69,18 +76,22 @@ export async function openNode<M = unknown>(options: NodeOptions): Promise<Opene
     config = withClusterLimit(config, joined?.payloadBytesMax);
     return takeDirectory(config, joined);
   });
-  const node = await openHandle(
+  return openHandle(
     directory,
-    () => makeNode(config, directory, material, machine),
+    () => {
+      const node = makeNode(config, directory, material, machine);
+      probes.follow(node);
+      return node;
+    },
     async (node) => {
       await node.join(() => openNodeEndpoint(node, config, (text) => node.warn(text)));
       void hiddenWarning(config).then((text) => text !== undefined && node.warn(text));
       const moved = movedWarning(config.members, node.status().members);
       if (moved !== undefined) node.warn(moved);
+      await probes.close();
       await startNodeMonitor(node, config);
     },
   );
-  return typedHandle(node, await definitionOf(config.machine)) as Opened<Node, M>;
 }
 
 function takeDirectory(config: NodeConfig, joined: JoinedCluster | undefined): OpenedNodeDirectory {

@@ -15,8 +15,11 @@ const HEAP_BYTES_DEFAULT = 2 ** 32;
 export interface TaskThread {
   /** Registers a task. `onError` is called if the thread fails outside a task, for example while it starts. */
   join(onError: (error: unknown) => void): void;
-  /** Calls the `run` function of the module `entry` with a copy of `data`. */
-  run(entry: URL, data: { control: MessagePort }): Promise<void>;
+  /**
+   * Calls the `run` function of the module `entry` with a copy of `data`. A task that blocks the calling thread calls
+   * `onProgress` after each progress message, which would otherwise stay queued until its start has ended.
+   */
+  run(entry: URL, data: { control: MessagePort }, onProgress?: () => void): Promise<void>;
   /** Terminates the thread with this id, which ends all its tasks. Resolves when it has exited. */
   terminate(id: number): Promise<unknown> | undefined;
   /** Resolves when the threads that have died are gone, so that they touch no shared memory any more. */
@@ -93,8 +96,8 @@ function terminateAll(threads: readonly Worker[]): Promise<void> {
 export class CallingThread implements TaskThread {
   join(): void {}
 
-  async run(entry: URL, data: { control: MessagePort }): Promise<void> {
-    const copy = structuredClone(data, { transfer: [data.control] });
+  async run(entry: URL, data: { control: MessagePort }, onProgress?: () => void): Promise<void> {
+    const copy = { ...structuredClone(data, { transfer: [data.control] }), onProgress };
     const task = (await import(entry.href)) as { run(data: unknown): Promise<void> };
     await task.run(copy);
   }

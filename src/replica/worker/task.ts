@@ -23,14 +23,17 @@ import type { WorkerData, WorkerMessage } from './protocol.ts';
 import { SharedLoop } from './shared-loop.ts';
 
 /** Runs a group worker until it is told to stop. The piscina thread pool calls this function as a single long task. */
-export async function run(data: WorkerData): Promise<void> {
+export async function run(data: WorkerData & { onProgress?: () => void }): Promise<void> {
   const words = new Int32Array(data.block);
   beginTask(words, data.ownerEpoch);
   for (let index = 0; index < data.logs.length; index++) {
     Atomics.store(words, logErrorWordOf(index), 0);
     new Float64Array(data.block)[logEndIndexOf(index)] = 0;
   }
-  const post = (message: WorkerMessage): void => data.control.postMessage(message);
+  const post = (message: WorkerMessage): void => {
+    data.control.postMessage(message);
+    if (message.kind === 'progress') data.onProgress?.();
+  };
   longCall.onChange = (isRunning) => void Atomics.store(words, WORKER_LONG_CALL_WORD, isRunning ? 1 : 0);
   const restoreOutput =
     data.isThreadShared === true ? undefined : postOutput((output) => data.control.postMessage(output));

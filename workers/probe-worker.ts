@@ -1,0 +1,38 @@
+/**
+ * The entry point of the thread that answers probes on `monitorListen` until the monitor itself can
+ * (open/start-probes.ts). It is one piscina task.
+ */
+import { createServer } from 'node:http';
+import type { MessagePort } from 'node:worker_threads';
+
+export interface ProbeTask {
+  /** A string describes the current step of the start, and null ends the task. */
+  control: MessagePort;
+  host: string;
+  port: number;
+}
+
+export function run({ control, host, port }: ProbeTask): Promise<void> {
+  let starting = 'opening the data directory';
+  const server = createServer((request, response) => {
+    const isLiveness = request.url?.split('?')[0] === '/healthz';
+    const body = isLiveness ? { ok: true } : { ready: false, withoutLeader: [], withoutSpace: [], starting };
+    response.writeHead(isLiveness ? 200 : 503, { 'content-type': 'application/json', 'cache-control': 'no-store' });
+    response.end(`${JSON.stringify(body)}\n`);
+  });
+  return new Promise((resolve) => {
+    const end = (): void => {
+      control.close();
+      server.close(() => resolve());
+      server.closeAllConnections();
+    };
+    // The monitor reports an address that cannot be used.
+    server.on('error', end);
+    server.listen({ host, port, exclusive: true }, () => {
+      control.on('message', (step: string | null) => {
+        if (step === null) end();
+        else starting = step;
+      });
+    });
+  });
+}
