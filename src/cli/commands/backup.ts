@@ -1,11 +1,15 @@
 /** `synod backup <file>` streams a backup of all shards to a file or to standard output. */
 
+import type { ClusterStatus, NodeStatus, SnapshotStatus } from '../../api/status.ts';
+import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
+import type { HttpClient } from '../../client/remote/http-client.ts';
 import { backupStopped } from '../../engine/backup/offline-source.ts';
 import { writeBackup } from '../../engine/backup/writer.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp, MACHINE_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, FlagError, type FlagValues, parseCall } from '../args/flags.ts';
+import { jsonOf } from '../output/node-view.ts';
 import { Progress, sizeOf } from '../output/progress.ts';
 
 const HELP: CommandHelp = {
@@ -45,7 +49,25 @@ async function partsOf(values: FlagValues): Promise<AsyncIterable<Uint8Array>> {
   if (directory !== undefined) return backupStopped(directory, { machine, until: slotsOf(until ?? '') });
   if (until !== undefined) throw new FlagError('--until', 'requires --directory');
   const client = clientOf(values);
-  return await client.stream('/backup', { timeout: client.timeoutMs });
+  return explained(client, await client.stream('/backup', { timeout: client.timeoutMs }));
+}
+
+/** A node that fails after its response has begun can only end it early, so the cause is read from its status. */
+async function* explained(client: HttpClient, parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  try {
+    yield* parts;
+  } catch (cause) {
+    const status = await jsonOf<NodeStatus | ClusterStatus>(client, '/status').catch(() => undefined);
+    const replicas = status?.shards.flatMap((shard): { snapshot: SnapshotStatus }[] =>
+      'replicas' in shard ? shard.replicas : [shard],
+    );
+    const reason = replicas?.map(({ snapshot }) => snapshot.error).find(Boolean);
+    if (reason === undefined) throw cause;
+    const isFull = /ENOSPC|EDQUOT/.test(reason);
+    const text = `The node cannot write the snapshots for the backup: ${reason}.`;
+    const remedy = `${isFull ? 'Free disk space' : 'Fix that'}, or stop the node and run synod backup with --directory.`;
+    throw new SynodError(isFull ? 'ERR_SYNOD_DISK_FULL' : 'ERR_SYNOD_DIRECTORY', `${text} ${remedy}`, { cause });
+  }
 }
 
 function slotsOf(text: string): Map<number, Slot> {

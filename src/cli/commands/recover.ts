@@ -5,6 +5,7 @@
 
 import type { Member } from '../../config/index.ts';
 import { formatAddress, SETTINGS } from '../../config/index.ts';
+import { listOf } from '../../engine/availability.ts';
 import { forceNewCluster, type Recovery } from '../../engine/backup/force-new-cluster.ts';
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';
@@ -95,8 +96,7 @@ function describeRecovery(recovery: Recovery): string[] {
   return [...known(recovery), '', `${directory} is a new cluster now. ${startOf(directory, machine)}`];
 }
 
-function known({ directory, node, members, workedMs, shards, damages }: Recovery): string[] {
-  const others = members.filter((id) => id !== node).join(', ');
+function known({ directory, node, members, survivors, workedMs, shards, damages }: Recovery): string[] {
   return [
     `${directory} is node ${node} of ${members.join(', ')}, and was last active at ${timeOf({ madeMs: workedMs })} or later.`,
     ...shards.map(({ shard, chosen, held, missing, from }) => {
@@ -104,6 +104,12 @@ function known({ directory, node, members, workedMs, shards, damages }: Recovery
       return `  shard ${shard}: all slots below ${chosen}${more}${from === undefined ? '' : `, from node ${from}`}`;
     }),
     ...damages.map((text) => `  DAMAGE: ${text}`),
-    `Writes that nodes ${others || '-'} acknowledged without this node are lost.`,
+    ...describeLoss(members, survivors),
   ];
+}
+
+export function describeLoss(members: readonly number[], survivors: readonly number[]): string[] {
+  const absent = members.filter((id) => !survivors.includes(id));
+  if (absent.length === 0) return [];
+  return [`Writes that only ${listOf('node', absent)} ${absent.length === 1 ? 'holds' : 'hold'} are lost.`];
 }

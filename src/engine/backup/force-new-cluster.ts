@@ -54,6 +54,8 @@ export interface Recovery {
   node: number;
   /** The members of the old cluster. */
   members: readonly number[];
+  /** The nodes whose directories were read, including `node`. */
+  survivors: readonly number[];
   /** The name of the node's built-in state machine, or '' for a user machine. */
   machine: string;
   /** When the node last recorded activity, in milliseconds since 1970. */
@@ -83,7 +85,8 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
     const { directory, nodeId: node, voterIds: members, workedMs } = dataDir;
     const [{ machine }] = replicas;
     const damages = replicas.flatMap((replica) => replica.damages);
-    const recovery = { directory, node, members, machine, workedMs, shards: furthest(replicas), damages };
+    const survivors = dataDirs.map(({ nodeId }) => nodeId);
+    const recovery = { directory, node, members, survivors, machine, workedMs, shards: furthest(replicas), damages };
     if (recovery.shards.every(({ held }) => held === 0))
       throw mismatch(
         `${directory} holds no state, so the new cluster would be empty. Use the directory of another node.`,

@@ -88,4 +88,26 @@ withFullDevice('a full standard output is reported in one line', async ({ target
   assert.match(String(errors?.join('')), /^synod: .*(ENOSPC|no space).*\n$/);
 });
 
+test('a backup that ends early blames the full disk of the node, if its snapshots fail for that reason', async ({
+  root,
+  target,
+  endpoint,
+}) => {
+  const backup = await backupOf(new KvShard());
+  target.backupParts = async function* () {
+    yield backup.subarray(0, backup.indexOf(10) + 1);
+    throw new Error('no snapshot');
+  };
+  for (const [error, code] of [
+    ['ENOSPC: no space left on device, write', 'ERR_SYNOD_DISK_FULL'],
+    ['EACCES: permission denied', 'ERR_SYNOD_DIRECTORY'],
+    [undefined, 'ERR_SYNOD_UNREACHABLE'],
+  ] as const) {
+    const shard = { shard: 0, leader: 1, error: undefined, snapshot: { error } };
+    target.state = { id: 1, shards: [shard] };
+    assert.match((await run(endpoint, root, 'file')).stderr, `${code}: `);
+    assert.equal(readdirSync(root), []);
+  }
+});
+
 test.run();

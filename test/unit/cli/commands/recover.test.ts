@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { describeLoss } from '../../../../src/cli/commands/recover.ts';
 import { runCli } from '../../../support/run-cli.ts';
 import { unpackFixture } from '../../../support/stored-directory.ts';
 
@@ -27,6 +28,12 @@ test('recover reports what is stored and what is lost, and creates a cluster onl
   } finally {
     rmSync(directory, { recursive: true });
   }
+});
+
+test('the writes of a survivor given with --with are not called lost', () => {
+  assert.equal(describeLoss([1, 2, 3], [1]), ['Writes that only nodes 2 and 3 hold are lost.']);
+  assert.equal(describeLoss([1, 2, 3], [1, 2]), ['Writes that only node 3 holds are lost.']);
+  assert.equal(describeLoss([1], [1]), []);
 });
 
 test.run();
