@@ -51,7 +51,10 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
   };
   // The monitor's server also exports the metrics of the client endpoint, because Prometheus scrapes only the monitor.
   const ownMetrics = node.clientUrl === undefined ? undefined : () => node.clientMetrics();
-  await watch(node, config.monitorListen, source, { ownMetrics });
+  await watch(node, config.monitorListen, source, { ownMetrics }, () => {
+    const linked = node.links.flatMap((link) => (link.state === 'up' ? [link.node] : []));
+    return exchange.refresh(node.entries.flatMap(({ id, place }) => (linked.includes(id) ? [place] : [])));
+  });
 }
 
 /**
@@ -77,6 +80,9 @@ function startStatusExchange(
     now: () => performance.now(),
   });
   node.onNews = (member, bytes) => exchange.take(member, bytes);
+  node.on('link', (link) => {
+    for (const { id, place } of node.entries) if (id === link.node) exchange.forget(place);
+  });
   return exchange;
 }
 
@@ -92,17 +98,26 @@ function portFor(host: string, url: string | undefined): number {
 
 /**
  * Registers health metrics for the cluster or node, and starts the monitor's HTTP server unless `listen` is 'off'. The
- * server closes when the cluster or node closes.
+ * server closes when the cluster or node closes. `askPeers` fetches the reports for an assessment on demand.
  */
 export async function watch(
   handle: Cluster | Node,
   listen: Address | 'off',
   source: MonitorSource,
   more: Pick<MonitorServerOptions, 'obey' | 'ownMetrics'> = {},
+  askPeers?: () => Promise<void>,
 ): Promise<void> {
   // If no monitor server runs, nothing assesses health periodically. This monitor then assesses it on demand, whenever
-  // the application's metrics registry is scraped.
+  // the application's metrics registry is scraped or a client asks for the overview.
   const onDemand = new Monitor(source);
+  handle.assess = async () => {
+    await askPeers?.();
+    const replicas = handle
+      .status()
+      .shards.flatMap((shard): { commitWatermark: number }[] => ('replicas' in shard ? shard.replicas : [shard]));
+    if (replicas.some(({ commitWatermark }) => commitWatermark > 0)) onDemand.markServed();
+    return onDemand.look(Date.now());
+  };
   healthSamples.set(handle, () => [
     ...overviewSamples((handle.monitor?.overview as Overview | undefined) ?? onDemand.look(Date.now())),
     ...refusalSamples(more.ownMetrics?.() ?? ''),

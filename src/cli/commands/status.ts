@@ -2,10 +2,10 @@
 
 import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { HttpClient } from '../../client/remote/http-client.ts';
-import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';
+import { HttpClient } from '../../client/remote/http-client.ts';
+import { CLIENT_FLAGS, type CommandHelp, clientOf, clientOptionsOf, commandHelp } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
-import { type FlagSetting, numberIn, parseCall } from '../args/flags.ts';
+import { type FlagSetting, type FlagValues, numberIn, parseCall } from '../args/flags.ts';
 import { sentenceOf } from '../output/node-view.ts';
 import { Progress } from '../output/progress.ts';
 import { statusTable } from '../output/status-table.ts';
@@ -19,7 +19,7 @@ const OWN_FLAGS: readonly FlagSetting[] = [
     name: 'wait',
     default: undefined,
     ...numberIn(0, WAIT_S_MAX),
-    doc: 'first wait up to this many seconds until the node is ready',
+    doc: 'first wait up to this many seconds until every node of --url is ready',
   },
   {
     name: 'ready',
@@ -51,7 +51,7 @@ export async function runStatus(args: readonly string[]): Promise<number> {
   const client = clientOf(values);
   const isJson = values['json'] === true;
   const wait = values['wait'] as number | undefined;
-  if (wait !== undefined) await waitUntilReady(client, wait * MS_PER_S);
+  if (wait !== undefined) await waitUntilReady(clientsOfEach(values), wait * MS_PER_S);
   if (values['ready'] === true) return await printReadiness(client, isJson);
   if (values['metrics'] === true) {
     process.stdout.write(await client.get('/metrics'));
@@ -74,13 +74,19 @@ async function printReadiness(client: HttpClient, isJson: boolean): Promise<numb
   return failure === undefined ? EXIT_OK : EXIT_NO;
 }
 
-/** Polls until the node is ready. After `waitMs`, it throws the error from the last readiness check. */
-async function waitUntilReady(client: HttpClient, waitMs: number): Promise<void> {
+/** Returns one client for each address, so that no node answers in place of another. */
+function clientsOfEach(values: FlagValues): HttpClient[] {
+  const options = clientOptionsOf(values);
+  return options.urls.map((url) => new HttpClient({ ...options, urls: [url] }));
+}
+
+/** Polls until all nodes are ready at once. After `waitMs`, it throws the error of the first one that is not. */
+async function waitUntilReady(clients: readonly HttpClient[], waitMs: number): Promise<void> {
   const progress = new Progress();
   const deadline = performance.now() + waitMs;
   try {
     for (;;) {
-      const failure = await whyNotReady(client);
+      const failure = (await Promise.all(clients.map(whyNotReady))).find(Boolean);
       if (failure === undefined) return;
       if (performance.now() > deadline) throw failure;
       progress.update(() => failure.message);

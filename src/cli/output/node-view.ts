@@ -1,6 +1,6 @@
 /**
- * Fetches a node's health for `synod top` and `synod status`. It uses the node's `/overview` route if monitoring is
- * enabled there, and otherwise derives the health from `/status`.
+ * Fetches a node's health for `synod top` and `synod status`. It uses the node's `/overview` route. An earlier
+ * release may lack that, and its health is then derived from `/status`, which has no reports of the other members.
  */
 
 import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
@@ -49,8 +49,7 @@ function viewOfStatus(status: ClusterStatus | NodeStatus): NodeView {
 }
 
 /**
- * Fetches the node's health overview. Returns undefined if monitoring is not enabled on the node, or if its version has
- * no `/overview` route.
+ * Fetches the node's health overview. Returns undefined if the node has none.
  */
 async function overviewOf(client: HttpClient): Promise<Overview | undefined> {
   try {

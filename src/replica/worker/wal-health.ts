@@ -44,6 +44,9 @@ const HAND_OVER_TICKS = 4 * HEARTBEAT_TICKS;
  */
 const PAUSES = 3;
 
+/** A write that takes this many ticks makes the WAL slow even on a follower, which cannot compare its disk with others. */
+export const STALLED_TICKS = 500;
+
 /**
  * Transfers the leadership of every group that this replica leads to the best successor. Quiesced groups are included
  * only if `isUrgent` is true.
@@ -120,7 +123,8 @@ export class WalHealthMonitor {
     this.#mayTime = true;
     this.#takeSample();
     if (this.#state === LOG_FAILED) return;
-    const isSlow = this.#tick <= this.#slowUntil;
+    const isStalled = this.#sampleTick >= 0 && this.#tick - this.#sampleTick >= STALLED_TICKS;
+    const isSlow = isStalled || this.#tick <= this.#slowUntil;
     this.#become(this.#log.isFull ? LOG_FULL : isSlow ? LOG_SLOW : LOG_HEALTHY);
     this.#bear(this.#state !== LOG_HEALTHY || this.#tick <= this.#haltingUntil);
     if (this.#isBurdened && this.#tick >= this.#handOverTick) this.handOver();

@@ -44,6 +44,8 @@ export interface ClientTarget {
    * set.
    */
   readonly overview?: object | undefined;
+  /** Assesses the cluster's health on request. It is used if there is no `overview`. */
+  readonly assess?: (() => Promise<object>) | undefined;
   /** Returns Prometheus text. */
   metrics(): string;
   /**

@@ -119,7 +119,11 @@ const OVERVIEW_SCHEMAS = {
       ...each('flushMs behind free certificateEnd snapshotAgeMs', orNull(NUMBER)),
       unlinked: INTEGERS,
     },
-    { isNonVoting: BOOLEAN },
+    {
+      ...each('isNonVoting isUnsettled', BOOLEAN),
+      fault: words('forked', 'diverged', 'stopped'),
+      mismatch: words('history', 'state'),
+    },
   ),
   Overview: object({
     level: LEVEL,

@@ -2,6 +2,7 @@
  * Summarizes a cluster's health in one sentence: whether it serves, which members are missing, and how many more may
  * fail. The dashboard, `synod top`, `synod status` and the alerts all use this assessment, so they agree.
  */
+import { describeFaults, joined, replicaProblems } from './faults.ts';
 import type { LogState, MemberOverview, Problem, Verdict } from './overview.ts';
 
 export interface HealthInput {
@@ -40,23 +41,33 @@ export function assessHealth(cluster: HealthInput): Verdict {
     ...nodes.flatMap((node) => checkCertificateExpiry(node, at)),
   ];
   problems.sort((left, right) => right.since - left.since);
-  const say = (level: Verdict['level'], title: string, text: string): Verdict => ({
+  const faults = describeFaults(nodes);
+  const say = (level: Verdict['level'], headline: string, text: string): Verdict => ({
     level,
-    title,
+    title: [headline, ...faults].join(', '),
     text,
     voting,
     needed,
     problems,
   });
 
-  if (cluster.isStarting && leaderless > 0) {
+  if (cluster.isStarting && leaderless > 0 && faults.length === 0) {
     return say(
       'wait',
       'Starting',
       `${shards - leaderless} of ${shards} shards have a leader. Commands for the others wait.`,
     );
   }
-  if (voting < needed) return say('bad', 'Not serving', withoutQuorum(cluster, needed - voting));
+  const advice = nodes.flatMap((node) => (node.state === 'down' ? [] : replicaProblems(node, '')))[0]?.why;
+  if (voting < needed) {
+    // The shards that have not stopped may still have their majority.
+    const isPartial = shards > 1 && nodes.filter(isRunningVoter).length >= needed;
+    const text = advice === undefined ? withoutQuorum(cluster, needed - voting) : `Writes are blocked. ${advice}`;
+    return isPartial ? say('bad', 'Not serving every shard', advice ?? text) : say('bad', 'Not serving', text);
+  }
+  // A leader may keep its role although the members that it needs ignore it.
+  if (nodes.some(({ mismatch }) => mismatch === 'history') && !nodes.some(({ fault }) => fault === 'forked'))
+    return say('bad', 'Writes may be blocked', advice ?? '');
   const missing = nodes.filter(({ state }) => state !== 'up').map(({ name }) => name);
   const title = missing.length > 0 ? `Serving without ${joined(missing)}` : 'Serving';
   if (leaderless === shards) {
@@ -68,11 +79,13 @@ export function assessHealth(cluster: HealthInput): Verdict {
   if (leaderless > 0) {
     return say('warn', title, `${leaderless} of ${shards} shards are electing a leader. The others are serving.`);
   }
-  const spare = nodes.length === 1 ? `It is the only ${kind}.` : describeFaultTolerance(kind, voting - needed, nodes);
-  if (missing.length > 0) return say('warn', title, `Every shard has a leader. ${spare}`);
+  const spare = nodes.length === 1 ? `It is the only ${kind}.` : describeFaultTolerance(kind, nodes);
+  if (advice !== undefined) return say('warn', title, `${advice} ${spare}`);
+  if (missing.length > 0 || faults.length > 0) return say('warn', title, `Every shard has a leader. ${spare}`);
   const problem = describeWorstProblem(nodes, at);
   if (problem !== undefined) return say('warn', `Serving, ${problem[0]}`, `${problem[1]} ${spare}`);
-  return say('ok', title, `Every shard has a leader, every ${kind} is up. ${spare}`);
+  const presence = nodes.every(({ isHeard }) => isHeard) ? 'up' : 'connected';
+  return say('ok', title, `Every shard has a leader, every ${kind} is ${presence}. ${spare}`);
 }
 
 /**
@@ -81,8 +94,8 @@ export function assessHealth(cluster: HealthInput): Verdict {
  */
 function describeWorstProblem(nodes: readonly MemberOverview[], at: number): [string, string] | undefined {
   const led = 'Every shard has a leader.';
-  const unhealthy = nodes.find(({ log }) => log !== 'sound');
-  if (unhealthy !== undefined) return [`${unhealthy.name} has ${LOG_WORDS[unhealthy.log]}`, led];
+  const slow = nodes.find(({ log }) => log === 'slow');
+  if (slow !== undefined) return [`${slow.name} has a slow disk`, led];
   const learning = nodes.find(({ votes }) => !votes);
   if (learning !== undefined) {
     const lag = learning.behind ? `It is ${learning.behind.toLocaleString('en-US')} slots behind, and` : 'It';
@@ -97,16 +110,23 @@ function describeWorstProblem(nodes: readonly MemberOverview[], at: number): [st
   return ending === undefined ? undefined : [`${ending.what}`, led];
 }
 
-const LOG_WORDS: Readonly<Record<LogState, string>> = {
-  sound: 'a healthy disk',
-  full: 'a full disk',
-  slow: 'a slow disk',
-  failed: 'a failed disk',
-};
+/** True if the member has a vote and a usable disk, even if one of its shards has stopped. */
+function isRunningVoter({ state, log, votes, isNonVoting, fault }: MemberOverview): boolean {
+  const hasVote = votes || fault !== undefined;
+  return isNonVoting !== true && state === 'up' && hasVote && log !== 'full' && log !== 'failed';
+}
 
-/** True if the member can count toward a majority for a write. */
-function isVoting({ state, log, votes, isNonVoting }: MemberOverview): boolean {
-  return isNonVoting !== true && state === 'up' && votes && log !== 'full' && log !== 'failed';
+/** True unless the member is known not to count toward a majority in some shard. */
+function isVoting(member: MemberOverview): boolean {
+  return isRunningVoter(member) && member.fault === undefined;
+}
+
+/** Returns why a voting member cannot be relied on to keep every shard's majority, or undefined if it can. */
+function doubtAbout({ name, isHeard, isUnsettled, log, mismatch }: MemberOverview): string | undefined {
+  if (!isHeard) return `${name} has not reported whether it votes`;
+  if (isUnsettled === true) return `${name} waits for a leader or a membership change`;
+  if (log === 'slow') return `the disk of ${name} may have stalled`;
+  return mismatch === 'history' ? `${name} ignores another member` : undefined;
 }
 
 function majorityOf(nodes: readonly MemberOverview[]): number {
@@ -118,11 +138,18 @@ function withoutQuorum({ kind }: HealthInput, missing: number): string {
   return `Writes are blocked until ${more} available. Stale reads still work, and no acknowledged write is lost.`;
 }
 
-function describeFaultTolerance(kind: string, spare: number, nodes: readonly MemberOverview[]): string {
+/** Says how many members may fail. Operators act on that promise, so it counts only voters about which there is no doubt. */
+function describeFaultTolerance(kind: string, nodes: readonly MemberOverview[]): string {
   const voter = nodes.some(({ isNonVoting }) => isNonVoting) ? `voting ${kind}` : kind;
-  if (spare === 0) return `No other ${voter} may fail now.`;
-  const bridges = findSinglePointsOfFailure(nodes);
+  const needed = majorityOf(nodes);
+  const voting = nodes.filter(isVoting);
+  if (voting.length === needed) return `No other ${voter} may fail now.`;
+  const bridges = findSinglePointsOfFailure(nodes, voting);
   if (bridges.length > 0) return `Writes will block if ${bridges.join(' or ')} fails.`;
+  const reliable = voting.filter((member) => doubtAbout(member) === undefined);
+  const spare = reliable.length - needed;
+  if (spare <= 0 || findSinglePointsOfFailure(nodes, reliable).length > 0)
+    return `Stopping a ${voter} could block writes, because ${voting.map(doubtAbout).find(Boolean)}.`;
   // If network links are broken, some combinations of two failed members may cost the quorum. The message then promises
   // to survive only one failure.
   return spare === 1 || findBrokenLinks(nodes).length > 0
@@ -132,11 +159,10 @@ function describeFaultTolerance(kind: string, spare: number, nodes: readonly Mem
 
 /**
  * Returns the names of the members that are single points of failure because of broken links. If such a member failed,
- * none of the other members could reach a majority.
+ * none of the other members in `voting` could reach a majority.
  */
-function findSinglePointsOfFailure(nodes: readonly MemberOverview[]): string[] {
+function findSinglePointsOfFailure(nodes: readonly MemberOverview[], voting: readonly MemberOverview[]): string[] {
   const needed = majorityOf(nodes);
-  const voting = nodes.filter(isVoting);
   const reaches = (one: MemberOverview, other: MemberOverview): boolean =>
     !one.unlinked.includes(nodes.indexOf(other)) && !other.unlinked.includes(nodes.indexOf(one));
   const isBridge = (gone: MemberOverview): boolean => {
@@ -144,10 +170,6 @@ function findSinglePointsOfFailure(nodes: readonly MemberOverview[]): string[] {
     return !left.some((leader) => left.filter((other) => other === leader || reaches(leader, other)).length >= needed);
   };
   return voting.filter(isBridge).map(({ name }) => name);
-}
-
-function joined(names: readonly string[]): string {
-  return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
 }
 
 const whereOf = ({ address }: MemberOverview): string =>
@@ -173,7 +195,8 @@ function problemsOf(member: MemberOverview): Problem[] {
     return [{ level: 'bad', since, what: `${name} is down`, why, where, command: probeCommand(member) }];
   }
   const advice = LOG_ADVICE[log];
-  return advice === undefined ? [] : [{ ...advice, since, what: `${name}: disk ${log}`, where }];
+  const disk = advice === undefined ? [] : [{ ...advice, since, what: `${name}: disk ${log}`, where }];
+  return [...replicaProblems(member, where), ...disk];
 }
 
 /** Returns the members that are running, but to which the given member has no network link. */

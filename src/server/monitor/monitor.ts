@@ -92,6 +92,11 @@ export class Monitor {
     return () => this.#listeners.delete(listener);
   }
 
+  /** Ends the start, for a monitor that does not look regularly and so may have missed the first leaders. */
+  markServed(): void {
+    this.#hadLeaders = true;
+  }
+
   look(now: number): Overview {
     const observation = this.#source.observe();
     const overview = this.#describe(now, observation);

@@ -8,8 +8,10 @@ import { readFileSync } from 'node:fs';
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
 import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../../api/status.ts';
 import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
+import { GROUP_ERROR_FORKED, GROUP_ERROR_NONDETERMINISTIC } from '../../platform/memory/layout.ts';
+import { faultOf } from './faults.ts';
 import type { Observation } from './monitor.ts';
-import type { LogState, Overview } from './overview.ts';
+import type { Fault, LogState, Overview } from './overview.ts';
 
 export type Member = Observation['nodes'][number];
 /**
@@ -60,7 +62,9 @@ export function observeCluster(
       0,
     );
     const unlinked = unlinkedOf(replica);
-    return { ...describeMember(workers, parts), name: `replica ${replica}`, behind, free, unlinked };
+    const faults = status.shards.map(({ error, replicas }) => faultOfCode(replicas[replica]?.error) ?? faultOf(error));
+    const member = { ...describeMember(workers, parts), ...conditionOf(faults, status.shards) };
+    return { ...member, name: `replica ${replica}`, behind, free, unlinked };
   });
   const commands = status.shards.reduce(
     (sum, { replicas }) => sum + Math.max(0, ...replicas.map((part) => part.commands)),
@@ -111,8 +115,7 @@ export function observeNode(
     const entry = status.members?.find((member) => member.id === id);
     const isNonVoting = entry?.votes === false;
     const identity = { name: `node ${id}`, ...(isNonVoting && { isNonVoting }) };
-    if (id === status.id)
-      return { ...describeMember(status.workers, status.shards), free, ...own, ...identity, unlinked: indexesOf(away) };
+    if (id === status.id) return { ...describeSelf(status), free, ...own, ...identity, unlinked: indexesOf(away) };
     const { member = {}, unlinked = [] } = reports[index] ?? {};
     const isUp = !away.includes(id) || isSeen(id);
     const link = status.links.find(({ node }) => node === id);
@@ -147,6 +150,40 @@ export function observeNode(
   };
 }
 
+/** Describes a node from its own status. Its peers receive the same description in its report. */
+export function describeSelf(status: NodeStatus): Member {
+  const { workers, shards, withoutVote = [], isChanging, isExcluded } = status;
+  const member = describeMember(workers, shards);
+  const faults = shards.map(({ error }) => faultOf(error));
+  const isUnsettled = isChanging || shards.some(({ leader }) => leader === 0);
+  return {
+    ...member,
+    ...conditionOf(faults, shards),
+    ...(isUnsettled && { isUnsettled }),
+    votes: member.votes && withoutVote.length === 0 && isExcluded !== true,
+  };
+}
+
+/** The worst first. */
+export const FAULTS: readonly Fault[] = ['forked', 'diverged', 'stopped'];
+
+function faultOfCode(code = 0): Fault | undefined {
+  if (code === GROUP_ERROR_FORKED) return 'forked';
+  if (code === GROUP_ERROR_NONDETERMINISTIC) return 'diverged';
+  return code === 0 ? undefined : 'stopped';
+}
+
+/** Returns the worst of a member's faults, and the worst mismatch that its shards report. */
+function conditionOf(
+  faults: readonly (Fault | undefined)[],
+  shards: readonly { shard: number; isForked?: boolean | undefined; divergence?: string | undefined }[],
+): Pick<Member, 'fault' | 'mismatch'> {
+  const fault = FAULTS.find((one) => faults.includes(one));
+  const hasDiverged = shards.some(({ divergence }) => divergence !== undefined);
+  const mismatch = shards.some(({ isForked }) => isForked) ? 'history' : hasDiverged ? 'state' : undefined;
+  return { ...(fault && { fault }), ...(mismatch && { mismatch }) };
+}
+
 /** `keys` has the number of keys in each shard. The status of an earlier release has no `memory`. */
 function memoryOf({ memory }: Partial<Pick<NodeStatus, 'memory'>>, keys: number[]): Pick<Observation, 'memory'> {
   if (memory === undefined) return {};
@@ -159,7 +196,10 @@ export function unlinkedIds({ links }: Pick<NodeStatus, 'links'>): number[] {
   return links.filter(({ state }) => state !== 'up').map(({ node }) => node);
 }
 
-/** The placeholder values for a node that has sent no recent status report. */
+/**
+ * The placeholder values for a node that has sent no recent status report. They raise no alarm, and `isHeard` keeps the
+ * health summary from relying on them.
+ */
 const UNREPORTED: Member = {
   name: '',
   address: '',

@@ -9,6 +9,8 @@
 export type Level = 'ok' | 'wait' | 'warn' | 'bad';
 export type MemberState = 'up' | 'down' | 'starting';
 export type LogState = 'sound' | 'full' | 'slow' | 'failed';
+/** Why a shard has stopped on a member: its log differs from the others', its state does, or anything else. */
+export type Fault = 'forked' | 'diverged' | 'stopped';
 
 /** A node, or a replica of an in-process cluster. */
 export interface MemberOverview {
@@ -20,10 +22,17 @@ export interface MemberOverview {
   state: MemberState;
   since: number;
   log: LogState;
-  /**
-   * False while the member is rejoining and must not vote, because it may have lost the record of its earlier votes.
-   */
+  /** False while the member does not vote in some shard, because it is rejoining, unverified or far behind. */
   votes: boolean;
+  /**
+   * True while the member lacks a leader for some shard, or its membership is changing. It may then be further behind
+   * than it knows.
+   */
+  isUnsettled?: boolean;
+  /** Present if a shard has stopped on the member. */
+  fault?: Fault;
+  /** Present if the member keeps running although its log or state differs from that of another member. */
+  mismatch?: 'history' | 'state';
   /** True for a non-voting member (a standby or a learner). Such a member is left out of all quorum counts. */
   isNonVoting?: boolean;
   /**

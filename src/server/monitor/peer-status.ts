@@ -1,6 +1,7 @@
 /**
  * Exchanges status reports between nodes, so that one node's dashboard can show every node. Reports are sent only on
- * request, and a node with a monitor requests them once a second.
+ * request, and a node with a monitor requests them once a second. Any other node requests them when it is asked for its
+ * health.
  *
  *   local monitor ── request ──▶ each other node ── its report ──▶ local monitor
  *
@@ -8,7 +9,7 @@
  * may send more or fewer fields.
  */
 import type { NodeStatus } from '../../api/status.ts';
-import { describeMember, type Member, type PeerStatus, unlinkedIds } from './observe.ts';
+import { describeSelf, FAULTS, type Member, type PeerStatus, unlinkedIds } from './observe.ts';
 import type { LogState, MemberState } from './overview.ts';
 
 /** A peer's status report is ignored once it is older than this. */
@@ -20,6 +21,8 @@ const REPORT_AGE_MS_MAX = 3500;
 const NOTICED_MS = 2500;
 /** This node's encoded status report is cached for this long and sent to every peer that requests it. */
 const FRESH_MS = 500;
+/** How long `refresh` waits for a peer that is connected but does not answer. */
+const ANSWER_MS = 1000;
 const PORT_MAX = 65_535;
 
 /**
@@ -58,6 +61,10 @@ export class PeerStatusExchange {
   readonly #ports: PeerStatusPorts;
   readonly #reports: (PeerReport | undefined)[] = [];
   #asked: Slots = { chosen: 0, applied: 0 };
+  /** This node's membership epoch at its last request. */
+  #epoch = 0;
+  /** The pending calls of `refresh`, each of which is told the index of every member that answers. */
+  readonly #waiting = new Set<(member: number) => void>();
   /** When this node lost its link to each other node, by id. */
   readonly #linkLostMs = new Map<number, number>();
   #cachedReport: { atMs: number; bytes: Uint8Array } | undefined;
@@ -70,7 +77,8 @@ export class PeerStatusExchange {
    * Requests a status report from every other node. It also records this node's current log progress, against which the
    * reports are compared to find out which node lags.
    */
-  requestReports(own: Pick<NodeStatus, 'shards' | 'links'>): void {
+  requestReports(own: Pick<NodeStatus, 'shards' | 'links' | 'epoch'>): void {
+    this.#epoch = own.epoch;
     this.#asked = slotsOf(own);
     const apart = unlinkedIds(own);
     for (const id of this.#linkLostMs.keys()) if (!apart.includes(id)) this.#linkLostMs.delete(id);
@@ -78,6 +86,30 @@ export class PeerStatusExchange {
     const request = encode({ ask: true });
     for (let member = 0; member < this.#ports.members; member++)
       if (member !== this.#ports.self) this.#ports.send(member, request);
+  }
+
+  /** Requests new reports, and resolves once the members with these indices have answered or have had time to. */
+  refresh(members: readonly number[]): Promise<void> {
+    const silent = new Set(members);
+    return new Promise((resolve) => {
+      const end = (): void => {
+        clearTimeout(timer);
+        this.#waiting.delete(onAnswer);
+        for (const member of silent) this.forget(member);
+        resolve();
+      };
+      const onAnswer = (member: number): void => {
+        if (silent.delete(member) && silent.size === 0) end();
+      };
+      const timer = setTimeout(end, silent.size === 0 ? 0 : ANSWER_MS);
+      this.#waiting.add(onAnswer);
+      this.requestReports(this.#ports.status());
+    });
+  }
+
+  /** Discards a member's report. After its link has changed, the report may describe a process that has ended. */
+  forget(member: number): void {
+    this.#reports[member] = undefined;
   }
 
   /**
@@ -93,12 +125,16 @@ export class PeerStatusExchange {
     const { chosen, applied } = { chosen: numberOf(message['chosen']), applied: numberOf(message['applied']) };
     const port = numberOf(message['monitorPort']);
     const url = port > 0 && port <= PORT_MAX ? this.#ports.urlOf(member, port) : null;
+    // Members of different epochs disagree about who votes. Release 0.4 reports no epoch.
+    const isUnsettled = message['isUnsettled'] === true || (message['epoch'] ?? this.#epoch) !== this.#epoch;
+    const behind = Math.max(0, this.#asked.chosen - applied);
     this.#reports[member] = {
       atMs: this.#ports.now(),
       ahead: Math.max(0, chosen - this.#asked.applied),
       unlinked: Array.isArray(message['unlinked']) ? message['unlinked'].map(numberOf) : [],
-      member: { ...rowOf(message), url, behind: Math.max(0, this.#asked.chosen - applied), isHeard: true },
+      member: { ...rowOf(message), ...(isUnsettled && { isUnsettled }), url, behind, isHeard: true },
     };
+    for (const onAnswer of this.#waiting) onAnswer(member);
   }
 
   /** Returns each member's status report by member index, or undefined for a member without a recent one. */
@@ -132,12 +168,13 @@ export class PeerStatusExchange {
     const atMs = now();
     if (this.#cachedReport !== undefined && atMs - this.#cachedReport.atMs < FRESH_MS) return this.#cachedReport.bytes;
     const known = status();
-    const { state, log, votes, flushMs, logBytes, kept, restarts, snapshotAgeMs } = describeMember(
-      known.workers,
-      known.shards,
-    );
+    const self = describeSelf(known);
+    const { state, log, flushMs, logBytes, kept, restarts, snapshotAgeMs, isUnsettled, fault, mismatch } = self;
+    // Release 0.4 does not read `fault`.
+    const votes = self.votes && fault === undefined;
     const row = { state, log, votes, flushMs, logBytes, kept, restarts, snapshotAgeMs };
     const bytes = encode({
+      ...{ isUnsettled, fault, mismatch, epoch: known.epoch },
       ...{ ...row, ...slotsOf(known), free: free(), monitorPort: monitorPort() },
       certificateEnd: certificateEnd(),
       unlinked: unlinkedIds(known),
@@ -172,10 +209,15 @@ function decode(bytes: Uint8Array): Record<string, unknown> {
 
 const STATES: readonly MemberState[] = ['up', 'starting'];
 const LOGS: readonly LogState[] = ['sound', 'full', 'slow', 'failed'];
+const MISMATCHES = ['history', 'state'] as const;
 
 function rowOf(message: Record<string, unknown>): Partial<Member> {
   const figure = (name: string): number | null => (typeof message[name] === 'number' ? numberOf(message[name]) : null);
+  const fault = FAULTS.find((one) => one === message['fault']);
+  const mismatch = MISMATCHES.find((one) => one === message['mismatch']);
   return {
+    ...(fault && { fault }),
+    ...(mismatch && { mismatch }),
     state: STATES.find((state) => state === message['state']) ?? 'up',
     log: LOGS.find((log) => log === message['log']) ?? 'sound',
     votes: message['votes'] !== false,

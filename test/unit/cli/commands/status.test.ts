@@ -55,4 +55,28 @@ test('--wait ends when the node is ready or the time is up', async () => {
   assert.ok(asked >= 4);
 });
 
+test('--wait waits for every listed address', async () => {
+  const other = Object.assign(new FakeTarget(), { state: UNREADY });
+  const listen = { host: '127.0.0.1', port: 0 };
+  const second = await HttpServer.open({ target: other, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+  const wait = (seconds: string) => runCli(['status', '--wait', seconds, '--url', `${endpoint.url},${second.url}`]);
+  try {
+    const { code, stderr } = await wait('0.1');
+    assert.is(code, 3);
+    assert.match(stderr, `${second.url} is not ready`);
+    other.state = READY;
+    assert.is((await wait('60')).code, 0);
+  } finally {
+    await second.close();
+  }
+});
+
+test('a node that has no report from its peer promises no spare node', async () => {
+  target.state = { ...READY, links: [...LINKS, { node: 3, state: 'up' }] } as TargetStatus;
+  assert.match(
+    (await run()).stdout,
+    /^Serving\. .* could block writes, because node 1 has not reported whether it votes\.$/m,
+  );
+});
+
 test.run();

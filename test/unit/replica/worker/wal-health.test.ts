@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { HEARTBEAT_TICKS, SLOW_LOG_PAUSE_TICKS, SLOW_LOG_TICKS } from '../../../../src/base/limits.ts';
 import { LOG_FAILED, LOG_FULL, LOG_HEALTHY, LOG_SLOW } from '../../../../src/platform/memory/layout.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
-import { WalHealthMonitor } from '../../../../src/replica/worker/wal-health.ts';
+import { STALLED_TICKS, WalHealthMonitor } from '../../../../src/replica/worker/wal-health.ts';
 import type { Wal } from '../../../../src/storage/wal/wal.ts';
 
 const test = suite('replica/worker/wal-health');
@@ -156,6 +156,19 @@ test('a failed log transfers its leaderships at once', () => {
   assert.equal([states, led.transfers], [[LOG_FAILED], [2]]);
   ticks(3);
   assert.equal(states, [LOG_FAILED], 'for good');
+});
+
+test('a stalled write makes the log of a follower slow until it completes', () => {
+  const { log, led, states, ticks } = make();
+  led.driver.replica.isLeader = false;
+  log.appendedPosition += 1;
+  ticks(STALLED_TICKS);
+  assert.equal(states, []);
+  ticks(1);
+  assert.equal(states, [LOG_SLOW]);
+  log.durablePosition += 1;
+  ticks(1);
+  assert.equal(states, [LOG_SLOW, LOG_HEALTHY]);
 });
 
 test.run();

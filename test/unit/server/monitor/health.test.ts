@@ -63,7 +63,11 @@ test('a cluster without a majority is not serving, and down, full, failed or rej
   const losses: Partial<MemberOverview>[] = [{ state: 'down' }, { log: 'full' }, { log: 'failed' }, { votes: false }];
   for (const loss of losses) {
     const verdict = assessHealth(cluster({}, loss, { state: 'down' }));
-    assert.equal([verdict.level, verdict.title, verdict.voting], ['bad', 'Not serving', 1], JSON.stringify(loss));
+    assert.equal(
+      [verdict.level, verdict.title.split(',')[0], verdict.voting],
+      ['bad', 'Not serving', 1],
+      JSON.stringify(loss),
+    );
     assert.match(verdict.text, /blocked until one more node is available/);
   }
 });
@@ -141,6 +145,46 @@ test('an excluded node says so, and does not claim that its writes are safe', ()
   const verdict = assessHealth(cluster({ isExcluded: true }, {}, { state: 'down' }, { state: 'down' }));
   assert.equal([verdict.level, verdict.title], ['bad', 'Excluded']);
   assert.match(verdict.text, /may lack writes that only this node holds/);
+});
+
+test('no failure is promised on the strength of a member that has not reported, is unsettled or has a slow disk', () => {
+  const doubts: Partial<MemberOverview>[] = [{ isHeard: false }, { isUnsettled: true }, { log: 'slow' }];
+  for (const doubt of doubts) {
+    const { text, voting } = assessHealth(cluster({}, {}, doubt));
+    assert.match(text, /Stopping a node could block writes, because .*node 2/);
+    assert.is(voting, 3, 'a doubt raises no alert');
+    const nodes = [1, 2, 3, 4, 5].map((id) => member(id, id === 2 ? doubt : {}));
+    assert.match(assessHealth(cluster({ nodes })).text, /Any one node may fail\.$/);
+  }
+  assert.match(assessHealth(cluster({}, { isHeard: false })).text, 'every node is connected');
+});
+
+test('the headline names every fork, stopped or diverged replica and full disk, whatever else is wrong', () => {
+  const faults: [Partial<MemberOverview>, string][] = [
+    [{ fault: 'forked' }, 'node 1 has stopped because the histories differ'],
+    [{ mismatch: 'history' }, 'node 1 reports that the histories differ'],
+    [{ fault: 'diverged' }, 'node 1 has diverged'],
+    [{ mismatch: 'state' }, 'node 1 reports that the states have diverged'],
+    [{ fault: 'stopped' }, 'node 1 has a stopped shard'],
+    [{ log: 'full' }, 'node 1 has a full disk'],
+  ];
+  const others: Partial<MemberOverview>[] = [{}, { state: 'down' }, { votes: false }, { log: 'slow' }];
+  for (const [fault, words] of faults)
+    for (const changes of [{}, { leaderless: 1 }, { leaderless: 4 }, { leaderless: 4, isStarting: true }])
+      for (const other of others) {
+        const { title, text, level, problems } = assessHealth(cluster(changes, fault, other));
+        assert.match(title, words);
+        assert.ok(level === 'warn' || level === 'bad');
+        assert.ok(problems.some(({ what }) => what.startsWith('node 1')));
+        if (fault.mismatch !== 'state') assert.not.match(text, /Any .* may fail/);
+      }
+});
+
+test('full disks and stopped shards on a majority are not called serving', () => {
+  const titleOf = (fault: Partial<MemberOverview>) => assessHealth(cluster({}, fault, fault)).title;
+  assert.is(titleOf({ log: 'full' }), 'Not serving, node 1 and node 2 have full disks');
+  assert.is(titleOf({ fault: 'stopped' }), 'Not serving every shard, node 1 and node 2 have a stopped shard');
+  assert.match(titleOf({ mismatch: 'history' }), /^Writes may be blocked, /);
 });
 
 test.run();

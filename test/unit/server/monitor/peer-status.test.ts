@@ -2,6 +2,13 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeStatus } from '../../../../src/api/status.ts';
+import { describeError } from '../../../../src/engine/calls/router.ts';
+import {
+  GROUP_ERROR_FORKED,
+  GROUP_ERROR_MACHINE,
+  GROUP_ERROR_NONDETERMINISTIC,
+} from '../../../../src/platform/memory/layout.ts';
+import type { StatusReader } from '../../../../src/platform/memory/status-block.ts';
 import { PeerStatusExchange } from '../../../../src/server/monitor/peer-status.ts';
 
 const test = suite('server/monitor/peer-status');
@@ -104,6 +111,39 @@ test('malformed reports and reports from other versions are read as far as possi
     assert.equal([member.log, member.restarts, member.flushMs, member.url], ['sound', 0, null, null], words);
     assert.ok(unlinked.every((id) => id === 0));
   }
+});
+
+test('a refresh waits for the answers, and a forgotten report is not used', async () => {
+  const { nodes } = trio([1, 1, 1]);
+  await nodes[0].refresh([1, 2]);
+  nodes[0].forget(2);
+  assert.equal(nodes[0].reports().map(Boolean), [false, true, false]);
+});
+
+test('a report tells of a stopped shard, of a missing vote and of another epoch', () => {
+  const reported = (changes: object, shard: object = {}) => {
+    const own = { ...statusOf(1, 0, []), epoch: 1 };
+    const theirs = { ...own, id: 2, shards: [{ ...own.shards[0], ...shard }], ...changes };
+    const pair: PeerStatusExchange[] = [own, theirs].map(
+      (status, self) =>
+        new PeerStatusExchange({
+          ...{ members: 2, self, free: () => 0, certificateEnd: () => null, monitorPort: () => 0, now: () => 0 },
+          ...{ status: () => status, urlOf: () => '', send: (member, bytes) => pair[member].take(self, bytes) },
+        }),
+    );
+    pair[0].requestReports(own);
+    const { votes, fault, mismatch, isUnsettled } = pair[0].reports()[1]?.member ?? {};
+    return JSON.stringify({ votes, fault, mismatch, isUnsettled });
+  };
+  const errorOf = (error: number) => ({ error: describeError(0, 0, { error } as StatusReader).message });
+  assert.is(reported({}), '{"votes":true}');
+  assert.is(reported({ withoutVote: [0] }), '{"votes":false}');
+  assert.is(reported({}, errorOf(GROUP_ERROR_FORKED)), '{"votes":false,"fault":"forked"}');
+  assert.is(reported({}, errorOf(GROUP_ERROR_NONDETERMINISTIC)), '{"votes":false,"fault":"diverged"}');
+  assert.is(reported({}, errorOf(GROUP_ERROR_MACHINE)), '{"votes":false,"fault":"stopped"}');
+  assert.is(reported({}, { isForked: true }), '{"votes":true,"mismatch":"history"}');
+  for (const report of [reported({ epoch: 2 }), reported({ isChanging: true }), reported({}, { leader: 0 })])
+    assert.is(report, '{"votes":true,"isUnsettled":true}');
 });
 
 test.run();
