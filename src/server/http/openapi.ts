@@ -134,7 +134,10 @@ export const OPENAPI = {
       200: json('The routing.', object({ shards: INTEGER, byTag: BOOLEAN }, { isKvBeside: BOOLEAN })),
     }),
     '/openapi.json': get('getOpenApi', 'Read this description', [], { 200: json('The description.', ANY_OBJECT) }),
-    '/propose': post('propose', 'Apply a command', [ROUTED, TIMEOUT], { 200: bytes("The machine's reply.") }),
+    '/propose': post('propose', 'Apply a command', [ROUTED, TIMEOUT, REPEATED], {
+      200: bytes("The machine's reply."),
+      422: REUSED,
+    }),
     '/session': post(
       'openSession',
       'Open or resume a session for numbered commands',

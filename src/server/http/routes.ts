@@ -7,7 +7,7 @@
  *   GET  /overview   the monitor's latest overview; 404 without a monitor
  *   GET  /metrics    Prometheus text
  *   GET  /routing    how keys map to shards
- *   POST /propose?key=[&timeout=]                      command ─▶ reply
+ *   POST /propose?key=[&timeout=]                      command ─▶ reply; once per Idempotency-Key
  *   POST /read?key=[&consistency=][&timeout=]          query ─▶ reply
  *   POST /session, /session/propose, /session/close    see session-routes.ts
  *   GET, PUT, DELETE /kv/<key>                         see kv-routes.ts
@@ -22,7 +22,9 @@ import type { ReadOptions } from '../../api/options.ts';
 import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
+import { proposeBytes } from '../../client/machine-call.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
+import { isRequest } from '../../machine/kv/protocol/request.ts';
 import type { RequiredRole } from './auth.ts';
 import { admit, keyHeadroom, type RouteContext, type TargetStatus, unreadyShards } from './context.ts';
 import { HttpError, type HttpExchange } from './exchange.ts';
@@ -144,10 +146,18 @@ async function payloadOf(exchange: HttpExchange, context: RouteContext, timeout:
 async function propose(exchange: HttpExchange, context: RouteContext): Promise<void> {
   const key = exchange.text('key');
   const timeout = exchange.timeout(context.timeoutMs);
-  const command = admit(context.target, key, await payloadOf(exchange, context, timeout), true);
+  const body = await payloadOf(exchange, context, timeout);
+  const command = admit(context.target, key, body, true);
   checkKey(context, key, command);
   checkShards(exchange, context);
-  exchange.answer(200, BINARY, await context.target.propose(key, command, { timeout, signal: exchange.signal }));
+  const options = { timeout, signal: exchange.signal };
+  // A body that `synod/client` has made for a command with an id is applied once already.
+  const id = isRequest(body) ? '' : String(exchange.request.headers['idempotency-key'] ?? '');
+  const reply =
+    id === ''
+      ? context.target.propose(key, command, options)
+      : proposeBytes(context.target, key, command, { ...options, id }, body);
+  exchange.answer(200, BINARY, await reply);
 }
 
 async function read(exchange: HttpExchange, context: RouteContext): Promise<void> {

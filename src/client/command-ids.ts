@@ -1,0 +1,43 @@
+/**
+ * What the ids of the store's writes and of a machine's commands have in common: how long they are kept, their hashes,
+ * and the errors for a repetition that cannot get the first result. The hashes are stored, so their inputs must never
+ * change.
+ */
+import { inspect } from 'node:util';
+import { StagingBuffer } from '../api/staging-buffer.ts';
+import { SynodError } from '../base/errors.ts';
+import { sha256Prefix } from '../base/sha256.ts';
+import { ONCE_ID_BYTES } from '../machine/kv/protocol/layout.ts';
+
+export const IDS_KEPT_MS_DEFAULT = 86_400_000;
+
+const staging = new StagingBuffer();
+
+/** The stored form of the id of a write to the routing key `route`. */
+export const hashWriteId = (id: string, route: string): Uint8Array => sha256Prefix(`${id}\0${route}`, ONCE_ID_BYTES);
+
+/** The stored form of the id of a machine's command. Its first byte is not valid UTF-8, so it is never a write's id. */
+export function hashCommandId(id: string, tag: string): Uint8Array {
+  staging.begin();
+  staging.bytes[0] = 0xff;
+  return sha256Prefix(staging.view(1 + staging.write(JSON.stringify([id, tag]), 1)), ONCE_ID_BYTES);
+}
+
+type Call = 'write' | 'command';
+
+const show = (id: string | undefined): string => inspect(id, { maxStringLength: 60 });
+
+export function idReused(call: Call, id: string): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_REJECTED',
+    `The id ${show(id)} was already used for another ${call} with this key. Nothing was done. A repetition must be ` +
+      `identical, including its options and the order of its fields, and a new ${call} needs a new id.`,
+  );
+}
+
+export function replyEvicted(call: Call, id: string | undefined): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_REPLY_EVICTED',
+    `The ${call} with the id ${show(id)} was applied earlier, but its result was too large to keep. Read the state instead.`,
+  );
+}
