@@ -223,12 +223,19 @@ function withQuery(href: string, query: string): string {
 
 async function importUrl(name: string, url: string): Promise<LoadedModule> {
   try {
-    return (await import(url)) as LoadedModule;
+    return unwrapDefault((await import(url)) as LoadedModule);
   } catch (cause) {
     if (cause instanceof SynodError) throw cause;
     const remedy = remedyOf(name, cause);
     throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `${name} cannot be loaded: ${String(cause)}${remedy}`, { cause });
   }
+}
+
+/** A compiler that writes CommonJS puts the default export in `exports.default`, and `import` wraps that once more. */
+function unwrapDefault(module: LoadedModule): LoadedModule {
+  const exports = module.default as LoadedModule | undefined;
+  const isWrapped = (module.createMachine ?? exports?.createMachine) === undefined && exports?.default !== undefined;
+  return isWrapped ? exports : module;
 }
 
 function remedyOf(name: string, cause: unknown): string {

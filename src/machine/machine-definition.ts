@@ -177,6 +177,19 @@ export type WithHandlers<Definition, Apply, Query> = Omit<Definition, 'apply' | 
   query: Query;
 };
 
+/** The members of the union `Command` whose `type` may be `Type`. */
+type OfType<Command, Type> = Command extends { type: infer Types } ? (Type extends Types ? Command : never) : never;
+
+/** A table of handlers for the commands that a schema yields. */
+export type SchemaHandlers<State, Command extends { type: string }> = {
+  [Type in Command['type']]?: (state: State, command: OfType<Command, Type>, context: ApplyContext) => unknown;
+};
+
+/** A definition with a table of handlers and a schema. */
+export type WithSchema<Definition, Apply, Query, Command, Input> = WithHandlers<Definition, Apply, Query> & {
+  command: Schema<Command, Input>;
+};
+
 /** The command type that callers pass: the schema's input type, or `Command` if the schema accepts any input. */
 export type CallerCommand<Command, Input> = unknown extends Input ? Command : Input;
 

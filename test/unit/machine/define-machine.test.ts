@@ -111,6 +111,48 @@ test('a table of handlers answers by type, and the reply has the type that the h
   assert.throws(() => defineMachine({ init: () => ({}), apply: { async add() {} }, query() {} }), /apply.add is async/);
 });
 
+test('a schema types the commands of a table of handlers, and those of its callers', async () => {
+  type Hold<User> = { type: 'hold'; seat: string } & User;
+  type Free = { type: 'free' | 'release'; count: number };
+  const command: Schema<Hold<{ user: string }> | Free, Hold<{ user?: string }> | Free> = {
+    '~standard': { validate: (value) => ({ value: { user: 'guest', ...(value as object) } }) },
+  };
+  const stored = defineMachine({
+    state: 'store',
+    command,
+    apply: {
+      hold: (_state, { seat, user }) => `${seat.toUpperCase()} ${user}`,
+      // @ts-expect-error: this command has no seat
+      free: (_state, { count, seat }) => (seat === undefined ? count : 0),
+    },
+    query: () => 0,
+  });
+  const plain = defineMachine({
+    init: () => ({ seats: 1 }),
+    command,
+    apply: { release: (state, { count }) => state.seats + count },
+    query: (state) => state.seats,
+  });
+  const single = defineMachine({
+    init: () => ({ seats: 1 }),
+    command,
+    apply: (state, given) => (given.type === 'hold' ? given.seat.length : state.seats),
+    query: (state) => state.seats,
+  });
+  const callsOf = <M extends typeof stored | typeof plain | typeof single>(machine: M) => {
+    const replica = new AppliedMachine(machine);
+    return { propose: async (key: string, given: unknown) => replica.propose(key, given) } as unknown as TypedCalls<M>;
+  };
+  const held: string = await callsOf(stored).propose('k', { type: 'hold', seat: 'a1' });
+  const released: number = await callsOf(plain).propose('k', { type: 'release', count: 2 });
+  const length: number = await callsOf(single).propose('k', { type: 'hold', seat: 'a1' });
+  assert.equal([held, released, length], ['A1 guest', 3, 2]);
+  // @ts-expect-error: a seat is a string
+  assert.is(await codeOf(callsOf(stored).propose('k', { type: 'hold', seat: 5 })), 'ERR_SYNOD_REJECTED');
+  // @ts-expect-error: a count is a number
+  assert.is(await callsOf(plain).propose('k', { type: 'release', count: 'x' }), '1x');
+});
+
 test('apply and query may have different reply types, and a store-backed machine gets the hash tag as its key', () => {
   const machine = defineMachine({
     state: 'store',

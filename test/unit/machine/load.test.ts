@@ -71,6 +71,17 @@ test('a defineMachine machine loads from the default export, and its definition 
   assert.is(await definitionOf('kv'), undefined);
 });
 
+test('the default export of a module that was compiled to CommonJS is found', async () => {
+  const path = moduleOf(
+    'compiled.cjs',
+    `Object.defineProperty(exports, '__esModule', { value: true });
+    const machine = { apply() {}, query() {}, snapshot() { return []; }, restore() {} };
+    exports.default = { definition: 5, createMachine: () => machine };`,
+  );
+  assert.type((await loadMachine(path))(OPTIONS).apply, 'function');
+  assert.is(await definitionOf(path), 5);
+});
+
 test('every machine that does not accept kv commands gets a kv sidecar', async () => {
   const path = moduleOf('whole.mjs', WHOLE);
   assert.instance((await loadHostedMachine(path))(OPTIONS), KvSidecar);
