@@ -6,7 +6,7 @@
 import { inspect } from 'node:util';
 import { StagingBuffer } from '../api/staging-buffer.ts';
 import { SynodError } from '../base/errors.ts';
-import { sha256Prefix } from '../base/sha256.ts';
+import { sha256Prefix } from '../machine/kv/protocol/encode.ts';
 import { ONCE_ID_BYTES } from '../machine/kv/protocol/layout.ts';
 
 export const IDS_KEPT_MS_DEFAULT = 86_400_000;
