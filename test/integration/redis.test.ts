@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import fc from 'fast-check';
 import { Redis } from 'ioredis';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -9,9 +10,12 @@ import { kv, type NodeOptions, openNode } from '../../src/index.ts';
 import { digestOf } from '../../src/server/http/auth.ts';
 import { effort } from '../support/effort.ts';
 import { freePorts } from '../support/node-process.ts';
+import { commandLine, exchange, HAS_REDIS, pipeline, startRedis } from '../support/redis-endpoint.ts';
 import { until } from '../support/until.ts';
 
 const test = suite('integration/redis');
+const withRedis = HAS_REDIS ? test : test.skip;
+const DAY_MS = 86_400_000;
 const INCREMENTS = effort(300, 2000);
 
 async function openNodes(count: number, options: (directory: string) => NodeOptions = () => ({})) {
@@ -94,6 +98,49 @@ test("the commands work beside a user's machine, and a token that leaves the acc
     assert.equal(await client.keys('*'), ['a']);
     writeFileSync(join(directory, 'access.yaml'), `${entry('another')}\n`);
     await until(() => client.status === 'end');
+  } finally {
+    await close();
+  }
+});
+
+withRedis('seeded absolute expiry times on a new shard get the same replies as from redis-server', async () => {
+  const shards = effort(8, 32);
+  const { nodes, close } = await openNodes(1, () => ({ shards }));
+  const { port, stop } = await startRedis();
+  const tags = new Map(Array.from({ length: 1000 }, (_, i) => [nodes[0].shardOf(`{${i}}`), `{${i}}`]));
+  const forms =
+    `SET k 1 EXAT S|SET k 1 PXAT M|SET k 1 EX 432000|EXPIREAT k S|PEXPIREAT k M GT|EXPIREAT k S LT|GETEX k EXAT S|
+EXPIRE k 216000 GT|EXPIRE k 302400 LT|TTL k|TTL k|COPY k k REPLACE|EXISTS k`.split(/\|\n?/);
+  const lines = fc.array(fc.tuple(commandLine(forms), fc.constantFrom(1, 2, 4, 6)), { minLength: 8, maxLength: 12 });
+  const start = Math.floor(Date.now() / 1000) * 1000;
+  // Times to live are compared in hours. A repeated relative time depends on the clock, so each gets its own.
+  const inHours = (replies: string) => replies.replace(/^:(\d{4,})/gm, (_, s) => `:${Math.round(s / 3600)} h`);
+  try {
+    for (const [shard, drawn] of fc.sample(lines, { seed: 1, numRuns: shards }).entries()) {
+      const script = ['EVAL', "return redis.call('TTL', KEYS[1])", '1', `${tags.get(shard)}a`];
+      const commands = [['SET a 1 EXAT S', 3] as const, ['TTL a', 0] as const, ...drawn].map(([line, days], i) =>
+        line
+          .replace(/ S\b/, ` ${(start + days * DAY_MS) / 1000}`)
+          .replace(/ M\b/, ` ${start + days * DAY_MS}`)
+          .replace(/ (216000|302400) /, (_, seconds) => ` ${Number(seconds) + 3600 * i} `)
+          .replace(/ (?=[abc])/g, ` ${tags.get(shard)}`),
+      );
+      const input = pipeline(...(shard % 2 === 0 ? commands : ['MULTI', ...commands, 'EXEC']), script);
+      const ours = await exchange(Number(new URL(nodes[0].respUrl as string).port), input);
+      assert.fixture(inHours(ours), inHours(await exchange(port, input)), commands.join('\n'));
+    }
+  } finally {
+    stop();
+    await close();
+  }
+});
+
+test("the store's first write to a shard can read its expiry date back", async () => {
+  const { nodes, close } = await openNodes(1);
+  try {
+    const store = kv(nodes[0]);
+    await store.put('first', 'v', { expiresAt: Date.now() + DAY_MS });
+    assert.is(Math.round(((await store.ttl('first')) as number) / DAY_MS), 1);
   } finally {
     await close();
   }
