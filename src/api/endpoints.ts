@@ -5,6 +5,8 @@ export interface NodeEndpoint {
   /** The URL of the HTTP listener. It is empty if only the Redis listener (`resp.listen`) is configured. */
   readonly url: string;
   readonly respUrl: string | undefined;
+  /** True while a Redis command is in progress, which may need further calls to the node. */
+  readonly isBusy: boolean;
   /** Reloads the certificate files now. */
   reloadTls(): Promise<void>;
   /** Returns the listeners' counters as Prometheus text. */

@@ -51,7 +51,7 @@ export async function openNodeEndpoint(
   if (redis !== undefined && config.shards > 1)
     warn(
       `Redis clients: with ${config.shards} shards, a transaction, script or MSET fails with CROSSSLOT unless its keys ` +
-        'have a common {tag}. To replace a single Redis server, create the cluster with shards: 1.',
+        'have a common {tag}. To replace a single Redis server, use database 1: end the URL with /1.',
     );
   const reload = async (): Promise<void> => {
     if (material === undefined) return;
@@ -75,6 +75,9 @@ export async function openNodeEndpoint(
   return {
     url: endpoint?.url ?? '',
     respUrl: redis?.url,
+    get isBusy() {
+      return redis?.isBusy === true;
+    },
     reloadTls: reload,
     metrics: () => endpoint?.metrics() ?? renderMetrics(resp.samples()),
     async close(withinMs) {

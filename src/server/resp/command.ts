@@ -32,16 +32,16 @@ export interface Plan {
 
 /**
  * A Redis command that needs several calls to the engine, such as SCAN. It starts after the connection's earlier
- * commands have finished, and later commands wait for it.
+ * commands have finished, and later commands wait for it. `signal` is aborted when the connection closes.
  */
-export type Steps = (keyspace: KeyspaceCalls) => Promise<Reply>;
+export type Steps = (keyspace: KeyspaceCalls, signal: AbortSignal) => Promise<Reply>;
 
 /** The calls that visit every shard. Keys are the client's keys in `database`. */
 export interface KeyspaceCalls {
   scan(database: number, cursor: string, glob: Glob, count: number): Promise<Reply>;
   keys(database: number, glob: Glob): Promise<Reply>;
   count(database: number): Promise<number>;
-  clear(databases: readonly number[]): Promise<void>;
+  clear(databases: readonly number[], signal: AbortSignal): Promise<void>;
 }
 
 /** The part of a client's connection that the implementation of a Redis command may use. */

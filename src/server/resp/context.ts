@@ -42,7 +42,7 @@ export const DEFAULT_LIMITS: RespLimits = {
 };
 
 /** Why the server closed a connection, as counted in `synod_resp_disconnects_total`. */
-export type DisconnectReason = 'protocol' | 'stalled' | 'unauthenticated' | 'revoked' | 'limit';
+export type DisconnectReason = 'protocol' | 'stalled' | 'unauthenticated' | 'revoked' | 'limit' | 'leaderless';
 
 export interface RespContext {
   readonly target: RespTarget;

@@ -10,8 +10,8 @@ import {
   ITEM_RESULT_BYTES,
   KV_ATOMIC,
 } from '../../machine/kv/protocol/layout.ts';
-import { KV_OK, KV_REPLY_BYTES } from '../../machine/kv/protocol/single-key.ts';
-import { type Reply, TEXT_BYTES_MAX } from './replies.ts';
+import { KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from '../../machine/kv/protocol/single-key.ts';
+import { bulks, errorLine, REJECTED, type Reply, TEXT_BYTES_MAX } from './replies.ts';
 
 const KEYS_MAX = 256;
 const QUERY_BYTES_MAX = 1 << 14;
@@ -29,6 +29,9 @@ const query = new Uint8Array(QUERY_BYTES_MAX);
 const queryWords = new Int32Array(query.buffer);
 let output = Buffer.allocUnsafeSlow(1 << 16);
 let outputView = new DataView(output.buffer);
+/** The memory that held the last single value, and a Buffer over it. */
+let lastBytes: Uint8Array | undefined;
+let lastView: Buffer;
 
 export class GetPack {
   readonly shard: number;
@@ -94,6 +97,16 @@ export class GetPack {
     }
     return query.subarray(0, at);
   }
+}
+
+/** Converts the kv state machine's reply to one get into a Redis reply. */
+export function formatValue(bytes: Uint8Array, offset: number, length: number, nil: string): Reply {
+  if (bytes[offset] !== KV_OK) return bytes[offset] === KV_NOT_FOUND ? nil : errorLine(REJECTED);
+  if (length > TEXT_BYTES_MAX) return bulks('', [bytes.subarray(offset + KV_REPLY_BYTES, offset + length)]);
+  if (bytes !== lastBytes) lastView = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  lastBytes = bytes;
+  const value = lastView.toString('latin1', offset + KV_REPLY_BYTES, offset + length);
+  return `$${value.length}\r\n${value}\r\n`;
 }
 
 /**

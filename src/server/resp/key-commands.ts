@@ -104,7 +104,7 @@ const flush = (isAll: boolean): Command =>
   spanningShards('operate', 0, 1, ([mode], { database }) => {
     if (mode !== undefined && !/^a?sync$/.test(word(mode))) reject(SYNTAX);
     const databases = isAll ? Array.from({ length: DATABASES }, (_, i) => i) : [database];
-    return (keyspace) => keyspace.clear(databases).then(() => OK);
+    return (keyspace, signal) => keyspace.clear(databases, signal).then(() => OK);
   });
 
 export const KEY_COMMANDS: Record<string, Command> = {

@@ -7,7 +7,7 @@ import { type Routing, shardOf } from '../../api/routing.ts';
 import { byteKeys, routeOfStoredKey } from '../../client/store/keyspace.ts';
 
 export const CROSS_SHARD =
-  "CROSSSLOT Keys in request don't hash to the same slot. Give them a common {tag}, or create the cluster with shards: 1";
+  "CROSSSLOT Keys in request don't hash to the same slot. Use database 1 (end the URL with /1), whose keys are all in one shard, or give the keys a common {tag}";
 
 const BYTE_KEYS = byteKeys('');
 const REPLACEMENT_CHARACTER = '\ufffd';

@@ -111,11 +111,11 @@ export class Keyspace implements KeyspaceCalls {
     return total;
   }
 
-  async clear(databases: readonly number[]): Promise<void> {
+  async clear(databases: readonly number[], signal: AbortSignal): Promise<void> {
     let hasChanged = false;
     await this.#eachRange(databases, async (route, { from, to }) => {
       do {
-        const { results } = await this.#calls.atomic(route, { operations: [item.clear(from, to)] });
+        const { results } = await this.#calls.atomic(route, { operations: [item.clear(from, to)] }, { signal });
         hasChanged = true;
         from = results[0].value;
       } while (from.length > 0);

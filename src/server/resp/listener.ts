@@ -28,6 +28,7 @@ export class RedisListener {
   /** Tracks the TLS connections so that those with revoked certificates can be closed. Undefined without TLS. */
   readonly #certified: CertifiedSockets | undefined;
   readonly #sockets = new Set<Socket>();
+  readonly #connections = new Set<RedisConnection>();
 
   /** @throws {SynodError} `ERR_SYNOD_LISTEN` if the address is not available. */
   static async open(resp: RespServer, listen: Address, tls?: SecureContextOptions): Promise<RedisListener> {
@@ -76,6 +77,12 @@ export class RedisListener {
     return `${this.#certified === undefined ? 'redis' : 'rediss'}://${formatAddress(this.address)}`;
   }
 
+  /** True while a command is in progress. It may need further calls to the engine, as a script does to commit. */
+  get isBusy(): boolean {
+    for (const connection of this.#connections) if (connection.isBusy) return true;
+    return false;
+  }
+
   /** Uses these certificates for new connections, and closes the connections of revoked clients. */
   renewTls(tls: SecureContextOptions): void {
     if (this.#certified === undefined) return;
@@ -95,8 +102,14 @@ export class RedisListener {
     // Allow a half-open socket, so that a client that has closed its sending side still gets its replies.
     socket.allowHalfOpen = true;
     if (this.#resp.isClosing) socket.destroy();
-    else if (this.#resp.hasCapacity())
-      this.#resp.add(new RedisConnection(this.#resp, socket, this.#backend, this.#scripts));
+    else if (this.#resp.hasCapacity()) this.#serve(socket);
     else socket.resume().end('-ERR max number of clients reached\r\n', () => socket.destroy());
+  }
+
+  #serve(socket: Socket): void {
+    const connection = new RedisConnection(this.#resp, socket, this.#backend, this.#scripts);
+    this.#connections.add(connection);
+    socket.once('close', () => this.#connections.delete(connection));
+    this.#resp.add(connection);
   }
 }

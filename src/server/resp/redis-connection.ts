@@ -3,34 +3,31 @@
  * each shard. Reads normally bypass the replicated log, so two rules keep them in order with writes. A read that
  * follows an unanswered write is sent through the log too. A write waits until the earlier reads that bypassed the log
  * are answered. A script runs between the commands before and after it, together with its neighbors that are scripts.
+ *
+ * Redis libraries react only to a closed connection. A node that is cut off therefore closes its connections, and the
+ * writes of a closed connection are not sent again.
  */
 import type { Socket } from 'node:net';
 import type { Receiver } from '../../api/calls.ts';
 import { REQUEST_SLACK_BYTES } from '../../api/resp-runs.ts';
+import type { SynodError } from '../../base/errors.ts';
 import { REPLY_BYTES_MAX } from '../../base/limits.ts';
 import { type ItemResult, readAtomic } from '../../machine/kv/protocol/decode.ts';
 import { isReadOnly } from '../../machine/kv/protocol/encode.ts';
 import { ITEM_COPY, ITEM_GET, ITEM_SPLICE } from '../../machine/kv/protocol/layout.ts';
-import {
-  KV_CONFLICT,
-  KV_GET,
-  KV_NOT_FOUND,
-  KV_OK,
-  KV_PUT,
-  KV_REPLY_BYTES,
-} from '../../machine/kv/protocol/single-key.ts';
+import { KV_CONFLICT, KV_GET, KV_OK, KV_PUT } from '../../machine/kv/protocol/single-key.ts';
 import { AccessDenied } from '../http/rejections.ts';
 import { type Client, type Command, checkKey, type Plan, type Steps, word } from './command.ts';
 import { COMMANDS, usesKeys } from './command-table.ts';
 import { Connection, replyDropped } from './connection.ts';
 import type { RespContext } from './context.ts';
 import { inDatabase, storedKey } from './databases.ts';
-import { formatValues, type GetPack } from './get-pack.ts';
+import { formatValue } from './get-pack.ts';
+import { GetPipeline, type GetReplies } from './get-pipeline.ts';
 import { shardOfBytes } from './key-routing.ts';
 import { type RequestParser, USUAL_ARGUMENTS_MAX } from './parser.ts';
-import { type Part, REJECTED, type RedisBackend } from './redis-backend.ts';
+import type { Part, RedisBackend } from './redis-backend.ts';
 import {
-  bulks,
   CommandError,
   errorLine,
   errorReply,
@@ -39,12 +36,14 @@ import {
   latin1,
   nilOf,
   OK,
+  REJECTED,
   type Reply,
   reject,
   TEXT_BYTES_MAX,
 } from './replies.ts';
-import type { Request } from './scripts/batch.ts';
+import { ABANDONED } from './scripts/batch.ts';
 import type { ScriptCache } from './scripts/cache.ts';
+import { ScriptPipeline } from './scripts/pipeline.ts';
 import type { Job } from './scripts/protocol.ts';
 import type { ScriptQueue } from './scripts/queue.ts';
 import { Transaction } from './transaction.ts';
@@ -56,6 +55,8 @@ const WINDOW_BYTES = 1 << 22;
 const ARGUMENT_BYTES = 256;
 /** A connection first expects values of the largest size. Each smaller one lowers the estimate by this factor. */
 const VALUE_BYTES_DECAY = 7 / 8;
+/** A connection is closed if a shard has no leader at more than this many sweeps in a row, which outlasts an election. */
+const LEADERLESS_SWEEPS_MAX = 2;
 /** The database of a connection whose SELECT was refused. */
 const NO_DATABASE = -1;
 /** The command names GET and SET, each as three upper-case ASCII bytes packed into a little-endian number. */
@@ -65,78 +66,68 @@ const CONTROL = new Set(['multi', 'exec', 'discard', 'watch', 'quit']);
 const SCRIPTED = new Set(['eval', 'evalsha', 'eval_ro', 'evalsha_ro', 'incrbyfloat']);
 
 let lastId = 0;
-let lastBytes: Uint8Array | undefined;
-let lastView: Buffer;
 
-export class RedisConnection extends Connection implements Client {
+export class RedisConnection extends Connection implements Client, GetReplies {
   protocol: 2 | 3 = 2;
   name = '';
   database = 0;
   readonly id = ++lastId;
   readonly #backend: RedisBackend;
-  readonly #scriptQueue: ScriptQueue;
+  readonly scripts: ScriptCache;
+  readonly #gets: GetPipeline;
+  readonly #scripts: ScriptPipeline;
   /**
    * The replies that have not been written to the socket yet, in request order. Index 0 belongs to request number
    * `#first`. A number is a placeholder for an unanswered command, and is the size of its request in bytes.
    */
   readonly #replies: (Reply | number)[] = [];
   #first = 0;
-  /**
-   * `#logged` counts the unanswered calls that go through the replicated log, and `#queries` counts those that bypass
-   * it.
-   */
+  /** The unanswered calls that go through the replicated log, and those that bypass it, apart from plain GETs. */
   #logged = 0;
-  #queries = 0;
-  /** The consecutive GETs that have been accepted and will be sent together as one query. */
-  #pack: GetPack | undefined;
-  /**
-   * The number of unanswered GETs that have no entry of their own in `#replies`, because a batch of GETs shares a
-   * single entry. They still count toward the limit on unanswered commands.
-   */
-  #packed = 0;
-  /** The packs whose reply was too large for the engine or for this connection, by request number. */
-  readonly #unpacked = new Map<number, GetPack>();
-  #isRereading = false;
+  #planQueries = 0;
   /** The number of values that unanswered commands will return, and the size that is expected of each. */
   #values = 0;
   #valueBytes = this.payloadBytesMax;
-  /** The consecutive scripts that have been accepted, by shard. Those of one shard will be committed together. */
-  readonly #scriptPack = new Map<number | undefined, Request[]>();
-  #runningScripts = 0;
   /** The large reservation of the command that is running. No other command runs beside it. */
   #largeBytes = 0;
   readonly #retry = (): void => this.wake();
   #isHeld = false;
   #transaction = new Transaction();
-  readonly #onSet = this.#shortReceiver<number>(true, true, (slot, reply) => this.#fill(slot, reply, true));
-  readonly #onLoggedGet = this.#shortReceiver<number>(false, true, (slot, reply) => {
-    this.#countValues(1, reply.length);
-    this.#fill(slot, reply, false);
-  });
-  readonly #onGet = this.#shortReceiver<GetPack>(false, false, (pack, reply) => this.#fillPack(pack, reply));
-  readonly #onReread = this.#shortReceiver<GetPack>(false, false, (pack, reply) => this.#takeReread(pack, reply));
-  readonly #onPack: Receiver<GetPack> = {
-    reply: (pack, bytes, offset, length) => {
-      this.#queries -= 1;
-      // Version 1 of the kv machine rejects a multi-key read.
-      if (bytes[offset] !== KV_OK) this.#unpack(pack);
-      else this.#fillPack(pack, formatValues(bytes, offset, length, this.nil));
-    },
-    fail: (pack, error) => {
-      this.#queries -= 1;
-      if (isReplyTooLarge(error)) this.#unpack(pack);
-      else this.#fillPack(pack, errorReply(error, false).repeat(pack.count));
-    },
+  /** The number of consecutive sweeps at which a shard had no leader. */
+  #leaderlessSweeps = 0;
+  /** Aborts a command of several steps when the connection closes. */
+  #steps: AbortController | undefined;
+  readonly #isGone = (): boolean => this.isClientGone;
+  readonly #onSet: Receiver<number> = {
+    reply: (slot, bytes, offset) => this.#fillLogged(slot, bytes[offset] === KV_OK ? OK : errorLine(REJECTED), true),
+    fail: (slot, error) => this.#fillLogged(slot, this.#failure(error, true), true),
+    isGone: this.#isGone,
+  };
+  readonly #onLoggedGet: Receiver<number> = {
+    reply: (slot, bytes, offset, length) => this.#fillLoggedGet(slot, formatValue(bytes, offset, length, this.nil)),
+    fail: (slot, error) => this.#fillLoggedGet(slot, errorReply(error, false)),
   };
 
   constructor(context: RespContext, socket: Socket, backend: RedisBackend, scripts: ScriptQueue) {
     super(context, socket, undefined);
     this.#backend = backend;
-    this.#scriptQueue = scripts;
+    this.scripts = scripts.cache;
+    this.#gets = new GetPipeline(backend, this);
+    this.#scripts = new ScriptPipeline(scripts);
   }
 
-  get scripts(): ScriptCache {
-    return this.#scriptQueue.cache;
+  get isClosed(): boolean {
+    return this.socket.destroyed;
+  }
+
+  /** True while an accepted command may still need the engine. */
+  get isBusy(): boolean {
+    return !this.isIdle && !this.isClosed;
+  }
+
+  /** The number of unanswered calls that bypass the log. */
+  get #queries(): number {
+    return this.#planQueries + this.#gets.queries;
   }
 
   get nil(): string {
@@ -168,23 +159,34 @@ export class RedisConnection extends Connection implements Client {
   }
 
   protected execute(request: RequestParser): boolean {
-    if (this.#isHeld || this.#runningScripts > 0 || (this.#largeBytes > 0 && !this.isIdle)) return false;
-    if (this.#replies.length + this.#packed >= WINDOW || this.requestBytes + this.expectedBytes >= WINDOW_BYTES)
+    if (this.#isHeld || this.#scripts.running > 0 || (this.#largeBytes > 0 && !this.isIdle)) return false;
+    if (this.#replies.length + this.#gets.packed >= WINDOW || this.requestBytes + this.expectedBytes >= WINDOW_BYTES)
       return false;
     const { bytes, count } = request;
     const at = request.starts[0];
     const code = request.ends[0] - at === 3 ? (bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16)) & 0xdfdfdf : 0;
-    const isPlain = this.#transaction.queued === undefined && this.database === 0 && this.#scriptPack.size === 0;
+    const isPlain = this.#transaction.queued === undefined && this.database === 0 && !this.#scripts.isCollecting;
     const role = isPlain ? this.identity?.role : undefined;
     try {
       if (code === GET && count === 2 && role !== undefined) return this.#get(request);
-      this.#sendPack();
+      this.#gets.send();
       if (code === SET && count === 3 && role !== undefined && role !== 'read') return this.#set(request);
       return this.#dispatch(request);
     } catch (error) {
       if (this.#transaction.queued !== undefined) this.#transaction.isAborted = true;
-      return this.#reply(errorReply(error, false));
+      const reply = errorReply(error, false);
+      if (this.isAuthenticated) this.#backend.reportRefusal(reply);
+      return this.#reply(reply);
     }
+  }
+
+  override sweep(): void {
+    super.sweep();
+    this.#leaderlessSweeps = !this.isLoading && this.#backend.lacksLeader ? this.#leaderlessSweeps + 1 : 0;
+    // The requests of a client that has left must not wait for a leader, because it may have repeated them elsewhere.
+    if (this.#leaderlessSweeps <= (this.isClientGone ? 0 : LEADERLESS_SWEEPS_MAX) || this.isClosed) return;
+    this.context.countDisconnect('leaderless');
+    this.socket.destroy();
   }
 
   // --- fast path for GET, and for SET without options ----------------------------------------------------------------
@@ -195,7 +197,7 @@ export class RedisConnection extends Connection implements Client {
     const shard = shardOfBytes(bytes, starts[1], ends[1], backend.routing);
     if (this.#queries > 0 || !this.#isUpgraded(shard)) return false;
     const payload = backend.encodeShort(KV_PUT, bytes, starts[1], ends[1], starts[2], ends[2]);
-    this.#send(shard, payload, true, this.#onSet, this.#reserve(size));
+    this.#send(shard, payload, true, this.#onSet, this.reserve(size));
     return true;
   }
 
@@ -204,112 +206,38 @@ export class RedisConnection extends Connection implements Client {
     const [from, to] = [starts[1], ends[1]];
     checkKey(bytes, from, to);
     const shard = shardOfBytes(bytes, from, to, backend.routing);
-    const pack = this.#pack;
-    if (pack?.shard === shard && pack.count * this.#valueBytes < REPLY_BYTES_MAX / 2 && pack.add(from, to, size)) {
+    if (this.#gets.extend(shard, from, to, size, REPLY_BYTES_MAX / 2 / this.#valueBytes)) {
       this.#values += 1;
-      this.#packed += 1;
       return true;
     }
-    this.#sendPack();
+    this.#gets.send();
     const payload = backend.encodeShort(KV_GET, bytes, from, to, 0, 0);
     this.#values += 1;
-    if (this.#logged > 0) {
-      this.#send(shard, payload, true, this.#onLoggedGet, this.#reserve(size));
-      return true;
-    }
-    this.#pack = backend.newPack(shard, bytes);
-    this.#pack.add(from, to, size);
+    if (this.#logged > 0) this.#send(shard, payload, true, this.#onLoggedGet, this.reserve(size));
+    else this.#gets.begin(shard, bytes, from, to, size);
     return true;
   }
 
+  #fillLogged(slot: number, reply: Reply, isWrite: boolean): void {
+    this.#logged -= 1;
+    this.#fill(slot, reply, isWrite);
+  }
+
+  #fillLoggedGet(slot: number, reply: Reply): void {
+    this.countValues(1, reply.length);
+    this.#fillLogged(slot, reply, false);
+  }
+
   protected override onExecuted(): void {
-    this.#sendPack();
-    this.#submitScripts();
+    this.#gets.send();
+    this.#scripts.submit();
   }
 
-  #sendPack(): void {
-    const pack = this.#pack;
-    if (pack === undefined) return;
-    this.#pack = undefined;
-    pack.slot = this.#reserve(pack.size);
-    if (pack.count === 1) this.#sendKey(pack, 0, this.#onGet);
-    else this.#send(pack.shard, pack.encode(), false, this.#onPack, pack);
-  }
-
-  #sendKey(pack: GetPack, index: number, receiver: Receiver<GetPack>): void {
-    const { shard, input, bounds } = pack;
-    const payload = this.#backend.encodeShort(KV_GET, input, bounds[2 * index], bounds[2 * index + 1], 0, 0);
-    this.#send(shard, payload, false, receiver, pack);
-  }
-
-  #fillPack(pack: GetPack, replies: Reply): void {
-    if (!this.canHoldReply(replies.length)) {
-      this.#unpack(pack);
-      return;
-    }
-    this.#countValues(pack.count, replies.length);
-    this.#packed -= pack.count - 1;
-    this.#store(pack.slot, replies);
-  }
-
-  /**
-   * Has the keys of a pack read again, one by one, when its replies are next and the client has room for them. The pack
-   * counts as an unanswered query until then, so later writes still wait for it.
-   */
-  #unpack(pack: GetPack): void {
-    this.#queries += 1;
-    this.#unpacked.set(pack.slot, pack);
-    this.wake();
-  }
-
-  #reread(): void {
-    const pack = this.#unpacked.get(this.#first);
-    if (pack === undefined || this.#isRereading || this.output.bytes >= this.context.limits.connectionBytesMax) return;
-    this.#isRereading = true;
-    if (this.socket.destroyed) this.#takeReread(pack, '-');
-    else this.#sendKey(pack, pack.reread, this.#onReread);
-  }
-
-  #takeReread(pack: GetPack, reply: Reply): void {
-    // An error answers the remaining keys too, because each of them would wait for the same timeout.
-    const count = reply[0] === '-' ? pack.count - pack.reread : 1;
-    this.#isRereading = false;
-    this.#countValues(count, reply.length);
-    pack.reread += count;
-    if (pack.reread < pack.count) {
-      this.output.write([reply], reply.length);
-      this.wake();
-      return;
-    }
-    this.#queries -= 1;
-    this.#packed -= pack.count - 1;
-    this.#unpacked.delete(pack.slot);
-    this.#store(pack.slot, typeof reply === 'string' ? reply.repeat(count) : reply);
-  }
-
-  #shortReceiver<C>(isSet: boolean, isLogged: boolean, take: (slot: C, reply: Reply) => void): Receiver<C> {
-    const done = (slot: C, reply: Reply): void => {
-      this.#countAnswer(isLogged);
-      take(slot, reply);
-    };
-    return {
-      reply: (slot, bytes, offset, length) => {
-        if (bytes[offset] !== KV_OK) return done(slot, bytes[offset] === KV_NOT_FOUND ? this.nil : errorLine(REJECTED));
-        if (isSet) return done(slot, OK);
-        if (length > TEXT_BYTES_MAX)
-          return done(slot, bulks('', [bytes.subarray(offset + KV_REPLY_BYTES, offset + length)]));
-        if (bytes !== lastBytes) lastView = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-        lastBytes = bytes;
-        const value = lastView.toString('latin1', offset + KV_REPLY_BYTES, offset + length);
-        done(slot, `$${value.length}\r\n${value}\r\n`);
-      },
-      fail: (slot, error) => done(slot, errorReply(error, isSet)),
-    };
-  }
+  // --- other commands -----------------------------------------------------------------------------------------------
 
   #dispatch(request: RequestParser): boolean {
     const name = word(request.argument(0));
-    if (this.#scriptPack.size > 0 && !SCRIPTED.has(name)) return false;
+    if (this.#scripts.isCollecting && !SCRIPTED.has(name)) return false;
     if (name === 'keys' && !this.#reserveLarge(this.#backend.keysBytesMax)) return false;
     if (request.count > USUAL_ARGUMENTS_MAX && !this.#reserveLarge(ARGUMENT_BYTES * request.count)) return false;
     const transaction = this.#transaction;
@@ -367,29 +295,23 @@ export class RedisConnection extends Connection implements Client {
       for (const key of call.keys) stored.push(storedKey(database, Buffer.from(key, 'latin1')));
       if (call.kind !== 'command') size += call.source.length;
     }
-    // A script that names no key may use any shard, so it runs alone.
     const shard = stored.length === 0 ? undefined : this.#backend.shardOfAll(stored);
-    if (shard === undefined && this.#scriptPack.size > 0) return false;
-    const slot = this.#reserve(size);
+    if (shard === undefined && this.#scripts.isCollecting) return false;
+    const slot = this.reserve(size);
     const answer = (reply: string): void => {
-      this.#runningScripts -= 1;
+      this.#backend.reportRefusal(reply);
+      if (reply === ABANDONED) this.end();
       this.#fill(slot, reply, true);
     };
     const job = { calls, watched, database, protocol, role: this.identity?.role ?? 'read' };
-    const pack = this.#scriptPack.get(shard) ?? [];
-    pack.push({ job, keys: stored.map(latin1), answer });
-    this.#scriptPack.set(shard, pack);
-    if (shard === undefined) this.#submitScripts();
+    this.#scripts.add(shard, {
+      job,
+      keys: stored.map(latin1),
+      arrivedMs: performance.now(),
+      isGone: this.#isGone,
+      answer,
+    });
     return true;
-  }
-
-  #submitScripts(): void {
-    if (this.#scriptPack.size === 0) return;
-    for (const [shard, requests] of this.#scriptPack) {
-      this.#runningScripts += requests.length;
-      this.#scriptQueue.submit(shard, requests);
-    }
-    this.#scriptPack.clear();
   }
 
   // --- transactions -------------------------------------------------------------------------------------------------
@@ -473,8 +395,9 @@ export class RedisConnection extends Connection implements Client {
   #runSteps(steps: Steps, isWrite: boolean, size: number): boolean {
     if (this.#logged + this.#queries > 0) return false;
     if (this.isLoading) reject(LOADING);
-    const slot = this.#reserve(size);
-    const reply = steps(this.#backend.keyspace).catch((error) => errorReply(error, isWrite));
+    const slot = this.reserve(size);
+    this.#steps ??= new AbortController();
+    const reply = steps(this.#backend.keyspace, this.#steps.signal).catch((error) => errorReply(error, isWrite));
     this.#holdUntil(reply.then((text) => this.#fill(slot, text, isWrite)));
     return true;
   }
@@ -488,10 +411,10 @@ export class RedisConnection extends Connection implements Client {
     if (isLogged && this.#queries > 0) return false;
     const parts = this.#backend.split(plan);
     if (!parts.every(({ shard }) => this.#isUpgraded(shard))) return false;
-    const slot = this.#reserve(size + this.#impliedBytes(plan));
+    const slot = this.reserve(size + this.#impliedBytes(plan));
     this.#values += values;
     const receiver = this.#planReceiver(plan, parts.length, isWrite, isLogged, (reply) => {
-      if (values > 0) this.#countValues(values, reply.length);
+      if (values > 0) this.countValues(values, reply.length);
       this.#fill(slot, reply, isWrite);
     });
     for (const part of parts) this.#send(part.shard, part.payload, isLogged, receiver, part);
@@ -527,7 +450,7 @@ export class RedisConnection extends Connection implements Client {
       this.replyBytes -= held;
       if (failure === undefined) finish(plan.decode(results, hasPassedChecks));
       else if (isWrite && count > 1) finish(errorLine('UNKNOWN only some keys may have been deleted'));
-      else finish(errorReply(failure, isWrite));
+      else finish(this.#failure(failure, isWrite));
     };
     const fail = ({ shard, indexes = [] }: Part, error: unknown): void => {
       const isTooLarge = isReplyTooLarge(error) && !isLogged && indexes.length > 1;
@@ -541,7 +464,12 @@ export class RedisConnection extends Connection implements Client {
       done();
     };
     const reply: Receiver<Part>['reply'] = (part, bytes, offset, length) => {
-      if (!this.canHoldReply(length)) return fail(part, replyDropped(isWrite));
+      if (!this.canHoldReply(length)) {
+        const { connectionBytesMax } = this.context.limits;
+        const canFit = isWrite || held + length <= connectionBytesMax;
+        const tooLarge = `ERR the reply exceeds ${connectionBytesMax} bytes; ask for fewer keys`;
+        return fail(part, canFit ? replyDropped(isWrite) : new CommandError(tooLarge));
+      }
       if (bytes[offset] !== KV_OK && bytes[offset] !== KV_CONFLICT) return fail(part, new CommandError(REJECTED));
       const answer = readAtomic(bytes, offset, length);
       hasPassedChecks = answer.status === KV_OK;
@@ -550,7 +478,7 @@ export class RedisConnection extends Connection implements Client {
       this.replyBytes += length;
       done();
     };
-    const receiver = { reply, fail };
+    const receiver = { reply, fail, isGone: this.#isGone };
     return receiver;
   }
 
@@ -560,34 +488,40 @@ export class RedisConnection extends Connection implements Client {
       this.#logged += 1;
       sender.sendCommand(this.#backend.routeOf(shard), payload, receiver, context);
     } else {
-      this.#queries += 1;
+      this.#planQueries += 1;
       sender.sendQuery(this.#backend.routeOf(shard), payload, receiver, context);
     }
   }
 
-  #countAnswer(isLogged: boolean): void {
-    if (isLogged) this.#logged -= 1;
-    else this.#queries -= 1;
+  /** Returns the reply to a failed call. If it was dropped because the client had left, later requests are dropped too. */
+  #failure(error: unknown, isWrite: boolean): string {
+    if ((error as SynodError).code === 'ERR_SYNOD_ABORTED') this.end();
+    return errorReply(error, isWrite);
   }
 
-  #countValues(count: number, bytes: number): void {
+  #countAnswer(isLogged: boolean): void {
+    if (isLogged) this.#logged -= 1;
+    else this.#planQueries -= 1;
+  }
+
+  countValues(count: number, bytes: number): void {
     this.#values -= count;
     this.#valueBytes = Math.floor(Math.max(bytes / count, this.#valueBytes * VALUE_BYTES_DECAY ** count));
   }
 
   // --- replies ------------------------------------------------------------------------------------------------------
 
-  #reserve(size: number): number {
+  reserve(size: number): number {
     this.requestBytes += size;
     return this.#first + this.#replies.push(size) - 1;
   }
 
   #fill(slot: number, reply: Reply, isWrite: boolean): void {
     const isKept = this.canHoldReply(reply.length) || reply[0] === '-';
-    this.#store(slot, isKept ? reply : errorReply(replyDropped(isWrite), isWrite));
+    this.store(slot, isKept ? reply : errorReply(replyDropped(isWrite), isWrite));
   }
 
-  #store(slot: number, reply: Reply): void {
+  store(slot: number, reply: Reply): void {
     this.requestBytes -= Number(this.#replies[slot - this.#first]);
     const isLongText = typeof reply === 'string' && reply.length > TEXT_BYTES_MAX;
     const kept = this.socket.destroyed ? '' : isLongText ? Buffer.from(reply, 'latin1') : reply;
@@ -596,13 +530,19 @@ export class RedisConnection extends Connection implements Client {
     this.wake();
   }
 
+  writePart(reply: Reply): void {
+    this.output.write([reply], reply.length);
+    this.wake();
+  }
+
   #reply(reply: string): true {
-    this.#sendPack();
-    this.#store(this.#reserve(0), reply);
+    this.#gets.send();
+    this.store(this.reserve(0), reply);
     return true;
   }
 
   protected override onClose(): void {
+    this.#steps?.abort();
     for (const [i, reply] of this.#replies.entries()) {
       if (typeof reply === 'number') continue;
       this.replyBytes -= reply.length;
@@ -628,7 +568,7 @@ export class RedisConnection extends Connection implements Client {
     this.#first += ready;
     this.replyBytes -= bytes;
     if (bytes > 0) this.output.write(parts, bytes);
-    if (this.#unpacked.size > 0) this.#reread();
+    if (this.output.bytes < this.context.limits.connectionBytesMax) this.#gets.reread(this.#first);
     if (this.#largeBytes > 0 && this.isIdle) {
       this.context.budget.releaseLarge(this.#largeBytes);
       this.#largeBytes = 0;

@@ -12,6 +12,7 @@ export type Reply = string | Buffer;
 export const TEXT_BYTES_MAX = 512;
 export const OK = '+OK\r\n';
 export const LOADING = 'LOADING this new node has not connected to its peers yet';
+export const REJECTED = 'ERR the kv machine rejected the command';
 export const SYNTAX = 'ERR syntax error';
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range';
 

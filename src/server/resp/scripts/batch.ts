@@ -27,6 +27,9 @@ export interface Request {
   job: Job;
   keys: string[];
   discoveries?: number;
+  arrivedMs: number;
+  /** True if the client may have closed its connection. */
+  isGone(): boolean;
   answer(reply: string): void;
 }
 
@@ -38,6 +41,13 @@ export interface BatchContext {
 
 type Done = Extract<Outcome, { kind: 'done' }>;
 
+/** The reply to a script that was dropped because its client had left. */
+export const ABANDONED = errorLine(
+  'TRYAGAIN the connection was closed before the script could commit, and nothing was changed',
+);
+
+/** A script whose client has left still commits within this time, so that a client may send one and close at once. */
+const ABANDONED_AFTER_MS = 1000;
 /** How often a job may be run again because it has read keys that it did not name. */
 const DISCOVERIES_MAX = 16;
 const LOSSES_BEFORE_CLAIM = 2;
@@ -85,6 +95,8 @@ export class Batch {
           throw new CommandError('TRYAGAIN the script did not get its turn in time, and nothing was changed');
         await this.#attempt(requests);
       } catch (error) {
+        // The engine has dropped the commit instead of sending it late. The other scripts run again.
+        if ((error as SynodError).code === 'ERR_SYNOD_ABORTED' && this.#dropAbandoned(0)) continue;
         const isSizeError = error instanceof TooLarge || (error as SynodError).code === 'ERR_SYNOD_STATE_FULL';
         if (isSizeError && requests.length > 1) this.#size = requests.length >> 1;
         else this.#finish(0, new Array(requests.length).fill(errorReply(error, this.#isWriting)));
@@ -96,6 +108,16 @@ export class Batch {
 
   #finish(from: number, replies: string[]): void {
     for (const [i, request] of this.#requests.splice(from, replies.length).entries()) request.answer(replies[i]);
+  }
+
+  /** Answers the requests whose clients have left and that have waited for `afterMs`. Returns true if there were any. */
+  #dropAbandoned(afterMs: number): boolean {
+    const { length } = this.#requests;
+    for (let i = length - 1; i >= 0; i--) {
+      const { isGone, arrivedMs } = this.#requests[i];
+      if (isGone() && performance.now() - arrivedMs >= afterMs) this.#finish(i, [ABANDONED]);
+    }
+    return this.#requests.length < length;
   }
 
   async #attempt(requests: Request[]): Promise<void> {
@@ -110,6 +132,8 @@ export class Batch {
     } else if (outcome.kind === 'incomplete') {
       this.#shard = outcome.shard;
       this.#complete(outcome);
+    } else if (outcome.writes.length > 0 && this.#dropAbandoned(ABANDONED_AFTER_MS)) {
+      return;
     } else if (await this.#commit(outcome, entries)) {
       for (const sha of outcome.unloadable) cache.delete(sha);
       this.#finish(0, outcome.replies);
@@ -207,7 +231,8 @@ export class Batch {
   }
 
   #send(path: ReadPath, checks: Item[], operations: Item[], others: Item[] = []): Promise<AtomicAnswer> {
-    return this.#context.backend.transact(this.#shard as number, path, checks, operations, others);
+    const isGone = this.#isWriting ? () => this.#requests.some((request) => request.isGone()) : undefined;
+    return this.#context.backend.transact(this.#shard as number, path, checks, operations, others, isGone);
   }
 }
 

@@ -25,6 +25,7 @@ import { JobFailure, View } from './view.ts';
 
 /** No further job of a task, or task of a bundle, is started after this time, so that other callers get their turn. */
 const SLICE_MS = 20;
+const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script';
 
 export class Executor {
   #lua: Lua | undefined;
@@ -84,6 +85,8 @@ class JobRun {
   readonly #unloadable: string[];
   /** Kept here because the Lua engine turns an exception into an error that the script could catch. */
   #failure: unknown;
+  /** The last command that a script has called and that Synod does not implement. */
+  #unknownName: string | undefined;
 
   constructor(job: Job, view: View, lua: Lua, payloadBytesMax: number, unloadable: string[]) {
     this.#job = job;
@@ -120,6 +123,11 @@ class JobRun {
         ? (this.#lua.checkSyntax(call.source) ?? bulk(call.sha))
         : this.#lua.run(call, this.#job.protocol, (args) => this.#onRedisCall(args, call.isReadOnly));
     if (this.#failure !== undefined) throw this.#failure;
+    // The script may be valid in Redis, so half of it must not commit. One that handles the error may continue.
+    if (this.#unknownName !== undefined && reply.startsWith(`-${UNKNOWN_COMMAND}`))
+      throw new JobFailure(
+        `ERR unknown command '${this.#unknownName}' called from script; Synod does not implement it`,
+      );
     if (reply.startsWith('-ERR Error compiling script')) this.#unloadable.push(call.sha);
     return reply;
   }
@@ -137,7 +145,10 @@ class JobRun {
   #admit(name: Buffer | undefined, count: number): Command {
     if (name === undefined) reject('ERR Please specify at least one argument for this redis lib call');
     const command = COMMANDS.get(word(name));
-    if (command === undefined) reject('ERR Unknown Redis command called from script');
+    if (command === undefined) {
+      this.#unknownName = word(name);
+      reject(UNKNOWN_COMMAND);
+    }
     if (count < command.arity[0] || count > command.arity[1])
       reject('ERR Wrong number of args calling Redis command from script');
     if (command.inScript !== true) reject('ERR This Redis command is not allowed from script');

@@ -1,13 +1,38 @@
 /**
  * Corrects the libraries of a new Lua instance where the WebAssembly build computes something other than Redis. The
  * build passes a number to a command with 14 digits instead of 17, and its C `long` has 32 bits, which cannot hold a
- * time in milliseconds.
+ * time in milliseconds. All callers share the instance, so it also reports when a script changes a library's settings.
  */
+import { randomInt } from 'node:crypto';
 import type { LuaEngine } from 'lua-redis-wasm';
 
 /** The offset of the read-only flag in a Lua table. The engine has no other way to change its libraries. */
 const READ_ONLY_BYTE = 8;
-const ADDRESSES = 'return {tostring(_G), tostring(redis), tostring(string), tostring(struct)}';
+const TABLES = ['_G', 'redis', 'string', 'struct', 'cjson', 'math'];
+const ADDRESSES = `return {${TABLES.map((name) => `tostring(${name})`)}}`;
+
+/** The message that a script logs when it changes a setting. */
+export const SETTINGS_CHANGED = 'settings changed';
+/** The setters of `cjson`, each with the arguments that restore its default. */
+const CJSON_DEFAULTS = {
+  encode_sparse_array: 'false, 2, 10',
+  encode_max_depth: '1000',
+  decode_max_depth: '1000',
+  encode_number_precision: '14',
+  encode_keep_buffer: 'true',
+  encode_invalid_numbers: 'false',
+  decode_invalid_numbers: 'true',
+  decode_array_with_array_mt: 'false',
+};
+
+/** Returns a script that undoes every change of a setting. */
+export function resetSettings(): string {
+  return `${Object.entries(CJSON_DEFAULTS)
+    .map(([name, defaults]) => `cjson.${name}(${defaults})`)
+    .join(' ')}
+collectgarbage('restart') collectgarbage('setpause', 200) collectgarbage('setstepmul', 200)
+math.randomseed(${randomInt(2 ** 31)})`;
+}
 
 /** A command that raises an error first logs its caller's position, which the error itself must not contain. */
 const CORRECTIONS = `
@@ -41,6 +66,18 @@ local function results_of(name, ok, ...)
   if ok then return ... end
   error(((...):gsub('^user_script:%d+: ', ''):gsub("'%?'", "'" .. name .. "'")), 3)
 end
+
+local function report_calls(library, name)
+  local set = library[name]
+  library[name] = function(...)
+    log(redis.LOG_DEBUG, '${SETTINGS_CHANGED}')
+    return results_of(name, pcall(set, ...))
+  end
+end
+
+for name in ('${Object.keys(CJSON_DEFAULTS).join(' ')}'):gmatch('%S+') do report_calls(cjson, name) end
+report_calls(math, 'randomseed')
+report_calls(_G, 'collectgarbage')
 
 local BASES = {d = 10, i = 10, u = 10, o = 8, x = 16, X = 16}
 

@@ -5,7 +5,7 @@
 import { type LuaEngine, load, type ReplyValue } from 'lua-redis-wasm';
 import { REPLY_BYTES_MAX } from '../../../base/limits.ts';
 import { array, bulk, errorLine, integer, latin1, nilOf } from '../replies.ts';
-import { correctLibraries, memoryOf } from './lua-library.ts';
+import { correctLibraries, memoryOf, resetSettings, SETTINGS_CHANGED } from './lua-library.ts';
 import { JobFailure } from './view.ts';
 
 /** The instructions that one script may execute. They take about 50 ms. */
@@ -20,6 +20,8 @@ const STACK_END = [32 << 10, 48 << 10] as const;
 const UNTOUCHED = Buffer.alloc(STACK_END[1] - STACK_END[0]);
 /** Placed before a script, so that it is compiled but not run. It is on the first line to keep the line numbers. */
 const COMPILE_ONLY = 'do return end ';
+/** The engine returns a chunk's last value, and Redis its first. The source starts on line 1 here too. */
+const firstValueOf = (source: string): string => `return ((function(...) ${source}\nend)())`;
 const REDIS_FIELDS = {
   REDIS_VERSION: { value: '7.0.0' },
   REDIS_VERSION_NUM: { value: 0x070000 },
@@ -41,6 +43,8 @@ export class Lua {
   #call: HostCall | undefined;
   /** The line of the last command that raised an error, unless that was a tail call. */
   #failedLine: string | undefined;
+  /** True if the last script has changed a setting of a library, which the next one must not inherit. */
+  #hasChangedSettings = false;
 
   static async open(): Promise<Lua> {
     return new Lua(await load({ limits: { maxFuel: STEPS_MAX }, profile: 'redis-7.0', redisProps: REDIS_FIELDS }));
@@ -51,8 +55,9 @@ export class Lua {
     this.#engine = (module as Awaited<ReturnType<typeof load>>).create({
       redisCall: call,
       redisPcall: call,
-      log: (_level, position) => {
-        this.#failedLine = /:(\d+):/.exec(latin1(position))?.[1];
+      log: (_level, message) => {
+        if (latin1(message) === SETTINGS_CHANGED) this.#hasChangedSettings = true;
+        else this.#failedLine = /:(\d+):/.exec(latin1(message))?.[1];
       },
     });
     correctLibraries(this.#engine);
@@ -81,7 +86,9 @@ export class Lua {
       if (reply[0] === '-') rejection = reply.slice(1, -2);
       return reply;
     };
-    const value = this.#eval(script.source, script.keys.map(bytesOf), script.args.map(bytesOf));
+    if (this.#hasChangedSettings) this.#eval(resetSettings(), [], []);
+    this.#hasChangedSettings = false;
+    const value = this.#eval(firstValueOf(script.source), script.keys.map(bytesOf), script.args.map(bytesOf));
     if (!isError(value) || value.meta === undefined) return formatReply(value, protocol, { bytes: 0 });
     let { kind, name, line } = value.meta;
     let message = `${value.code} ${latin1(value.err.subarray(0, MESSAGE_BYTES_MAX)).replace(/\0$/, '')}`;

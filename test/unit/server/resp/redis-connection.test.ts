@@ -11,6 +11,7 @@ import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { type Sender, senderOf } from '../../../../src/api/calls.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { kv } from '../../../../src/client/index.ts';
 import { encodeAtomic, item } from '../../../../src/machine/kv/protocol/encode.ts';
@@ -18,6 +19,7 @@ import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
 import { ProtocolError, RequestParser } from '../../../../src/server/resp/parser.ts';
 import { TestCertificates } from '../../../support/certificates.ts';
 import { effort } from '../../../support/effort.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
 import {
   closeEndpoints,
   commandLine,
@@ -221,8 +223,57 @@ test('CROSSSLOT names the remedies, and a password without an access file is rep
   const warnings: string[] = [];
   const { port } = await serve(4, { warn: (text) => warnings.push(text) });
   const replies = await exchange(port, `*-1\r\n${pipeline('AUTH a', 'AUTH b', 'MSET a 1 b 2 c 3 d 4')}`);
-  assert.match(replies, /^\+OK\r\n\+OK\r\n-CROSSSLOT .*\{tag\}.*shards: 1\r\n/);
+  assert.match(replies, /^\+OK\r\n\+OK\r\n-CROSSSLOT .*database 1.*\{tag\}\r\n/);
   assert.is(warnings.filter((text) => text.includes('client.access')).length, 1);
+});
+
+test('the first CROSSSLOT and the first unknown command are logged, also from a script', async () => {
+  const warnings: string[] = [];
+  const { port } = await serve(4, { warn: (text) => warnings.push(text) });
+  const script = ['EVAL', "return redis.call('HGET', 'a', 'b')", '0'];
+  await exchange(port, pipeline('MSET a 1 b 2 c 3 d 4', script, 'MSET a 1 b 2 c 3 d 4', 'RPUSH a 1', 'GET'));
+  assert.is(warnings.length, 2);
+  assert.match(warnings[0], /CROSSSLOT.*database 1/);
+  assert.match(warnings[1], "unknown command 'hget'");
+});
+
+test('a node without a leader closes its connections, but not because a shard has stopped', async () => {
+  const { port, target, server } = await serve(1, { limits: { sweepMs: 5 } });
+  let [shard, looks]: [object, number] = [{ leader: 0, error: 'stopped' }, 0];
+  Object.assign(target, { status: () => ({ id: 1, shards: [shard], looks: looks++ }) });
+  const socket = connect(port, host).on('error', () => {});
+  await until(() => looks >= 2);
+  socket.write(encode(['PING']));
+  assert.is(String(await once(socket, 'data')), '+PONG\r\n');
+  shard = { leader: 0 };
+  await until(() => socket.destroyed);
+  assert.is(server.samples().find(({ labels }) => labels['reason'] === 'leaderless')?.value, 1);
+});
+
+test('the engine can tell that the client of a write has left', async () => {
+  const cluster = new KvCluster();
+  const process = cluster.process();
+  const writes: (() => boolean | undefined)[] = [];
+  const sender = senderOf(process);
+  let isCut = false;
+  const sendCommand: Sender['sendCommand'] = (key, command, receiver, context) =>
+    isCut ? void writes.push(() => receiver.isGone?.(context)) : sender.sendCommand(key, command, receiver, context);
+  const target = Object.assign(process, { status: () => ({ shards: [] }), sendCommand, sendQuery: sender.sendQuery });
+  const { port } = await serve(cluster, { target });
+  await exchange(port, pipeline('SET a 1'));
+  isCut = true;
+  for (const [i, words] of [
+    ['SET', 'a', '2'],
+    ['DEL', 'a'],
+    ['EVAL', "redis.call('SET', 'a', 3)", '0'],
+  ].entries()) {
+    const socket = connect(port, host).on('error', () => {});
+    socket.write(encode(words));
+    await until(() => writes.length > i);
+    assert.is(writes[i](), false);
+    socket.destroy();
+    await until(() => writes[i]() === true);
+  }
 });
 
 test('a lost answer is reported as unknown, and the connection stays open', async () => {

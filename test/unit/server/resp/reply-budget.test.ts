@@ -117,6 +117,12 @@ test('KEYS reserves its memory before it starts, so concurrent ones take turns',
   await until(() => server.heldBytes === 0);
 });
 
+test('an MGET that can never fit is refused, instead of being told to try again', async () => {
+  const { port } = await serve(1, { limits: { connectionBytesMax: 1 << 21 } });
+  const replies = await exchange(port, pipeline(['SET', 'k', BIG], ['MGET', ...new Array(60).fill('k')]));
+  assert.is(replies, `+OK\r\n-ERR the reply exceeds ${1 << 21} bytes; ask for fewer keys\r\n+OK\r\n`);
+});
+
 test('MGET and DEL are split by the size of the reply and by the number of keys', async () => {
   const { url, server } = await serve(2);
   const io = new Redis(url);

@@ -1,5 +1,6 @@
 /** Lua scripts: a seeded comparison with redis-server, atomicity under contention, limits and access. */
 import { createHash } from 'node:crypto';
+import { connect } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { Redis } from 'ioredis';
@@ -14,13 +15,16 @@ import { effort } from '../../../support/effort.ts';
 import {
   closeEndpoints,
   commandLine,
+  encode,
   exchange,
   FORMS,
   HAS_REDIS,
+  host,
   pipeline,
   serve,
   startRedis,
 } from '../../../support/redis-endpoint.ts';
+import { until } from '../../../support/until.ts';
 
 const test = suite('server/resp/scripts');
 const withRedis = HAS_REDIS ? test : test.skip;
@@ -35,13 +39,15 @@ const SCRIPTS = [
   ...`3.7|-0.5|2^53|nil|true|false|'a\\0\\255'|{1,'a',{false,true},nil,2}|{ok='fine'}|{err='MY error'}|KEYS|#ARGV|
 redis.status_reply('S')|redis.error_reply('E x')|redis.sha1hex('')|cjson.encode({1,{a=2}})|cjson.decode('[1,"x"]')|
 cmsgpack.pack(1,'a')|bit.band(7,5)|struct.pack('>I2',258)|tostring(1/3)|
-nothing|1+{}|redis.call()|redis.call('NOPE')|redis.call('GET')|redis.call('MULTI')|redis.call('GET',{})|
-redis.pcall('NOPE')|redis.call('ECHO',1700000000123456)|redis.call('ECHO',0.1)|redis.call('ECHO',1e21)|
+nothing|1+{}|redis.call()|redis.call('GET')|redis.call('MULTI')|redis.call('GET',{})|
+{redis.pcall('NOPE').err}|string.gsub('a-b','-','+')|false,'denied'|...|redis.call('ECHO',1700000000123456)|redis.call('ECHO',0.1)|redis.call('ECHO',1e21)|
 redis.pcall('ECHO',123456789012345)|#redis.call('TIME')|redis.replicate_commands()|type(redis.pcall('GET'))|
 redis.call('GET','none')==false|redis.call('SET','a',1).ok|error('boo')|+`
     .split(/\|\n?/)
     .map((expression) => `return ${expression}`),
   'x = 1',
+  'return',
+  'return 1 -- a comment',
   ...['_G.tonumber', 'redis.call', 'string.format', 'struct.pack'].map((name) => `${name} = nil`),
   `local r = {}
   for _, spec in ipairs({'', '20', '-20', '020', '+', ' ', '#', '.16', '+020.16', '-#020'}) do
@@ -137,6 +143,45 @@ test('a script never stores a rounded or truncated number', async () => {
   ];
   const replies = await exchange(port, pipeline(...scripts.map((one) => [...run(one), '1700000000'])));
   assert.is(replies, '$17\r\n1700000000.000001\r\n$13\r\n1700000000000\r\n:1700000000000\r\n+OK\r\n');
+});
+
+test('a script that changes the settings of a library does not affect the next one', async () => {
+  const { port } = await serve();
+  const print = 'return cjson.encode({1234.56, {{1}}}) .. tostring(pcall(cjson.encode, {[100] = 1}))';
+  const change = 'cjson.encode_number_precision(2) cjson.encode_sparse_array(true)';
+  const scripts = [print, `${change} ${print}`, print, "cjson.encode_max_depth(1) error('stop')", print];
+  const replies = (await exchange(port, pipeline(...scripts.map((one) => run(one))))).match(/^\[.*/gm);
+  const usual = '[1234.56,[[1]]]false';
+  assert.equal([...(replies ?? [])], [usual, '[1.2e+03,[[1]]]true', usual, usual]);
+  const draw = run('return math.random(1e9)');
+  const draws = await exchange(port, pipeline(run('math.randomseed(1)'), draw, run('math.randomseed(1)'), draw));
+  assert.is(new Set(draws.match(/^:\d+/gm)).size, 2);
+});
+
+test('a commit that is dropped with one connection is repeated for the scripts of the others', async () => {
+  const { port, target, server } = await serve();
+  await exchange(port, pipeline(run(INCREMENT, 'n')));
+  const propose = target.propose.bind(target);
+  const commits: { pass(): void; drop(): void }[] = [];
+  target.propose = (...call) =>
+    new Promise((resolve, reject) => {
+      const drop = () => reject(new SynodError('ERR_SYNOD_ABORTED', 'Dropped.'));
+      commits.push({ pass: () => resolve(propose(...call)), drop });
+    });
+  const first = exchange(port, pipeline(run(INCREMENT, 'n')));
+  await until(() => commits.length === 1);
+  // These two wait for the first, and then share a commit.
+  const { requests } = server;
+  const leaving = connect(port, host).setEncoding('latin1');
+  leaving.end(encode(run("redis.call('SET', KEYS[1], 100)", 'n')));
+  const staying = exchange(port, pipeline(run(INCREMENT, 'n')));
+  await until(() => server.requests === requests + 2);
+  commits[0].pass();
+  await until(() => commits.length === 2);
+  target.propose = propose;
+  commits[1].drop();
+  assert.equal([await first, await staying], [':2\r\n+OK\r\n', ':3\r\n+OK\r\n']);
+  assert.match((await leaving.toArray()).join(''), /^-TRYAGAIN .*nothing was changed/);
 });
 
 test('formatting small numbers takes few steps', async () => {
@@ -250,6 +295,7 @@ test('a script that exceeds a limit writes nothing, and its neighbors succeed', 
     ["pcall(redis.call, 'SET', '{n}big', string.rep('x', 1e5))", /payloadBytesMax/],
     ["for i = 1, 1e4 do redis.pcall('SET', '{n}' .. i, '') end", /4096 keys/],
     ["for i = 1, 99 do redis.pcall('SET', i, '') end", /^-CROSSSLOT/],
+    ["redis.call('RPUSH', 'list', 1)", /^-ERR unknown command 'rpush'.*nothing was written/],
     ["local i = 0 while redis.call('GET', '{n}chain' .. i) do i = i + 1 end", /pass them in KEYS/],
   ];
   await exchange(port, pipeline(...Array.from({ length: 40 }, (_, i) => `SET {n}chain${i} 1`)));
