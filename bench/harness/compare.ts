@@ -3,8 +3,9 @@
  * affects all of them. The result is the median of each, and the median of Synod's ratios to each of the others within
  * a round. If another engine fails, its error is reported and that round is ignored.
  */
-import { median } from './repeat.ts';
+
 import type { Figures } from './row.ts';
+import { median, spreadPercent } from './statistics.ts';
 
 /** Runs a measurement for about `ms` milliseconds, and returns either a rate or a latency. */
 export type Measure = (ms: number) => Promise<number>;
@@ -60,6 +61,7 @@ export async function compare(own: Measure, others: Others, { rounds, ms, unit }
     }
   }
   figures[unit === 'PerSecond' ? 'opsPerSecond' : 'p50Us'] = middle(results);
+  if (rounds > 1) figures['spreadPercent'] = spreadPercent(results);
   for (const { name, results: theirs, ratios } of peers) {
     if (theirs.length === 0) continue;
     figures[`${name}${unit}`] = middle(theirs);

@@ -14,9 +14,12 @@ import {
   oneOf,
   parseCall,
 } from '../../src/cli/args/flags.ts';
+import type { ClusterOptions, NodeOptions } from '../../src/index.ts';
+import { HEADLINE } from '../suites/headline/cases.ts';
 import { SUITE_LIST } from '../suites/list.ts';
 
-export const SUITES: readonly string[] = Object.keys(SUITE_LIST);
+export const SUITES: readonly string[] = [HEADLINE, ...Object.keys(SUITE_LIST)];
+const ALL = 'all';
 export const DURABILITIES: readonly string[] = ['auto', 'dax', 'direct', 'buffered', 'fs', 'memory'];
 
 export interface Settings {
@@ -24,6 +27,20 @@ export interface Settings {
   /** Selects the cases whose name contains this text. */
   only: string;
   seconds: number;
+  /** The names of the flags on the command line. */
+  given: readonly string[];
+  config: string | undefined;
+  /** The settings of the `config` file that have no flag: those of every cluster and node, and those of nodes alone. */
+  options: Omit<ClusterOptions, 'replicas' | 'reshard'> & NodeOptions;
+  nodeOptions: Pick<NodeOptions, 'transport' | 'rdmaProvider'>;
+  /** The user's state machine, or 'kv' if there is none. */
+  machine: string;
+  machineOptions?: ClusterOptions['machineOptions'];
+  command: string | undefined;
+  save: string | undefined;
+  compare: string | undefined;
+  html: string | undefined;
+  list: boolean;
   json: boolean;
   smoke: boolean;
   /**
@@ -33,7 +50,7 @@ export interface Settings {
   stages: boolean;
   shards: number;
   replicas: number;
-  workers: number | 'per-group';
+  workers: number | 'per-group' | 'auto';
   payload: number;
   keys: number;
   inFlight: number;
@@ -77,6 +94,18 @@ const flag = (name: keyof Settings, preset: FlagSetting['default'], doc: string,
 const NO_VALUE: Body = { allowed: 'no value' };
 
 export const FLAGS: readonly Flag[] = [
+  flag('list', false, 'show the suites and their cases, and run nothing', NO_VALUE),
+  flag('config', undefined, 'default run: the configuration file of a cluster or node to measure', anyText('a path')),
+  flag('machine', 'kv', 'default run: your state machine, in place of the ledger', anyText('a path or URL')),
+  flag(
+    'command',
+    undefined,
+    "the command for --machine; $n in it stands for the key's number",
+    anyText('JSON, or text for a raw machine'),
+  ),
+  flag('save', undefined, 'write the results to this file', anyText('a path')),
+  flag('compare', undefined, 'compare the results with those that --save wrote to this file', anyText('a path')),
+  flag('html', undefined, 'write a page with plots to this file', anyText('a path')),
   flag('seconds', 3, 'measured time per case', numberIn(0.01, 3600)),
   flag('json', false, 'print one line of JSON per case and nothing else', NO_VALUE),
   flag('smoke', false, 'run every case briefly to check that it works, and report result hashes', NO_VALUE),
@@ -84,7 +113,12 @@ export const FLAGS: readonly Flag[] = [
   flag('only', '', 'run only the cases whose name contains this text', { allowed: 'text', parse: (text) => text }),
   flag('shards', 4, 'shards', integerIn(1, SHARDS_MAX)),
   flag('replicas', 3, 'replicas', oddIn(1, 15)),
-  flag('workers', 1, 'workers per replica', orWord('per-group', integerIn(1, 64))),
+  flag(
+    'workers',
+    1,
+    'workers per replica; the default run uses auto',
+    orWord('auto', orWord('per-group', integerIn(1, 64))),
+  ),
   flag('payload', 64, 'bytes per command', multipleOf(8, integerIn(PAYLOAD_MIN, 64 * KIB))),
   flag('keys', 100_000, 'keys', integerIn(16, KEYS_MAX)),
   flag(
@@ -113,7 +147,7 @@ export const FLAGS: readonly Flag[] = [
     parse: (text) => (countsOf(text).includes(undefined) ? undefined : text),
   }),
   flag('directory', '.synod-bench', 'directory for the logs', anyText('a path')),
-  flag('base', '', 'a built checkout that the calls and machines suites compare with', {
+  flag('base', '', 'a built checkout that the default run, calls and machines alternate with', {
     allowed: 'a path',
     parse: (text) => text,
   }),
@@ -131,24 +165,53 @@ const SMOKE: Readonly<Record<string, number | string>> = {
   ...{ seconds: 0.08, keys: 4096, sweep: '2', stateMb: 2, logMb: 1, streamMb: 4 },
 };
 
+/** These flags concern cases outside the default run, so without a suite they select all suites. */
+const BEYOND_DEFAULT = ['list', 'smoke', 'only', 'stages', 'flushBytes', 'stateMb', 'logMb', 'streamMb', 'svg'];
+/** These flags apply only to the default run. */
+const ONLY_DEFAULT = ['config', 'machine', 'command'];
+
+/** Parses the command line. Throws FlagError. */
 export function parseFlags(args: readonly string[]): Settings {
-  const isSmoke = args.includes('--smoke');
-  const table = FLAGS.map((one) => (isSmoke && one.name in SMOKE ? { ...one, default: SMOKE[one.name] } : one));
+  const unset = FLAGS.map((one) => ({ ...one, default: undefined }));
   const { values, words } = parseCall(
-    table,
+    unset,
     args,
-    SUITES.map(() => 'suite?'),
+    [ALL, ...SUITES].map(() => 'suite?'),
   );
-  const unknown = words.find((word) => !SUITES.includes(word));
-  if (unknown !== undefined) throw new FlagError(unknown, `unknown suite; the suites are ${SUITES.join(', ')}`);
-  const settings = { ...values, suites: words.length > 0 ? words : SUITES, sweep: countsOf(String(values['sweep'])) };
-  return settings as unknown as Settings;
+  const given = Object.keys(values).filter((name) => values[name] !== undefined);
+  const suites = suitesOf(words, given);
+  if (suites.join() === HEADLINE) values['workers'] ??= 'auto';
+  for (const { name, default: preset } of FLAGS)
+    values[name] ??= (given.includes('smoke') ? SMOKE[name] : undefined) ?? preset;
+  if (given.includes('json') && given.includes('compare'))
+    throw new FlagError('--compare', 'prints a table, which --json leaves out; use --save in place of --json');
+  const sweep = countsOf(String(values['sweep']));
+  return { ...values, suites, given, sweep, options: {}, nodeOptions: {} } as unknown as Settings;
 }
 
-export const DEFAULTS: Settings = parseFlags([]);
+function suitesOf(words: readonly string[], given: readonly string[]): readonly string[] {
+  const unknown = words.find((word) => word !== ALL && !SUITES.includes(word));
+  if (unknown !== undefined)
+    throw new FlagError(unknown, `unknown suite; the suites are ${[ALL, ...SUITES].join(', ')}`);
+  const own = given.find((name) => ONLY_DEFAULT.includes(name));
+  const other = words.find((word) => word !== HEADLINE);
+  if (own !== undefined && other !== undefined)
+    throw new FlagError(`--${own}`, `applies only to the default run; leave out '${other}'`);
+  if (words.length > 0) return words.includes(ALL) ? SUITES : words;
+  const isBeyond = given.some((name) => BEYOND_DEFAULT.includes(name) || (name === 'sweep' && !given.includes('html')));
+  return isBeyond && own === undefined ? SUITES : [HEADLINE];
+}
+
+/** The settings of a suite that is run without flags. */
+export const DEFAULTS: Settings = parseFlags([ALL]);
 
 export function helpText(): string {
-  return `npm run bench -- [${SUITES.join(' | ')} …] [flags]\n${describeFlags(FLAGS)}`;
+  return [
+    'npm run bench                         the calls that users choose between, in about two minutes',
+    'npm run bench -- SUITE … [flags]      other cases; --list shows them, and all runs every suite',
+    `\nSuites: ${SUITES.join(' ')}\n`,
+    describeFlags(FLAGS),
+  ].join('\n');
 }
 
 function countsOf(text: string): (number | undefined)[] {

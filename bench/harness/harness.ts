@@ -14,6 +14,7 @@ import { Bench } from 'tinybench';
 import type { Histogram } from '../../src/base/histogram.ts';
 import { HeapMeter } from '../../src/platform/allocation-meter.ts';
 import type { Settings } from './flags.ts';
+import { scratchInUse } from './interrupt.ts';
 import { describeMachine, type Machine, watchMachine } from './machine.ts';
 import { type Figures, failedRow, type LatencyUs, makeRow, type Row } from './row.ts';
 
@@ -71,22 +72,38 @@ const WARM_UP_MS_MAX = 2000;
 
 export async function runCase(benchCase: BenchCase, settings: Settings, machine = describeMachine()): Promise<Row> {
   const { suite, name } = benchCase;
-  const directories: string[] = [];
-  const scratch = (): string => {
-    const directory = resolve(settings.directory, `${suite}-${name}-${directories.length}`);
-    rmSync(directory, { recursive: true, force: true });
-    mkdirSync(directory, { recursive: true });
-    directories.push(directory);
-    return directory;
-  };
   const disturbance = watchMachine();
   try {
-    const figures = await benchCase.run({ settings, machine, scratch });
-    return makeRow({ suite, name, settings, machine, disturbance: disturbance(), figures });
+    return await withScratch(`${suite}-${name}`, settings, async (scratch) => {
+      const figures = await benchCase.run({ settings, machine, scratch });
+      return makeRow({ suite, name, settings, machine, disturbance: disturbance(), figures });
+    });
   } catch (error) {
     return failedRow(suite, name, machine, error);
+  }
+}
+
+/** Calls `use` with a function that creates empty directories, and removes them afterwards. */
+export async function withScratch<T>(
+  label: string,
+  settings: Settings,
+  use: (scratch: Context['scratch']) => Promise<T>,
+): Promise<T> {
+  const directories: string[] = [];
+  try {
+    return await use(() => {
+      const directory = resolve(settings.directory, `${label}-${directories.length}`);
+      rmSync(directory, { recursive: true, force: true });
+      mkdirSync(directory, { recursive: true });
+      directories.push(directory);
+      scratchInUse.add(directory);
+      return directory;
+    });
   } finally {
-    for (const directory of directories) rmSync(directory, { recursive: true, force: true });
+    for (const directory of directories) {
+      rmSync(directory, { recursive: true, force: true });
+      scratchInUse.delete(directory);
+    }
   }
 }
 

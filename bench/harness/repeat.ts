@@ -2,37 +2,50 @@
  * Implements `--repeat N`: it runs the benchmark in N processes, and prints each case's median and range. The cases run
  * in the order A B C, A B C, so a slow period of the machine affects all of them.
  */
-import { spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { Settings } from './flags.ts';
-import { grouped, type Row, toJson, toText } from './row.ts';
+import { STOP_SIGNALS } from './interrupt.ts';
+import { grouped, type Row } from './row.ts';
+import { median } from './statistics.ts';
 
-const OUTPUT_BYTES_MAX = 1 << 26;
+/** The flags that this process handles for all runs together. */
+const OWN_FLAGS = ['--repeat', '--save', '--compare'];
+const EXIT_USAGE = 2;
 
-export function repeat(args: readonly string[], settings: Settings): number {
-  const main = fileURLToPath(new URL('../main.js', import.meta.url));
-  const rows: Row[] = [];
-  let status = 0;
+/**
+ * Each run has a new process, because results vary more between processes than within one. Returns false if one failed.
+ */
+export async function repeat(
+  args: readonly string[],
+  settings: Settings,
+  onRow: (row: Row) => void,
+  progress: (text: string) => void,
+): Promise<boolean> {
+  const command = [fileURLToPath(new URL('../main.js', import.meta.url)), ...withoutRepeat(args), '--json'];
+  let isComplete = true;
   for (let repetition = 1; repetition <= settings.repeat; repetition++) {
-    const child = [main, ...withoutRepeat(args), ...(settings.json ? [] : ['--json'])];
-    const run = spawnSync(process.execPath, child, {
-      encoding: 'utf8',
-      maxBuffer: OUTPUT_BYTES_MAX,
-      stdio: ['ignore', 'pipe', 'inherit'],
-    });
-    if (run.status !== 0) status = 1;
-    for (const line of run.stdout.split('\n').filter((text) => text.startsWith('{'))) {
-      const row: Row = { ...(JSON.parse(line) as Row), repetition };
-      rows.push(row);
-      console.log(settings.json ? toJson(row) : toText(row));
-    }
+    progress(`run ${repetition} of ${settings.repeat}`);
+    const child = spawn(process.execPath, command, { stdio: ['ignore', 'pipe', 'inherit'] });
+    const closed = once(child, 'close');
+    // The child has the logs and the other processes, so it is the one to clean up.
+    const forward = (signal: NodeJS.Signals): void => void child.kill(signal);
+    for (const signal of STOP_SIGNALS) process.on(signal, forward);
+    for await (const line of createInterface({ input: child.stdout }))
+      if (line.startsWith('{')) onRow({ ...(JSON.parse(line) as Row), repetition });
+    const [status, signal] = await closed;
+    for (const one of STOP_SIGNALS) process.off(one, forward);
+    if (STOP_SIGNALS.includes(signal)) process.kill(process.pid, signal);
+    if (status === EXIT_USAGE) process.exit(status);
+    if (status !== 0) isComplete = false;
   }
-  if (!settings.json) for (const line of medianLines(rows)) console.log(line);
-  return status;
+  return isComplete;
 }
 
 export function withoutRepeat(args: readonly string[]): string[] {
-  return args.filter((arg, index) => !arg.startsWith('--repeat') && args[index - 1] !== '--repeat');
+  return args.filter((arg, index) => !OWN_FLAGS.includes(arg.split('=', 1)[0]) && !OWN_FLAGS.includes(args[index - 1]));
 }
 
 /**
@@ -53,10 +66,4 @@ export function medianLines(rows: readonly Row[]): string[] {
     const note = counted.length < all.length ? `, ${all.length - counted.length} excluded as disturbed` : '';
     return `median ${key.padEnd(34)} ${grouped(median(rates)).padStart(13)}/s  (${range}, ${counted.length} runs${note})`;
   });
-}
-
-/** Returns the median of an array that is already sorted. */
-export function median(sorted: readonly number[]): number {
-  const middle = sorted.length >> 1;
-  return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }

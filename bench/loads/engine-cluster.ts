@@ -106,6 +106,7 @@ export class EngineCluster {
       workers: settings.workers,
       laneBytes: LANE_BYTES,
       seed: settings.seed,
+      ...settings.options,
       machine: this.plan.machine ?? 'kv',
     });
     return this.cluster;

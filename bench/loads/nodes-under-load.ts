@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { groupOfKey } from '../../src/api/routing.ts';
 import { type CertificateFiles, makeCertificates } from '../../src/cli/commands/cert-authority.ts';
 import { EncodedCommands, type PromiseCommands } from '../../src/cli/load/command-table.ts';
-import { type Node, type NodeOptions, openNode } from '../../src/index.ts';
-import { freePorts, NodeProcess } from '../../test/support/node-process.ts';
+import type { Node, NodeOptions } from '../../src/index.ts';
+import { freePorts, type NodeProcess } from '../../test/support/node-process.ts';
 import type { Settings } from '../harness/flags.ts';
 
 const NODES = 3;
@@ -28,6 +28,8 @@ export interface NodesPlan {
   options: NodeOptions;
   /** If true, the nodes connect over TLS, with certificates that are created for this benchmark case. */
   isSecret?: boolean;
+  /** The `dist` folder of the Synod build that the nodes run. The default is the current build's. */
+  dist?: URL;
 }
 
 export class NodesUnderLoad {
@@ -66,16 +68,28 @@ export class NodesUnderLoad {
       ...tlsOf(files, index),
       ...options,
     });
-    const [node, ...others] = await Promise.all([
-      openNode(optionsOf(0)),
-      NodeProcess.open(optionsOf(1)),
-      NodeProcess.open(optionsOf(2)),
-    ]);
-    const opened = new NodesUnderLoad(node, others, plan);
-    await node.ready();
-    await opened.#upgraded(options.transport);
-    if (plan.leader !== 'unchanged') await opened.#lead(plan.leader === 'here');
-    return opened;
+    const { dist = new URL('../../', import.meta.url) } = plan;
+    const build: typeof import('../../src/index.ts') = await import(new URL('src/index.js', dist).href);
+    const support: { NodeProcess: typeof NodeProcess } = await import(
+      new URL('test/support/node-process.js', dist).href
+    );
+    const starts = [
+      build.openNode(optionsOf(0)),
+      support.NodeProcess.open(optionsOf(1)),
+      support.NodeProcess.open(optionsOf(2)),
+    ] as const;
+    try {
+      const [node, ...others] = await Promise.all(starts);
+      const opened = new NodesUnderLoad(node, others, plan);
+      await node.ready();
+      await opened.#upgraded(options.transport);
+      if (plan.leader !== 'unchanged') await opened.#lead(plan.leader === 'here');
+      return opened;
+    } catch (error) {
+      // A node that stayed open would keep the benchmark from exiting.
+      await Promise.allSettled(starts.map(async (start) => (await start).close()));
+      throw error;
+    }
   }
 
   /**

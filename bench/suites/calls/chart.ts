@@ -22,7 +22,7 @@ export function latencyChart(curves: readonly Curve[]): string {
   const yOf = (us: number): number => BOTTOM - ((BOTTOM - TOP) * (Math.log10(us) - low)) / (high - low);
   const parts = [
     `<rect width="${WIDTH}" height="${HEIGHT}" fill="#fff"/>`,
-    label(LEFT, 22, 'Latency of put at fixed arrival rates (10, 50 and 90 % of the maximum)', 'start'),
+    label(LEFT, 22, 'Latency of put at fixed arrival rates (10 to 90 % of the maximum)', 'start'),
     label((LEFT + RIGHT) / 2, HEIGHT - 14, 'thousand puts per second', 'middle'),
   ];
   for (let power = low; power <= high; power++) {

@@ -4,33 +4,78 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Histogram } from '../../../src/base/histogram.ts';
+import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
 
 /** Makes one call. `n` counts the calls and selects the key. */
 export type Call = (n: number) => unknown;
 
+export interface LoopOptions {
+  /** Receives the latencies of the timed calls, in microseconds. */
+  latency?: Histogram;
+  /** One call in this many is timed, because reading the clock would add much to the cost of a fast call. */
+  timedEach?: number;
+  /** Receives a call's error. The load ends if it throws, as it does by default. */
+  onError?(error: unknown): void;
+}
+
 /** Runs `callers` loops that each await one call at a time. Returns calls per second. */
-export async function closedLoop(call: Call, callers: number, ms: number): Promise<number> {
-  const start = performance.now();
-  let count = 0;
+export async function closedLoop(call: Call, callers: number, ms: number, options: LoopOptions = {}): Promise<number> {
+  const { latency, timedEach = 32, onError } = options;
+  let [started, completed, counted] = [0, 0, 0];
   let isOver = false;
+  // The callers end each window, because a load that never leaves the microtask queue would starve a timer.
+  let windowEnd = Number.POSITIVE_INFINITY;
+  let endWindow = (): void => {};
   const loop = async (): Promise<void> => {
     while (!isOver) {
-      await call(count++);
-      if ((count & 31) === 0 && performance.now() - start > ms) isOver = true;
+      const n = started++;
+      const start = n % timedEach === 0 ? performance.now() : 0;
+      try {
+        await call(n);
+      } catch (error) {
+        if (onError === undefined) throw error;
+        onError(error);
+      }
+      completed += 1;
+      if (start === 0) continue;
+      const now = performance.now();
+      latency?.record(1000 * (now - start));
+      if (now < windowEnd) continue;
+      windowEnd = Number.POSITIVE_INFINITY;
+      endWindow();
     }
   };
-  await Promise.all(Array.from({ length: callers }, loop));
-  return (1000 * count) / (performance.now() - start);
+  const newlyCompleted = (): number => {
+    const before = counted;
+    counted = completed;
+    return counted - before;
+  };
+  let loops: Promise<unknown> | undefined;
+  const window = async (): Promise<number> => {
+    windowEnd = performance.now() + Math.min(ms, WINDOW_MS);
+    const ended = new Promise<void>((resolve) => {
+      endWindow = resolve;
+    });
+    loops ??= Promise.all(Array.from({ length: callers }, loop));
+    await Promise.race([ended, loops]);
+    return newlyCompleted();
+  };
+  const drain = async (): Promise<number> => {
+    isOver = true;
+    await loops;
+    return newlyCompleted();
+  };
+  try {
+    return await sampleRate(window, ms, drain);
+  } finally {
+    isOver = true;
+  }
 }
 
 /** The median time of a call with no other in flight, in microseconds. */
 export async function medianAlone(call: Call, ms: number): Promise<number> {
   const latency = new Histogram();
-  const end = performance.now() + ms;
-  for (let n = 0, start = performance.now(); start < end; n++, start = performance.now()) {
-    await call(n);
-    latency.record(1000 * (performance.now() - start));
-  }
+  await closedLoop(call, 1, ms, { latency, timedEach: 1 });
   return latency.quantile(0.5);
 }
 

@@ -54,20 +54,24 @@ export async function openStore(
     shards,
     workers,
     durability: durability as 'auto',
+    ...settings.options,
     ...options,
   });
   stack.push(() => cluster.close());
   const store = build.kv(cluster);
-  const [{ all }, value] = [keysOf(settings.keys), textOf(settings.payload)];
-  for (let n = 0; n < all.length; n += FILL_CALLS)
-    await Promise.all(all.slice(n, n + FILL_CALLS).map((key) => store.put(key, value)));
+  await fillStore(store, keysOf(settings.keys).all, textOf(settings.payload));
   return store;
+}
+
+export async function fillStore(store: synod.Store, keys: readonly string[], value: string): Promise<void> {
+  for (let n = 0; n < keys.length; n += FILL_CALLS)
+    await Promise.all(keys.slice(n, n + FILL_CALLS).map((key) => store.put(key, value)));
 }
 
 export type Closers = (() => unknown)[];
 
 /** Runs a benchmark case, and then calls the cleanup functions that the case pushed onto `stack`, in reverse order. */
-export async function closing(run: (stack: Closers) => Promise<Figures>): Promise<Figures> {
+export async function closing<T>(run: (stack: Closers) => Promise<T>): Promise<T> {
   const stack: Closers = [];
   try {
     return await run(stack);

@@ -17,7 +17,7 @@ export const CALLERS = 4096;
 const BATCH = 256;
 /** The cap on the total size of the stored values. Cases with larger values use fewer keys to stay near it. */
 const STATE_BYTES = 1e8;
-const LOAD_PERCENTS = [10, 50, 90];
+const LOAD_PERCENTS = [10, 30, 50, 70, 90];
 const RATE_FIELDS = ['perSecond', 'p50Us', 'p99Us'] as const;
 
 async function storesOf(context: Context, stack: Closers): Promise<Store[]> {

@@ -10,6 +10,7 @@ import { keysOfShards } from '../../../src/api/routing.ts';
 import { Histogram } from '../../../src/base/histogram.ts';
 import { kv, type Store } from '../../../src/index.ts';
 import type { Measure } from '../../harness/compare.ts';
+import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
 import { EngineCluster } from '../../loads/engine-cluster.ts';
 import { NodesUnderLoad } from '../../loads/nodes-under-load.ts';
 import type { HttpLoad } from './http-thread.ts';
@@ -40,7 +41,7 @@ export function lanes(bytes?: number, stretch = 1): CallsCase {
       await engine.openLanes(false);
       rates.push(async (ms) => {
         await engine.drive(Math.min(ms, SETTLE_MS));
-        return (1000 * (await engine.drive(ms))) / ms;
+        return sampleRate(() => engine.drive(Math.min(ms, WINDOW_MS)), ms);
       });
     }
     const peers = peersOf(context, { payloadBytes, inFlight: CALLERS }, 'opsPerSecond');

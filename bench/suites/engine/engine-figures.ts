@@ -6,8 +6,8 @@
 import { STAGE_NAMES, type WorkerStatus } from '../../../src/api/status.ts';
 import { LOG_BLOCK_BYTES } from '../../../src/base/limits.ts';
 import { diskBytesOf } from '../../harness/machine.ts';
-import { median } from '../../harness/repeat.ts';
 import type { Figures } from '../../harness/row.ts';
+import { median } from '../../harness/statistics.ts';
 import type { EngineCluster } from '../../loads/engine-cluster.ts';
 import { measureRawLog, measureRawRing } from '../limits/limits.bench.ts';
 

@@ -78,7 +78,7 @@ async function rawQuorumAppend({ settings, scratch }: Context): Promise<Subject>
 /** The number of commands per timed batch in the raw-ring baseline. */
 const RING_COMMANDS = 50_000;
 
-function openRawRing({ replicas, keys, payload, seed }: Settings): RawRing {
+export function openRawRing({ replicas, keys, payload, seed }: Settings): RawRing {
   const openNative = nativeOpener(loadNative('auto').binding, 0, 0);
   const machines = Array.from({ length: replicas }, (_, replicaIndex) =>
     createMachine({ groupId: 0, replicaIndex, openNative }),
@@ -120,7 +120,7 @@ export function measureRawRing(settings: Settings, ms: number): number {
 }
 
 function openRawLog(settings: Settings, shards: number, writeBytes: number, directory: string): Promise<RawDisk> {
-  const workers = settings.workers === 'per-group' ? shards : settings.workers;
+  const workers = settings.workers === 'per-group' ? shards : settings.workers === 'auto' ? 1 : settings.workers;
   const files = settings.replicas * workers;
   return RawDisk.open({ directory, files, threadsPerFile: FLUSHERS_PER_LOG, writeBytes });
 }

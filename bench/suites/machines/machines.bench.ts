@@ -17,6 +17,7 @@ import { Histogram } from '../../../src/base/histogram.ts';
 import type { ClusterOptions, Machine, openCluster } from '../../../src/index.ts';
 import type { BenchCase, Context } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
+import { sampleRate } from '../../harness/sampling.ts';
 import { PromiseLoad } from '../../loads/promise-load.ts';
 
 const CALLERS = 4096;
@@ -132,9 +133,10 @@ async function inTurns(windows: readonly Window[], { settings }: Context): Promi
   const rates = windows.map((): number[] => []);
   for (let round = settings.smoke ? 1 : -2; round <= rounds; round++) {
     for (const [i, window] of windows.entries()) {
-      const start = performance.now();
-      const commands = await window((1000 * settings.seconds) / ROUNDS);
-      if (round > 0) rates[i].push((1000 * commands) / (performance.now() - start));
+      const ms = (1000 * settings.seconds) / ROUNDS;
+      // The load starts and stops within its window, so a round is a single sample.
+      const rate = await sampleRate(() => window(ms), 0);
+      if (round > 0) rates[i].push(rate);
     }
   }
   return rates.map((all) => all.sort((a, b) => a - b)[rounds >> 1]);

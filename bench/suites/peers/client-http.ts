@@ -10,8 +10,8 @@ import { fileURLToPath } from 'node:url';
 import { freePorts } from '../../../test/support/node-process.ts';
 import { until } from '../../../test/support/until.ts';
 import type { Context } from '../../harness/harness.ts';
-import { median } from '../../harness/repeat.ts';
 import type { Figures } from '../../harness/row.ts';
+import { median } from '../../harness/statistics.ts';
 
 const CONNECTIONS = 64;
 const ROUNDS = 3;

@@ -9,8 +9,8 @@ import { NodeCluster } from '../../../test/support/node-cluster.ts';
 import { freePorts } from '../../../test/support/node-process.ts';
 import { until } from '../../../test/support/until.ts';
 import type { BenchCase, Context } from '../../harness/harness.ts';
-import { median } from '../../harness/repeat.ts';
 import type { Figures } from '../../harness/row.ts';
+import { median } from '../../harness/statistics.ts';
 import type { PeerLoad, PeerRun } from '../../peers/c-raft.ts';
 import { missingRedis, runBenchmark, withRedis } from '../../peers/redis.ts';
 

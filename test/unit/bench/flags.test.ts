@@ -5,9 +5,18 @@ import { FlagError, kebabCase } from '../../../src/cli/args/flags.ts';
 
 const test = suite('bench flags');
 
-test('without arguments every suite runs with the defaults', () => {
-  assert.equal(parseFlags([]), DEFAULTS);
-  assert.equal(parseFlags([]).suites, SUITES);
+test('the default run is the headline suite, unless a flag concerns the others', () => {
+  for (const args of [[], ['--shards', '8'], ['--html', 'a', '--sweep', '1,2'], ['--machine', 'a', '--only', 'b']])
+    assert.equal(parseFlags(args).suites, ['headline'], args.join(' '));
+  for (const args of [['all'], ['--smoke'], ['--list'], ['--only', 'lane'], ['--stages'], ['--sweep', '1,2']])
+    assert.equal(parseFlags(args).suites, SUITES, args.join(' '));
+});
+
+test('the default run has the workers that an application gets, and the other suites have one', () => {
+  assert.equal(
+    [[], ['--workers', '2'], ['engine']].map((args) => parseFlags(args).workers),
+    ['auto', 2, 1],
+  );
 });
 
 test('suites run in the requested order', () => {
@@ -47,6 +56,8 @@ test('an invalid flag is reported with its name, value and range', () => {
     [['--durability', 'tape'], /--durability: expected .*direct.*got 'tape'/],
     [['--flush-bytes', '5000'], /--flush-bytes: expected .*got '5000'/],
     [['--workers', '0'], /--workers: expected .*per-group.*got '0'/],
+    [['engine', '--config', 'a'], /--config: applies only to the default run; leave out 'engine'/],
+    [['--json', '--compare', 'a'], /--compare: .*--save/],
     [['--json=yes'], /--json: takes no value, got 'yes'/],
     [['--directory', ''], /--directory: expected .*got ''/],
   ];

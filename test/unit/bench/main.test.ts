@@ -1,6 +1,7 @@
 /** `npm run bench` as a process: exit codes, and a smoke run of the suites that need nothing but a processor. */
-import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -8,6 +9,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Row } from '../../../bench/harness/row.ts';
 import { effort } from '../../support/effort.ts';
+import { until } from '../../support/until.ts';
 
 const MAIN = fileURLToPath(new URL('../../../bench/main.js', import.meta.url));
 const directory = mkdtempSync(join(tmpdir(), 'synod-bench-test-'));
@@ -26,7 +28,17 @@ function rowsOf(stdout: string): Row[] {
 }
 
 test('an invalid flag or suite exits with 2 and a message', () => {
-  for (const args of [['--nonsense'], ['nosuite'], ['--payload', '1']]) {
+  const absent = join(directory, 'absent');
+  for (const args of [
+    ['--nonsense'],
+    ['nosuite'],
+    ['--payload', '1'],
+    ['ring', '--only', 'nothing'],
+    ['--compare', absent],
+    ['--config', absent],
+    ['--machine', absent],
+    ['--save', join(absent, 'run')],
+  ]) {
     const { status, stderr } = bench(...args);
     assert.is(status, 2);
     assert.is(stderr.trim().split('\n').length, 1, stderr);
@@ -53,6 +65,49 @@ test('a smoke run prints one JSON line per case, the same hashes each time, and 
   assert.match(String(rows[0]['resultHash']), /^[0-9a-f]{8}$/);
   assert.is(rowsOf(second.stdout)[0]['resultHash'], rows[0]['resultHash']);
   assert.equal(readdirSync(directory), []);
+});
+
+test("the default cases run a user's machine with the settings of a file, and never open its directory", () => {
+  const folder = mkdtempSync(join(directory, 'user-'));
+  const [machine, config, data] = ['machine.mjs', 'synod.json', 'data'].map((name) => join(folder, name));
+  const entry = new URL('../../../src/index.js', import.meta.url);
+  writeFileSync(
+    machine,
+    `import { defineMachine } from '${entry}';
+    export default defineMachine({ state: 'store', query() {}, apply(_, { seat }) { if (seat === undefined) throw new Error('no seat'); } });`,
+  );
+  writeFileSync(
+    config,
+    JSON.stringify({ directory: data, machine, shards: 2, replicas: 3, durability: 'memory', id: 1 }),
+  );
+  const args = ['--smoke', '--json', '--only', 'machine-4096', '--config', config, '--replicas', '1'];
+  const refused = bench(...args);
+  assert.is(refused.status, 2, refused.stderr);
+  assert.match(refused.stderr, /^--command: .*no seat/);
+  const [row] = rowsOf(bench(...args, '--command', '{"seat":$n}').stdout);
+  assert.equal(
+    [row.ok, row['machine'], row['shards'], row['replicas'], row['rejectedShare']],
+    [true, machine, 2, 1, 0],
+  );
+  assert.ok(
+    Number(row.opsPerSecond) > 0 && Number(row['p99Us']) >= Number(row['p50Us']) && Number(row['floorTimes']) > 0,
+  );
+  assert.not(existsSync(data));
+  rmSync(folder, { recursive: true });
+});
+
+(process.platform === 'win32' ? test.skip : test)('a signal ends the run and removes its logs', async () => {
+  const scratch = join(directory, 'interrupted');
+  const args = ['headline', '--only', 'put-many', '--seconds', '100', '--directory', scratch];
+  const child = spawn(process.execPath, [MAIN, ...args], { stdio: 'ignore' });
+  const exit = once(child, 'exit');
+  try {
+    await until(() => existsSync(join(scratch, 'headline-0', 'cluster.json')), 120_000);
+  } finally {
+    child.kill('SIGTERM');
+  }
+  assert.equal(await exit, [null, 'SIGTERM']);
+  assert.not(existsSync(scratch));
 });
 
 effort(test.skip, test)('the core allocates nothing per command beyond the overhead of the measurement', () => {

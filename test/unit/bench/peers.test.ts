@@ -61,7 +61,7 @@ test('a failing or missing peer is reported beside the medians of the others, an
   const rounds = { rounds: 3, ms: 1, unit: 'PerSecond' } as const;
   const others = { good: inTurn(2, 9, 1), flaky: inTurn(3), broken: inTurn(), absent: 'install it' };
   assert.equal(await compare(inTurn(6, 5, 7), others, rounds), {
-    ...{ opsPerSecond: 6, goodPerSecond: 2, goodTimes: 3, flakyPerSecond: 3, flakyTimes: 2 },
+    ...{ opsPerSecond: 6, spreadPercent: 100 / 6, goodPerSecond: 2, goodTimes: 3, flakyPerSecond: 3, flakyTimes: 2 },
     ...{ flakyFailed: 'no leader', brokenFailed: 'no leader', absentMissing: 'install it' },
   });
   assert.is(await compare(inTurn(), {}, rounds).catch(failureOf), 'no leader');

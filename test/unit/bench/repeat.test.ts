@@ -1,7 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { median, medianLines, withoutRepeat } from '../../../bench/harness/repeat.ts';
+import { medianLines, withoutRepeat } from '../../../bench/harness/repeat.ts';
 import type { Row } from '../../../bench/harness/row.ts';
+import { median } from '../../../bench/harness/statistics.ts';
 
 const test = suite('bench repeat');
 

@@ -1,0 +1,106 @@
+/** Turns the rows of a run into the Chart.js configurations of the page's three plots. */
+import type { Row } from '../harness/row.ts';
+import { HEADLINE, PEERS } from '../suites/headline/cases.ts';
+
+export interface Plot {
+  title: string;
+  about: string;
+  /** The arguments of the run that measures this plot. */
+  command: string;
+  height: number;
+  /** It is undefined if the run has no figures for the plot. */
+  config: object | undefined;
+}
+
+const [BLUE, ORANGE, GREEN, GREY] = ['#0072b2', '#d55e00', '#009e73', '#6b7480'];
+const HEIGHT = 340;
+
+/** Returns the index of the plot that a case belongs to, or -1. */
+export function plotOf(suite: string, name: string): number {
+  const isCurve = suite === 'calls' && name === 'latency';
+  return [suite === HEADLINE, isCurve, suite === 'shards' && name.startsWith('shards-')].indexOf(true);
+}
+
+export function plotsOf(rows: readonly Row[]): Plot[] {
+  return [headline, latency, shards].map((plot, index) =>
+    plot(rows.filter((row) => row.ok && plotOf(row.suite, row.case) === index)),
+  );
+}
+
+const colored = (color: string): object => ({ borderColor: color, backgroundColor: color });
+const axis = (text: string, rest: object): object => ({ title: { display: true, text }, ...rest });
+
+function chart(type: string, data: object, options: object): object {
+  const plugins = { legend: { labels: { usePointStyle: true } } };
+  return {
+    type,
+    data,
+    options: { animation: false, maintainAspectRatio: false, locale: 'en-US', plugins, ...options },
+  };
+}
+
+function headline(rows: readonly Row[]): Plot {
+  const series = [
+    { label: 'Synod', field: 'opsPerSecond', color: BLUE, pointStyle: 'circle' },
+    { label: 'base build', field: 'basePerSecond', color: GREY, pointStyle: 'circle' },
+    { label: PEERS[0].title, field: 'cRaftPerSecond', color: ORANGE, pointStyle: 'triangle' },
+    { label: `${PEERS[1].title}, no replicas`, field: 'redisPerSecond', color: GREEN, pointStyle: 'rectRot' },
+    { label: 'floor, without Synod', field: 'floorPerSecond', color: GREY, pointStyle: 'crossRot' },
+  ].filter(({ field }) => rows.some((row) => row[field] !== undefined));
+  const datasets = series.map(({ label, field, color, pointStyle }) => ({
+    ...{ label, pointStyle, showLine: false, pointRadius: 7, pointHoverRadius: 9, borderWidth: 2, ...colored(color) },
+    data: rows.map((row) => (row[field] === undefined ? null : Math.round(Number(row[field])))),
+  }));
+  const labels = rows.map(({ title, setup }) => [title, setup]);
+  const scales = {
+    x: axis('operations per second', { type: 'logarithmic' }),
+    y: { offset: true, ticks: { autoSkip: false } },
+  };
+  return {
+    title: 'The calls beside their peers',
+    about: 'Further to the right is faster. The scale is logarithmic, so equal distances are equal ratios.',
+    command: HEADLINE,
+    height: 110 + 46 * rows.length,
+    config: rows.length === 0 ? undefined : chart('line', { labels, datasets }, { indexAxis: 'y', scales }),
+  };
+}
+
+function latency([row]: readonly Row[]): Plot {
+  const curve = (prefix: string, quantile: string): { x: number; y: number }[] =>
+    Object.keys(row ?? {})
+      .flatMap((field) => new RegExp(`^(${prefix}\\d+)PerSecond$`).exec(field)?.[1] ?? [])
+      .map((at) => ({ x: Math.round(Number(row[`${at}PerSecond`])), y: Number(row[`${at}${quantile}`]) / 1000 }));
+  const datasets = [
+    { label: 'median', data: curve('at', 'P50Us'), ...colored(BLUE) },
+    { label: '99th percentile', data: curve('at', 'P99Us'), pointStyle: 'triangle', ...colored(ORANGE) },
+    { label: 'base build, median', data: curve('baseAt', 'P50Us'), ...colored(GREY) },
+    { label: 'base build, 99th percentile', data: curve('baseAt', 'P99Us'), pointStyle: 'triangle', ...colored(GREY) },
+  ].filter(({ data }) => data.length > 0);
+  const scales = { x: axis('puts per second', { min: 0 }), y: axis('milliseconds', { type: 'logarithmic' }) };
+  const options = { showLine: true, pointRadius: 5, scales };
+  return {
+    title: 'Latency against load',
+    about:
+      'Puts arrive at a fixed rate, from 10 to 90 % of the most that one process can do. Each is timed from when it was due.',
+    command: 'calls --only latency',
+    height: HEIGHT,
+    config: datasets.length === 0 ? undefined : chart('scatter', { datasets }, options),
+  };
+}
+
+function shards(rows: readonly Row[]): Plot {
+  const data = rows.map(({ opsPerSecond }) => Math.round(Number(opsPerSecond)));
+  const labels = rows.map((row) => String(row['shards']));
+  const datasets = [{ label: 'lanes', data, maxBarThickness: 90, ...colored(BLUE) }];
+  const options = {
+    scales: { x: axis('shards', {}), y: axis('commands per second', {}) },
+    plugins: { legend: { display: false } },
+  };
+  return {
+    title: 'Throughput by shard count',
+    about: 'Lanes at their full rate in one process. More shards help only if there are workers and cores to run them.',
+    command: 'shards --only shards-',
+    height: HEIGHT,
+    config: rows.length === 0 ? undefined : chart('bar', { labels, datasets }, options),
+  };
+}

@@ -1,0 +1,57 @@
+/** The cases of the default run, in the order of its table, and what each is compared with. */
+
+export const HEADLINE = 'headline';
+
+/** Where a load runs. The cases of one setup share a cluster, and so its warm-up. */
+export type Setup = 'store' | 'nodes' | 'machine' | 'machine-nodes';
+export type Load = 'put-alone' | 'put' | 'put-many' | 'lanes' | 'get' | 'propose' | 'propose-many';
+/** What the same work costs without Synod. */
+export type Floor = 'disk' | 'promises' | 'ring' | 'map';
+
+export interface HeadlineCase {
+  name: string;
+  setup: Setup;
+  load: Load;
+  /** A floor, or the name of the case that has the same load in one process. */
+  beside: { floor: Floor } | { inProcess: string };
+}
+
+export const CALLERS = 4096;
+export const BATCH = 256;
+
+export const HEADLINE_CASES: readonly HeadlineCase[] = [
+  { name: 'put-alone', setup: 'store', load: 'put-alone', beside: { floor: 'disk' } },
+  { name: 'put-4096', setup: 'store', load: 'put', beside: { floor: 'promises' } },
+  { name: 'put-many', setup: 'store', load: 'put-many', beside: { floor: 'promises' } },
+  { name: 'lanes', setup: 'store', load: 'lanes', beside: { floor: 'ring' } },
+  { name: 'get', setup: 'store', load: 'get', beside: { floor: 'map' } },
+  { name: 'nodes-put-alone', setup: 'nodes', load: 'put-alone', beside: { inProcess: 'put-alone' } },
+  { name: 'nodes-put-4096', setup: 'nodes', load: 'put', beside: { inProcess: 'put-4096' } },
+  { name: 'nodes-put-many', setup: 'nodes', load: 'put-many', beside: { inProcess: 'put-many' } },
+  { name: 'nodes-lanes', setup: 'nodes', load: 'lanes', beside: { inProcess: 'lanes' } },
+  { name: 'machine-4096', setup: 'machine', load: 'propose', beside: { floor: 'promises' } },
+  { name: 'machine-many', setup: 'machine', load: 'propose-many', beside: { floor: 'promises' } },
+  { name: 'machine-nodes', setup: 'machine-nodes', load: 'propose', beside: { inProcess: 'machine-4096' } },
+];
+
+export const LOAD_TITLES: Readonly<Record<Load, string>> = {
+  'put-alone': 'put, one at a time',
+  put: 'put, 4,096 at a time',
+  'put-many': `putMany, ${BATCH} entries each`,
+  lanes: 'lanes (raw bytes, no promises)',
+  get: 'get, one at a time',
+  propose: 'propose, 4,096 at a time',
+  'propose-many': `proposeMany, ${BATCH} commands each`,
+};
+
+export const FLOORS: Readonly<Record<Floor, { title: string; meaning: string }>> = {
+  disk: { title: 'the bare disk', meaning: 'one durable 4 KiB write on each of a majority of the replicas' },
+  promises: { title: 'bare promises', meaning: '4,096 callers that only copy their key and value and await a promise' },
+  ring: { title: 'bare rings', meaning: "one thread that passes each command through every replica's ring and store" },
+  map: { title: 'a bare Map', meaning: 'an awaited lookup of the same keys in a JavaScript Map' },
+};
+
+export const PEERS = [
+  { key: 'cRaft', title: 'C raft', meaning: 'three durable replicas over TCP, with a state machine that does nothing' },
+  { key: 'redis', title: 'Redis', meaning: 'one server without replicas, with appendfsync always' },
+] as const;

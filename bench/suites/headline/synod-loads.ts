@@ -1,0 +1,164 @@
+/** Opens the clusters of the headline cases, and creates the loads that run on them. */
+import { groupOfKey } from '../../../src/api/routing.ts';
+import { Histogram } from '../../../src/base/histogram.ts';
+import { EncodedCommands } from '../../../src/cli/load/command-table.ts';
+import { completedBy, drive, makeClients, pollAll, refusedBy, yieldLoop } from '../../../src/cli/load/drive.ts';
+import type { Cluster, Store } from '../../../src/index.ts';
+import type { Settings } from '../../harness/flags.ts';
+import type { Context } from '../../harness/harness.ts';
+import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
+import { NodesUnderLoad } from '../../loads/nodes-under-load.ts';
+import { type Call, closedLoop } from '../calls/load.ts';
+import { type Build, type Closers, fillStore, keysOf, textOf } from '../calls/setup.ts';
+import { BATCH, CALLERS, type Load, type Setup } from './cases.ts';
+import { commandsOf, firstCommandError, machineOf } from './user-machine.ts';
+
+/** The result of one round. */
+export interface Reading {
+  perSecond: number;
+  p50Us?: number;
+  p99Us?: number;
+  /** The share of the calls that a user's machine rejected. */
+  rejectedShare?: number;
+}
+
+/** Runs a load for about `ms` milliseconds, and leaves nothing in flight. */
+export type Round = (ms: number) => Promise<Reading>;
+
+/** A build of Synod, and the URL of its `dist` folder. */
+export interface Version {
+  build: Build;
+  dist: URL;
+}
+
+type Handle = Pick<Cluster, 'lane' | 'propose' | 'proposeMany'>;
+
+const REPLY_MS_MAX = 30_000;
+/** The store's keys differ from those of the lanes, whose commands expect values of their own. */
+const KEY_PREFIX = 'entry-';
+
+/** Opens a setup, and returns a function that creates each of its loads. */
+export async function openSetup(
+  setup: Setup,
+  version: Version,
+  context: Context,
+  stack: Closers,
+): Promise<(load: Load) => Round> {
+  const { settings } = context;
+  const isStore = setup === 'store' || setup === 'nodes';
+  const machine = isStore ? 'kv' : machineOf(settings, new URL('src/index.js', version.dist).href);
+  const open = setup === 'store' || setup === 'machine' ? openInProcess : openNodes;
+  const handle = await open(machine, version, context, stack);
+  if (!isStore) return machineLoads(handle, settings);
+  const store = version.build.kv(handle as Cluster);
+  await fillStore(store, keysOf(settings.keys, KEY_PREFIX).all, textOf(settings.payload));
+  return (load) => (load === 'lanes' ? lanes(handle, settings) : storeLoad(load, store, settings));
+}
+
+function optionsOf(machine: string, { options, machineOptions }: Settings): Settings['options'] {
+  return { ...options, machine, ...(machine !== 'kv' && machineOptions !== undefined && { machineOptions }) };
+}
+
+async function openInProcess(machine: string, { build }: Version, context: Context, stack: Closers): Promise<Handle> {
+  const { replicas, shards, workers, durability } = context.settings;
+  const cluster = await build.openCluster({
+    ...(durability !== 'memory' && { directory: context.scratch() }),
+    ...{ replicas, shards, workers, durability: durability as 'auto' },
+    ...optionsOf(machine, context.settings),
+  });
+  stack.push(() => cluster.close());
+  return cluster;
+}
+
+/** The calling node leads every shard, as C raft's does, so that no leader moves between the rounds. */
+async function openNodes(machine: string, { dist }: Version, context: Context, stack: Closers): Promise<Handle> {
+  const { settings, scratch } = context;
+  const options = { ...optionsOf(machine, settings), ...settings.nodeOptions };
+  const plan = { settings, directory: scratch(), durability: settings.durability, options, dist };
+  const nodes = await NodesUnderLoad.open({ ...plan, leader: 'here' });
+  stack.push(() => nodes.close());
+  return nodes.node;
+}
+
+function storeLoad(load: Load, store: Store, settings: Settings): Round {
+  const [{ at }, value] = [keysOf(settings.keys, KEY_PREFIX), textOf(settings.payload)];
+  if (load === 'get') return calls((n) => store.get(at(n)), 1, { timedEach: 16 });
+  if (load !== 'put-many') return calls((n) => store.put(at(n), value), load === 'put' ? CALLERS : 1);
+  return batches<readonly [string, string]>(
+    (entries) => store.putMany(entries),
+    (n) => [at(n), value] as const,
+    settings,
+  );
+}
+
+async function machineLoads(handle: Handle, settings: Settings): Promise<(load: Load) => Round> {
+  const commandAt = await commandsOf(settings);
+  const entries = keysOf(settings.keys).all.map((key, n) => [key, commandAt(n) as Uint8Array] as const);
+  await handle.propose(...entries[0]).catch((error) => Promise.reject(firstCommandError(settings, error)));
+  const at = (n: number): (typeof entries)[number] => entries[(n * 7919) % entries.length];
+  const propose: Call = (n) => handle.propose(at(n)[0], at(n)[1]);
+  return (load) =>
+    load === 'propose' ? calls(propose, CALLERS) : batches((some) => handle.proposeMany(some), at, settings);
+}
+
+/** A closed loop of calls. A call that the machine rejects has been replicated and applied, so it counts. */
+export function calls(
+  call: Call,
+  callers: number,
+  { timedEach = callers >= CALLERS ? 8 : 1, entries = 1 } = {},
+): Round {
+  const latency = new Histogram();
+  // Each round continues with the keys after those of the previous one.
+  let made = 0;
+  const next: Call = () => call(made++);
+  return async (ms) => {
+    const before = made;
+    let rejected = 0;
+    const onError = (error: unknown): void => {
+      if ((error as { code?: string }).code !== 'ERR_SYNOD_REJECTED') throw error;
+      rejected += 1;
+    };
+    latency.reset();
+    const perSecond = entries * (await closedLoop(next, callers, ms, { latency, timedEach, onError }));
+    return { perSecond, ...quantilesOf(latency), rejectedShare: rejected / (made - before) };
+  };
+}
+
+function batches<Entry>(send: (entries: Entry[]) => unknown, at: (n: number) => Entry, settings: Settings): Round {
+  const all = Array.from({ length: Math.ceil(settings.keys / BATCH) }, (_, batch) =>
+    Array.from({ length: BATCH }, (_, n) => at(batch * BATCH + n)),
+  );
+  return calls((n) => send(all[n % all.length]), Math.ceil(settings.inFlight / BATCH), { entries: BATCH });
+}
+
+function lanes(handle: Handle, { keys, shards, payload, seed, inFlight }: Settings): Round {
+  const latency = new Histogram();
+  const tables = EncodedCommands.perShard(keys, shards, payload, seed, (key) => groupOfKey(key, shards));
+  const clients = makeClients(handle, tables, inFlight, latency);
+  const succeeded = (): number => completedBy(clients) - refusedBy(clients);
+  return async (ms) => {
+    latency.reset();
+    const end = performance.now() + ms + REPLY_MS_MAX;
+    const window = async (): Promise<number> => {
+      const before = succeeded();
+      await drive(clients, Math.min(ms, WINDOW_MS));
+      return succeeded() - before;
+    };
+    const drain = async (): Promise<number> => {
+      const before = succeeded();
+      for (; clients.some(({ ledger }) => ledger.unknown > 0); pollAll(clients)) {
+        if (performance.now() > end) throw new Error(`A lane's commands had no reply within ${REPLY_MS_MAX} ms.`);
+        await yieldLoop();
+      }
+      return succeeded() - before;
+    };
+    const perSecond = await sampleRate(window, ms, drain);
+    if (perSecond === 0) throw new Error('Every command of the lanes was refused.');
+    return { perSecond, ...quantilesOf(latency) };
+  };
+}
+
+const quantilesOf = (latency: Histogram): Pick<Reading, 'p50Us' | 'p99Us'> => ({
+  p50Us: latency.quantile(0.5),
+  p99Us: latency.quantile(0.99),
+});
