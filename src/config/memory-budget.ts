@@ -55,6 +55,8 @@ export interface MemoryPlan {
   logChunks: number;
   /** The limit of each group worker's heap. */
   heapBytes: number;
+  /** A warning for the operator if the buffers of busy shards cannot fit the budget. */
+  shortage?: string;
 }
 
 /** Returns the budget in bytes, or 0 if it is off. Without a container, `constrained` is 0, undefined or huge. */
@@ -80,7 +82,8 @@ export function planMemory(
   const base = PROCESS_BYTES + (config.machine === 'kv' ? 0 : MACHINE_BYTES);
   const fixed = base + logChunks * chunkOfEachLog + replicas * (workers * WORKER_BYTES + config.shards * SHARD_BYTES);
   const included = (replicas * Math.min(config.shards, SHARDS_INCLUDED) * BUFFER_BYTES) / 2;
-  const buffers = Math.min(replicas * config.shards * BUFFER_BYTES - included, BUFFER_SHARE_MAX * budget);
+  const allBuffers = replicas * config.shards * BUFFER_BYTES - included;
+  const buffers = Math.min(allBuffers, BUFFER_SHARE_MAX * budget);
   const free = Math.max(budget - fixed - buffers, STATE_SHARE_MIN * budget);
   return {
     budgetBytes: budget,
@@ -88,7 +91,21 @@ export function planMemory(
     shardBytes: (buffers + included) / (replicas * config.shards),
     logChunks,
     heapBytes: Math.max(HEAP_BYTES_MIN, Math.floor(free / replicas)),
+    ...describeShortage(budget, fixed + allBuffers, { shards: config.shards, replicas, workers }),
   };
+}
+
+/** `busyBytes` is what the process needs without any state once all shards are busy. */
+function describeShortage(budget: number, busyBytes: number, counts: Record<string, number>): { shortage?: string } {
+  const needed = busyBytes / (1 - STATE_SHARE_MIN);
+  if (needed <= budget) return {};
+  const inMib = (bytes: number): string => `${Math.ceil(bytes / MIB)} MiB`;
+  const settings = Object.entries(counts).map(([name, count]) => `${name}: ${count}`);
+  const shortage =
+    `The memory budget (memoryBytesMax) of ${inMib(budget)} is too small for this process (${settings.join(', ')}). ` +
+    `Once every shard has had a few MiB of writes, threads and buffers take about ${inMib(busyBytes)}, so the process ` +
+    `may exceed the budget and the store fills early. Give it more than ${inMib(needed)}, or lower those counts.`;
+  return { shortage };
 }
 
 /** Returns a budget with which a durable node can hold a state of this size, unless it has very many shards. */

@@ -9,6 +9,8 @@ import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { BY_ADDRESS_SPACE, type MemoryGauge } from '../../platform/memory/memory-gauge.ts';
 
 export const REMEDY = 'Delete data, or give every member more memory (memoryBytesMax).';
+/** `count` and `clear` do not see these records, so a store that they fill seems empty. */
+const IDS = 'The ids of idempotent writes and of finished jobs take memory too, until their idsKeptMs has passed.';
 
 /**
  * Returns a function that tells whether a command may grow the counted state. `definition` belongs to a `defineMachine`
@@ -36,6 +38,15 @@ export function describeUse(gauge: MemoryGauge): string {
   return `${use} The buffers of busy shards take ${mebibytes(bufferBytes)} of that, which only fewer shards would free.`;
 }
 
+/** Words the warning for a store in which some shard rejects commands. */
+export function describeFull(gauge: MemoryGauge): string {
+  if (gauge.isFull) return `${describeUse(gauge)} Commands that may grow the state are rejected. ${REMEDY}`;
+  const rejecting = `${describeUse(gauge)} Some shards reject commands that may grow the state`;
+  return gauge.isSpent
+    ? `${rejecting}, because the memory of deleted keys stays with their shards. Restart every member to return it.`
+    : `${rejecting}, because they have nearly reached the memory limit of a shard (8 GiB). Delete keys, or use more shards.`;
+}
+
 function budgetOf({ limiter, budgetBytes }: MemoryGauge): string {
   if (limiter === BY_ADDRESS_SPACE) return 'the limit of the address space (ulimit -v)';
   if (limiter === 0) return `memoryBytesMax (${mebibytes(budgetBytes)})`;
@@ -43,7 +54,7 @@ function budgetOf({ limiter, budgetBytes }: MemoryGauge): string {
 }
 
 export function budgetExhausted(gauge: MemoryGauge): SynodError {
-  return new SynodError('ERR_SYNOD_STATE_FULL', `${describeUse(gauge)} The command had no effect. ${REMEDY}`);
+  return new SynodError('ERR_SYNOD_STATE_FULL', `${describeUse(gauge)} The command had no effect. ${REMEDY} ${IDS}`);
 }
 
 export function heldByOthers(group: GroupId): SynodError {

@@ -34,6 +34,12 @@ const FREED_SLACK = 1 / 7;
  */
 const ROOMY_SHARE = 0.75;
 const TIGHT_SHARE = 0.85;
+/** Buffers never take more than this share of the limit, so that an empty store accepts writes. */
+const BUFFER_SHARE_MAX = 7 / 8;
+/** A state below this share of the limit may grow in small shards, whatever memory the other shards have kept. */
+const SMALL_SHARE = 1 / 16;
+/** A store of this size is small, however many there are. */
+const SMALL_STORE_BYTES = 1 << 16;
 /** A measurement of the resident memory is used for this long. */
 const RESIDENT_MS = 5;
 
@@ -77,6 +83,14 @@ export class MemoryGauge {
     const words = this.#words;
     const limit = words[CLIENT_MEMORY_LIMIT_WORD];
     return limit > 0 && this.#reaches(Math.ceil((1 + FREED_SLACK) * limit) - words[CLIENT_MEMORY_FREED_WORD]);
+  }
+
+  /** True if a store of this size may grow although memory `isSpent`. The process has `stores` of them. */
+  isSmall(storeBytes: number, stores: number): boolean {
+    const words = this.#words;
+    const small = SMALL_SHARE * words[CLIENT_MEMORY_LIMIT_WORD];
+    if (words[CLIENT_MEMORY_USED_WORD] - words[CLIENT_MEMORY_BUFFERS_WORD] >= small) return false;
+    return storeBytes <= SMALL_STORE_BYTES || storeBytes * stores < small * GAUGE_UNIT_BYTES;
   }
 
   /** True if the heap of some worker is close to V8's limit. */
@@ -152,12 +166,13 @@ export class MemoryGauge {
     return used >= units && used - this.#waivedUnits() >= units;
   }
 
-  /** The part of the buffers that does not count, because the process has room. */
+  /** The part of the buffers that does not count, because the process has room, or because they would fill the limit. */
   #waivedUnits(): number {
     const buffers = this.#words[CLIENT_MEMORY_BUFFERS_WORD];
     if (buffers === 0) return 0;
     const room = (TIGHT_SHARE - this.#residentBytes() / this.budgetBytes) / (TIGHT_SHARE - ROOMY_SHARE);
-    return room > 0 ? Math.round(buffers * Math.min(room, 1)) : 0;
+    const excess = buffers - Math.floor(BUFFER_SHARE_MAX * this.#words[CLIENT_MEMORY_LIMIT_WORD]);
+    return Math.max(0, excess, Math.round(buffers * Math.min(room, 1)));
   }
 
   #contribute(total: number, shares: Int32Array, share: number, value: number): void {

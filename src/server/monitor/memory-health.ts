@@ -9,7 +9,10 @@ export function withMemory(verdict: Verdict, memory: MemoryOverview | undefined,
   const { usedBytes, limitBytes, isFull } = memory;
   if (!isFull && (limitBytes === 0 || usedBytes < NEAR_SHARE * limitBytes)) return verdict;
   const what = isFull ? 'the state is at its memory limit' : 'the state is near its memory limit';
-  const why = `${isFull ? 'Only' : 'At the limit, only'} reads and deletes are served. Delete data, or add memory.`;
+  const why =
+    isFull && usedBytes < limitBytes
+      ? "Some shards serve only reads and deletes. The node's log names the cause and the remedy."
+      : `${isFull ? 'Only' : 'At the limit, only'} reads and deletes are served. Delete data, or add memory.`;
   const problem = { level: 'warn', since, what, why, where: 'on any member', command: 'synod status --json' } as const;
   const problems = [...verdict.problems, problem];
   return verdict.level === 'ok'

@@ -37,6 +37,14 @@ test('more replicas and snapshots in memory leave less, but never nothing', () =
   assert.is(plan(96 * MIB, { replicas: 15, workers: 8, logs: 8 }).stateBytes, 10 * MIB);
 });
 
+test('buffers that cannot fit are reported with a budget that is enough', () => {
+  const shortage = (mebibytes: number, shards: number) =>
+    planMemory({ memoryBytesMax: mebibytes * MIB, durability: 'auto', shards, machine: 'kv' }, { ...NODE, replicas: 3 })
+      .shortage;
+  assert.equal([shortage(512, 4), shortage(832, 16), plan(256 * MIB).shortage], [undefined, undefined, undefined]);
+  assert.match(shortage(512, 16) ?? '', /of 512 MiB .*shards: 16, replicas: 3.* about 728 MiB.* more than 832 MiB/);
+});
+
 test('0 turns the limit off', () => {
   assert.equal(plan(0), { budgetBytes: 0, stateBytes: 0, shardBytes: 0, logChunks: 4, heapBytes: 4096 * MIB });
 });

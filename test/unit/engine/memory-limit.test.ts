@@ -95,7 +95,8 @@ test("a member's buffers lower the limit of the others, for as long as it says s
   assert.equal(large.seen(), [30, 2], 'buffers that both have count once');
   small.gauge.setBuffers(shares, 0, 90);
   small.limit.check();
-  assert.ok(large.gauge.isFull);
+  assert.equal(large.seen(), [17, 2], 'buffers leave an eighth of the limit');
+  assert.not(large.gauge.isFull || small.gauge.isFull);
   small.limit.forget(1);
   for (let i = 0; i < 3; i++) for (const { limit } of [small, large]) limit.check();
   assert.equal(large.seen(), [50, 2]);

@@ -5,7 +5,7 @@ import { SynodError } from '../../../../src/base/errors.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import { KvCalls, keysOfShards } from '../../../../src/client/store/kv-calls.ts';
 import { kv } from '../../../../src/client/store/open.ts';
-import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
+import { encodeUpgrade, mayGrow } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KV_RUN, RANGE_COUNT } from '../../../../src/machine/kv/protocol/layout.ts';
 import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
@@ -137,6 +137,25 @@ for (const [protocol, options] of [
       ),
     );
     assert.equal(outcomes, ['ok', 'ok', 'ERR_SYNOD_PAYLOAD_TOO_LARGE']);
+  });
+
+  test('in a full state, the deletes among many refused puts are sent again as one run', async () => {
+    const { cluster, store, intercept } = await open();
+    await store.putMany(range(3).map((i) => [`old${i}`, 'x']));
+    let runs = 0;
+    intercept(async (key, command) => {
+      runs += 1;
+      if (mayGrow(command)) throw new SynodError('ERR_SYNOD_STATE_FULL', 'Full.');
+      return cluster.apply(key, command);
+    });
+    const isDelete = (i: number): boolean => i % 30 === 29;
+    const write = (i: number) => (isDelete(i) ? store.delete(`old${Math.floor(i / 30)}`) : store.put(`k${i}`, 'x'));
+    const outcomes = await Promise.all(range(100).map((i) => write(i).catch(({ code }) => code)));
+    assert.equal(
+      outcomes,
+      range(100).map((i) => isDelete(i) || 'ERR_SYNOD_STATE_FULL'),
+    );
+    assert.ok(runs < 20, `${runs} runs`);
   });
 
   test('after a change of the shard count, no key is written to the wrong shard', async () => {

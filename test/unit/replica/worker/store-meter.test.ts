@@ -93,7 +93,9 @@ test('buffers do not fill the state while the process has room', () => {
   };
   assert.equal(at(300), [10, 0, false, false]);
   assert.equal(at(320), [70, 60, false, false]);
-  assert.equal(at(340), [130, 120, true, true]);
+  assert.equal(at(340), [97.5, 87.5, false, false], 'they leave an eighth of the limit');
+  set(13, 13, 118);
+  assert.ok(gauge.isFull);
 });
 
 test("a shard's buffers count as state where they exceed what is set aside for them", () => {
