@@ -18,7 +18,7 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
   ]),
   m(
     'storage/wal/recovery',
-    'if (this.#scan.isUnreadable(offset, LOG_BLOCK_BYTES))',
+    'if (this.#unreadable >= 0)',
     'if (false)',
     'an unreadable block is discarded as if it were a torn write (S11)',
     ['unit/storage/wal/recovery'],

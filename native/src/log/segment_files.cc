@@ -6,7 +6,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "persist.h"
+#include "guarded_store.h"
 
 namespace synod {
 namespace {
@@ -46,11 +46,7 @@ int SegmentFiles::reserve(int64_t base, int64_t from) {
 }
 
 int SegmentFiles::writeHeader(const SegmentFile& file, const uint8_t* header) const {
-  if (mode_ == LogMode::dax) {
-    persistCopy(file.map, header, static_cast<size_t>(kBlockBytes));
-    persistFence();
-    return 0;
-  }
+  if (mode_ == LogMode::dax) return storeDurably(file.map, header, static_cast<size_t>(kBlockBytes));
   void* memory = nullptr;
   if (posix_memalign(&memory, kBlockBytes, kBlockBytes) != 0) return ENOMEM;
   memcpy(memory, header, kBlockBytes);

@@ -12,6 +12,9 @@
  * is damage, which is reported and never truncated. Otherwise the missing write was never acknowledged, and the WAL
  * ends at the gap. A segment's header is durable before its first submission, so a segment with submissions but no
  * header is damaged too.
+ *
+ * An unreadable block is damage if a submission could start there, because that submission may have been acknowledged.
+ * Elsewhere in the unused part of a segment it never held data, and is ignored.
  */
 import { assert } from '../../base/assert.ts';
 import { align } from '../../base/bits.ts';
@@ -135,6 +138,8 @@ class Recovery {
    */
   #isEnded = false;
   #floor = 0;
+  /** The position of the first unreadable block after `#prefixEnd` at which a submission could start, or -1. */
+  #unreadable = -1;
   /** The group and slot of the last visited record; -1 before the first. */
   #lastGroup = -1;
   #lastSlot = -1;
@@ -279,6 +284,7 @@ class Recovery {
     this.#isSuspended = false;
     this.#isEnded = false;
     this.#floor = 0;
+    this.#unreadable = -1;
     let expectedBase = segments[0].base;
     for (const { base, header } of segments) {
       if (base >= limit) break;
@@ -288,6 +294,7 @@ class Recovery {
       this.#walkSegment(base, limit);
       expectedBase += LOG_SEGMENT_BYTES;
     }
+    if (this.#unreadable >= 0) this.#damage(this.#unreadable, UNREADABLE);
     if (limit === Number.POSITIVE_INFINITY) {
       if (this.#floor > this.#prefixEnd)
         this.#damage(this.#prefixEnd, 'a write that was already durable is incomplete');
@@ -303,6 +310,7 @@ class Recovery {
     this.#scan.load(base);
     const end = Math.min(this.#scan.size, limit - base);
     let offset = LOG_BLOCK_BYTES;
+    let mayStartHere = true;
     while (offset < end) {
       const view = this.#scan.submissionAt(offset);
       if (view !== undefined && this.#continuesPrefix(view)) {
@@ -317,11 +325,13 @@ class Recovery {
         offset += align(view.size, LOG_BLOCK_BYTES);
       } else {
         this.#isSuspended = true;
-        if (this.#scan.isUnreadable(offset, LOG_BLOCK_BYTES)) this.#damage(base + offset, UNREADABLE);
+        if (mayStartHere && this.#unreadable < 0 && this.#scan.isUnreadable(offset, LOG_BLOCK_BYTES))
+          this.#unreadable = base + offset;
         if (offset === LOG_BLOCK_BYTES) this.#isEnded = true;
         if (this.#scan.hasBytesAt(offset)) this.#report.isTorn = true;
         offset += LOG_BLOCK_BYTES;
       }
+      mayStartHere = view?.incarnation === this.#incarnation;
     }
   }
 
@@ -341,6 +351,8 @@ class Recovery {
     assert(view.incarnation === this.#incarnation, 'a submission must belong to the incarnation of its segment');
     this.#isSuspended = false;
     this.#report.isTorn = false;
+    // The serial numbers continue, so no submission was in an unreadable block before this one.
+    this.#unreadable = -1;
     this.#serial = view.serial + 1;
     this.#prefixEnd = base + view.offset + align(view.size, LOG_BLOCK_BYTES);
     this.#report.bytes += view.size;

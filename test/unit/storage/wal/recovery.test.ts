@@ -199,6 +199,34 @@ test('an unreadable block is damage, even where a torn write would be cut', () =
   }
 });
 
+test('an unreadable block that no write has reached is not damage', () => {
+  const fixture = open(new TestMedium());
+  for (const slot of [0, 1]) appendDurably(fixture, slot, 'x');
+  fixture.medium.unreadable.add(fixture.log.durablePosition + LOG_BLOCK_BYTES);
+  const { report, records } = recover(fixture.medium);
+  assert.is(report.damage, undefined);
+  assert.is(records.length, 2);
+  assert.is(report.endPosition, fixture.log.durablePosition);
+});
+
+test('an unreadable block after the last write of a segment is damage unless the next segment continues the log', () => {
+  const fixture = open(new TestMedium());
+  let slot = 0;
+  let end = 0;
+  while (fixture.log.durablePosition < LOG_SEGMENT_BYTES) {
+    end = fixture.log.durablePosition;
+    appendDurably(fixture, slot++, LARGEST);
+  }
+  assert.ok(end < LOG_SEGMENT_BYTES);
+  const { unreadable } = fixture.medium;
+  unreadable.add(end);
+  assert.is(recover(fixture.medium).report.damage, undefined);
+  assert.is(recover(fixture.medium).records.length, slot);
+  unreadable.clear();
+  unreadable.add(LOG_SEGMENT_BYTES + LOG_BLOCK_BYTES);
+  assert.is(recover(fixture.medium).report.damage?.position, LOG_SEGMENT_BYTES + LOG_BLOCK_BYTES);
+});
+
 test('recovery reports its progress through the whole log', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 0, 'x'.repeat(100_000));
