@@ -80,6 +80,7 @@ Napi::Value FabricStatus(const Napi::CallbackInfo& info) {
   const FabricState state = domain ? domain->state() : FabricState::kFailed;
   result.Set("state", state == FabricState::kOpening ? "opening" : state == FabricState::kReady ? "ready" : "failed");
   result.Set("why", domain ? domain->why() : "closed");
+  if (domain && state == FabricState::kFailed) result.Set("error", domain->error());
   if (state != FabricState::kReady) return result;
   result.Set("provider", domain->providerName());
   result.Set("connections", domain->hasConnections());
@@ -106,6 +107,18 @@ Napi::Value MakeLink(const Napi::CallbackInfo& info) {
   }
   domain->add(link);
   return number(info, LinkRegistry::instance().add(static_cast<napi_env>(info.Env()), link));
+}
+
+// fabricSource(link, region) registers the shared memory `region` for sending. The link then proves itself before it
+// counts as up. Returns 0 or -errno.
+Napi::Value AddSource(const Napi::CallbackInfo& info) {
+  const auto link = LinkRegistry::instance().find(intAt(info, 0));
+  auto* fabric = dynamic_cast<FabricLink*>(link.get());
+  if (fabric == nullptr) return number(info, -EBADF);
+  const uint32_t id = intAt(info, 1);
+  if (regions(info).at(id, 0, 1) == nullptr) return number(info, -EINVAL);
+  const Region& region = regions(info).all[id];
+  return number(info, fabric->addSource(region.bytes, region.size));
 }
 
 // fabricOffer(link) returns the link's connection parameters as bytes, which the caller sends to the peer.
@@ -161,6 +174,7 @@ void exportFabric(Napi::Env env, Napi::Object exports) {
   exports.Set("fabricStatus", Napi::Function::New(env, FabricStatus));
   exports.Set("fabricClose", Napi::Function::New(env, FabricClose));
   exports.Set("fabricLink", Napi::Function::New(env, MakeLink));
+  exports.Set("fabricSource", Napi::Function::New(env, AddSource));
   exports.Set("fabricOffer", Napi::Function::New(env, Offer));
   exports.Set("fabricMeet", Napi::Function::New(env, Meet));
   exports.Set("fabricFence", Napi::Function::New(env, Fence));

@@ -45,7 +45,7 @@ export const LINK_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'transport/channel/mailbox-session',
-    'if (!this.#link.isDialer && !attempt.isPeerReady)',
+    'if (!attempt.isPeerReady)',
     'if (false)',
     'the accepting side sends before the dialing side is ready',
     SESSION,
@@ -66,16 +66,24 @@ export const LINK_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'transport/channel/rdma-upgrader',
-    'if (!link.isAuthenticated && !isLoopback(link.remoteAddress) && !isInsecureAllowed)',
+    'if (!isAuthenticated && !isLoopback(remoteAddress) && !isInsecureAllowed)',
     'if (false)',
     'RDMA is used with an unauthenticated peer',
     RDMA,
   ),
   m(
     'transport/channel/rdma-upgrader',
-    'if (!isForSameHost && isThisHost(link.remoteAddress))',
-    'if (false)',
+    'return !isThisHost(remoteAddress) && hasDevice();',
+    'return hasDevice();',
     'shared memory and RDMA upgrade the same link',
     RDMA,
   ),
+  m(
+    'transport/channel/rdma-upgrader',
+    'if (isAuthenticated || binding === undefined)',
+    'if (binding === undefined)',
+    'a cluster with TLS moves its data to unencrypted RDMA unasked',
+    RDMA,
+  ),
+  m('transport/channel/mailbox-session', 'if (wasStable)', 'if (true)', 'a link that fails in use flaps', SESSION),
 ];

@@ -10,6 +10,7 @@ import * as assert from 'uvu/assert';
 import {
   loadNative,
   NATIVE_LINK_CLOSED,
+  NATIVE_LINK_UP,
   type NativeBinding,
   type SharedMailbox,
 } from '../../src/platform/addon/binding.ts';
@@ -257,6 +258,25 @@ if (binding === undefined) {
   });
   test('a startup self-test verifies the fence of a connection-oriented provider', () => {
     if (hasFabric) assert.is(probe.status?.fence, 'proven');
+  });
+  test('a link with a registered source is up only once the peer has acknowledged its proof', async () => {
+    const maker = new LinkMaker(binding, 'rdma(tcp)');
+    if (!(await maker.open())) return maker.close();
+    // The right end has no registered source, like one of release 0.4.
+    const [left, right] = [maker.end(CAPACITY), maker.end(CAPACITY)];
+    const id = binding.attach(left.source);
+    assert.is(binding.fabricSource(left.link, id), 0);
+    const met = maker.meet(left, right);
+    await turns(() => right.state === NATIVE_LINK_UP && !right.arm());
+    assert.is.not(left.state, NATIVE_LINK_UP);
+    assert.is(left.send(1, 64), 0);
+    await turns(() => (right.take() as number[]).length > 0 || left.state === NATIVE_LINK_UP);
+    await met;
+    await sendSoon(left, 2, 64);
+    assert.equal(await takeAll(right, 1), [2]);
+    for (const end of [left, right]) end.close();
+    binding.detach(id);
+    maker.close();
   });
   test('an unavailable provider is rejected by name', async () => {
     const status = await new Promise<string>((resolve) => {

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "fabric_link.h"
+#include "signal_keeper.h"
 
 namespace synod {
 namespace {
@@ -25,6 +26,13 @@ struct Choice {
 };
 constexpr Choice kHardware[] = {{"verbs", ofi::kEpMsg}, {"efa", ofi::kEpRdm}};
 constexpr Choice kSoftware[] = {{"tcp", ofi::kEpMsg}, {"shm", ofi::kEpRdm}};
+
+// True if a link can work on this result of fi_getinfo. A link writes a header and a payload as two vectors. The fabric
+// efa-direct reports a limit of two, but that holds only for its messages: its remote writes take one.
+bool isUsable(const ofi::Info& info) {
+  if (info.fabric->name != nullptr && strcmp(info.fabric->name, "efa-direct") == 0) return false;
+  return info.tx->iovLimit >= 2 && info.domain->mrKeySize <= 8 && info.tx->size >= 8;
+}
 
 template <typename Object>
 void closeObject(Object*& object) {
@@ -68,6 +76,9 @@ std::string FabricDomain::why() {
 
 void FabricDomain::fail(int error, const std::string& step) {
   std::lock_guard<std::mutex> lock(mutex_);
+  // That a later provider has no device says less than the failure of an earlier one that has.
+  if (error == -ENODATA && error_ != 0) return;
+  error_ = error == -ENODATA ? 0 : error;
   why_ = step;
   if (error != 0 && library_ != nullptr) why_ += ": " + std::string(library_->errorText(-error));
 }
@@ -79,26 +90,6 @@ int FabricDomain::registerMemory(void* bytes, size_t size, uint64_t access, ofi:
     key = nextKey_++;
   }
   return domain_->mr->reg(&domain_->fid, bytes, size, access, 0, key, 0, region, nullptr);
-}
-
-int FabricDomain::describeSource(const uint8_t* region, size_t size, void** descriptor) {
-  *descriptor = nullptr;
-  if (!hasMode(ofi::kMrLocal)) return 0;
-  std::lock_guard<std::mutex> lock(mutex_);
-  auto found = sources_.find(region);
-  if (found != sources_.end() && found->second.size != size) {
-    closeObject(found->second.region);
-    sources_.erase(found);
-    found = sources_.end();
-  }
-  if (found == sources_.end()) {
-    ofi::MemoryRegion* registered = nullptr;
-    const int rc = domain_->mr->reg(&domain_->fid, region, size, ofi::kWrite, 0, nextKey_++, 0, &registered, nullptr);
-    if (rc != 0) return rc;
-    found = sources_.emplace(region, Source{registered, size}).first;
-  }
-  *descriptor = found->second.region->descriptor;
-  return 0;
 }
 
 void FabricDomain::add(const std::shared_ptr<FabricLink>& link) {
@@ -239,6 +230,7 @@ int FabricDomain::open() {
     fail(0, why);
     return -ENOSYS;
   }
+  const SignalKeeper keeper;
   int rc = -ENODEV;
   for (const Choice& choice : kHardware) {
     if (rc != 0 && (wanted_ == "auto" || wanted_ == choice.name)) rc = tryProvider(choice.name, choice.endpointType);
@@ -246,7 +238,7 @@ int FabricDomain::open() {
   for (const Choice& choice : kSoftware) {
     if (rc != 0 && wanted_ == choice.name) rc = tryProvider(choice.name, choice.endpointType);
   }
-  if (rc != 0 && why_.empty()) fail(rc, wanted_ == "auto" ? "no RDMA hardware" : "provider " + wanted_);
+  if (rc != 0 && error_ == 0) fail(0, wanted_ == "auto" ? "libfabric finds no RDMA device" : "libfabric finds no device for the provider " + wanted_);
   return rc;
 }
 
@@ -254,24 +246,30 @@ int FabricDomain::tryProvider(const std::string& provider, int endpointType) {
   ofi::Info* hints = library_->duplicateInfo(nullptr);
   if (hints == nullptr) return -ENOMEM;
   hints->caps = ofi::kMsg | ofi::kRma;
-  hints->mode = ofi::kContext | ofi::kContext2 | ofi::kRxCqData;
+  // EFA offers its fabric efa-direct first to a caller that accepts FI_CONTEXT2. Asking for the other fabric by name
+  // would fail with older releases, which name it after the device.
+  hints->mode = ofi::kContext | ofi::kRxCqData | (provider == "efa" ? 0 : ofi::kContext2);
   hints->ep->type = endpointType;
   hints->domain->mrMode = ofi::kMrLocal | ofi::kMrVirtAddr | ofi::kMrAllocated | ofi::kMrProvKey;
   hints->domain->threading = ofi::kThreadSafe;
   hints->fabric->providerName = strdup(provider.c_str());
-  const bool isBound = !address_.empty() && provider != "shm";
+  // Only the providers with connections have IP addresses. EFA would compare the address with its devices' GIDs.
+  const bool isBound = !address_.empty() && endpointType == ofi::kEpMsg;
   const uint64_t flags = isBound ? ofi::kSource : 0;
-  int rc = library_->getInfo(ofi::version(1, 9), isBound ? address_.c_str() : nullptr, nullptr, flags, hints, &info_);
+  ofi::Info* found = nullptr;
+  int rc = library_->getInfo(ofi::version(1, 9), isBound ? address_.c_str() : nullptr, nullptr, flags, hints, &found);
   library_->freeInfo(hints);
-  std::string step = "no provider " + provider;
   if (rc == 0) {
-    step = provider + ": ";
-    const bool isUsable = info_->tx->iovLimit >= 2 && info_->domain->mrKeySize <= 8 && info_->tx->size >= 8;
-    rc = isUsable ? openObjects() : -EOPNOTSUPP;
+    const ofi::Info* usable = found;
+    while (usable != nullptr && !isUsable(*usable)) usable = usable->next;
+    if (usable != nullptr) info_ = library_->duplicateInfo(usable);
+    library_->freeInfo(found);
+    rc = info_ != nullptr ? openObjects() : -EOPNOTSUPP;
     if (rc == 0) rc = proveFence();
   }
   if (rc != 0) {
-    fail(rc, step);
+    fail(rc, fence_ == FenceProof::kBroken ? "the provider " + provider + " does not block writes to a closed link" : "the provider " + provider + " failed");
+    fence_ = FenceProof::kUntested;
     closeObjects();
   }
   return rc;
@@ -312,8 +310,6 @@ int FabricDomain::openListener() {
 }
 
 void FabricDomain::closeObjects() {
-  for (auto& entry : sources_) closeObject(entry.second.region);
-  sources_.clear();
   closeObject(listener_);
   closeObject(eventQueue_);
   closeObject(domain_);

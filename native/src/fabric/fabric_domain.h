@@ -9,7 +9,6 @@
 // so that the thread that owns a link never waits for a peer.
 #pragma once
 #include <atomic>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -39,6 +38,8 @@ class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
 
   FabricState state() const { return state_; }
   std::string why();
+  // The -errno with which a provider failed, or 0 if there is no library or no device.
+  int error() const { return error_; }
   std::string providerName() const { return info_->fabric->providerName; }
   bool hasConnections() const { return info_->ep->type == ofi::kEpMsg; }
   bool hasDoorbell() const { return info_->domain->cqDataSize >= 4; }
@@ -53,9 +54,6 @@ class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
   const std::string& listenAddress() const { return listenAddress_; }
   int waitObject() const { return waitObject_; }
   int registerMemory(void* bytes, size_t size, uint64_t access, ofi::MemoryRegion** region);
-  // Gets libfabric's memory descriptor for a region from which messages are sent. The whole region is registered with
-  // the provider on first use.
-  int describeSource(const uint8_t* region, size_t size, void** descriptor);
   bool mayWaitFor(ofi::Fid* queue) { return fabric_->ops->tryWait(fabric_, &queue, 1) == 0; }
   void add(const std::shared_ptr<FabricLink>& link);
   void remove(FabricLink* link);
@@ -93,6 +91,7 @@ class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
   std::thread thread_;
   std::atomic<bool> isStopping_{false};
   std::atomic<FabricState> state_{FabricState::kOpening};
+  std::atomic<int> error_{0};
   FenceProof fence_ = FenceProof::kUntested;
   int eventFd_ = -1;  // the event queue's wait descriptor
   int nudgeFd_ = -1;  // an eventfd that wakes the thread for a new link, a connect or shutdown
@@ -100,11 +99,6 @@ class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
   std::mutex mutex_;  // guards the members below
   std::string why_;
   std::vector<std::shared_ptr<FabricLink>> links_;
-  struct Source {
-    ofi::MemoryRegion* region;
-    size_t size;
-  };
-  std::map<const uint8_t*, Source> sources_;
   uint64_t nextKey_ = 1;
   int quietTurns_ = 0;
 };

@@ -1,5 +1,6 @@
 #include "fabric_link.h"
 
+#include <algorithm>
 #include <ctime>
 #include <sys/mman.h>
 
@@ -10,6 +11,7 @@ constexpr uint32_t kCreditData = 1u << 31;
 constexpr uint32_t kBurstData = 0;
 constexpr double kUnfinishedMsMax = 2000;  // a message that stays partly received this long is corrupt
 constexpr int kErrorAvailable = 259;       // FI_EAVAIL
+constexpr size_t kProofBytes = 1 << 16;    // several packets of any MTU, so that a path that drops large ones fails
 
 double nowMs() {
   timespec now{};
@@ -31,6 +33,60 @@ void closeObject(Object*& object) {
 
 }  // namespace
 
+int FabricLink::addSource(const uint8_t* region, size_t size) {
+  std::lock_guard<std::mutex> lock(mutex_);
+  if (isClosed_ || state_ != LinkState::kFresh) return -EALREADY;
+  void* descriptor;
+  const int rc = describeSource(region, size, &descriptor);
+  if (rc == 0) proof_ = Proof::kDue;
+  return rc;
+}
+
+// Gets libfabric's memory descriptor for a region from which messages are sent, and registers the region if it is new.
+int FabricLink::describeSource(const uint8_t* region, size_t size, void** descriptor) {
+  auto found = std::find_if(sources_.begin(), sources_.end(), [&](const Source& known) { return known.bytes == region && known.size == size; });
+  if (found == sources_.end()) {
+    ofi::MemoryRegion* registered = nullptr;
+    const int rc = domain_->hasMode(ofi::kMrLocal) ? domain_->registerMemory(const_cast<uint8_t*>(region), size, ofi::kWrite, &registered) : 0;
+    if (rc != 0) return rc;
+    found = sources_.insert(sources_.end(), Source{region, size, registered});
+  }
+  *descriptor = found->registered != nullptr ? found->registered->descriptor : nullptr;
+  return 0;
+}
+
+LinkState FabricLink::state() {
+  const LinkState state = state_;
+  return state == LinkState::kUp && proof_ != Proof::kNotPending ? LinkState::kConnecting : state;
+}
+
+// Sends the proof once the link is connected, in the same form as a message. It has passed when the write has completed
+// and the peer's credit has arrived.
+void FabricLink::advanceProof() {
+  if (state_ != LinkState::kUp) return;
+  if (proof_ == Proof::kSent) {
+    if (inFlight_ > 0 || !writer_.hasRoom(0)) return;
+    proof_ = Proof::kNotPending;
+    if (waker_) waker_->wake();
+    return;
+  }
+  Slot* slot = freeSlot();
+  if (slot == nullptr) return;
+  const Source& source = sources_.front();
+  uint8_t* header = headers_ + (slot - slots_.data()) * kHeaderBytes;
+  fillBurstHeader(header, writer_.written(), static_cast<uint32_t>(writer_.capacity() - kBurstHeader), kTagPadding, 0, writer_.seed());
+  const size_t length = std::min({kProofBytes, source.size, static_cast<size_t>(writer_.lengthMax())});
+  const iovec vectors[2] = {{header, kBurstHeader}, {const_cast<uint8_t*>(source.bytes), length}};
+  void* descriptors[2] = {headerRegion_->descriptor, source.registered != nullptr ? source.registered->descriptor : nullptr};
+  const int rc = write(*slot, vectors, descriptors, 2, kMailboxData, kBurstData);
+  if (rc == 0) {
+    writer_.advance(writer_.capacity());
+    proof_ = Proof::kSent;
+  } else if (rc != -EAGAIN) {
+    fail(rc);
+  }
+}
+
 int FabricLink::hasRoom(uint32_t length) {
   std::lock_guard<std::mutex> lock(mutex_);
   return makeRoom(length);
@@ -38,7 +94,7 @@ int FabricLink::hasRoom(uint32_t length) {
 
 int FabricLink::makeRoom(uint32_t length) {
   if (isClosed_ || reason_ != 0) return reason_ != 0 ? reason_.load() : -ENOTCONN;
-  if (state_ != LinkState::kUp) return 0;
+  if (state() != LinkState::kUp) return 0;
   if (length > writer_.lengthMax()) return -EMSGSIZE;
   if (!findsRoom(length)) progress();
   if (reason_ != 0) return reason_;
@@ -52,7 +108,7 @@ int FabricLink::send(const BurstSource& source) {
   const int room = makeRoom(source.length);
   if (room != 1) return room;
   void* descriptors[2] = {headerRegion_->descriptor, nullptr};
-  int rc = domain_->describeSource(source.region, source.regionSize, &descriptors[1]);
+  int rc = describeSource(source.region, source.regionSize, &descriptors[1]);
   if (rc != 0) return fail(rc);
   const uint64_t padding = writer_.paddingFor(source.length);
   if (padding > 0) {
@@ -181,6 +237,9 @@ void FabricLink::progress() {
   Credit credit;
   memcpy(&credit, memory_ + kMailboxCredit, sizeof credit);
   if (credit.released == ~credit.inverse && !writer_.setReleased(credit.released)) fail(-EPROTO);
+  // This retries a credit that could not be sent when the messages were read.
+  giveCredit();
+  if (proof_ != Proof::kNotPending) advanceProof();
 }
 
 void FabricLink::onCompletion(const ofi::CqEntry& entry) {
@@ -205,6 +264,7 @@ void FabricLink::settle() {
   while (inFlight_ > 0 && slots_[oldestSlot_].isDone) {
     Slot& slot = slots_[oldestSlot_];
     if (slot.isBurst) released_++;
+    if (&slot == creditSlot_) creditSlot_ = nullptr;
     slot.isInUse = false;
     slot.isDone = false;
     oldestSlot_ = (oldestSlot_ + 1) % slots_.size();
@@ -217,6 +277,8 @@ void FabricLink::settle() {
 // still has space for the largest message.
 void FabricLink::giveCredit() {
   if (reason_ != 0 || state_ != LinkState::kUp || reader_.released() - credited_ < own_.capacity / 8) return;
+  // Without a connection, writes can overtake each other, and an older credit must not overwrite a newer one.
+  if (creditSlot_ != nullptr && !domain_->hasConnections()) return;
   Slot* slot = inFlight_ < slots_.size() ? freeSlot() : nullptr;
   if (slot == nullptr) return;
   uint8_t* bytes = headers_ + (slot - slots_.data()) * kHeaderBytes;
@@ -227,6 +289,7 @@ void FabricLink::giveCredit() {
   const int rc = write(*slot, &vector, &descriptor, 1, kMailboxCredit, kCreditData);
   if (rc == 0) {
     credited_ = credit.released;
+    creditSlot_ = slot;
   } else if (rc != -EAGAIN) {
     fail(rc);
   }
@@ -254,6 +317,7 @@ void FabricLink::closeEndpoint() {
   closeObject(endpoint_);
   closeObject(mailboxRegion_);
   closeObject(headerRegion_);
+  for (Source& source : sources_) closeObject(source.registered);
   closeObject(queue_);
   closeObject(addresses_);
   waitFd_ = -1;

@@ -4,6 +4,10 @@
 //   send ─▶ fi_writemsg {header slot, ring bytes} ─▶ peer's DATA, remote completion data as doorbell
 //   poll ─▶ completions: released sources, arrivals ─▶ MailboxReader ─▶ credit: 16 bytes into the peer's CREDIT
 //
+// A link that was given its sources counts as up only after a proof. It writes bytes of a source as padding that fills
+// the peer's ring, which the peer skips and then acknowledges with a credit. Every release does that with padding, so
+// the proof needs no support from the peer.
+//
 // Some providers report no completion if the peer is dead, so the link's owner needs timeouts. Each link has one mutex.
 // The domain's background thread skips polling a link whose mutex is taken.
 #pragma once
@@ -35,6 +39,9 @@ class FabricLink : public Link {
   ~FabricLink() override { close(); }
 
   int create(uint64_t capacity);
+  // Registers a region from which messages will be sent, and makes the link prove itself before it counts as up. Call
+  // it before `meet`. Other regions are registered by their first `send`. Returns 0 or -errno.
+  int addSource(const uint8_t* region, size_t size);
   FabricOffer offer() const;
   // Starts connecting with the parameters that the peer sent, and may be called only once. The dialing side connects
   // and presents the token from the other side's offer. The other side waits for a request with that token. Returns 0
@@ -50,7 +57,7 @@ class FabricLink : public Link {
   int64_t poll(uint8_t* target, uint64_t size) override;
   uint64_t released() override;
   bool arm() override;
-  LinkState state() override { return state_; }
+  LinkState state() override;
   int reason() override { return reason_; }
   void close() override;
   int scribble(uint64_t offset, const uint8_t* bytes, uint32_t length) override;
@@ -76,6 +83,16 @@ class FabricLink : public Link {
     bool isInUse, isDone, isBurst;
   };
 
+  // A region from which messages are sent. `registered` is null if the provider needs no local registration.
+  struct Source {
+    const uint8_t* bytes;
+    size_t size;
+    ofi::MemoryRegion* registered;
+  };
+  enum class Proof { kNotPending, kDue, kSent };
+
+  int describeSource(const uint8_t* region, size_t size, void** descriptor);
+  void advanceProof();
   int openEndpoint(ofi::Info* info);
   int openForDatagrams();
   int resolvePeer();
@@ -100,6 +117,7 @@ class FabricLink : public Link {
   std::atomic<LinkState> state_{LinkState::kFresh};
   std::atomic<int> reason_{0};
   std::atomic<bool> isConnectDue_{false};
+  std::atomic<Proof> proof_{Proof::kNotPending};
   bool isExpectingPeer_ = false;
   bool isArmed_ = false;
   bool isBlocked_ = false;
@@ -120,7 +138,9 @@ class FabricLink : public Link {
   FabricOffer peer_{};
   MailboxWriter writer_;
   MailboxReader reader_;
+  std::vector<Source> sources_;
   std::vector<Slot> slots_;
+  const Slot* creditSlot_ = nullptr;  // the slot of the latest credit, while that is in flight
   std::vector<ofi::Context> receives_;
   size_t nextSlot_ = 0, oldestSlot_ = 0, inFlight_ = 0;
   uint64_t released_ = 0, reported_ = 0;

@@ -6,6 +6,7 @@
 #include <sys/random.h>
 
 #include "fabric_link.h"
+#include "signal_keeper.h"
 
 namespace synod {
 namespace {
@@ -142,6 +143,7 @@ int FabricLink::openEndpoint(ofi::Info* info) {
 }
 
 int FabricLink::openForDatagrams() {
+  const SignalKeeper keeper;
   ofi::AvAttr attributes{};
   attributes.type = domain_->info().domain->avType == ofi::kAvTable ? ofi::kAvTable : ofi::kAvMap;
   attributes.count = 1;

@@ -94,7 +94,7 @@ int FabricDomain::proveFenceOf(FabricLink& writer, FabricLink& fenced) {
   });
   newRegion->fid.ops->close(&newRegion->fid);
   fence_ = isBroken ? FenceProof::kBroken : FenceProof::kProven;
-  return isBroken ? -EPERM : 0;
+  return isBroken ? -EOPNOTSUPP : 0;
 }
 
 }  // namespace synod

@@ -51,6 +51,9 @@ function headOf(deployment: Deployment): string {
 # Replace a volume (needs three voters): generate this file with --rejoin <id> and apply it. Then run
 # "kubectl delete pvc data-${name}-<ordinal> --wait=false" and "kubectl delete pod ${name}-<ordinal>". When the new pod is
 # ready, apply the file without --rejoin. Node 1 has ordinal 0.
+#
+# RDMA is not encrypted, so these pods use it only with SYNOD_TRANSPORT=rdma. They then also need the device, and more
+# locked memory than the usual 8 MiB. Pods inherit that limit: set LimitMEMLOCK=infinity in the container runtime's unit.
 `;
 }
 

@@ -79,6 +79,8 @@ export interface UpgradeLink {
   /** True if the peer has authenticated with a certificate. */
   readonly isAuthenticated: boolean;
   readonly remoteAddress: string;
+  /** Returns the memory of the outbound rings of the stream `lane`: every array that `Channel.send` can be given. */
+  sourcesOf(lane: number): readonly Uint8Array[];
   /** Returns a link number that no connection has used. */
   nextLinkNumber(): number;
   /**

@@ -5,15 +5,22 @@
  *
  *   dialer                                       acceptor
  *   open two links ── OFFER ─────────────────▶   same host or provider? open two, connect to the dialer's
+ *                   ◀─────────────── PROVING ──
  *   connect to the acceptor's ◀────── ANSWER ──  (or REFUSAL)
- *   both up: adopt ── READY ─────────────────▶   both up: adopt
+ *                   ◀───────────────── READY ──  both up
+ *   both up: adopt ── READY ─────────────────▶   adopt
  *
- * "Adopt" means switching the frames to the new links. Each attempt has a number, a deadline and new links with fresh
- * memory. If the pair fails, frames go over the sockets at once, and the dialer offers again with exponential backoff.
+ * "Adopt" means switching the frames to the new links. An RDMA link is up only once it has carried data to the peer, so
+ * neither node switches before both directions work. Release 0.4 neither sends nor heeds the acceptor's PROVING and
+ * READY, so a dialer waits for READY only after PROVING.
+ *
+ * Each attempt has a number, a deadline and new links with fresh memory. If the pair fails, frames go over the sockets
+ * at once, and the dialer offers again with exponential backoff. Only a pair that has lasted resets the backoff.
  *
  *   Note (byte offsets):  0 KIND   4 ATTEMPT   8 bulk LINK   12 control LINK   16 context   48 bulk and control offers
  */
 
+import { getSystemErrorName } from 'node:util';
 import type { Reason } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { UPGRADE_MS_MAX, UPGRADE_RETRY_MS_MAX, UPGRADE_RETRY_MS_MIN } from '../../base/limits.ts';
@@ -46,6 +53,18 @@ export interface Mechanism {
   abandon(link: number): void;
   /** Tells the mechanism whether an attempt to upgrade a link succeeded. */
   onOutcome(isUp: boolean): void;
+  /** Reports a failure that deserves the operator's attention. It may be called again for each further attempt. */
+  onFailure?(failure: UpgradeFailure): void;
+}
+
+export interface UpgradeFailure {
+  /** What failed: opening the links here, agreeing with the peer, bringing the links up, or links that were in use. */
+  stage: 'open' | 'agree' | 'prove' | 'use';
+  /** The negative errno if the links could not be opened, and otherwise 0. */
+  error: number;
+  detail: string;
+  /** True if the links had been in use for STABLE_MS. */
+  wasStable: boolean;
 }
 
 type ChannelParts = Pick<MailboxChannelOptions, 'binding' | 'regions' | 'now'>;
@@ -56,6 +75,19 @@ const NOTE_OFFER = 1;
 const NOTE_ANSWER = 2;
 const NOTE_READY = 3;
 const NOTE_REFUSAL = 4;
+const NOTE_PROVING = 5;
+/** A pair that was in use for this long resets the backoff. */
+export const STABLE_MS = 60_000;
+/**
+ * The longest pause after a pair has failed in use. It is far longer than that after a failed attempt, which disturbs
+ * no traffic, because a failure in use loses the frames in flight.
+ */
+export const FLAPPING_RETRY_MS_MAX = 15 * 60_000;
+/**
+ * How long a failure waits before it is reported. If the peer has stopped, its sockets close meanwhile, which ends the
+ * session. A peer that does not agree may still be opening its provider.
+ */
+const REPORT_DELAY_MS = { open: 0, agree: UPGRADE_RETRY_MS_MAX, prove: 2000, use: 2000 } as const;
 
 interface Attempt {
   number: number;
@@ -63,9 +95,14 @@ interface Attempt {
   linkNumbers: readonly [number, number];
   deadlineMs: number;
   hasMet: boolean;
+  /** True once this node's links are up. */
+  isUp: boolean;
   isPeerReady: boolean;
   channels: readonly [MailboxChannel, MailboxChannel] | undefined;
-  isAdopted: boolean;
+  /** When the frames were switched to the links, or undefined before that. */
+  adoptedMs: number | undefined;
+  /** Why the first of the channels closed. */
+  closedDetail: string | undefined;
 }
 
 export class MailboxSession implements UpgradeSession {
@@ -76,6 +113,7 @@ export class MailboxSession implements UpgradeSession {
   #count = 0;
   #retryMs: number;
   #retryAtMs = 0;
+  #unreported: { failure: UpgradeFailure; dueMs: number } | undefined = undefined;
   #isClosed = false;
 
   constructor(link: UpgradeLink, mechanism: Mechanism, parts: ChannelParts) {
@@ -84,6 +122,7 @@ export class MailboxSession implements UpgradeSession {
     this.#parts = parts;
     this.#retryMs = UPGRADE_RETRY_MS_MIN;
     if (link.isDialer) this.#maybeOffer(parts.now());
+    else this.#noteFailure('agree', 'the peer made no offer');
   }
 
   onNote(bytes: Uint8Array): void {
@@ -95,8 +134,10 @@ export class MailboxSession implements UpgradeSession {
     if (kind === NOTE_OFFER && !isDialer) this.#onOffer(number, words, bytes);
     if (number !== this.#attempt?.number) return;
     if (kind === NOTE_ANSWER && isDialer) this.#onAnswer(this.#attempt, bytes);
-    if (kind === NOTE_READY && !isDialer) this.#attempt.isPeerReady = true;
-    if (kind === NOTE_REFUSAL) this.#giveUp('closed', 'the peer refused');
+    else if (kind === NOTE_PROVING) this.#attempt.isPeerReady = false;
+    else if (kind === NOTE_READY) this.#attempt.isPeerReady = true;
+    else if (kind === NOTE_REFUSAL)
+      this.#giveUp('closed', this.#attempt.hasMet ? 'the peer gave up' : 'the peer refused');
     this.#link.wake();
   }
 
@@ -112,28 +153,35 @@ export class MailboxSession implements UpgradeSession {
     // Abandon the attempt if one of its new channels has closed. Before the link has switched to these channels, no
     // other code would notice.
     if (this.#attempt === attempt && attempt.channels.some((channel) => channel.isClosed))
-      this.#giveUp('closed', 'lost');
+      this.#giveUp('closed', attempt.closedDetail ?? 'lost');
     return work;
   }
 
   onDowngraded(_reason: Reason, _detail: string): void {
     // The link reports a failure to the sessions of all mechanisms (shared memory and RDMA), so check that the failed
     // channel belongs to this session.
-    if (this.#attempt?.channels?.some((channel) => channel.isClosed) === true) this.#giveUp('closed', 'downgraded');
+    const detail = this.#attempt?.closedDetail;
+    if (detail !== undefined) this.#giveUp('closed', detail);
   }
 
   onTick(nowMs: number): void {
+    if (this.#unreported !== undefined && nowMs >= this.#unreported.dueMs) {
+      const { failure } = this.#unreported;
+      this.#unreported = undefined;
+      if (this.#mechanism.isReady()) this.#mechanism.onFailure?.(failure);
+    }
     const attempt = this.#attempt;
     if (attempt === undefined) {
       if (this.#link.isDialer && nowMs >= this.#retryAtMs) this.#maybeOffer(nowMs);
       return;
     }
-    if (!attempt.isAdopted && nowMs > attempt.deadlineMs) this.#giveUp('slow', 'the negotiation timed out');
+    if (attempt.adoptedMs === undefined && nowMs > attempt.deadlineMs) this.#giveUp('slow', 'the peer did not answer');
     for (const channel of attempt.channels ?? []) channel.check(nowMs);
   }
 
   close(): void {
     this.#isClosed = true;
+    this.#unreported = undefined;
     this.#drop('stopping', 'the connection ended');
   }
 
@@ -145,19 +193,22 @@ export class MailboxSession implements UpgradeSession {
     this.#count += 1;
     const numbers = [this.#link.nextLinkNumber(), this.#link.nextLinkNumber()] as const;
     const attempt = this.#open(this.#count, numbers);
-    if (attempt === undefined) this.#backOff();
+    if (attempt === undefined) this.#backOff(UPGRADE_RETRY_MS_MAX);
     else this.#send(NOTE_OFFER, attempt);
   }
 
   #onOffer(number: number, words: Int32Array, bytes: Uint8Array): void {
     // A new offer means that the dialer has abandoned the previous attempt.
     this.#drop('replaced', 'by a new offer');
-    const attempt = this.#isAcceptable(bytes) ? this.#open(number, [words[2] >>> 0, words[3] >>> 0]) : undefined;
+    const isAcceptable = this.#isAcceptable(bytes);
+    if (!isAcceptable) this.#noteFailure('agree', 'the nodes share no usable transport');
+    const attempt = isAcceptable ? this.#open(number, [words[2] >>> 0, words[3] >>> 0]) : undefined;
     if (attempt === undefined || !this.#meet(attempt, bytes, false)) {
       this.#drop('closed', 'the nodes share no usable transport');
       this.#sendWords(NOTE_REFUSAL, number, [0, 0], []);
       return;
     }
+    this.#send(NOTE_PROVING, attempt);
     this.#send(NOTE_ANSWER, attempt);
     this.#makeChannels(attempt);
   }
@@ -166,6 +217,7 @@ export class MailboxSession implements UpgradeSession {
     if (attempt.hasMet) return;
     if (!this.#isAcceptable(bytes) || !this.#meet(attempt, bytes, true))
       this.#giveUp('closed', 'the nodes share no usable transport');
+    else this.#makeChannels(attempt);
   }
 
   #isAcceptable(bytes: Uint8Array): boolean {
@@ -178,10 +230,10 @@ export class MailboxSession implements UpgradeSession {
   #open(number: number, linkNumbers: readonly [number, number]): Attempt | undefined {
     const wake = (): void => this.#link.wake();
     const bulk = this.#mechanism.open(STREAM_BULK, wake);
-    if (bulk < 0) return undefined;
-    const control = this.#mechanism.open(STREAM_CONTROL, wake);
+    const control = bulk < 0 ? bulk : this.#mechanism.open(STREAM_CONTROL, wake);
     if (control < 0) {
-      this.#mechanism.abandon(bulk);
+      if (bulk >= 0) this.#mechanism.abandon(bulk);
+      this.#noteFailure('open', getSystemErrorName(control), control);
       return undefined;
     }
     this.#attempt = {
@@ -190,9 +242,11 @@ export class MailboxSession implements UpgradeSession {
       linkNumbers,
       deadlineMs: this.#parts.now() + UPGRADE_MS_MAX,
       hasMet: false,
-      isPeerReady: false,
+      isUp: false,
+      isPeerReady: this.#link.isDialer,
       channels: undefined,
-      isAdopted: false,
+      adoptedMs: undefined,
+      closedDetail: undefined,
     };
     return this.#attempt;
   }
@@ -207,35 +261,35 @@ export class MailboxSession implements UpgradeSession {
     });
   }
 
-  /**
-   * Switches the link from its sockets to the new shared-memory or RDMA channels, if they are ready. The dialing node
-   * switches once both new connections are up, and then sends a READY message. The accepting node also waits for that
-   * message.
-   */
+  /** Switches the link from its sockets to the new channels, once they are up at both ends. */
   #maybeAdopt(attempt: Attempt): void {
-    if (attempt.isAdopted || !attempt.hasMet) return;
+    if (attempt.adoptedMs !== undefined || !attempt.hasMet) return;
     const states = attempt.links.map((link) => this.#mechanism.stateOf(link));
-    if (states.includes(NATIVE_LINK_CLOSED)) {
-      this.#giveUp('unreachable', 'the links did not come up');
+    const closed = states.indexOf(NATIVE_LINK_CLOSED);
+    if (closed >= 0) {
+      const error = this.#parts.binding.linkReason(attempt.links[closed]);
+      this.#giveUp('unreachable', error < 0 ? getSystemErrorName(error) : 'the links did not come up');
       return;
     }
     if (!states.every((state) => state === NATIVE_LINK_UP)) return;
-    if (!this.#link.isDialer && !attempt.isPeerReady) return;
-    attempt.isAdopted = true;
-    this.#makeChannels(attempt);
+    if (!attempt.isUp && !this.#link.isDialer) this.#send(NOTE_READY, attempt);
+    attempt.isUp = true;
+    if (!attempt.isPeerReady) return;
+    attempt.adoptedMs = this.#parts.now();
+    if (this.#unreported?.failure.stage !== 'use') this.#unreported = undefined;
     if (this.#link.isDialer) this.#send(NOTE_READY, attempt);
     this.#mechanism.onOutcome(true);
     this.#link.adopt(attempt.channels as unknown as ChannelPair);
   }
 
   /**
-   * Creates the bulk and control channels for an upgrade attempt. The accepting node creates them before it starts
-   * sending on them, because the dialing node's first frames may arrive at the same time as its READY message.
+   * Creates the bulk and control channels for an upgrade attempt. Both nodes poll them before they send frames on
+   * them, because polling acknowledges the peer's proof, and the dialer's first frames may overtake its READY message.
    */
   #makeChannels(attempt: Attempt): void {
-    if (attempt.channels !== undefined) return;
     const make = (lane: number): MailboxChannel => {
       const channel: { it: Channel | undefined } = { it: undefined };
+      const events = this.#link.eventsOf(lane, () => channel.it as Channel);
       const made = new MailboxChannel({
         ...this.#parts,
         kind: this.#mechanism.kind,
@@ -243,7 +297,13 @@ export class MailboxSession implements UpgradeSession {
         link: attempt.links[lane],
         linkNumber: attempt.linkNumbers[lane],
         lane,
-        events: this.#link.eventsOf(lane, () => channel.it as Channel),
+        events: {
+          ...events,
+          onClosed: (reason, detail) => {
+            attempt.closedDetail ??= detail;
+            events.onClosed(reason, detail);
+          },
+        },
       });
       channel.it = made;
       return made;
@@ -251,17 +311,35 @@ export class MailboxSession implements UpgradeSession {
     attempt.channels = [make(STREAM_BULK), make(STREAM_CONTROL)];
   }
 
+  /** Ends the current attempt, and tells the peer, whose provider may not notice. */
   #giveUp(reason: Reason, detail: string): void {
-    const wasUp = this.#attempt?.isAdopted === true;
+    const attempt = this.#attempt as Attempt;
+    const { adoptedMs } = attempt;
     this.#drop(reason, detail);
-    if (wasUp) this.#retryMs = UPGRADE_RETRY_MS_MIN;
-    else this.#mechanism.onOutcome(false);
-    this.#backOff();
+    this.#send(NOTE_REFUSAL, attempt);
+    if (adoptedMs === undefined) {
+      this.#noteFailure(attempt.channels === undefined ? 'agree' : 'prove', detail);
+      this.#mechanism.onOutcome(false);
+      this.#backOff(UPGRADE_RETRY_MS_MAX);
+      return;
+    }
+    const wasStable = this.#parts.now() - adoptedMs >= STABLE_MS;
+    if (wasStable) this.#retryMs = UPGRADE_RETRY_MS_MIN;
+    this.#noteFailure('use', detail, 0, wasStable);
+    this.#backOff(FLAPPING_RETRY_MS_MAX);
   }
 
-  #backOff(): void {
+  /** Schedules the next offer, and doubles the pause after it unless that has reached `msMax`. */
+  #backOff(msMax: number): void {
     this.#retryAtMs = this.#parts.now() + this.#retryMs;
-    this.#retryMs = Math.min(2 * this.#retryMs, UPGRADE_RETRY_MS_MAX);
+    this.#retryMs = Math.max(this.#retryMs, Math.min(2 * this.#retryMs, msMax));
+  }
+
+  /** Keeps a failure for `onTick` to report. Of several, the one that is due first is kept. */
+  #noteFailure(stage: UpgradeFailure['stage'], detail: string, error = 0, wasStable = false): void {
+    const dueMs = this.#parts.now() + REPORT_DELAY_MS[stage];
+    if (this.#unreported === undefined || dueMs < this.#unreported.dueMs)
+      this.#unreported = { failure: { stage, error, detail, wasStable }, dueMs };
   }
 
   #drop(reason: Reason, detail: string): void {
@@ -273,7 +351,8 @@ export class MailboxSession implements UpgradeSession {
   }
 
   #send(kind: number, attempt: Attempt): void {
-    const offers = kind === NOTE_READY ? [] : attempt.links.map((link) => this.#mechanism.offerOf(link));
+    const offers =
+      kind === NOTE_OFFER || kind === NOTE_ANSWER ? attempt.links.map((link) => this.#mechanism.offerOf(link)) : [];
     this.#sendWords(kind, attempt.number, attempt.linkNumbers, offers);
   }
 

@@ -5,6 +5,8 @@
  * The libfabric provider is opened when the first eligible link comes up. It is reopened after repeated failures if no
  * link uses it, because a network card may have been reset. RDMA addresses, keys and tokens are exchanged over the
  * sockets, so the upgrade requires TLS, a loopback connection or the `insecure` setting.
+ *
+ * A link registers all its memory when it is opened, so that a lack of lockable memory shows before frames are switched.
  */
 import { createHash } from 'node:crypto';
 import { CONTROL_MAILBOX_BYTES, MAILBOX_BYTES, UPGRADE_RETRY_MS_MAX } from '../../base/limits.ts';
@@ -15,10 +17,12 @@ import {
   type NativeBinding,
 } from '../../platform/addon/binding.ts';
 import { isLoopback } from '../connection/peer-socket.ts';
-import { STREAM_CONTROL } from '../transport.ts';
+import { STREAM_BULK, STREAM_CONTROL } from '../transport.ts';
 import type { ChannelUpgrader, UpgradeLink, UpgradeSession } from './channel.ts';
 import { RegionIds } from './mailbox-channel.ts';
 import { MailboxSession, type Mechanism } from './mailbox-session.ts';
+import { lockedMemoryLimit } from './rdma-devices.ts';
+import { RdmaWarnings } from './rdma-warnings.ts';
 import { isThisHost } from './shm-upgrader.ts';
 
 const OFFER_BYTES = 208;
@@ -29,16 +33,17 @@ const FAILURES_MAX = 3;
 
 export interface RdmaUpgraderOptions {
   binding: NativeBinding | undefined;
-  isEnabled: boolean;
+  /** The `transport` setting. With 'rdma', RDMA is used even for peers on this host, and with TLS. */
+  transport: 'auto' | 'tcp' | 'shm' | 'rdma';
+  /** Returns true if the kernel lists an RDMA device. Without one, 'auto' does not load libfabric. */
+  hasDevice(): boolean;
   provider: 'auto' | 'verbs' | 'efa' | 'tcp' | 'shm';
   /** The local IP address on which to open the libfabric provider. With '', the provider chooses the address. */
   address: string;
-  /** If true, RDMA is used even for peers on this host, which would otherwise use shared memory. */
-  isForSameHost: boolean;
   /** The `insecure` setting: upgrades may be negotiated over unencrypted connections. */
   isInsecureAllowed: boolean;
-  /** Called when the libfabric provider becomes ready or fails. */
-  onStatus(status: FabricStatus): void;
+  /** Receives a message for the operator that says why sockets are used. */
+  warn(message: string): void;
   now(): number;
 }
 
@@ -46,6 +51,9 @@ export class RdmaUpgrader implements ChannelUpgrader {
   readonly kind = 'rdma';
   readonly #options: RdmaUpgraderOptions;
   readonly #regions: RegionIds | undefined;
+  readonly #warnings: RdmaWarnings;
+  /** The bytes that a link to one peer registers, which are the same for all peers. */
+  #lockedBytes = 0;
   #domain = 0;
   #status: FabricStatus = { state: 'opening', why: '' };
   #openedMs = 0;
@@ -56,6 +64,11 @@ export class RdmaUpgrader implements ChannelUpgrader {
   constructor(options: RdmaUpgraderOptions) {
     this.#options = options;
     this.#regions = options.binding === undefined ? undefined : new RegionIds(options.binding);
+    this.#warnings = new RdmaWarnings({
+      isRequested: options.transport === 'rdma',
+      lockedMemoryLimit,
+      warn: options.warn,
+    });
   }
 
   /** The state of libfabric: the provider in use, or the reason why none is available. */
@@ -64,13 +77,26 @@ export class RdmaUpgrader implements ChannelUpgrader {
   }
 
   begin(link: UpgradeLink): UpgradeSession | undefined {
-    const { binding, isEnabled, isForSameHost, isInsecureAllowed, now } = this.#options;
-    if (!isEnabled || binding === undefined) return undefined;
-    if (!isForSameHost && isThisHost(link.remoteAddress)) return undefined;
-    if (!link.isAuthenticated && !isLoopback(link.remoteAddress) && !isInsecureAllowed) return undefined;
+    const { binding, now } = this.#options;
+    if (!this.#isAllowed(link)) return undefined;
+    if (binding === undefined) {
+      this.#warnings.onNoAddon();
+      return undefined;
+    }
+    const sources = [...link.sourcesOf(STREAM_BULK), ...link.sourcesOf(STREAM_CONTROL)];
+    this.#lockedBytes = sources.reduce((sum, { length }) => sum + length, MAILBOX_BYTES + CONTROL_MAILBOX_BYTES);
     if (this.#domain === 0) this.#open(binding);
     const regions = this.#regions as RegionIds;
-    return new MailboxSession(link, this.#mechanism(binding), { binding, regions, now });
+    return new MailboxSession(link, this.#mechanism(binding, link), { binding, regions, now });
+  }
+
+  #isAllowed({ isAuthenticated, remoteAddress }: UpgradeLink): boolean {
+    const { binding, transport, hasDevice, isInsecureAllowed } = this.#options;
+    if (!isAuthenticated && !isLoopback(remoteAddress) && !isInsecureAllowed) return false;
+    if (transport !== 'auto') return transport === 'rdma';
+    // RDMA is not encrypted, so it replaces TLS only at the user's request.
+    if (isAuthenticated || binding === undefined) return false;
+    return !isThisHost(remoteAddress) && hasDevice();
   }
 
   close(): void {
@@ -85,7 +111,7 @@ export class RdmaUpgrader implements ChannelUpgrader {
     const domain = binding.fabricOpen(this.#options.provider, this.#options.address, () => {
       if (domain !== this.#domain) return;
       this.#status = binding.fabricStatus(domain);
-      this.#options.onStatus(this.#status);
+      if (this.#status.state === 'failed') this.#warnings.onProviderFailed(this.#status, this.#lockedBytes);
     });
     this.#domain = domain;
   }
@@ -105,11 +131,29 @@ export class RdmaUpgrader implements ChannelUpgrader {
   }
 
   #hasLinkUp(binding: NativeBinding): boolean {
-    for (const link of this.#links) if (binding.linkState(link) === NATIVE_LINK_CLOSED) this.#links.delete(link);
     return [...this.#links].some((link) => binding.linkState(link) === NATIVE_LINK_UP);
   }
 
-  #mechanism(binding: NativeBinding): Mechanism {
+  /** Opens one end of a stream and registers the rings from which it sends. Returns its handle, or a negative errno. */
+  #openLink(binding: NativeBinding, lane: number, sources: readonly Uint8Array[], onWake: () => void): number {
+    const link = binding.fabricLink(
+      this.#domain,
+      lane === STREAM_CONTROL ? CONTROL_MAILBOX_BYTES : MAILBOX_BYTES,
+      onWake,
+    );
+    if (link < 0) return link;
+    for (const source of sources) {
+      const error = binding.fabricSource(link, (this.#regions as RegionIds).of(source));
+      if (error === 0) continue;
+      binding.linkClose(link);
+      return error;
+    }
+    for (const old of this.#links) if (binding.linkState(old) === NATIVE_LINK_CLOSED) this.#links.delete(old);
+    this.#links.add(link);
+    return link;
+  }
+
+  #mechanism(binding: NativeBinding, peer: UpgradeLink): Mechanism {
     const provider = (): string => this.#status.provider ?? '';
     return {
       kind: 'rdma',
@@ -117,18 +161,17 @@ export class RdmaUpgrader implements ChannelUpgrader {
       offerBytes: OFFER_BYTES,
       isReady: () => this.#isReady(binding),
       provider,
-      open: (lane, onWake) => {
-        const capacity = lane === STREAM_CONTROL ? CONTROL_MAILBOX_BYTES : MAILBOX_BYTES;
-        const link = binding.fabricLink(this.#domain, capacity, onWake);
-        if (link > 0) this.#links.add(link);
-        return link;
-      },
+      open: (lane, onWake) => this.#openLink(binding, lane, peer.sourcesOf(lane), onWake),
       offerOf: (link) => binding.fabricOffer(link) as Uint8Array,
       meet: (link, offer, isDialer) => binding.fabricMeet(link, offer, isDialer),
       stateOf: (link) => binding.linkState(link),
       abandon: (link) => binding.linkClose(link),
       onOutcome: (isUp) => {
         this.#failures = isUp ? 0 : this.#failures + 1;
+      },
+      onFailure: (failure) => {
+        const { memberIndex, remoteAddress: address } = peer;
+        this.#warnings.onLinkFailed(failure, { memberIndex, address, lockedBytes: this.#lockedBytes });
       },
     };
   }

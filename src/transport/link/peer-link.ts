@@ -310,6 +310,7 @@ export class PeerLink {
         isDialer: connection.isDialer,
         isAuthenticated: connection.isAuthenticated,
         remoteAddress: connection.address,
+        sourcesOf: (lane) => this.#sender(lane).sources,
         nextLinkNumber: () => this.#ports.nextLinkNumber(),
         sendNote: (bytes) => this.#sendNote(connection, kindCode, bytes),
         eventsOf: (lane, channelOf) => this.#fastEvents(connection, lane, channelOf),

@@ -36,6 +36,11 @@ export class StreamSender {
     this.#meter = meter;
   }
 
+  /** The memory of the rings from which frames are sent. */
+  get sources(): readonly Uint8Array[] {
+    return this.#rings.map((ring) => ring.bytes);
+  }
+
   /** Sends as many waiting frames as `channel` accepts, and returns the number of bursts that were sent. */
   pump(channel: Channel): number {
     if (channel !== this.#channel) {

@@ -1,11 +1,18 @@
 /** Two ends agree on a pair of links by notes, or stay with the sockets. Doubles stand for the mechanism; both ends are real. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { UPGRADE_MS_MAX, UPGRADE_RETRY_MS_MIN } from '../../../../src/base/limits.ts';
+import { UPGRADE_MS_MAX, UPGRADE_RETRY_MS_MAX, UPGRADE_RETRY_MS_MIN } from '../../../../src/base/limits.ts';
 import { NATIVE_LINK_CLOSED, NATIVE_LINK_UP } from '../../../../src/platform/addon/binding.ts';
 import type { Channel, ChannelEvents, ChannelPair, UpgradeLink } from '../../../../src/transport/channel/channel.ts';
 import { type MailboxBinding, RegionIds } from '../../../../src/transport/channel/mailbox-channel.ts';
-import { CONTEXT_BYTES, MailboxSession, type Mechanism } from '../../../../src/transport/channel/mailbox-session.ts';
+import {
+  CONTEXT_BYTES,
+  FLAPPING_RETRY_MS_MAX,
+  MailboxSession,
+  type Mechanism,
+  STABLE_MS,
+  type UpgradeFailure,
+} from '../../../../src/transport/channel/mailbox-session.ts';
 
 /** Both ends' links, and what is known of them. */
 class World {
@@ -36,7 +43,10 @@ class World {
         [this.dialer, this.acceptor],
         [this.acceptor, this.dialer],
       ] as const) {
-        for (const note of from.notes.splice(0)) if (!to.isDeaf) to.session.onNote(note);
+        for (const note of from.notes.splice(0)) {
+          const isNew = to === this.dialer && [3, 5].includes(note[0]);
+          if (!to.isDeaf && !(isNew && (from.isOld || to.isOld))) to.session.onNote(note);
+        }
         from.session.poll();
         to.session.poll();
       }
@@ -46,6 +56,19 @@ class World {
   tick(ms: number): void {
     this.now += ms;
     for (const end of [this.dialer, this.acceptor]) end.session.onTick(this.now);
+  }
+
+  /** Fails the dialer's pair, and returns the time until the next one is in use. */
+  failInUse(): number {
+    const pairs = this.dialer.adopted.length;
+    const failedMs = this.now;
+    this.failures.set(this.next - 3, -104);
+    this.run();
+    while (this.dialer.adopted.length === pairs) {
+      this.tick(UPGRADE_RETRY_MS_MIN);
+      this.run();
+    }
+    return this.now - failedMs;
   }
 
   openLinks(): number {
@@ -60,7 +83,13 @@ class End {
   isReady = true;
   context = 1;
   canMeet = true;
+  /** False if the links connect but their proof never passes. */
+  canProve = true;
+  /** If true, the end neither sends nor heeds the acceptor's PROVING and READY notes, like release 0.4. */
+  isOld = false;
+  openError = 0;
   outcomes: boolean[] = [];
+  readonly reported: UpgradeFailure[] = [];
   readonly #world: World;
   readonly #isDialer: boolean;
   #session: MailboxSession | undefined = undefined;
@@ -87,6 +116,7 @@ class End {
       isDialer: this.#isDialer,
       isAuthenticated: true,
       remoteAddress: '127.0.0.1',
+      sourcesOf: () => [],
       nextLinkNumber: () => 100 + this.#numbers++,
       sendNote: (bytes) => this.notes.push(Uint8Array.from(bytes)),
       eventsOf: (_lane, channelOf): ChannelEvents => ({
@@ -118,6 +148,7 @@ class End {
       isReady: () => this.isReady,
       provider: () => '',
       open: () => {
+        if (this.openError !== 0) return this.openError;
         world.next += 1;
         world.states.set(world.next, 0);
         return world.next;
@@ -126,12 +157,13 @@ class End {
       meet: (link, offer) => {
         if (!this.canMeet) return -1;
         world.met.push([link, new Int32Array(offer.buffer)[0]]);
-        world.states.set(link, NATIVE_LINK_UP);
+        if (this.canProve) world.states.set(link, NATIVE_LINK_UP);
         return 0;
       },
       stateOf: (link) => world.states.get(link) as number,
       abandon: (link) => world.states.set(link, NATIVE_LINK_CLOSED),
       onOutcome: (isUp) => this.outcomes.push(isUp),
+      onFailure: (failure) => this.reported.push(failure),
     };
   }
 }
@@ -239,6 +271,90 @@ test('when the pair fails, both ends close it and reconnect on new links', () =>
   assert.is(world.dialer.adopted.length, 2);
   assert.is(world.acceptor.adopted.length, 2);
   assert.is(world.openLinks(), 4, 'the acceptor dropped its old links with the new offer');
+});
+
+test('neither end switches unless the links of both have been proved', () => {
+  for (const side of ['dialer', 'acceptor'] as const) {
+    const world = start((fresh) => {
+      fresh[side].canProve = false;
+    });
+    world.run();
+    world.tick(UPGRADE_MS_MAX + 1);
+    world.run();
+    assert.is(world.dialer.adopted.length + world.acceptor.adopted.length, 0, side);
+    world.tick(2000);
+    assert.equal(
+      world.dialer.reported.map(({ stage }) => stage),
+      ['prove'],
+    );
+  }
+});
+
+test('a peer that does not know of proofs gets a pair in either role', () => {
+  for (const side of ['dialer', 'acceptor'] as const) {
+    const world = start((fresh) => {
+      fresh[side].isOld = true;
+    });
+    world.run();
+    assert.equal([world.dialer.adopted.length, world.acceptor.adopted.length], [1, 1], side);
+  }
+});
+
+test('a pair that keeps failing in use is replaced ever more rarely, until one has lasted', () => {
+  const world = start();
+  world.run();
+  const pauses = Array.from({ length: 13 }, () => world.failInUse());
+  assert.equal(pauses.slice(0, 4), [500, 1000, 2000, 4000]);
+  assert.equal(pauses.slice(-2), [FLAPPING_RETRY_MS_MAX, FLAPPING_RETRY_MS_MAX]);
+  world.tick(STABLE_MS);
+  assert.is(world.failInUse(), UPGRADE_RETRY_MS_MIN);
+});
+
+test('a failure in use is reported with its cause, unless the sockets close too', () => {
+  for (const isPeerGone of [false, true]) {
+    const world = start();
+    world.run();
+    world.failInUse();
+    if (isPeerGone) world.dialer.session.close();
+    world.tick(2000);
+    assert.equal(
+      world.dialer.reported,
+      isPeerGone ? [] : [{ stage: 'use', error: 0, detail: 'ECONNRESET', wasStable: false }],
+    );
+  }
+});
+
+test('links that cannot be opened are reported at once with the errno, and by the peer later', () => {
+  for (const [side, other] of [
+    ['dialer', 'acceptor'],
+    ['acceptor', 'dialer'],
+  ] as const) {
+    const world = start((fresh) => {
+      fresh[side].openError = -12;
+    });
+    world.run();
+    world.tick(1);
+    assert.equal(world[side].reported, [{ stage: 'open', error: -12, detail: 'ENOMEM', wasStable: false }]);
+    assert.equal(world[other].reported, []);
+    world.tick(UPGRADE_RETRY_MS_MAX);
+    assert.equal(
+      world[other].reported.map(({ stage }) => stage),
+      ['agree'],
+    );
+  }
+});
+
+test('a refusal by a peer that is still starting is not reported', () => {
+  const world = start(({ acceptor }) => {
+    acceptor.isReady = false;
+  });
+  world.run();
+  world.acceptor.isReady = true;
+  world.tick(UPGRADE_RETRY_MS_MIN);
+  world.run();
+  world.tick(UPGRADE_RETRY_MS_MAX);
+  assert.is(world.dialer.adopted.length, 1);
+  assert.equal([...world.dialer.reported, ...world.acceptor.reported], []);
 });
 
 test('a mechanism that is not ready is asked again later', () => {

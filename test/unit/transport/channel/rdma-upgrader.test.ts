@@ -13,7 +13,10 @@ class Bench {
   status: FabricStatus = { state: 'opening', why: '' };
   opened: [provider: string, address: string][] = [];
   closed: number[] = [];
-  told: FabricStatus[] = [];
+  warnings: string[] = [];
+  sources: number[] = [];
+  sourceError = 0;
+  closedLinks: number[] = [];
   links = 0;
   notes = 0;
   #onChange: () => void = () => {};
@@ -26,9 +29,13 @@ class Bench {
     fabricStatus: () => this.status,
     fabricClose: (domain: number) => this.closed.push(domain),
     fabricLink: () => ++this.links,
+    fabricSource: (link: number) => {
+      this.sources.push(link);
+      return this.sourceError;
+    },
     fabricOffer: () => new Uint8Array(OFFER_BYTES),
     linkState: () => 0,
-    linkClose: () => {},
+    linkClose: (link: number) => this.closedLinks.push(link),
     attach: () => 0,
     detach: () => {},
   } as unknown as NativeBinding;
@@ -36,12 +43,12 @@ class Bench {
   upgrader(changed: Partial<RdmaUpgraderOptions> = {}): RdmaUpgrader {
     return new RdmaUpgrader({
       binding: this.binding,
-      isEnabled: true,
+      transport: 'rdma',
+      hasDevice: () => true,
       provider: 'auto',
       address: '192.0.2.7',
-      isForSameHost: false,
       isInsecureAllowed: false,
-      onStatus: (status) => this.told.push(status),
+      warn: (message) => this.warnings.push(message),
       now: () => this.now,
       ...changed,
     });
@@ -54,6 +61,7 @@ class Bench {
       isDialer: true,
       isAuthenticated: true,
       remoteAddress: '192.0.2.1',
+      sourcesOf: () => [new Uint8Array(64), new Uint8Array(64)],
       nextLinkNumber: () => 2,
       sendNote: () => {
         this.notes += 1;
@@ -82,20 +90,34 @@ test('an unauthenticated peer keeps using sockets, unless the network is configu
   assert.is(bench.opened.length, 0);
   assert.ok(bench.upgrader({ isInsecureAllowed: true }).begin(plain) !== undefined);
   const loopback = { isAuthenticated: false, remoteAddress: '127.0.0.1' };
-  assert.ok(bench.upgrader({ isForSameHost: true }).begin(bench.link(loopback)) !== undefined);
+  assert.ok(bench.upgrader().begin(bench.link(loopback)) !== undefined);
 });
 
-test('peers of this host are left to shared memory, unless RDMA is asked for', () => {
+test("'auto' loads libfabric only for a peer on another host, without TLS, and if the kernel lists a device", () => {
+  const opens = (link: Partial<UpgradeLink>, hasDevice = true): number => {
+    const bench = new Bench();
+    const upgrader = bench.upgrader({ transport: 'auto', isInsecureAllowed: true, hasDevice: () => hasDevice });
+    upgrader.begin(bench.link({ isAuthenticated: false, ...link }));
+    assert.equal(bench.warnings, []);
+    return bench.opened.length;
+  };
+  assert.is(opens({}), 1);
+  assert.is(opens({}, false), 0);
+  assert.is(opens({ isAuthenticated: true }), 0);
+  assert.is(opens({ remoteAddress: '127.0.0.1' }), 0);
+});
+
+test("'rdma' is used with TLS, for peers on this host, and without a listed device", () => {
   const bench = new Bench();
-  assert.is(bench.upgrader().begin(bench.link({ remoteAddress: '127.0.0.1' })), undefined);
-  assert.ok(bench.upgrader({ isForSameHost: true }).begin(bench.link({ remoteAddress: '127.0.0.1' })) !== undefined);
+  assert.ok(bench.upgrader({ hasDevice: () => false }).begin(bench.link({ remoteAddress: '127.0.0.1' })));
 });
 
 test('nothing is opened without the addon, or if RDMA is disabled', () => {
   const bench = new Bench();
   assert.is(bench.upgrader({ binding: undefined }).begin(bench.link()), undefined);
-  assert.is(bench.upgrader({ isEnabled: false }).begin(bench.link()), undefined);
+  assert.is(bench.upgrader({ transport: 'tcp' }).begin(bench.link()), undefined);
   assert.equal(bench.opened, []);
+  assert.match(bench.warnings.join(), 'native addon');
 });
 
 test('the provider is opened once, with the first link, at the address of this node', () => {
@@ -112,14 +134,24 @@ test('the offer waits until the provider is ready', () => {
   session?.onTick(1000);
   assert.is(bench.notes, 0);
   bench.become('ready');
-  assert.equal(
-    bench.told.map(({ state }) => state),
-    ['ready'],
-  );
   bench.now = 5000;
   session?.onTick(bench.now);
   assert.is(bench.notes, 1);
   assert.is(bench.links, 2);
+  assert.equal(bench.sources, [1, 1, 2, 2], 'every ring is registered before the offer');
+});
+
+test('if a ring cannot be registered, no offer is made, the link is closed, and there is one warning', () => {
+  const bench = new Bench();
+  bench.sourceError = -14;
+  const session = bench.upgrader().begin(bench.link());
+  bench.become('ready');
+  for (bench.now = 0; bench.now < 100_000; bench.now += 500) session?.onTick(bench.now);
+  assert.is(bench.notes, 0);
+  assert.ok(bench.links > 1);
+  assert.is(bench.closedLinks.length, bench.links);
+  assert.is(bench.warnings.length, 1);
+  assert.match(bench.warnings[0], 'EFAULT');
 });
 
 test('a failed provider is reopened at a limited rate', () => {
@@ -132,6 +164,8 @@ test('a failed provider is reopened at a limited rate', () => {
   bench.now = UPGRADE_RETRY_MS_MAX + 1000;
   session?.onTick(bench.now);
   assert.is(bench.opened.length, 2);
+  bench.become('failed');
+  assert.is(bench.warnings.length, 1);
   assert.equal(bench.closed, [1]);
 });
 

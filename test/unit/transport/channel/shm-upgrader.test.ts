@@ -12,6 +12,7 @@ const linkTo = (remoteAddress: string): UpgradeLink => ({
   isDialer: false,
   isAuthenticated: false,
   remoteAddress,
+  sourcesOf: () => [],
   nextLinkNumber: () => 2,
   sendNote: () => {},
   eventsOf: () => {
