@@ -1,7 +1,8 @@
 /**
- * `npm run verify -- guest [rdma|dax]` runs the suites that need their own kernel in an emulated machine: kernel verbs
- * over soft-RoCE, and an NVDIMM with MAP_SYNC. CI skips it, because it downloads a kernel and takes minutes. As root it
- * installs the tools that it needs, and otherwise it lists them. The last line is `N passed, N failed`.
+ * `npm run verify -- guest [rdma|cluster|dax]` runs the suites that need their own kernel in an emulated machine: links
+ * and a whole cluster on kernel verbs over soft-RoCE, and an NVDIMM with MAP_SYNC and bad blocks. CI skips it, because it
+ * downloads a kernel and takes minutes. As root it installs the tools that it needs, and otherwise it lists them. The
+ * last line is `N passed, N failed`.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
@@ -22,11 +23,11 @@ const TOOLS: readonly [file: string, debianPackage: string][] = [
   ['/usr/bin/ndctl', 'ndctl'],
   ['/usr/sbin/mkfs.ext4', 'e2fsprogs'],
 ];
-const TASKS: readonly GuestTask[] = ['rdma', 'dax'];
+const TASKS: readonly GuestTask[] = ['rdma', 'cluster', 'dax'];
 
 async function main(args: readonly string[]): Promise<void> {
   const unknown = args.find((arg) => !TASKS.some((task) => task === arg));
-  if (unknown !== undefined) throw new Error(`no such guest suite: ${unknown}; there are ${TASKS.join(' and ')}`);
+  if (unknown !== undefined) throw new Error(`no such guest suite: ${unknown}; there are ${TASKS.join(', ')}`);
   installTools();
   const directory = join(tmpdir(), 'synod-guest');
   mkdirSync(directory, { recursive: true });
