@@ -12,7 +12,7 @@ function native(file: string, find: string, replace: string, why: string, killer
 const CRASH = ['native/crash'];
 
 export const DEVICE_MUTATIONS: readonly Mutation[] = [
-  native('log.cc', '  persistFence();\n', '', 'memory stores count as durable before the fence', CRASH),
+  native('guarded_store.cc', '  persistFence();\n', '', 'memory stores count as durable before the fence', CRASH),
   native(
     'segment_pool.cc',
     'O_DIRECT | O_DSYNC : 0',

@@ -64,10 +64,11 @@ test('bad blocks that never held data do not prevent a start, and a spare file w
 
 test('a store to a block that has gone bad restarts only the worker, and no write is lost', async () => {
   const directory = mkdtempSync(join(process.argv[2], 'store-'));
-  const keys = Array.from({ length: 8 }, (_, n) => `key-${n}`);
+  const keys = Array.from({ length: 24 }, (_, n) => `key-${n}`);
   const first = await open(directory);
   await kv(first).put('a', 'kept');
-  spoil(filesIn(directory, /\.seg$/)[0], MIB / 2);
+  // The kernel checks its list only when it maps a page for writing, and the first huge page is mapped already.
+  spoil(filesIn(directory, /\.seg$/)[0], 2 * MIB + MIB / 8);
   for (const key of keys) await kv(first).put(key, VALUE);
   assert.is(first.status().workers[0].restarts, 1);
   await first.close();
