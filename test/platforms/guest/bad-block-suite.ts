@@ -14,16 +14,14 @@ const MIB = 2 ** 20;
 const WAIT_MS = 240_000;
 const VALUE = 'x'.repeat(100_000);
 
-const open = (directory: string): Promise<Cluster> =>
-  openCluster({
-    directory,
-    replicas: 1,
-    shards: 1,
-    spinUs: 0,
-    tickMs: 100,
-    startTimeoutMs: WAIT_MS,
-    timeoutMs: WAIT_MS,
-  });
+/** The cluster that was opened last. If a failed test left it open, the guest would not exit. */
+let latest: Cluster | undefined;
+
+async function open(directory: string): Promise<Cluster> {
+  const timeouts = { tickMs: 100, startTimeoutMs: WAIT_MS, timeoutMs: WAIT_MS };
+  latest = await openCluster({ directory, replicas: 1, shards: 1, spinUs: 0, ...timeouts });
+  return latest;
+}
 
 const filesIn = (directory: string, name: RegExp): string[] =>
   readdirSync(directory, { recursive: true, encoding: 'utf8' })
@@ -45,6 +43,7 @@ function spoil(file: string, offset: number): void {
 }
 
 const test = suite('bad blocks');
+test.after.each(() => latest?.close());
 
 test('bad blocks that never held data do not prevent a start, and a spare file with one is set aside', async () => {
   const directory = mkdtempSync(join(process.argv[2], 'unused-'));
