@@ -33,7 +33,7 @@ export class KvCluster {
     this.#calls = this.machines.map((machine) => new MachineCalls(machine));
   }
 
-  /** Brings every shard to the latest kv version. Without this call, shards stop at version 3, as in a rolling upgrade. */
+  /** Brings every shard to the latest kv version. Otherwise a handle's first write does. */
   upgrade(): this {
     const upgrade = Uint8Array.of(
       ...(this.routing.isKvBeside ? sidecarPrefix() : []),

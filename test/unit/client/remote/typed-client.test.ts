@@ -1,7 +1,7 @@
 /** A typed client encodes commands and decodes replies as the machine's definition says. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { TYPED_OK } from '../../../../src/api/typed-protocol.ts';
+import { extensionBytes, TYPED_OK } from '../../../../src/api/typed-protocol.ts';
 import { kv, openClient } from '../../../../src/client/index.ts';
 import { defineMachine } from '../../../../src/machine/define-machine.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
@@ -21,8 +21,10 @@ test('propose and read use values, and the store works on the same client', asyn
     await using client = openClient({ url, machine });
     await kv(client).put('a', 'x');
     assert.is((await kv(client).get('a'))?.value, 'x');
+    const commandOf = (bytes: Uint8Array) =>
+      JSON.parse(Buffer.from(bytes.subarray(extensionBytes(bytes, 0, bytes.length, false))).toString());
     const double = async (_key: string, bytes: Uint8Array) =>
-      Buffer.from(`${String.fromCharCode(TYPED_OK)}${2 * JSON.parse(Buffer.from(bytes).toString()).amount}`);
+      Buffer.from(`${String.fromCharCode(TYPED_OK)}${2 * commandOf(bytes).amount}`);
     Object.assign(target, { propose: double, read: double });
     const replies: number[] = [await client.propose('a', { amount: 2 }), await client.read('a', { amount: 3 })];
     assert.equal(replies, [4, 6]);

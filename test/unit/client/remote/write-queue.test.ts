@@ -31,7 +31,7 @@ for (const [protocol, options] of [
   async function open(cluster: KvCluster) {
     const nodes = [await serve(cluster, options), await serve(cluster, options), await serve(cluster, options)];
     if (cluster.routing.isKvBeside)
-      for (const { target } of nodes) target.status = () => ({ shards: [], machine: { kind: 'raw' } });
+      for (const { target } of nodes) target.status = () => ({ shards: [], machine: { kind: 'raw', takesKeys: true } });
     const client = openClient({ url: nodes.map(({ url }) => url), timeout: 60_000 });
     cleanups.push(() => Promise.all([client.close(), ...nodes.map(({ endpoint }) => endpoint.close(10))]));
     await kv(client).put('warm', '');
@@ -51,8 +51,8 @@ for (const [protocol, options] of [
       maxLength: 20,
     });
     const writes = fc.array(write, { minLength: 10, maxLength: 30 });
-    const property = fc.asyncProperty(writes, faults, fc.boolean(), async (calls, planned, isVersion4) => {
-      const cluster = isVersion4 ? new KvCluster().upgrade() : new KvCluster();
+    const property = fc.asyncProperty(writes, faults, async (calls, planned) => {
+      const cluster = new KvCluster();
       const { store, intercept } = await open(cluster);
       const left = [...planned];
       intercept(async (key, command) => {
@@ -74,7 +74,7 @@ for (const [protocol, options] of [
   });
 
   if (protocol === 'pipelined')
-    test('runs overlap from kv version 4 on, and a late one is not overtaken', async () => {
+    test('runs overlap, and a late one is not overtaken', async () => {
       const cluster = new KvCluster().upgrade();
       const { store, intercept } = await open(cluster);
       let runs = 0;
@@ -86,22 +86,24 @@ for (const [protocol, options] of [
       assert.is((await store.get('key'))?.value, '599');
     });
 
-  test('a write that waits ends at its own limit and is not sent, like one with a negative timeout', async () => {
-    const cluster = new KvCluster();
-    const { store, intercept } = await open(cluster);
-    let isHeld = true;
-    intercept((key, command) => until(() => !isHeld).then(() => cluster.apply(key, command)));
-    const [first, controller] = [store.put('first', ''), new AbortController()];
-    const aborted = codeOf(store.put('a', '', { signal: controller.signal }));
-    assert.is(await codeOf(store.put('b', '', { timeout: 20 })), 'ERR_SYNOD_TIMEOUT');
-    controller.abort();
-    assert.is(await aborted, 'ERR_SYNOD_ABORTED');
-    isHeld = false;
-    await first;
-    assert.is(await codeOf(store.put('c', '', { timeout: -5 })), 'ERR_SYNOD_TIMEOUT');
-    await store.put('last', '');
-    assert.equal(await store.getMany(['a', 'b', 'c']), [undefined, undefined, undefined]);
-  });
+  // Over the pipelined protocol, such a write is sent at once.
+  if (protocol === 'HTTP')
+    test('a write that waits ends at its own limit and is not sent, like one with a negative timeout', async () => {
+      const cluster = new KvCluster();
+      const { store, intercept } = await open(cluster);
+      let isHeld = true;
+      intercept((key, command) => until(() => !isHeld).then(() => cluster.apply(key, command)));
+      const [first, controller] = [store.put('first', ''), new AbortController()];
+      const aborted = codeOf(store.put('a', '', { signal: controller.signal }));
+      assert.is(await codeOf(store.put('b', '', { timeout: 20 })), 'ERR_SYNOD_TIMEOUT');
+      controller.abort();
+      assert.is(await aborted, 'ERR_SYNOD_ABORTED');
+      isHeld = false;
+      await first;
+      assert.is(await codeOf(store.put('c', '', { timeout: -5 })), 'ERR_SYNOD_TIMEOUT');
+      await store.put('last', '');
+      assert.equal(await store.getMany(['a', 'b', 'c']), [undefined, undefined, undefined]);
+    });
 
   test('a large batch adds one listener to its signal', async () => {
     const { store } = await open(new KvCluster().upgrade());
@@ -150,26 +152,27 @@ for (const [protocol, options] of [
     assert.is(await held, 'ERR_SYNOD_OUTCOME_UNKNOWN');
   });
 
-  test('without a pipeline, the writes that wait share a run, and each keeps its limits and its result', async () => {
-    const cluster = protocol === 'HTTP' ? new KvCluster().upgrade() : new KvCluster();
-    const { client, store, intercept } = await open(cluster);
-    const controller = new AbortController();
-    let runs = 0;
-    intercept(async (key, command) => {
-      if (command[0] === KV_RUN && ++runs === 2) controller.abort();
-      return cluster.apply(key, command);
+  if (protocol === 'HTTP')
+    test('without a pipeline, the writes that wait share a run, and each keeps its limits and its result', async () => {
+      const cluster = new KvCluster();
+      const { client, store, intercept } = await open(cluster);
+      const controller = new AbortController();
+      let runs = 0;
+      intercept(async (key, command) => {
+        if (command[0] === KV_RUN && ++runs === 2) controller.abort();
+        return cluster.apply(key, command);
+      });
+      const first = store.put('first', '', { timeout: 50_000 });
+      const aborted = codeOf(store.put('aborted', '', { signal: controller.signal }));
+      const jobs = range(20).map((i) => queue(client, 'jobs').add(i));
+      const sums = range(20).map((i) => store.increment('n', 1, { id: `${i}`, signal: new AbortController().signal }));
+      await Promise.all([first, ...jobs]);
+      assert.equal(
+        await Promise.all(sums),
+        range(20).map((i) => i + 1),
+      );
+      assert.equal([await aborted, runs], ['ERR_SYNOD_OUTCOME_UNKNOWN', 2]);
     });
-    const first = store.put('first', '', { timeout: 50_000 });
-    const aborted = codeOf(store.put('aborted', '', { signal: controller.signal }));
-    const jobs = range(20).map((i) => queue(client, 'jobs').add(i));
-    const sums = range(20).map((i) => store.increment('n', 1, { id: `${i}`, signal: new AbortController().signal }));
-    await Promise.all([first, ...jobs]);
-    assert.equal(
-      await Promise.all(sums),
-      range(20).map((i) => i + 1),
-    );
-    assert.equal([await aborted, runs], ['ERR_SYNOD_OUTCOME_UNKNOWN', 2]);
-  });
 
   test.run();
 }

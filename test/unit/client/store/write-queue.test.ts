@@ -116,12 +116,4 @@ test('an id is not spent by a write whose lock was lost', async () => {
   assert.is((await store.get('order'))?.value, 'without a lock');
 });
 
-test('at kv version 3, the retry of such a write is rejected instead of looking like a failed condition', async () => {
-  const host = new KvCluster().process();
-  const old = await lock(host, 'order');
-  await old.release();
-  for (const options of [{ held: old }, {}])
-    assert.is(await codeOf(kv(host).put('order', 'paid', { ...options, id: 'one' } as never)), 'ERR_SYNOD_LOST');
-});
-
 test.run();

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json, text } from '../../../../src/api/codecs.ts';
-import { TYPED_OK, TYPED_REFUSED } from '../../../../src/api/typed-protocol.ts';
+import { extensionBytes, TYPED_OK, TYPED_REFUSED } from '../../../../src/api/typed-protocol.ts';
 import { typedHandle } from '../../../../src/engine/calls/typed-handle.ts';
 import { codeOf } from '../../../support/code-of.ts';
 
@@ -10,7 +10,10 @@ class Handle {
   #isOpen = true;
   async propose(key: string, command: Uint8Array): Promise<Uint8Array> {
     if (key === 'refused') return Uint8Array.of(TYPED_REFUSED, ...text.encode('no'));
-    return Uint8Array.of(TYPED_OK, ...json.encode([key, json.decode(command)]));
+    return Uint8Array.of(
+      TYPED_OK,
+      ...json.encode([key, json.decode(command.subarray(extensionBytes(command, 0, command.length, false)))]),
+    );
   }
   tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined {
     return key === 'full' ? undefined : this.propose(key, command);
