@@ -1,7 +1,7 @@
 /** Validates the options of `openClient` and the arguments of a client's calls. */
 import { types } from 'node:util';
+import { refuseTooLarge } from '../../api/command-size.ts';
 import { timedOutUnsent } from '../../api/deadline.ts';
-import { extensionBytes } from '../../api/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import { suggestName } from '../../base/suggest.ts';
@@ -43,8 +43,8 @@ export function checkCallOptions(options: object | undefined): void {
 
 export function checkPayload(bytes: Uint8Array): void {
   if (!types.isUint8Array(bytes)) throw invalid('A command or query must be a Uint8Array.');
-  if (bytes.length - extensionBytes(bytes, 0, bytes.length, false) <= PAYLOAD_BYTES_MAX) return;
-  throw new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', `${bytes.length} bytes exceed payloadBytesMax. Send less.`);
+  const refusal = refuseTooLarge(bytes, PAYLOAD_BYTES_MAX);
+  if (refusal !== undefined) throw refusal;
 }
 
 /**

@@ -36,14 +36,6 @@ export function publishedBefore(failure: SynodError): SynodError {
   );
 }
 
-export function tooLarge(length: number, max: number): SynodError {
-  return new SynodError(
-    'ERR_SYNOD_PAYLOAD_TOO_LARGE',
-    `The payload has ${length} bytes, which exceeds payloadBytesMax (${max}). Send less, or raise the setting ` +
-      'on every replica.',
-  );
-}
-
 export function sessionsFull(): SynodError {
   return new SynodError(
     'ERR_SYNOD_SESSIONS_FULL',

@@ -19,9 +19,9 @@
  * lane submits those again whose callers still wait. A fence is an ordinary RESUME_SESSION record.
  * @hot
  */
+import { tooLarge } from '../../api/command-size.ts';
 import { assert } from '../../base/assert.ts';
 import { fromWords } from '../../base/bits.ts';
-import { SynodError } from '../../base/errors.ts';
 import { FORWARD_RUN_BYTES_MAX, KEY_HEADROOM_BYTES } from '../../base/limits.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import { LaneWriter } from '../../platform/memory/lane-writer.ts';
@@ -185,7 +185,7 @@ export class LaneClient {
    * opening. Throws ERR_SYNOD_PAYLOAD_TOO_LARGE if the payload can never fit.
    */
   claim(bytes: number, bytesMax = this.payloadBytesMax): number {
-    if (bytes > bytesMax) failTooLarge(this.payloadBytesMax);
+    if (bytes > bytesMax) failTooLarge(bytes, this.payloadBytesMax);
     if (!this.isOpen) this.hasReply();
     if (!this.isOpen || this.endStatus !== 0 || this.#isEnding) return -1;
     return this.writer.claim(bytes, this.isReads ? TYPE_QUERY : TYPE_COMMAND);
@@ -502,10 +502,6 @@ export class LaneClient {
 
 function ignore(): void {}
 
-function failTooLarge(payloadBytesMax: number): never {
-  throw new SynodError(
-    'ERR_SYNOD_PAYLOAD_TOO_LARGE',
-    `The payload exceeds payloadBytesMax (${payloadBytesMax}). Claim fewer bytes, or raise the setting on ` +
-      'every replica.',
-  );
+function failTooLarge(bytes: number, payloadBytesMax: number): never {
+  throw tooLarge(bytes, payloadBytesMax);
 }

@@ -4,19 +4,18 @@
  * from another realm, such as a `vm` context.
  */
 import { inspect, types } from 'node:util';
+import { refuseTooLarge } from '../../api/command-size.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../../platform/memory/layout.ts';
-import { tooLarge } from './errors.ts';
 
-/** Returns an error unless `bytes` is a Uint8Array of at most `bytesMax` bytes. */
-export function validatePayload(bytes: unknown, bytesMax: number): SynodError | undefined {
+/** Returns an error unless `bytes` is a Uint8Array that fits (api/command-size). */
+export function validatePayload(bytes: unknown, bytesMax: number, recordBytesMax?: number): SynodError | undefined {
   if (!types.isUint8Array(bytes))
     return refused(`Invalid command or query: expected a Uint8Array, got ${shown(bytes)}.`);
-  if (bytes.length > bytesMax) return tooLarge(bytes.length, bytesMax);
   if (bytes.length === 0 && isTransferred(bytes))
     return refused('The buffer of the command or query was transferred to another thread. Pass a copy instead.');
-  return undefined;
+  return refuseTooLarge(bytes, bytesMax, recordBytesMax);
 }
 
 /**
@@ -24,7 +23,7 @@ export function validatePayload(bytes: unknown, bytesMax: number): SynodError | 
  * the last command of a leadership transfer.
  */
 export function checkBytes(bytes: Uint8Array | undefined, { payloadBytesMax }: { payloadBytesMax: number }): void {
-  const refusal = bytes === undefined ? undefined : validatePayload(bytes, payloadBytesMax);
+  const refusal = bytes === undefined ? undefined : validatePayload(bytes, payloadBytesMax, payloadBytesMax);
   if (refusal !== undefined) throw refusal;
 }
 

@@ -6,6 +6,7 @@
 import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { tooLarge } from '../../api/command-size.ts';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
 
@@ -138,14 +139,15 @@ export class HttpExchange {
   body(payloadBytesMax: number, headroom = 0): Promise<Uint8Array> {
     const { request } = this;
     const bytesMax = payloadBytesMax + headroom;
-    if (Number(request.headers['content-length'] ?? 0) > bytesMax) return Promise.reject(tooLarge(payloadBytesMax));
+    if (Number(request.headers['content-length'] ?? 0) > bytesMax)
+      return Promise.reject(tooLarge(undefined, payloadBytesMax));
     return new Promise((resolve, reject) => {
       const chunks: Uint8Array[] = [];
       let length = 0;
       request.on('data', (chunk: Uint8Array) => {
         length += chunk.length;
         if (length <= bytesMax) chunks.push(chunk);
-        else reject(tooLarge(payloadBytesMax));
+        else reject(tooLarge(undefined, payloadBytesMax));
       });
       request.on('end', () => {
         const body = Buffer.concat(chunks, Math.min(length, bytesMax));
@@ -255,8 +257,4 @@ function describe(error: unknown): { status: number; code: string; message: stri
   }
   const message = error instanceof Error ? error.message : String(error);
   return { status: 500, code: 'ERR_SYNOD_INVARIANT', message, retryable: false };
-}
-
-function tooLarge(bytesMax: number): SynodError {
-  return new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', `The body has more than payloadBytesMax (${bytesMax}) bytes.`);
 }

@@ -1,8 +1,10 @@
 /** What a handle refuses calls with. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { tooLarge } from '../../../../src/api/command-size.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { closed, publishedBefore, tooLarge, unknown } from '../../../../src/engine/calls/errors.ts';
+import { closed, publishedBefore, unknown } from '../../../../src/engine/calls/errors.ts';
 
 const test = suite('engine/calls/errors');
 
