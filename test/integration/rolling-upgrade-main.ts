@@ -1,5 +1,6 @@
 /**
  * `npm run verify -- upgrade --from PATH`: a rolling upgrade under load, from an earlier release that is built in PATH.
+ * It runs with the store alone, and with each kind of user's machine.
  * Exits with 1 if an acknowledged write is missing, or if a lock, queue, lease or cursor misbehaved.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -10,16 +11,20 @@ import { loadRelease } from './release-api.ts';
 import { upgradeUnderLoad } from './rolling-upgrade.ts';
 
 const { values } = parseArgs({ options: { from: { type: 'string', default: '../synod-before' } } });
-const directory = mkdtempSync(join(tmpdir(), 'synod-upgrade-'));
-const { acknowledged, silentMs, lost, recipeFaults, said } = await upgradeUnderLoad({
-  earlier: resolve(values.from, 'dist/src/cli/main.js'),
-  earlierApi: await loadRelease(resolve(values.from)),
-  directory,
-  onStep: (text) => console.log(text),
-});
-for (const text of said) console.log(text);
-console.log(`${acknowledged} commands acknowledged, ${lost.length} lost; the longest pause was ${silentMs} ms`);
-for (const text of lost.slice(0, 10)) console.log(`lost: ${text}`);
-for (const text of recipeFaults.slice(0, 10)) console.log(`recipes: ${text}`);
-rmSync(directory, { recursive: true });
-process.exitCode = lost.length + recipeFaults.length === 0 ? 0 : 1;
+for (const machine of [undefined, 'plain', 'store'] as const) {
+  console.log(machine === undefined ? 'with the store alone' : `with a user's machine of the kind '${machine}'`);
+  const directory = mkdtempSync(join(tmpdir(), 'synod-upgrade-'));
+  const { acknowledged, silentMs, lost, recipeFaults, said } = await upgradeUnderLoad({
+    earlier: resolve(values.from, 'dist/src/cli/main.js'),
+    earlierApi: await loadRelease(resolve(values.from)),
+    directory,
+    machine,
+    onStep: (text) => console.log(text),
+  });
+  for (const text of said) console.log(text);
+  console.log(`${acknowledged} commands acknowledged, ${lost.length} lost; the longest pause was ${silentMs} ms`);
+  for (const text of lost.slice(0, 10)) console.log(`lost: ${text}`);
+  for (const text of recipeFaults.slice(0, 10)) console.log(`recipes: ${text}`);
+  rmSync(directory, { recursive: true });
+  if (lost.length + recipeFaults.length > 0) process.exitCode = 1;
+}

@@ -12,9 +12,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type Client, kv, openClient } from '../../src/client/index.ts';
 import { HttpClient } from '../../src/client/remote/http-client.ts';
+import { sidecarPrefix } from '../../src/machine/kv/protocol/layout.ts';
 import { freePorts } from '../support/node-process.ts';
-import type { ReleaseApi } from './release-api.ts';
+import { type ReleaseApi, THIS_RELEASE } from './release-api.ts';
+import { ordersFor, startOrders } from './rolling-upgrade-machine.ts';
 import { MixedRecipes } from './rolling-upgrade-recipes.ts';
+import type { Kind } from './stored-orders.ts';
 
 const HERE = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url));
 const IDS = [1, 2, 3] as const;
@@ -31,6 +34,8 @@ export interface UpgradeOptions {
   /** The API of the earlier build, if it has recipes. */
   earlierApi: ReleaseApi | undefined;
   directory: string;
+  /** The kind of user's machine that the nodes run beside the store, if any. */
+  machine?: Kind | undefined;
   onStep(text: string): void;
 }
 
@@ -47,7 +52,7 @@ export interface UpgradeReport {
 }
 
 export async function upgradeUnderLoad(options: UpgradeOptions): Promise<UpgradeReport> {
-  const { earlier, earlierApi, directory, onStep } = options;
+  const { earlier, earlierApi, directory, machine, onStep } = options;
   const said: string[] = [];
   const ports = await freePorts(2 * IDS.length);
   const members = IDS.map((id) => `${id}@127.0.0.1:${ports[id - 1]}`).join();
@@ -55,6 +60,7 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   const nodes: ChildProcess[] = [];
   const start = (id: number, program: string): void => {
     const place = ['--id', `${id}`, '--members', members, '--directory', join(directory, `${id}`), '--bootstrap'];
+    if (machine !== undefined) place.push('--machine', ordersFor(program, directory, machine));
     const child = spawn(process.execPath, [program, 'node', ...place, '--client-listen', `${urls[id - 1]?.port}`], {
       stdio: ['ignore', 'ignore', 'pipe'],
     });
@@ -72,7 +78,9 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   for (const id of IDS) start(id, earlier);
   for (const url of urls) await served(url);
   onStep('three nodes of the earlier build serve');
-  const load = new Load(urls);
+  const mark = machine === undefined ? new Uint8Array() : sidecarPrefix();
+  const orders = machine && earlierApi && startOrders([earlierApi, THIS_RELEASE], urls);
+  const load = new Load(urls, mark);
   await using client = openClient({ url: urls, timeout: 6 * TIMEOUT_MS });
   const counter = await startCounter(client, urls[0]);
   const recipes = earlierApi && new MixedRecipes(earlierApi, urls);
@@ -91,8 +99,8 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   }
   await load.end();
   const recipeFaults = (await recipes?.end()) ?? [];
-  const lost = (await Promise.all(urls.map((url) => missingAt(url, load.acknowledged)))).flat();
-  lost.push(...(await counter(onStep)));
+  const lost = (await Promise.all(urls.map((url) => missingAt(url, load.acknowledged, mark)))).flat();
+  lost.push(...(await counter(onStep)), ...((await orders?.(onStep)) ?? []));
   await Promise.all(IDS.map(stop));
   return { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults, said };
 }
@@ -144,7 +152,11 @@ class Load {
   #isOver = false;
   readonly #writers: Promise<void>[];
 
-  constructor(urls: readonly URL[]) {
+  /** Precedes each kv command if the nodes run a user's machine. */
+  readonly #mark: Uint8Array;
+
+  constructor(urls: readonly URL[], mark: Uint8Array) {
+    this.#mark = mark;
     this.#writers = Array.from({ length: WRITERS }, (_, writer) => this.#write(writer, urls));
   }
 
@@ -156,7 +168,7 @@ class Load {
     for (let n = 0; !this.#isOver; ) {
       const key = `${writer}-${n}`;
       const reply = await client
-        .post('/propose', { key, timeout: TIMEOUT_MS }, kv.put(key, key))
+        .post('/propose', { key, timeout: TIMEOUT_MS }, Buffer.concat([this.#mark, kv.put(key, key)]))
         .catch(() => undefined);
       if (reply === undefined) continue;
       const now = performance.now();
@@ -174,13 +186,13 @@ class Load {
   }
 }
 
-async function missingAt(url: URL, keys: readonly string[]): Promise<string[]> {
+async function missingAt(url: URL, keys: readonly string[], mark: Uint8Array): Promise<string[]> {
   const client = new HttpClient({ urls: [url], timeoutMs: TIMEOUT_MS, tls: {}, connections: READERS });
   const missing: string[] = [];
   let next = 0;
   const read = async (): Promise<void> => {
     for (let key = keys[next++]; key !== undefined; key = keys[next++]) {
-      const { value } = kv.decodeReply(await client.query('/read', { key }, kv.get(key)));
+      const { value } = kv.decodeReply(await client.query('/read', { key }, Buffer.concat([mark, kv.get(key)])));
       if (new TextDecoder().decode(value) !== key) missing.push(`${key} at ${url.host}`);
     }
   };
