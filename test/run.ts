@@ -24,6 +24,8 @@ const SUITE_MS_MAX = 600_000;
 const EXIT_MS_MAX = 20_000;
 /** Files with this suffix run only with `--long` or `--all`, or if an argument names them. */
 const LONG_SUFFIX = '.long.test.js';
+/** Files with this suffix run only with `--release`, or if an argument names them. */
+const RELEASE_SUFFIX = '.release.test.js';
 /** Files that import this do more with `--long` and `--all`. */
 const EFFORT = 'support/effort.js';
 /** Short files in these folders share a process per subfolder, and thus V8's compiled code. Others get a process each. */
@@ -54,8 +56,8 @@ interface Options {
   root: string;
   suiteMs: number;
   filters: string[];
-  /** `long` is the long files and those that scale with the effort. `all` adds the other files to them. */
-  scope: 'short' | 'long' | 'all';
+  /** `long` is the long files and those that scale with the effort. `all` adds the short files to them. */
+  scope: 'short' | 'long' | 'all' | 'release';
   /** The number of parallel processes. */
   jobs: number;
 }
@@ -124,8 +126,11 @@ function parseArguments(args: string[]): Options {
     else if (/^--jobs=[1-9]\d*$/.test(arg)) options.jobs = Number(arg.slice('--jobs='.length));
     else if (arg === '--long') options.scope = 'long';
     else if (arg === '--all') options.scope = 'all';
+    else if (arg === '--release') options.scope = 'release';
     else if (arg.startsWith('--'))
-      throw new Error(`unknown flag ${arg}: use --long, --all, --root=DIR, --suite-ms=N, --jobs=N or parts of paths`);
+      throw new Error(
+        `unknown flag ${arg}: use --long, --all, --release, --root=DIR, --suite-ms=N, --jobs=N or parts of paths`,
+      );
     else options.filters.push(arg);
   }
   return options;
@@ -134,20 +139,20 @@ function parseArguments(args: string[]): Options {
 function findFiles({ root, filters, scope }: Options): string[] {
   const hasMore = (path: string): boolean =>
     path.endsWith(LONG_SUFFIX) || readFileSync(join(root, path), 'utf8').includes(EFFORT);
+  const isInScope = (path: string): boolean =>
+    path.endsWith(RELEASE_SUFFIX) === (scope === 'release') && (scope !== 'short' || !path.endsWith(LONG_SUFFIX));
   const rank = (path: string): number => (FIRST.some((folder) => path.startsWith(folder)) ? 0 : 1);
   return readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.test.js') && !isStale(join(root, path)))
     .map((path) => path.split(sep).join('/'))
-    .filter((path) =>
-      filters.length === 0
-        ? scope !== 'short' || !path.endsWith(LONG_SUFFIX)
-        : filters.some((part) => path.includes(part)),
-    )
+    .filter((path) => (filters.length === 0 ? isInScope(path) : filters.some((part) => path.includes(part))))
     .filter((path) => scope !== 'long' || hasMore(path))
     .sort()
     .sort((a, b) => rank(a) - rank(b))
     .map((path) => join(root, path));
 }
+
+const isSlow = (file: string): boolean => file.endsWith(LONG_SUFFIX) || file.endsWith(RELEASE_SUFFIX);
 
 /** Splits the files into one batch per child. */
 function batchesOf(files: readonly string[], { root, scope }: Options): string[][] {
@@ -155,7 +160,7 @@ function batchesOf(files: readonly string[], { root, scope }: Options): string[]
   const open = new Map<string, string[]>();
   for (const file of files) {
     const [folder, subfolder] = relative(root, dirname(file)).split(sep);
-    const key = SHARING.includes(folder) && !file.endsWith(LONG_SUFFIX) ? `${folder}/${subfolder}` : file;
+    const key = SHARING.includes(folder) && !isSlow(file) ? `${folder}/${subfolder}` : file;
     let batch = open.get(key);
     if (batch === undefined || (scope !== 'short' && batch.length === FILES_PER_LONG_BATCH)) {
       batch = [];
@@ -169,7 +174,7 @@ function batchesOf(files: readonly string[], { root, scope }: Options): string[]
 
 /** Returns the flags of the child that runs `file`. */
 function flagsFor(file: string, { root, scope }: Options): string[] {
-  if (scope !== 'short' || file.endsWith(LONG_SUFFIX)) return CHILD_FLAGS;
+  if (scope !== 'short' || isSlow(file)) return CHILD_FLAGS;
   const own = Object.entries(SHORT_FLAGS_BY_PREFIX).find(([prefix]) => file.startsWith(join(root, prefix)));
   return [...CHILD_FLAGS, ...SHORT_FLAGS, ...(own?.[1] ?? [])];
 }

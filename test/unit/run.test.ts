@@ -92,6 +92,12 @@ test('arguments filter by part of the path; long files run only when named', ({ 
   assert.is(run(root, fixtures, 'one', 'three').last, '2 passed, 0 failed');
 });
 
+test('the files of the release check run only with --release', ({ root }) => {
+  const fixtures = { 'one.test.js': PASSING, 'two.long.test.js': PASSING, 'three.release.test.js': PASSING };
+  assert.is(run(root, fixtures, '--all').last, '2 passed, 0 failed');
+  assert.is(run(root, fixtures, '--release').last, '1 passed, 0 failed');
+});
+
 test('--long runs the long files and those that scale with the effort, and --all every file', ({ root }) => {
   const asks = `// support/effort.js\n${HEAD}s('long', () => { if (process.env.TEST_EFFORT !== 'long') throw new Error('short'); });\ns.run();\n`;
   const fixtures = { 'one.test.js': PASSING, 'two.test.js': asks, 'three.long.test.js': PASSING };

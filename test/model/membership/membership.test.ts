@@ -1,5 +1,5 @@
 /**
- * Model-checks the reconfiguration rules for about two seconds. membership.long.test and `npm run verify -- membership`
+ * Model-checks the reconfiguration rules for about two seconds. membership.release.test and `npm run verify -- membership`
  * search further.
  */
 import { suite } from 'uvu';
