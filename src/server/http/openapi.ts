@@ -127,7 +127,7 @@ export const OPENAPI = {
     }),
     '/overview': get('getOverview', 'Read what the dashboard shows', [], {
       200: json('Health, problems and figures.', ref('Overview')),
-      404: failure('monitorListen is not set.'),
+      404: failure('The node is still opening.'),
     }),
     '/metrics': get('getMetrics', 'Read the metrics', [], { 200: content('Prometheus text.', 'text/plain', STRING) }),
     '/routing': get('getRouting', 'Read how keys map to shards', [], {

@@ -4,7 +4,7 @@
  *   GET  /healthz    200 while the process runs
  *   GET  /readyz     200 if every shard has a leader, accepts commands and has this voter's vote; else 503
  *   GET  /status     status() as JSON
- *   GET  /overview   the monitor's latest overview; 404 without a monitor
+ *   GET  /overview   the health summary and the dashboard's figures
  *   GET  /metrics    Prometheus text
  *   GET  /routing    how keys map to shards
  *   POST /propose?key=[&timeout=]                      command ─▶ reply; once per Idempotency-Key
@@ -125,9 +125,10 @@ function ready(exchange: HttpExchange, { target }: RouteContext): void {
   exchange.json(isReady ? 200 : 503, body);
 }
 
-function overview(exchange: HttpExchange, { target }: RouteContext): void {
-  if (target.overview === undefined) throw new HttpError(404, 'This node has no monitor. Set monitorListen.');
-  exchange.json(200, target.overview);
+async function overview(exchange: HttpExchange, { target }: RouteContext): Promise<void> {
+  const current = target.overview ?? (await target.assess?.());
+  if (current === undefined) throw new HttpError(404, 'This node has no overview yet. Try again.');
+  exchange.json(200, current);
 }
 
 function metrics(exchange: HttpExchange, { target, ownMetrics }: RouteContext): void {

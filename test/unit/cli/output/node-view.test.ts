@@ -59,4 +59,14 @@ test('without a monitor, health is assessed from the status alone', async () => 
   });
 });
 
+test('a node without a monitor assesses the health on request', async () => {
+  const { overview } = watchScene(SCENES['disk-full'] ?? {}, Date.now());
+  const target = Object.assign(new FakeTarget(), { assess: async () => overview as object, state: STATUS });
+  const listen = { host: '127.0.0.1', port: 0 };
+  const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+  const client = new HttpClient({ urls: [new URL(endpoint.url)], timeoutMs: 1000, tls: {} });
+  const sentence = await sentenceOf(client, STATUS as unknown as NodeStatus).finally(() => endpoint.close(0));
+  assert.match(sentence, /^Serving, node 2 has a full disk\. /);
+});
+
 test.run();
