@@ -140,4 +140,18 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     'completions from an earlier route are accepted',
     ['unit/engine/calls/lane-client'],
   ),
+  m(
+    'server/monitor/health',
+    'if (!isHeard)',
+    'if (false)',
+    'the health summary counts a member that has not reported as a spare voter',
+    ['sim/nodes/spares'],
+  ),
+  m(
+    'server/monitor/peer-status',
+    "votes: message['votes'] !== false",
+    'votes: true',
+    'the health summary counts a member that reports no vote as a spare voter',
+    ['sim/nodes/spares'],
+  ),
 ];

@@ -214,6 +214,11 @@ export class FileCalls {
     };
   }
 
+  /** The `statfs` of `node:fs/promises`. */
+  async statfs(): Promise<object> {
+    return FILE_SYSTEM;
+  }
+
   /** The `rm` of `node:fs/promises`. */
   async rm(path: string, options?: Options): Promise<void> {
     this.rmSync(path, options);

@@ -57,6 +57,6 @@ export const OVERLAPS: Readonly<Record<string, Overlap>> = {
 
 /**
  * After `synod accept` or an undetected rollback, every absence changes what may be lost. These episodes therefore draw
- * their own restarts and outages, and admit no others.
+ * their own restarts and outages, and admit no others. A promise of spare nodes does not cover a further fault either.
  */
-export const OWN_FAULTS = ['accept', 'rollbacks'];
+export const OWN_FAULTS = ['accept', 'rollbacks', 'promised spare'];

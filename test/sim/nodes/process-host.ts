@@ -149,6 +149,7 @@ export class ProcessHost extends Host {
         changeMembers: call('changeMembers'),
         backup: call('backup'),
         ready: call('ready'),
+        assess: call('assess'),
       },
       ...{
         snapshot: tell('snapshot'),

@@ -18,6 +18,7 @@ import { MACHINE_KINDS, type Release, releaseOf, urlOf } from './ledger.ts';
 import type { Operator } from './operator.ts';
 import { OVERLAPS, OWN_FAULTS } from './overlaps.ts';
 import { ROLLBACK_EPISODES } from './rollbacks.ts';
+import { SPARE_EPISODES } from './spares.ts';
 import type { Backup, Stage, StoryEpisode } from './stage.ts';
 import { Workloads } from './workloads.ts';
 
@@ -73,6 +74,7 @@ export const STORY_EPISODES: Readonly<Record<string, StoryEpisode>> = {
   ...BACKUP_EPISODES,
   ...DEPLOYMENT_EPISODES,
   ...ROLLBACK_EPISODES,
+  ...SPARE_EPISODES,
 };
 
 const MACHINES = MACHINE_KINDS.map((kind) => `${kind} machine`);
