@@ -12,7 +12,7 @@
  *   push      >3 CRLF +kind CRLF :tag CRLF $length CRLF body CRLF
  *   record    length as 32 bits, little-endian, then the bytes. In a reply, the top bit marks a WireError as JSON.
  */
-import { ERROR_CODES, type ErrorCode, SynodError } from '../base/errors.ts';
+import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../base/errors.ts';
 import type { Routing } from './routing.ts';
 import type { MachineStatus } from './status.ts';
 
@@ -67,6 +67,8 @@ export interface NodeHello {
 export interface WireError {
   code: ErrorCode;
   message: string;
+  /** Present if the error is retryable although its code is not. */
+  retryable?: true;
 }
 
 const PUSH_KINDS = ['run', 'hello', 'moved', 'error', 'closing'] as const;
@@ -202,7 +204,7 @@ export function readError(body: Buffer): SynodError {
     throw notAPush(body.toString('latin1', 0, PUSH_HEAD_BYTES_MAX));
   }
   const code = Object.hasOwn(ERROR_CODES, error?.code ?? '') ? (error?.code as ErrorCode) : 'ERR_SYNOD_INVARIANT';
-  return new SynodError(code, String(error?.message));
+  return reportedError(code, String(error?.message), error?.retryable);
 }
 
 function notAPush(start: string): SynodError {

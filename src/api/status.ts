@@ -100,6 +100,8 @@ export interface ShardStatus {
   preferred: number;
   /** The reason if the shard has stopped. */
   error: string | undefined;
+  /** Present if the replicas have different plain states, although none of them has stopped. */
+  divergence?: string;
   /** Why the shard currently rejects commands, although it serves reads. */
   refusal: string | undefined;
   replicas: ReplicaStatus[];
@@ -210,8 +212,10 @@ export interface NodeShardStatus extends Omit<ReplicaStatus, 'replica' | 'error'
   leader: number;
   /** The id of the node that should lead when all nodes are healthy. */
   preferred: number;
-  /** The reason if the shard has stopped on this node. */
+  /** The reason if the shard has stopped on this node, or waits for a majority that agrees with its replies. */
   error: string | undefined;
+  /** Present if the replicas have different plain states, although none of them has stopped. */
+  divergence?: string;
   /** Why this node currently rejects the shard's commands, although it serves reads. */
   refusal: string | undefined;
 }

@@ -30,7 +30,10 @@ export const ERROR_CODES = {
   ERR_SYNOD_SESSIONS_FULL: { retryable: true },
   /** The state machine threw an exception, which stopped the shard on that replica. */
   ERR_SYNOD_MACHINE_FAILED: { retryable: false },
-  /** Replicas gave different replies to the same commands, so the state machine is not deterministic. */
+  /**
+   * Replicas gave different results for the same commands. At a node, the error is `retryable` all the same, because the
+   * call was not taken and another node may answer.
+   */
   ERR_SYNOD_NONDETERMINISTIC: { retryable: false },
   /** The replica's log differs from those of the other voters, so it has stopped. Another node may answer. */
   ERR_SYNOD_FORKED: { retryable: true },
@@ -89,7 +92,7 @@ export const ERROR_CODES = {
   /** Over HTTP: the condition in the request's `If-Match` or `If-None-Match` header is false. Nothing was changed. */
   ERR_SYNOD_PRECONDITION: { retryable: false },
   /**
-   * During WAL replay after a crash, the state machine gave different replies than when the commands were first
+   * During WAL replay after a crash, the state machine gave other replies or another state than when the commands were first
    * acknowledged.
    */
   ERR_SYNOD_REPLAY_DIFFERS: { retryable: false },
@@ -125,6 +128,20 @@ export class SynodError extends Error {
     this.code = code;
     this.retryable = ERROR_CODES[code].retryable;
   }
+}
+
+/** Marks one error as retryable although its code is not. */
+export function asRetryable(error: SynodError): SynodError {
+  return Object.assign(error, { retryable: true });
+}
+
+/**
+ * Recreates an error that a node has sent. Release 0.4 reports a divergence also for commands that may take effect, so
+ * that code is retryable only if the node says so.
+ */
+export function reportedError(code: ErrorCode, message: string, retryable: unknown): SynodError {
+  const error = new SynodError(code, message);
+  return code === 'ERR_SYNOD_NONDETERMINISTIC' && retryable === true ? asRetryable(error) : error;
 }
 
 type Globals = Pick<typeof globalThis, 'setTimeout' | 'clearTimeout'> & { TextEncoder?: unknown };

@@ -25,7 +25,7 @@ export class Cluster extends Engine {
     const { durability, shards } = this.#config;
     const { topology, router, workers } = this;
     return {
-      ...describeCluster({ durability, topology, router, slots: workers.slots }, shards),
+      ...describeCluster({ durability, topology, router, slots: workers.slots, states: this.rollout?.states }, shards),
       ...this.rollout?.status,
       calls: this.callStatus,
     };

@@ -6,6 +6,7 @@
 import { copyFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeDirectory, syncDirectory, syncFile } from '../storage/datadir/files.ts';
+import { readDivergence } from '../storage/snapshot/divergence-file.ts';
 import { listSnapshots, snapshotFileName } from '../storage/snapshot/file-store.ts';
 
 /**
@@ -18,9 +19,11 @@ export function shareNewestSnapshots(dataDirs: readonly string[], shards: number
     for (let shard = 0; shard < shards; shard++) {
       const folders = dataDirs.map((dataDir) => join(dataDir, `group-${shard}`));
       const newest = folders.map((folder) => listSnapshots(folder).at(-1) ?? 0);
-      const watermark = Math.max(...newest);
+      // The snapshots of a replica that has diverged may hold its wrong state.
+      const trusted = folders.map((folder, replica) => (readDivergence(folder) === undefined ? newest[replica] : 0));
+      const watermark = Math.max(...trusted);
       for (const [replica, folder] of folders.entries())
-        if (newest[replica] < watermark) copy(folders[newest.indexOf(watermark)], folder, snapshotFileName(watermark));
+        if (newest[replica] < watermark) copy(folders[trusted.indexOf(watermark)], folder, snapshotFileName(watermark));
     }
     return undefined;
   } catch (error) {

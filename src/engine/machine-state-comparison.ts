@@ -4,9 +4,9 @@
  *
  *   worker ─▶ hash at a watermark ─▶ stored here and sent to the other nodes ─▶ two hashes differ ─▶ report
  *
- * If the machine declares a version, a replica whose hash differs from the majority's is stopped. Without a version the
- * difference is only reported, because the machine may have been written before Synod compared states, or the operator
- * may be deploying new code node by node.
+ * If the machine declares a version, a replica whose hash differs from that of most voters is stopped. Without a
+ * version the difference is only reported, because the machine may have been written before Synod compared states, or the
+ * operator may be deploying new code node by node. A difference that stops no replica is shown in the status.
  *
  * A difference shows nondeterminism only between members that applied the same commands, so each hash names its log.
  */
@@ -17,6 +17,8 @@ export interface ComparisonPorts {
   localIds: readonly number[];
   /** The ids of the members in other processes. */
   others(): readonly number[];
+  /** The ids of the members that do not vote. */
+  standbys(): readonly number[];
   send(nodeId: number, bytes: Uint8Array): void;
   stop(shard: number, replica: number, watermark: number): void;
   reportDivergence(shard: number, text: string): void;
@@ -25,6 +27,7 @@ export interface ComparisonPorts {
 const PREFIX = Buffer.from('{"stateHash":');
 /** The number of recent reports that are kept per shard and member, so that lagging replicas can still be compared. */
 const REPORTS_KEPT = 16;
+const RUNBOOK = 'Follow "Replicas have diverged" in recovery.md.';
 
 export class StateComparison {
   readonly #ports: ComparisonPorts;
@@ -34,6 +37,8 @@ export class StateComparison {
   readonly #reports = new Map<number, Map<number, StateReport[]>>();
   /** The shards whose divergence was reported. */
   readonly #reported = new Set<number>();
+  /** By shard, the watermark of the latest difference that no majority has settled. */
+  readonly #unsettled = new Map<number, number>();
 
   constructor(ports: ComparisonPorts, version: number, readsNotes: (nodeId: number) => boolean) {
     this.#ports = ports;
@@ -43,9 +48,27 @@ export class StateComparison {
 
   onLocal(replica: number, { groupId, watermark, hash, log }: StateReport): void {
     const stateHash = { groupId, watermark, hash, log };
-    const note = Buffer.from(JSON.stringify({ stateHash }));
-    for (const id of this.#ports.others().filter(this.#readsNotes)) this.#ports.send(id, note);
+    for (const id of this.#ports.others()) this.#send(id, stateHash);
     this.#add(this.#ports.localIds[replica], stateHash);
+  }
+
+  /** Repeats the latest hashes for a node that has connected. An idle shard would not be compared with it otherwise. */
+  onLink(nodeId: number): void {
+    for (const byNode of this.#reports.values()) {
+      const latest = byNode.get(this.#ports.localIds[0])?.[0];
+      if (latest !== undefined) this.#send(nodeId, latest);
+    }
+  }
+
+  #send(nodeId: number, stateHash: StateReport): void {
+    if (this.#readsNotes(nodeId)) this.#ports.send(nodeId, Buffer.from(JSON.stringify({ stateHash })));
+  }
+
+  /** Describes a difference between the replicas of a shard that all keep serving, if there is one. */
+  describe(shard: number): string | undefined {
+    if (!this.#unsettled.has(shard)) return undefined;
+    const reason = this.#version > 0 ? 'no majority agrees' : 'the machine has no version';
+    return `The replicas of shard ${shard} have different states. None has stopped, because ${reason}. ${RUNBOOK}`;
   }
 
   /** Handles a message from another node. Returns false if the message is not a state hash. */
@@ -77,14 +100,30 @@ export class StateComparison {
     if (own === undefined) return;
     const hashes = new Map<number, number>();
     for (const [id, other] of reports) if (!haveOtherLogs(own, other)) hashes.set(id, other.hash);
-    if (new Set(hashes.values()).size > 1) this.#onDifference(shard, watermark, hashes);
+    const right = this.#majorityHash(hashes);
+    const isDifferent = new Set(hashes.values()).size > 1;
+    const isSettled = this.#version > 0 ? right !== undefined : !isDifferent && hashes.size === members.length;
+    if (watermark >= (this.#unsettled.get(shard) ?? 0)) {
+      if (isSettled) this.#unsettled.delete(shard);
+      else if (isDifferent) this.#unsettled.set(shard, watermark);
+    }
+    if (isDifferent) this.#onDifference(shard, watermark, hashes, right);
   }
 
-  #onDifference(shard: number, watermark: number, hashes: ReadonlyMap<number, number>): void {
+  #majorityHash(hashes: ReadonlyMap<number, number>): number | undefined {
+    const standbys = this.#ports.standbys();
+    const voters = [...this.#ports.localIds, ...this.#ports.others()].filter((id) => !standbys.includes(id));
+    const all = voters.flatMap((id) => hashes.get(id) ?? []);
+    return all.find((hash) => 2 * all.filter((other) => other === hash).length > voters.length);
+  }
+
+  #onDifference(
+    shard: number,
+    watermark: number,
+    hashes: ReadonlyMap<number, number>,
+    right: number | undefined,
+  ): void {
     const { localIds } = this.#ports;
-    const all = [...hashes.values()];
-    const members = localIds.length + this.#ports.others().length;
-    const right = all.find((hash) => 2 * all.filter((other) => other === hash).length > members);
     if (right !== undefined && this.#version > 0) {
       for (const [replica, id] of localIds.entries())
         if ((hashes.get(id) ?? right) !== right) this.#ports.stop(shard, replica, watermark);
@@ -93,7 +132,7 @@ export class StateComparison {
     this.#reported.add(shard);
     this.#ports.reportDivergence(
       shard,
-      `The replicas of shard ${shard} have different states at slot ${watermark}. Either their code differed without a new version, or the machine is not deterministic. Look for clocks or randomness in init and migrate; for I/O, performance.now(), node:crypto or module variables in apply; and for a query that changes the state.`,
+      `The replicas of shard ${shard} have different states at slot ${watermark}. Either their code differed without a new version, or the machine is not deterministic. Look for clocks or randomness in init and migrate; for I/O, performance.now(), node:crypto or module variables in apply; and for a query that changes the state. ${RUNBOOK}`,
     );
   }
 }

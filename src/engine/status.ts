@@ -29,6 +29,7 @@ import type { StageTimes } from '../platform/memory/stage-times.ts';
 import type { StatusReader } from '../platform/memory/status-block.ts';
 import { readLinkStatus } from '../transport/link-status.ts';
 import type { Router } from './calls/router.ts';
+import type { StateComparison } from './machine-state-comparison.ts';
 import type { WorkerSlot } from './workers/supervisor.ts';
 import { logsOfWorker, preferredMember, type Topology } from './workers/topology.ts';
 
@@ -40,6 +41,7 @@ export interface StatusParts {
   topology: Topology;
   router: Router;
   slots: readonly WorkerSlot[];
+  states?: Pick<StateComparison, 'describe'> | undefined;
 }
 
 export function describeCluster(parts: StatusParts, shards: number): ClusterStatus {
@@ -52,6 +54,7 @@ export function describeCluster(parts: StatusParts, shards: number): ClusterStat
       leader: router.leaderOf(shard),
       preferred: preferredMember(shard, topology),
       error: router.failureOf(shard)?.message,
+      ...divergenceOf(parts, shard),
       refusal: router.describeRefusal(shard),
       replicas: topology.hosted.map((replica) => describeReplica(router.statusOf(shard, replica), replica)),
     })),
@@ -78,12 +81,18 @@ export function describeNode(
         leader: nodeIds[router.leaderOf(shard)] ?? 0,
         preferred: nodeIds[preferredMember(shard, topology)] ?? 0,
         error: router.failureOf(shard)?.message,
+        ...divergenceOf(parts, shard),
         refusal: router.describeRefusal(shard),
         ...status,
       };
     }),
     workers: describeWorkers(parts),
   };
+}
+
+function divergenceOf({ states }: StatusParts, shard: number): { divergence?: string } {
+  const divergence = states?.describe(shard);
+  return divergence === undefined ? {} : { divergence };
 }
 
 export function describeLinks({ nodeIds, hosted }: Topology, linkStatus: SharedArrayBuffer): LinkStatus[] {

@@ -281,11 +281,18 @@ export const CHANGE = 22;
 
 /**
  * Asks the receiver to compare its log with the hash that follows the header. It is not part of Paxos, and is sent only
- * between replicas whose logs were found to differ (replica/group/history-guard.ts).
+ * after the logs or the replies of two replicas were found to differ (replica/group/history-guard.ts and
+ * divergence-guard.ts).
  */
 export const HISTORY = 23;
-/** Set to 1 if the sender has compared the logs itself, and they differ. */
-export const HISTORY_DIFFERS = M_AUX;
+/** One of the following constants. */
+export const HISTORY_PURPOSE = M_AUX;
+export const HISTORY_COMPARE = 0;
+/** The sender has compared the logs itself, and they differ. */
+export const HISTORY_DIFFERS = 1;
+/** These two carry a reply digest in the same fields as a heartbeat. A query also asks for the receiver's digest. */
+export const HISTORY_DIGEST_QUERY = 2;
+export const HISTORY_DIGEST_ANSWER = 3;
 
 export const MESSAGE_KINDS = 24;
 

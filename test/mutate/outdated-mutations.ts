@@ -8,6 +8,8 @@ import { type Mutation, m } from './mutation.ts';
 const SIM = ['sim/nodes/nodes.long.test', 'sim/nodes/cases.test'];
 const FORKS = ['sim/nodes/forks.test'];
 
+const DIVERGENCE = ['sim/nodes/divergence.test'];
+
 export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   m(
     'engine/membership/announcements',
@@ -106,5 +108,26 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     'if (false)',
     'outdated: votes of a member whose state has diverged still count',
     ['unit/replica/group/driver'],
+  ),
+  m(
+    'replica/group/divergence-guard',
+    'if (against !== 0 && ',
+    'if (this.#group.replica.isLeader && against !== 0 && ',
+    'diverged: a follower that the majority contradicts runs on (T22)',
+    DIVERGENCE,
+  ),
+  m(
+    'replica/worker/divergence-record',
+    'divergence.requireConfirmation(slot);',
+    '',
+    'diverged: a restarted replica serves its wrong state (T22)',
+    DIVERGENCE,
+  ),
+  m(
+    'replica/worker/replay-check',
+    'checkpoint !== this.#lastHashed',
+    'true',
+    'diverged: changed code replays a plain state silently',
+    DIVERGENCE,
   ),
 ];

@@ -41,7 +41,7 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'engine/backup/offline-replica',
-    'digests.has(slot + 1)',
+    'check.next === slot + 1',
     'false',
     'story: an offline backup with changed code succeeds',
     STORIES,

@@ -5,7 +5,7 @@
 import { type IncomingMessage, Agent as PlainAgent, request as plainRequest } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
 import type { Socket } from 'node:net';
-import { ERROR_CODES, type ErrorCode, SynodError } from '../../base/errors.ts';
+import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../../base/errors.ts';
 import { type Cancellation, NodePool, type PoolNode, type PoolRequest } from './node-pool.ts';
 import { type ClientTls, handshakeFailure, isAlert, readTls } from './tls-options.ts';
 
@@ -268,9 +268,11 @@ function failureOf(url: URL, status: number, bytes: Uint8Array, broken: (what: s
 
 function readFailure(bytes: Uint8Array): SynodError | undefined {
   try {
-    const { error } = JSON.parse(Buffer.from(bytes).toString()) as { error?: { code?: string; message?: string } };
+    const { error } = JSON.parse(Buffer.from(bytes).toString()) as {
+      error?: { code?: string; message?: string; retryable?: boolean };
+    };
     if (error?.code === undefined || !Object.hasOwn(ERROR_CODES, error.code)) return undefined;
-    return new SynodError(error.code as ErrorCode, String(error.message));
+    return reportedError(error.code as ErrorCode, String(error.message), error.retryable);
   } catch {
     return undefined;
   }

@@ -22,9 +22,9 @@ import { ReplicaState } from '../../paxos/replica-state.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
 import { Applier, MachineFailure } from '../../replica/apply/applier.ts';
 import { SessionTable } from '../../replica/apply/session-table.ts';
-import { recoverLoss, recoverRecord } from '../../replica/group/recovery.ts';
+import { type Checkpoint, recoverLoss, recoverRecord } from '../../replica/group/recovery.ts';
 import { SlotIndex } from '../../replica/group/slot-index.ts';
-import { replayDiffers } from '../../replica/worker/replay-check.ts';
+import { ReplayCheck } from '../../replica/worker/replay-check.ts';
 import type { OfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
@@ -63,7 +63,7 @@ interface ShardRecords {
   readonly replica: { readonly state: ReplicaState };
   readonly index: SlotIndex;
   readonly log: FileSegmentReader;
-  readonly checkpoints: { watermark: Slot; digest: number }[];
+  readonly checkpoints: Checkpoint[];
   recoverIndex(slot: Slot, position: LogPosition): void;
 }
 
@@ -247,15 +247,12 @@ export class OfflineReplica {
     end: Slot,
   ): Generator<void> {
     const values = this.#values;
-    const digests = new Map(checkpoints.map(({ watermark, digest }) => [watermark, digest | 0]));
-    for (let slot = from, verified = from; slot < end; slot++) {
+    const check = new ReplayCheck(groupId, checkpoints, from, end, OTHER_CODE);
+    for (let slot = from; slot < end; slot++) {
       const position = index.get(slot);
       const length = position === 0 ? 0 : values.load(log, position);
       applier.applyValue(values.bytes, values.words, values.offset, length, slot);
-      if (digests.has(slot + 1)) {
-        if (digests.get(slot + 1) !== applier.digest) throw replayDiffers(groupId, verified, slot + 1, OTHER_CODE);
-        verified = slot + 1;
-      }
+      if (check.next === slot + 1) yield* check.compare(applier);
       if (slot % SLOTS_PER_STEP === 0) yield;
     }
   }

@@ -8,12 +8,14 @@
  */
 import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { popcount } from '../../base/bits.ts';
-import { SynodError } from '../../base/errors.ts';
+import { asRetryable, SynodError } from '../../base/errors.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import {
   CLIENT_CHANGE_COUNTER_WORD,
   CLIENT_CLOSING_WORD,
   DOORBELL_WORDS,
+  DOUBT_DISPUTED,
+  DOUBT_NONE,
   GROUP_ERROR_FORKED,
   GROUP_ERROR_INVARIANT,
   GROUP_ERROR_LOG,
@@ -67,6 +69,8 @@ interface GroupView {
   isStateFull: boolean;
   /** The error with which the group has failed in this process, or undefined while it works. */
   failure: SynodError | undefined;
+  /** The error for calls while the local replicas wait for a quorum that agrees with their replies. */
+  doubt: SynodError | undefined;
   /** True once the local replica has been permanently removed from the group. */
   isRemoved: boolean;
 }
@@ -133,6 +137,7 @@ export class Router {
       stopped: 0,
       isStateFull: false,
       failure: undefined,
+      doubt: undefined,
       isRemoved: false,
     }));
   }
@@ -164,7 +169,7 @@ export class Router {
    */
   failureOf(group: GroupId, kind = LANE_READS_STALE): SynodError | undefined {
     if (this.isInOtherThread && this.#changeCounter?.[CLIENT_CLOSING_WORD] === 1) return closed();
-    const { failure, isRemoved } = this.#groups[group];
+    const { doubt, failure = doubt, isRemoved } = this.#groups[group];
     if (failure !== undefined || !isRemoved || kind === LANE_READS_STALE || kind === LANE_READS_SESSION) return failure;
     return new SynodError(
       'ERR_SYNOD_NO_LEADER',
@@ -245,6 +250,8 @@ export class Router {
     for (let group = from; group < end; group++) {
       const view = this.#groups[group];
       this.#checkErrors(group, view);
+      if (!this.#isInDoubt(view)) view.doubt = undefined;
+      else view.doubt ??= this.#offerOthers(describeDoubt(group));
       view.isStateFull = isAnyStateFull(view.statuses);
       changed += this.#isWhole ? this.#followLeader(group, view) : this.#routeLocally(group, view);
     }
@@ -330,10 +337,24 @@ export class Router {
       if (status.error === 0 || ((view.stopped >>> replica) & 1) === 1) continue;
       view.stopped |= 1 << replica;
       const member = this.#hosted[replica];
-      const error = describeError(group, member, status);
+      const error = this.#offerOthers(describeError(group, member, status));
       if (this.#isFatal(view, member, status)) view.failure = error;
       this.#host.onGroupError(group, member, error);
     }
+  }
+
+  /** The divergence of a node's replica says nothing about the other nodes, so a client may repeat its call there. */
+  #offerOthers(error: SynodError): SynodError {
+    return !this.#isWhole && error.code === 'ERR_SYNOD_NONDETERMINISTIC' ? asRetryable(error) : error;
+  }
+
+  /** In one process, calls go to the leader, which can serve as long as a quorum is free of disputes. */
+  #isInDoubt({ statuses }: GroupView): boolean {
+    if (!this.#isWhole) return statuses[0].doubt !== DOUBT_NONE;
+    let disputed = 0;
+    for (let replica = 0; replica < statuses.length; replica++)
+      if (statuses[replica].doubt === DOUBT_DISPUTED && statuses[replica].error === 0) disputed += 1;
+    return statuses.length - disputed < this.#quorum;
   }
 
   /**
@@ -363,6 +384,16 @@ function isAnyStateFull(statuses: readonly StatusReader[]): boolean {
   return false;
 }
 
+const DIVERGENCE_RUNBOOK = 'Follow "Replicas have diverged" in recovery.md.';
+
+function describeDoubt(group: GroupId): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_NONDETERMINISTIC',
+    `The replicas of shard ${group} differ, and no majority agrees with this one, so it answers no calls. ` +
+      `Start all members. ${DIVERGENCE_RUNBOOK}`,
+  );
+}
+
 /** Converts the error code in a replica's shared-memory status to a `SynodError`. */
 export function describeError(group: GroupId, replica: MemberIndex, status: StatusReader): SynodError {
   const where = `shard ${group}, replica ${replica}, slot ${status.errorSlot}`;
@@ -377,7 +408,9 @@ export function describeError(group: GroupId, replica: MemberIndex, status: Stat
       const culprit = `shard ${group}, replica ${status.errorMember}, at or below slot ${status.errorSlot}`;
       return new SynodError(
         'ERR_SYNOD_NONDETERMINISTIC',
-        `The replicas returned different replies (${culprit}). Remove clocks, randomness and I/O from apply.`,
+        `This replica has diverged: its results are not those of a majority (${culprit}), so it answers no reads ` +
+          'and casts no votes. Its code, packages, locale or release of Node.js differ, or apply is not ' +
+          `deterministic; see "Determinism" in machines.md. ${DIVERGENCE_RUNBOOK}`,
       );
     }
     case GROUP_ERROR_FORKED:

@@ -278,6 +278,7 @@ export const SNAPSHOT_TURN_BYTES = 12;
  *   23 FLUSH_US             duration of its last sampled flush
  *   24 LOG_KEPT (2)         bytes of the WAL that have not been truncated
  *   26 CROWDED              1 if the machine is almost out of memory
+ *   27 DOUBT                DOUBT_* below
  *   31 WATCHED              see below
  *
  *   two lines               statistics of the group's snapshots, two words each: SNAPSHOT_*
@@ -308,6 +309,12 @@ export const STATUS_LOG_STATE_WORD = 22;
 export const STATUS_FLUSH_US_WORD = 23;
 export const STATUS_LOG_KEPT_WORD = 24;
 export const STATUS_STATE_FULL_WORD = 26;
+export const STATUS_DOUBT_WORD = 27;
+export const DOUBT_NONE = 0;
+/** The replica had diverged before its restart, and no quorum has agreed with it since. */
+export const DOUBT_UNCONFIRMED = 1;
+/** The replica has waited in vain for a quorum that agrees with its replies. */
+export const DOUBT_DISPUTED = 2;
 /**
  * The index of a flag in a group's status block. A client that watches keys sets the flag to 1 and waits on it. When
  * the worker next applies a slot, it clears the flag and wakes the waiting clients.

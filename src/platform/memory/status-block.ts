@@ -21,6 +21,7 @@ import {
   STATUS_COMMANDS_WORD,
   STATUS_COMMIT_WORD,
   STATUS_DIGEST_WORD,
+  STATUS_DOUBT_WORD,
   STATUS_EARLIER_APPLIED_WORD,
   STATUS_ELECTIONS_WORD,
   STATUS_ERROR_MEMBER_WORD,
@@ -158,6 +159,11 @@ export class StatusWriter {
     return Atomics.exchange(this.words, STATUS_STATE_FULL_WORD, word) !== word;
   }
 
+  /** Sets one of the DOUBT_* constants. Returns true if the value changed. */
+  setDoubt(doubt: number): boolean {
+    return Atomics.exchange(this.words, STATUS_DOUBT_WORD, doubt) !== doubt;
+  }
+
   setFlushUs(us: number): void {
     Atomics.store(this.words, STATUS_FLUSH_US_WORD, us);
   }
@@ -232,6 +238,11 @@ export class StatusReader {
 
   get role(): number {
     return Atomics.load(this.words, STATUS_ROLE_WORD);
+  }
+
+  /** One of the DOUBT_* constants. */
+  get doubt(): number {
+    return Atomics.load(this.words, STATUS_DOUBT_WORD);
   }
 
   get isStateFull(): boolean {

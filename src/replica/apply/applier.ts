@@ -543,6 +543,11 @@ export class Applier {
     this.isRestoring = false;
   }
 
+  /** Records the digest of a snapshot that was just restored, so that it can be compared before the next slot. */
+  noteDigest(watermark: Slot): void {
+    this.#digests.note(watermark, this.digest);
+  }
+
   knowsDigestAt(watermark: Slot): boolean {
     return this.#digests.has(watermark);
   }

@@ -5,7 +5,8 @@
  *
  * Replicas must take fingerprints at the same slots without coordinating. Each takes one after the first slot of each
  * period of log time, and when the shard becomes idle. Periods are powers of two that grow with the state, so replicas
- * with different periods still share the boundaries of the longer period.
+ * with different periods still share the boundaries of the longer period. A small state is also hashed in between, only
+ * for the replica's own checkpoints.
  * @hot
  */
 import type { PlainState } from '../../api/state-machine.ts';
@@ -17,6 +18,8 @@ const PERIOD_MS_MIN = 1024;
  * about 50 ns, so hashing uses under 0.1 % of the time.
  */
 const PERIOD_MS_PER_VALUE = 0.1;
+/** A state of up to this many values is also hashed for checkpoints. A larger one has no time to spare for that. */
+const CHECKPOINT_VALUES_MAX = PERIOD_MS_MIN / PERIOD_MS_PER_VALUE / 2;
 /** A shard counts as idle, and has its state hashed, once it has applied no slot for this long. */
 const IDLE_MS = 200;
 
@@ -31,14 +34,22 @@ export class StateScanner {
   #scan: Iterator<void> | undefined;
   #isForImage = false;
   #periodMs = PERIOD_MS_MIN;
-  #hashedAt: Slot = 0;
+  /** The watermark of the last hash that replicas compare. */
+  #sharedAt: Slot = 0;
+  /** The time of the last hash for a checkpoint. */
+  readonly #checkedMs = Float64Array.of(Number.NEGATIVE_INFINITY);
   /**
    * Three values for detecting an idle shard: the applied watermark at the last tick, the time at which that watermark
    * last changed, and the time at which the state was last hashed because the shard was idle.
    */
   readonly #idle = Float64Array.of(0, 0, Number.NEGATIVE_INFINITY);
-  /** The latest hash of the state. It is cleared once the worker has reported it. */
+  /** The latest hash that replicas compare. It is cleared once the worker has reported it. */
   result: StateHash | undefined;
+  /** The latest hash of either kind. It is cleared once a checkpoint holds it. */
+  unlogged: StateHash | undefined;
+  /** The watermark of the last completed scan for a hash, and the approximate number of values that it visited. */
+  hashedAt: Slot = 0;
+  cost = 0;
   /** False if the last scan found a value that it cannot hash, such as a function. */
   isHashable = true;
 
@@ -67,6 +78,7 @@ export class StateScanner {
   }
 
   cancel(): void {
+    this.unlogged = undefined;
     this.#scan = undefined;
   }
 
@@ -85,7 +97,7 @@ export class StateScanner {
       idle[0] = watermark;
       idle[1] = clockMs[0];
     }
-    if (this.isBusy || watermark === this.#hashedAt || clockMs[0] - idle[1] < IDLE_MS) return false;
+    if (this.isBusy || watermark === this.#sharedAt || clockMs[0] - idle[1] < IDLE_MS) return false;
     if (clockMs[0] - idle[2] < this.#periodMs / 2) return false;
     idle[2] = clockMs[0];
     return true;
@@ -93,20 +105,33 @@ export class StateScanner {
 
   /** Starts hashing the state. The hash of a small state is complete when this call returns. */
   hash(watermark: Slot): void {
-    this.#hashedAt = watermark;
-    this.#begin(this.#hash(watermark), false);
+    this.#sharedAt = watermark;
+    this.#begin(this.#hash(watermark, true));
   }
 
-  *#hash(watermark: Slot): Generator<void> {
+  /** Starts hashing a small state for a checkpoint, unless that would take more than its share of the time. */
+  hashIfCheap(watermark: Slot, clockMs: Float64Array): void {
+    if (this.isBusy || watermark === this.hashedAt || this.cost > CHECKPOINT_VALUES_MAX) return;
+    if (clockMs[0] - this.#checkedMs[0] < this.cost * PERIOD_MS_PER_VALUE) return;
+    this.#checkedMs[0] = clockMs[0];
+    this.#begin(this.#hash(watermark, false));
+  }
+
+  *#hash(watermark: Slot, isShared: boolean): Generator<void> {
     try {
       const { hash, cost } = yield* this.#state.fingerprint();
+      this.cost = cost;
       this.#periodMs = 2 ** Math.ceil(Math.log2(Math.max(PERIOD_MS_MIN, cost * PERIOD_MS_PER_VALUE)));
       this.isHashable = hash !== undefined;
-      // reason: this allocation happens at most a few times per second
-      if (hash !== undefined) this.result = { watermark, hash };
+      if (hash === undefined) return;
+      // reason: this allocation happens at most once per checkpoint
+      this.unlogged = { watermark, hash };
+      if (isShared) this.result = this.unlogged;
     } catch {
       // reason: a proxy in the machine's state threw. The next snapshot will hit and report the same error, so this
       // hash is simply skipped.
+    } finally {
+      this.hashedAt = watermark;
     }
   }
 
@@ -143,7 +168,7 @@ export class StateScanner {
     };
   }
 
-  #begin(scan: Iterator<void>, isForImage: boolean): void {
+  #begin(scan: Iterator<void>, isForImage = false): void {
     this.#scan = scan;
     this.#isForImage = isForImage;
     this.step();

@@ -25,9 +25,13 @@ import {
   FETCH,
   FORWARD,
   HEARTBEAT,
+  HEARTBEAT_APPLIED,
+  HEARTBEAT_DIGEST,
   HEARTBEAT_REPLY,
   HISTORY,
+  HISTORY_COMPARE,
   HISTORY_DIFFERS,
+  HISTORY_PURPOSE,
   hasValue,
   LEARNED,
   M_AUX2,
@@ -148,16 +152,18 @@ export class HistoryGuard {
     if (this.#differing !== 0) this.#expire();
     const wasDiffering = ((this.#differing >>> from) & 1) === 1;
     const hasTrailer = words[word + RECORD_SIZE_WORD] === FRAME_HEADER_BYTES + TRAILER_BYTES && !hasValue(kind);
-    if (kind === HISTORY && message[HISTORY_DIFFERS] === 1) this.#onMismatch(message);
+    if (kind === HISTORY && message[HISTORY_PURPOSE] === HISTORY_DIFFERS) this.#onMismatch(message);
     else if (
       hasTrailer ? this.#trailerDiffers(words, word, !wasDiffering) : this.#headerDiffers(message, words, word)
     ) {
-      this.#send(from, 1);
+      this.send(from, HISTORY_DIFFERS);
       this.#onMismatch(message);
-    } else if (!wasDiffering)
-      return kind !== HISTORY && !(kind === FORWARD && this.#isUnconfirmed(message, words, word));
+    } else if (!wasDiffering) {
+      if (kind === HISTORY) return message[HISTORY_PURPOSE] !== HISTORY_COMPARE;
+      return !(kind === FORWARD && this.#isUnconfirmed(message, words, word));
+    }
     // The peer is probably ahead, so only it can tell whether the logs still differ.
-    else if (hasTrailer && kind !== HISTORY) this.#send(from, 0);
+    else if (hasTrailer && kind !== HISTORY) this.send(from, HISTORY_COMPARE);
     return false;
   }
 
@@ -223,15 +229,18 @@ export class HistoryGuard {
       if (clock.ms[0] - (this.#foundMs as Float64Array)[m] > MISMATCH_MS) this.#differing &= ~(1 << m);
   }
 
-  #send(to: MemberIndex, differs: number): void {
+  /** Sends a HISTORY frame. `watermark` and `digest` belong to the purposes that carry a reply digest. */
+  send(to: MemberIndex, purpose: number, watermark: Slot = 0, digest = 0): void {
     const { transport, groupId, replica } = this.#ports;
     const offset = transport.claim(to, FRAME_HEADER_BYTES + this.trailerBytes(HISTORY), false);
     if (offset < 0) return;
-    const message = new Float64Array(MESSAGE_FIELDS); // reason: only replicas whose logs differ get here
+    const message = new Float64Array(MESSAGE_FIELDS); // reason: only replicas that differ get here
     message[M_KIND] = HISTORY;
     message[M_FROM] = replica.state.configuration.self;
     message[M_EPOCH] = replica.state.configuration.epoch;
-    message[HISTORY_DIFFERS] = differs;
+    message[HISTORY_PURPOSE] = purpose;
+    message[HEARTBEAT_APPLIED] = watermark;
+    message[HEARTBEAT_DIGEST] = digest;
     encodeFrame(transport.outWords, offset >> 2, groupId, message);
     this.stamp(transport.outWords, offset >> 2);
     transport.publish(false);

@@ -50,7 +50,13 @@ export interface GroupObserver {
    * Called on the leader after comparing its digest of all state machine replies below slot `watermark` with the digest
    * of `member`.
    */
-  onDigest(member: MemberIndex, watermark: Slot, isEqual: boolean): void;
+  onDigest?(member: MemberIndex, watermark: Slot, isEqual: boolean): void;
+  /** Called when a quorum agrees with this replica's replies below `watermark`, and `member` does not. */
+  onOutvoted?(member: MemberIndex, watermark: Slot): void;
+  /** Called when this replica has been in doubt about its replies below `watermark` for a while. */
+  onDispute?(watermark: Slot): void;
+  /** Called when this replica's doubt has ended, because a quorum agrees with it. */
+  onConfirmed?(): void;
   /** Called when the log of node `nodeId` is found to differ from this replica's. The id is 0 if it is unknown. */
   onFork?(nodeId: number): void;
 }

@@ -35,6 +35,15 @@ export function markFlags({ voting }: ReplicaState): number {
   return voting === 'lost' ? MARK_LOST_STATE : 0;
 }
 
+/** What the machine had produced once all slots below `watermark` were applied (replica/worker/replay-check). */
+export interface Checkpoint {
+  watermark: Slot;
+  /** The digest of all replies. */
+  digest: number;
+  /** The hash of a plain state, if one was taken at this watermark. */
+  stateHash?: number | undefined;
+}
+
 /**
  * The object into which a group's WAL records are recovered: a group driver, or an offline tool that inspects a
  * replica's state.
@@ -45,7 +54,7 @@ export interface Recovering {
   readonly index: { cut(from: Slot): void };
   /** Is told each slot that holds a stop-sign. A caller that does not need the group's members may omit it. */
   readonly border?: { note(slot: Slot): void };
-  readonly checkpoints?: { watermark: Slot; digest: number }[];
+  readonly checkpoints?: Checkpoint[];
   readonly chain?: { note(slot: Slot, length: number, crc: number): void };
   recoverIndex(slot: Slot, position: LogPosition): void;
 }
@@ -57,7 +66,8 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
     // This record is a checkpoint of the reply digest. When it was written, the replica had applied all slots below the
     // record's watermark, so those slots are known to be chosen.
     if (record.epoch === state.configuration.epoch) recoverCommit(state, record.commitWatermark);
-    driver.checkpoints?.push({ watermark: record.slot, digest: record.valueCrc });
+    const stateHash = record.ballot === 0 ? undefined : (record.ballot - 1) | 0;
+    driver.checkpoints?.push({ watermark: record.slot, digest: record.valueCrc, stateHash });
     return;
   }
   if (record.epoch > state.configuration.epoch) beginEpoch(driver, record);

@@ -122,6 +122,8 @@ export class SnapshotManager {
   readonly #options: GroupSnapshotsOptions;
   readonly #schedule: SnapshotSchedule;
   #isAsked = false;
+  /** True while the only request is that of `requestIdle`. */
+  #isAskedIdle = false;
   #awaitsPermit = false;
   #begunAtMs = 0;
   #begunAtPosition: LogPosition = 0;
@@ -241,6 +243,13 @@ export class SnapshotManager {
 
   /** Requests a snapshot of this group. It starts as soon as no other snapshot is in progress. */
   request(): void {
+    this.#isAsked = true;
+    this.#isAskedIdle = false;
+  }
+
+  /** Requests the snapshot of a shard that has fallen idle (idle-snapshots.ts). It does not affect the schedule. */
+  requestIdle(): void {
+    this.#isAskedIdle ||= !this.#isAsked;
     this.#isAsked = true;
   }
 
@@ -370,11 +379,13 @@ export class SnapshotManager {
     this.#awaitsPermit =
       isQueued || (isNew && !(this.#isOverdue(position) ? turn.takeOverdue(groupId) : turn.take(groupId, canWait)));
     if (isBehind || this.#awaitsPermit) return;
+    const isIdle = this.#isAskedIdle && !isDue;
     this.#isAsked = false;
+    this.#isAskedIdle = false;
     this.#begunAtMs = turn.nowMs;
     this.#begunAtPosition = position;
-    this.#schedule.begun(position, turn.nowMs);
-    if (!this.writer.begin()) turn.release(groupId);
+    if (!isIdle) this.#schedule.begun(position, turn.nowMs);
+    if (!this.writer.begin(isIdle)) turn.release(groupId);
     if (this.writer.failed > this.#reportedFailures) this.#look();
   }
 

@@ -63,6 +63,10 @@ export class SnapshotWriter {
   readonly #snapshotsKept: number;
   #taking: Taking | undefined;
   #publishing: SnapshotTarget | undefined;
+  /** True if the snapshot in progress is taken only because the shard is idle. */
+  #isIdle = false;
+  /** The watermark of the newest snapshot if it is of that kind, and otherwise -1. */
+  #idleAt: Slot = -1;
   /**
    * `published` and `failed` count the snapshots that completed and failed since the worker started. `failedInRow`
    * counts the failures since the last success, and `failure` is the reason for the last failure.
@@ -99,17 +103,23 @@ export class SnapshotWriter {
   /**
    * Starts a snapshot of everything applied so far. Returns false if no snapshot was started, for example because
    * nothing has been applied since the last one.
+   *
+   * @param isIdle True if the next snapshot may replace this one instead of the oldest. A series of such snapshots then
+   * truncates no more of the log than a single one.
    */
-  begin(): boolean {
+  begin(isIdle = false): boolean {
     const watermark = this.#driver.appliedWatermark;
     const { snapshotWatermark } = this.#driver.replica.state;
     if (this.isBusy || watermark === 0 || this.#driver.applier.isMigrating) return false;
     if (watermark <= snapshotWatermark) {
+      if (isIdle) return false;
+      this.#idleAt = -1;
       // Nothing was applied since the newest snapshot, so that snapshot holds the entire state. Allow the log to be
       // truncated up to it, or an idle group would block WAL truncation.
       this.releasable = snapshotWatermark;
       return false;
     }
+    this.#isIdle = isIdle;
     let target: SnapshotTarget | undefined;
     try {
       target = this.#store.create(watermark);
@@ -251,6 +261,8 @@ export class SnapshotWriter {
     const { replica } = this.#driver;
     const { snapshotWatermark, truncationPoint } = replica.state;
     if (target.watermark <= snapshotWatermark) return;
+    if (this.#idleAt === snapshotWatermark) this.#store.remove(snapshotWatermark);
+    this.#idleAt = this.#isIdle ? target.watermark : -1;
     const kept = this.#store.list().slice(-this.#snapshotsKept);
     assert(kept.includes(target.watermark), 'a published snapshot must be listed');
     replica.snapshotPublished(target.watermark, target.size, truncationPoint);

@@ -5,10 +5,10 @@
 import { REPLICA_IS_RESTORING } from '../../base/errors.ts';
 import type { AllocationMeter } from '../../platform/allocation-meter.ts';
 import { REPLY_QUERY_FAILED } from '../../platform/memory/layout.ts';
+import { DivergenceError } from '../group/divergence-guard.ts';
 import type { BuiltWorker } from './build.ts';
 import { makeTap } from './group-builder.ts';
 import type { ControlMessage, WorkerMessage } from './protocol.ts';
-import { DivergenceError } from './scheduler.ts';
 
 export class ControlHandler {
   readonly #worker: BuiltWorker;
@@ -137,7 +137,7 @@ export class ControlHandler {
   #stop(groupId: number, slot: number): void {
     const host = this.#worker.host;
     const group = host.group(groupId);
-    if (group !== undefined) host.stop(group, new DivergenceError(slot));
+    if (group !== undefined) host.stop(group, new DivergenceError(slot, 'state'));
   }
 
   /**

@@ -6,6 +6,7 @@
 import { join } from 'node:path';
 import { isMainThread } from 'node:worker_threads';
 import type { StateMachine } from '../../api/state-machine.ts';
+import { SynodError } from '../../base/errors.ts';
 import { LOG_SEGMENT_BYTES, MEMORY_PERCENT_MAX, QUIESCE_TICKS, RETRY_TICKS } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
 import type { GroupId } from '../../base/types.ts';
@@ -19,6 +20,8 @@ import { measureVolume, type VolumeSpace } from '../../platform/free-space.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell } from '../../platform/memory/doorbell.ts';
 import {
+  DOUBT_NONE,
+  DOUBT_UNCONFIRMED,
   GROUP_ERROR_FORKED,
   GROUP_ERROR_INVARIANT,
   GROUP_ERROR_LOG,
@@ -39,6 +42,7 @@ import type { Wal } from '../../storage/wal/wal.ts';
 import type { Transport } from '../../transport/transport.ts';
 import { Applier, MachineFailure } from '../apply/applier.ts';
 import { SessionTable } from '../apply/session-table.ts';
+import { DivergenceError } from '../group/divergence-guard.ts';
 import { GroupDriver } from '../group/driver.ts';
 import { ForkError, forkWarning } from '../group/history-guard.ts';
 import type { DriverClock, GroupObserver } from '../group/ports.ts';
@@ -46,16 +50,18 @@ import { ReconfigurationRequest } from '../group/reconfiguration.ts';
 import { Forwarding } from '../requests/forwarding.ts';
 import { LaneServer } from '../requests/lane-server.ts';
 import { StaleFloor } from '../requests/stale-floor.ts';
+import { IdleBudget, IdleSnapshots } from '../snapshot/idle-snapshots.ts';
 import { type GroupSnapshotsOptions, SnapshotManager } from '../snapshot/manager.ts';
 import { busyInterval, durableInterval } from '../snapshot/schedule.ts';
 import { SnapshotThrottle } from '../snapshot/throttle.ts';
 import { fittingInterval } from '../snapshot/volume.ts';
+import { DivergenceRecord } from './divergence-record.ts';
 import { GroupRunner } from './group-runner.ts';
 import { HeapMeter, threadHeap } from './heap-meter.ts';
 import { MachineReporter } from './machine-reporter.ts';
 import type { GroupData, HostedLog, LaneData, LogData, WorkerData, WorkerMessage } from './protocol.ts';
 import { CheckpointWriter, verifyReplay } from './replay-check.ts';
-import { DivergenceError, type GroupScheduler, LogFailure } from './scheduler.ts';
+import { type GroupScheduler, LogFailure } from './scheduler.ts';
 import { StageTimer } from './stage-timer.ts';
 import { LogReporter, type StartProgress, StatusObserver } from './status-reporter.ts';
 import { StoreMeter } from './store-meter.ts';
@@ -177,6 +183,8 @@ export class GroupBuilder {
   readonly #sessions = new Map<GroupId, SessionTable>();
   readonly #machines = new Map<GroupId, StateMachine>();
   readonly #gauge: MemoryGauge;
+  readonly #idleBudget = new IdleBudget();
+  readonly #divergences = new Map<GroupId, DivergenceRecord>();
   readonly #stores = new Map<GroupId, StoreMeter>();
   /** Undefined unless the machine has a plain state. */
   #heap: HeapMeter | undefined;
@@ -293,10 +301,13 @@ export class GroupBuilder {
     snapshots?.start();
     const setup = this.#data.machineSetup ?? {};
     const replayFailure = this.#replay(driver, snapshots);
+    status.setDoubt(
+      driver.divergence.isInDoubt || replayFailure instanceof DivergenceError ? DOUBT_UNCONFIRMED : DOUBT_NONE,
+    );
     this.#stores.get(group.groupId)?.measure(driver.appliedWatermark);
     const host = new GroupRunner({
       switcher: new VersionSwitcher(driver, log, setup),
-      reporter: new MachineReporter(driver, snapshots, this.#post),
+      reporter: new MachineReporter(driver, snapshots, this.#post, this.#makeIdleSnapshots(driver)),
       checkpoints: setup.checksReplay === true ? new CheckpointWriter(driver, log) : undefined,
       driver,
       sessions: this.sessionsOf(group.groupId),
@@ -321,23 +332,42 @@ export class GroupBuilder {
   }
 
   /**
-   * Replays the log and compares the reply digests with the checkpoints stored in the WAL. If the machine throws, the
-   * error is returned, so that only this group stops.
+   * Replays the log and compares the results with the checkpoints stored in the WAL. An error that stops only this
+   * group is returned: the machine has thrown, or the replica had diverged and still has the same state.
    */
-  #replay(driver: GroupDriver, snapshots: SnapshotManager | undefined): MachineFailure | undefined {
+  #replay(driver: GroupDriver, snapshots: SnapshotManager | undefined): Error | undefined {
+    const record = this.#openDivergenceRecord(driver);
+    const isAccepted = this.#data.machineSetup?.acceptChangedReplies === true;
+    // The snapshot keeps the next start from replaying those commands and finding the mismatch again.
+    if (isAccepted) snapshots?.request();
     try {
-      // The operator has accepted that the current code may answer logged commands differently, so the reply digests
-      // are not checked. Take a snapshot, so that the next start does not replay those commands and find the mismatch
-      // again.
-      if (this.#data.machineSetup?.acceptChangedReplies === true) snapshots?.request();
-      else verifyReplay(driver, () => this.progress.goOn());
-      return undefined;
+      if (!isAccepted) verifyReplay(driver, () => this.progress.goOn());
+      return record?.resume(isAccepted);
     } catch (error) {
       if (error instanceof MachineFailure) return error;
+      const isChanged = error instanceof SynodError && error.code === 'ERR_SYNOD_REPLAY_DIFFERS';
+      if (isChanged && record?.hasStopped === true) return record.resume(true);
       throw error;
     } finally {
       driver.checkpoints.length = 0;
     }
+  }
+
+  #openDivergenceRecord(driver: GroupDriver): DivergenceRecord | undefined {
+    const { directory } = this.#data.snapshots;
+    if (directory === '') return undefined;
+    const warn = (message: string): void => this.#post({ kind: 'warning', message });
+    const record = new DivergenceRecord(driver, join(directory, `group-${driver.groupId}`), warn);
+    this.#divergences.set(driver.groupId, record);
+    return record;
+  }
+
+  /** Only a user's machine on disk needs idle snapshots, and not if all automatic ones are turned off. */
+  #makeIdleSnapshots(driver: GroupDriver): IdleSnapshots | undefined {
+    const { machineSetup, snapshots } = this.#data;
+    if (machineSetup?.checksReplay !== true || snapshots.everyBytes + snapshots.everyMs === 0) return undefined;
+    const store = this.#stores.get(driver.groupId) as StoreMeter;
+    return new IdleSnapshots(driver, this.#idleBudget, () => store.bytes);
   }
 
   #makeForwarding(driver: GroupDriver): Forwarding {
@@ -439,16 +469,10 @@ export class GroupBuilder {
   #observer(groupId: GroupId, block: SharedArrayBuffer): StatusObserver {
     const status = new StatusWriter(block);
     this.#status.set(groupId, status);
-    return new StatusObserver(
-      status,
-      this.#data.memberCount,
-      this.#data.memberIndex,
-      this.#notifyClient,
-      (member, slot) => {
-        if (member === this.#data.memberIndex) throw new DivergenceError(slot);
-        this.#post({ kind: 'deviates', groupId, memberIndex: member, slot });
-      },
-    );
+    return new StatusObserver(status, this.#notifyClient, (memberIndex, slot) => {
+      if (memberIndex < 0) this.#divergences.get(groupId)?.note('dispute');
+      this.#post({ kind: 'deviates', groupId, memberIndex, slot });
+    });
   }
 
   sessionsOf(groupId: GroupId): SessionTable {
@@ -463,6 +487,7 @@ export class GroupBuilder {
     else if (error instanceof LogFailure) status.setError(GROUP_ERROR_LOG, slot, -1);
     else if (error instanceof ForkError) status.setError(GROUP_ERROR_FORKED, slot, -1);
     else if (error instanceof DivergenceError) {
+      this.#divergences.get(group.groupId)?.note(error.evidence);
       status.setError(GROUP_ERROR_NONDETERMINISTIC, error.slot, this.#data.memberIndex);
     } else status.setError(GROUP_ERROR_INVARIANT, slot, -1);
     const message = error instanceof Error ? `${error.message} ${String(error.cause ?? '')}` : String(error);
@@ -502,6 +527,7 @@ export class GroupBuilder {
       if (!group.isRunning) continue;
       group.reporter?.report(this.#clock.ms);
       group.checkpoints?.write(this.#clock.ms);
+      this.#divergences.get(group.groupId)?.tick(group.snapshots);
     }
   }
 

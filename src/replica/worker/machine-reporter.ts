@@ -1,10 +1,11 @@
 /**
  * Reports to the application thread about a group's state machine: its active version, snapshots that could not capture
- * all of its state, and hashes of its state.
+ * all of its state, and hashes of its state. It also requests the snapshots that spare changed code a replay.
  */
 import { VERSION_ADVICE } from '../../machine/state-image.ts';
 import type { StateHash } from '../apply/state-scanner.ts';
 import type { GroupDriver } from '../group/driver.ts';
+import type { IdleSnapshots } from '../snapshot/idle-snapshots.ts';
 import type { SnapshotManager } from '../snapshot/manager.ts';
 import type { WorkerMessage } from './protocol.ts';
 
@@ -21,12 +22,24 @@ export class MachineReporter {
    */
   #version: number;
   #wasHashable = true;
+  readonly #idle: IdleSnapshots | undefined;
 
-  constructor(driver: GroupDriver, snapshots: SnapshotManager | undefined, post: (message: WorkerMessage) => void) {
+  constructor(
+    driver: GroupDriver,
+    snapshots: SnapshotManager | undefined,
+    post: (message: WorkerMessage) => void,
+    idle?: IdleSnapshots,
+  ) {
+    this.#idle = idle;
     this.#driver = driver;
     this.#snapshots = snapshots;
     this.#post = post;
     this.#version = driver.applier.version.code.beganAsKv === true ? -1 : 0;
+  }
+
+  /** True while the group must be ticked, although it may have quiesced. */
+  get isWaiting(): boolean {
+    return this.#idle?.isPending === true;
   }
 
   /**
@@ -36,6 +49,7 @@ export class MachineReporter {
   report(clockMs: Float64Array): void {
     const { applier, appliedWatermark, groupId } = this.#driver;
     this.reportVersion();
+    if (this.#idle?.isDue(clockMs) === true) this.#snapshots?.requestIdle();
     const failure = applier.takeTimerFailure();
     if (failure !== undefined) this.#post({ kind: 'warning', message: `In shard ${groupId}, ${failure}` });
     const { plainState, scanner } = applier;

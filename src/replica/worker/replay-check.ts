@@ -1,16 +1,20 @@
 /**
- * Detects code that answers logged commands differently than the code that acknowledged them.
+ * Detects code that gives logged commands other results than the code that acknowledged them.
  *
- *   running   every 50 ms: a floor record with the applied watermark and the reply digest (a checkpoint)
+ *   running   every 50 ms: a floor record with the applied watermark and the reply digest (a checkpoint), and with the
+ *             hash of a plain state whenever one was taken
  *   start     the log is replayed up to the last checkpoint before the worker serves anything, and each is compared
  *
- * Earlier releases skip floor records, so the log stays readable for them.
+ * The record's BALLOT field holds the unsigned state hash plus 1, or 0. Earlier releases ignore that field.
  */
 import { SynodError } from '../../base/errors.ts';
-import { M_COMMIT, M_EPOCH, M_KIND, M_SLOT, M_VALUE_CRC } from '../../paxos/message.ts';
+import type { Slot } from '../../base/types.ts';
+import { M_BALLOT, M_COMMIT, M_EPOCH, M_KIND, M_SLOT, M_VALUE_CRC } from '../../paxos/message.ts';
 import { KIND_FLOOR } from '../../storage/wal/format.ts';
 import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../storage/wal/wal.ts';
+import type { Applier } from '../apply/applier.ts';
 import type { GroupDriver } from '../group/driver.ts';
+import type { Checkpoint } from '../group/recovery.ts';
 
 /**
  * The minimum time between two checkpoints, which are WAL records with the digest of all state machine replies so far.
@@ -25,57 +29,108 @@ export class CheckpointWriter {
   readonly #log: Wal;
   readonly #header = new Float64Array(HEADER_FIELDS);
   readonly #dueMs = new Float64Array(1);
+  /** The highest watermark that has a checkpoint. */
+  #watermark: Slot;
 
   constructor(driver: GroupDriver, log: Wal) {
     this.#driver = driver;
     this.#log = log;
     this.#header[M_KIND] = KIND_FLOOR;
     this.#header[HEADER_GROUP] = driver.groupId;
-    this.#header[M_SLOT] = driver.appliedWatermark;
+    this.#watermark = driver.appliedWatermark;
   }
 
-  /**
-   * Appends a WAL record with the digest of all state machine replies so far, if such a checkpoint is due. It writes
-   * nothing while the WAL is full, because the remaining space is reserved for votes.
-   */
+  /** Appends the checkpoints that are due. */
   write(clockMs: Float64Array): void {
-    const { appliedWatermark, applier, replica } = this.#driver;
+    const { appliedWatermark, applier } = this.#driver;
+    if (clockMs[0] < this.#dueMs[0] || applier.isRestoring) return;
+    const { scanner } = applier;
+    if (applier.isComparable) scanner?.hashIfCheap(appliedWatermark, clockMs);
+    if (scanner?.unlogged !== undefined) {
+      this.#append(scanner.unlogged.watermark, (scanner.unlogged.hash >>> 0) + 1, clockMs);
+      scanner.unlogged = undefined;
+    }
+    if (appliedWatermark > this.#watermark) this.#append(appliedWatermark, 0, clockMs);
+  }
+
+  /** Writes nothing while the WAL is full, because the remaining space is reserved for votes. */
+  #append(watermark: Slot, stateField: number, clockMs: Float64Array): void {
+    const { applier, replica } = this.#driver;
     const header = this.#header;
-    if (appliedWatermark === header[M_SLOT] || clockMs[0] < this.#dueMs[0] || applier.isRestoring) return;
+    if (!applier.knowsDigestAt(watermark)) return;
     if (this.#log.isFull || this.#log.device.error() !== 0 || this.#log.stage(0) < 0) return;
     header[M_EPOCH] = replica.state.configuration.epoch;
-    header[M_SLOT] = appliedWatermark;
-    header[M_COMMIT] = appliedWatermark;
-    header[M_VALUE_CRC] = applier.digest;
+    header[M_BALLOT] = stateField;
+    header[M_SLOT] = watermark;
+    header[M_COMMIT] = watermark;
+    header[M_VALUE_CRC] = applier.digestAt(watermark);
     this.#log.append(header);
+    this.#watermark = Math.max(this.#watermark, watermark);
     this.#dueMs[0] = clockMs[0] + INTERVAL_MS;
   }
 }
 
-/**
- * Replays the log at startup, and compares the digest of the state machine's replies with each checkpoint stored in the
- * WAL. Throws ERR_SYNOD_REPLAY_DIFFERS at the first mismatch.
- */
+/** Compares a replay with the checkpoints between the watermarks `from` and `end`. */
+export class ReplayCheck {
+  readonly #shard: number;
+  readonly #remedy: string;
+  readonly #from: Slot;
+  /** The checkpoints that are still ahead, the nearest one last. */
+  readonly #ahead: Checkpoint[];
+  /** Only the last state is compared, because hashing all of them would take long and could add nothing. */
+  readonly #lastHashed: Checkpoint | undefined;
+  #verified: Slot;
+
+  constructor(shard: number, checkpoints: readonly Checkpoint[], from: Slot, end: Slot, remedy: string) {
+    this.#shard = shard;
+    this.#remedy = remedy;
+    this.#from = from;
+    this.#verified = from;
+    this.#ahead = checkpoints
+      .filter(({ watermark }) => watermark > from && watermark <= end)
+      .sort((one, other) => other.watermark - one.watermark);
+    this.#lastHashed = this.#ahead.find(({ stateHash }) => stateHash !== undefined);
+  }
+
+  /** The watermark of the next checkpoint, or undefined after the last one. */
+  get next(): Slot | undefined {
+    return this.#ahead.at(-1)?.watermark;
+  }
+
+  /** Compares `applier`, which has reached `next`, in steps. Throws ERR_SYNOD_REPLAY_DIFFERS. */
+  *compare(applier: Applier): Generator<void> {
+    const watermark = this.next as Slot;
+    while (this.next === watermark) {
+      const checkpoint = this.#ahead.pop() as Checkpoint;
+      if (applier.digest !== (checkpoint.digest | 0))
+        throw this.#differs(`answers commands in slots ${this.#verified} to ${watermark - 1}`, 'differently than');
+      if (checkpoint !== this.#lastHashed || applier.plainState === undefined) continue;
+      if ((yield* applier.plainState.fingerprint()).hash !== checkpoint.stateHash)
+        throw this.#differs(`turns the commands in slots ${this.#from} to ${watermark - 1}`, 'into another state than');
+    }
+    this.#verified = watermark;
+  }
+
+  #differs(what: string, how: string): SynodError {
+    return new SynodError(
+      'ERR_SYNOD_REPLAY_DIFFERS',
+      `This code ${what} of shard ${this.#shard} ${how} the code that acknowledged them. ${this.#remedy}`,
+    );
+  }
+}
+
+const REMEDY =
+  'Start the previous code once, with its machineOptions, time zone, locale and release of Node.js, and close it cleanly, or set acceptChangedReplies to keep the new outcome. If nothing has changed, see "Determinism" in machines.md.';
+
+/** Replays the log at startup, up to its last checkpoint. Throws ERR_SYNOD_REPLAY_DIFFERS at the first mismatch. */
 export function verifyReplay(driver: GroupDriver, onStep: () => void): void {
-  let verified = driver.appliedWatermark;
-  for (const { watermark, digest } of driver.checkpoints) {
-    if (watermark <= verified) continue;
+  const { groupId, checkpoints, appliedWatermark, replica } = driver;
+  const check = new ReplayCheck(groupId, checkpoints, appliedWatermark, replica.commitWatermark, REMEDY);
+  for (let watermark = check.next; watermark !== undefined; watermark = check.next) {
     while (driver.appliedWatermark < watermark) {
       if (driver.applyChosen(Math.min(SLOTS_PER_STEP, watermark - driver.appliedWatermark)) === 0) return;
       onStep();
     }
-    if (driver.applier.digest !== (digest | 0)) {
-      const remedy =
-        'Start the previous code once, with its machineOptions and time zone, and close it cleanly, or set acceptChangedReplies to keep the new outcome.';
-      throw replayDiffers(driver.groupId, verified, watermark, remedy);
-    }
-    verified = watermark;
+    for (const _step of check.compare(driver.applier)) onStep();
   }
-}
-
-export function replayDiffers(shard: number, from: number, end: number, remedy: string): SynodError {
-  return new SynodError(
-    'ERR_SYNOD_REPLAY_DIFFERS',
-    `This code answers commands in slots ${from} to ${end - 1} of shard ${shard} differently than the code that acknowledged them. ${remedy}`,
-  );
 }

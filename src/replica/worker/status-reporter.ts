@@ -5,66 +5,29 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { MEMBERS_MAX } from '../../base/limits.ts';
 import type { MemberIndex, Slot } from '../../base/types.ts';
-import type { MemberSet } from '../../paxos/member-set.ts';
 import { CANDIDATE, LEADER } from '../../paxos/replica-state.ts';
-import { LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../platform/memory/layout.ts';
+import { DOUBT_DISPUTED, DOUBT_NONE, LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../platform/memory/layout.ts';
 import type { StatusWriter } from '../../platform/memory/status-block.ts';
 import { canRestartInProcess } from '../../storage/wal/device-errors.ts';
 import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import type { WorkerMessage } from './protocol.ts';
 import type { LogObserver } from './wal-health.ts';
 
-/**
- * When the reply digests of two replicas differ, a majority must show which of them diverged. Normally another member's
- * next heartbeat settles that. After this many unsettled mismatches, the divergence is reported without naming a
- * replica.
- */
-const DISPUTES_MAX = 8;
-
 export class StatusObserver implements GroupObserver {
   /** Measures the state's memory. It is called after slots were applied, before any of their replies is delivered. */
   measure: ((appliedWatermark: Slot) => void) | undefined;
   readonly #status: StatusWriter;
-  /** The number of voters, and a bit mask of the non-voting members. */
-  #memberCount: number;
-  #standbys = 0;
-  readonly #self: MemberIndex;
   readonly #ringClient: () => void;
   readonly #onDivergence: (member: MemberIndex, slot: Slot) => void;
-  /**
-   * For each member, the applied watermark at which its reply digest first differed from this leader's (`#divergedAt`)
-   * and last matched it (`#agreedAt`). An entry is 0 if that has not happened in this leadership.
-   */
-  readonly #divergedAt = new Float64Array(MEMBERS_MAX);
-  readonly #agreedAt = new Float64Array(MEMBERS_MAX);
-  #blamed = 0;
-  #disputes = 0;
   #elections = 0;
   onFork: (nodeId: number) => void = () => {};
 
-  /**
-   * `onDivergence` is called with the member whose state machine replies have diverged. If at least half of the voters
-   * differ from this replica, it is called with this replica's own index.
-   */
-  constructor(
-    status: StatusWriter,
-    memberCount: number,
-    self: MemberIndex,
-    ringClient: () => void,
-    onDivergence: (member: MemberIndex, slot: Slot) => void,
-  ) {
+  /** `onDivergence` is called with a member that a quorum has contradicted, or with -1 if no quorum settles a difference. */
+  constructor(status: StatusWriter, ringClient: () => void, onDivergence: (member: MemberIndex, slot: Slot) => void) {
     this.#status = status;
-    this.#memberCount = memberCount;
-    this.#self = self;
     this.#ringClient = ringClient;
     this.#onDivergence = onDivergence;
-  }
-
-  onMembers({ members }: MemberSet): void {
-    this.#memberCount = members.filter(({ isVoter }) => isVoter).length;
-    this.#standbys = members.reduce((bits, { place, isVoter }) => (isVoter ? bits : bits | (1 << place)), 0);
   }
 
   onRole(role: number, leadershipSerial: number, leader: MemberIndex): void {
@@ -76,9 +39,6 @@ export class StatusObserver implements GroupObserver {
     status.setLeaderHint(leader);
     if (role === LEADER) status.setLeadership(leadershipSerial);
     status.setRole(role);
-    this.#divergedAt.fill(0);
-    this.#agreedAt.fill(0);
-    this.#blamed = 0;
     this.#ringClient();
   }
 
@@ -97,45 +57,18 @@ export class StatusObserver implements GroupObserver {
     this.#status.setCommands(commands);
   }
 
-  /**
-   * Records whether a member's digest of state machine replies up to `watermark` equals this leader's. After a
-   * mismatch, no replica is reported as diverged until enough voters have answered to show which side is in the
-   * minority.
-   */
-  onDigest(member: MemberIndex, watermark: Slot, isEqual: boolean): void {
-    if (isEqual) this.#agreedAt[member] = watermark;
-    else if (this.#divergedAt[member] === 0) this.#divergedAt[member] = watermark;
-    let deviating = 0;
-    for (let m = 0; m < MEMBERS_MAX; m++) if (this.#divergedAt[m] > 0 && this.#votes(m)) deviating += 1;
-    if (deviating * 2 >= this.#memberCount) this.#blame(this.#self, watermark);
-    else for (let m = 0; m < MEMBERS_MAX; m++) this.#judge(m);
-    // `#disputes` counts digest mismatches that no majority has settled. It is reset only when a diverged member is
-    // identified, not on a leadership change. A leader ignores a mismatching member's responses, so it may lose its
-    // quorum before the count reaches DISPUTES_MAX.
-    if (this.#blamed !== 0) this.#disputes = 0;
-    if (isEqual || ((this.#blamed >>> member) & 1) === 1) return;
-    this.#disputes += 1;
-    // Too few members respond to tell which replica diverged, so report the mismatch with -1 as the member.
-    if (this.#disputes === DISPUTES_MAX) this.#onDivergence(-1, this.#divergedAt[member]);
+  onOutvoted(member: MemberIndex, watermark: Slot): void {
+    this.#onDivergence(member, watermark);
   }
 
-  #judge(member: MemberIndex): void {
-    const slot = this.#divergedAt[member];
-    if (slot === 0) return;
-    let agreeing = 1;
-    for (let m = 0; m < MEMBERS_MAX; m++) if (this.#agreedAt[m] >= slot && this.#votes(m)) agreeing += 1;
-    if (agreeing * 2 > this.#memberCount) this.#blame(member, slot);
+  onDispute(watermark: Slot): void {
+    this.#status.setDoubt(DOUBT_DISPUTED);
+    this.#ringClient();
+    this.#onDivergence(-1, watermark);
   }
 
-  #votes(member: MemberIndex): boolean {
-    return ((this.#standbys >>> member) & 1) === 0;
-  }
-
-  #blame(member: MemberIndex, slot: Slot): void {
-    const bit = 1 << member;
-    if ((this.#blamed & bit) !== 0) return;
-    this.#blamed |= bit;
-    this.#onDivergence(member, slot);
+  onConfirmed(): void {
+    if (this.#status.setDoubt(DOUBT_NONE)) this.#ringClient();
   }
 }
 

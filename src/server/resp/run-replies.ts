@@ -95,7 +95,8 @@ export class RunReplies {
 export function encodeError(error: unknown): Buffer {
   const code = error instanceof SynodError || error instanceof AccessDenied ? error.code : 'ERR_SYNOD_INVARIANT';
   const message = (error instanceof Error ? error.message : String(error)).slice(0, MESSAGE_LENGTH_MAX);
-  return Buffer.from(JSON.stringify({ code, message } satisfies WireError));
+  const retryable = code === 'ERR_SYNOD_NONDETERMINISTIC' && (error as SynodError).retryable;
+  return Buffer.from(JSON.stringify({ code, message, ...(retryable && { retryable }) } satisfies WireError));
 }
 
 /**

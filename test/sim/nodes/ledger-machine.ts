@@ -79,6 +79,7 @@ const plain = () =>
     ...{ name, version, init: () => new Map() },
     apply(accounts, command, context) {
       accounts.set(command.key, applied(accounts.get(command.key), command, context));
+      if (release.defect === 'changed state') accounts.set('~', accounts.get(command.key) as Account);
       return accounts.get(command.key) as Account;
     },
     onTimer(accounts, timer, context) {

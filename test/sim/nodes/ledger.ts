@@ -2,12 +2,15 @@
 
 export const MACHINE_KINDS = ['store', 'plain', 'raw'] as const;
 export const VERSIONS = [1, 2, 3, 4, 5];
-const DEFECTS = ['none', 'failing migration', 'changed rules'] as const;
+const DEFECTS = ['none', 'failing migration', 'changed rules', 'changed state'] as const;
 
 export interface Release {
   kind: (typeof MACHINE_KINDS)[number];
   version: number;
-  /** With `changed rules`, commands give other results although the version is the same. */
+  /**
+   * With `changed rules`, commands give other results although the version is the same. With `changed state`, a plain
+   * ledger gives the same replies but also keeps an account that no client sees.
+   */
   defect: (typeof DEFECTS)[number];
 }
 

@@ -16,6 +16,7 @@ import { RECORD_ALIGNMENT } from '../../../src/platform/memory/layout.ts';
 import { Applier } from '../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';
 import { GroupDriver } from '../../../src/replica/group/driver.ts';
+import { suspects } from './bad-deployment.ts';
 import type { Operator } from './operator.ts';
 
 /** The states are compared every `SLOTS_MIN` slots while an image has at most `SMALL_IMAGE_BYTES`. */
@@ -139,7 +140,7 @@ export class ReplicaOracle {
     const { world } = this.#operator.around;
     const host = this.#operator.members.find(({ process }) => process === world.current.process);
     const replica = this.#replica(applier);
-    if (host === undefined || world.current.isDead) {
+    if (host === undefined || suspects.has(host) || world.current.isDead) {
       replica.copy = undefined;
       return;
     }

@@ -19,7 +19,15 @@ async function rolloutOf(settings = {}) {
   const others = [1, 3];
   const ignore = (): void => {};
   const rollout = new MachineRollout(deployment, {
-    ...{ shards: 1, localIds: [2], others: () => others, departing: () => [], epoch: () => 1, workers: () => [] },
+    ...{
+      shards: 1,
+      localIds: [2],
+      others: () => others,
+      departing: () => [],
+      standbys: () => [],
+      epoch: () => 1,
+      workers: () => [],
+    },
     ...{ isEmpty: () => false, send: ignore },
     ...{ stop: ignore, announce: ignore, warn: ignore, reportDivergence: ignore },
   });

@@ -165,10 +165,10 @@ test('rejections and warnings of the transport become warnings of the node', () 
     assert.match(warnings[2], /node 10/);
   }));
 
-test('the node stops a shard whose local replica has diverged', () =>
+test('the node leaves it to a diverged local replica to stop', () =>
   run(async ({ node, posted }) => {
     node.onWorkerMessage({} as never, { kind: 'deviates', groupId: 1, memberIndex: 1, slot: 5 });
-    assert.equal(posted, [{ kind: 'deviates', groupId: 1, slot: 5 }]);
+    assert.equal(posted, []);
   }));
 
 test('calls to a shard that has stopped on this node are rejected with the reason', () =>

@@ -37,7 +37,12 @@ function make() {
   index.set(4, appendVote(log, 4, VALUE));
   const { replica } = new DriverKit(0, 3).driver;
   const history = { trailerBytes: () => 0, stamp: () => {} };
-  const applied = { replica, history, appliedWatermark: 9, applier: { digest: -5 } } as unknown as Applied;
+  const applied = {
+    replica,
+    history,
+    appliedWatermark: 9,
+    applier: { knowsDigestAt: () => false, digest: -5 },
+  } as unknown as Applied;
   const sender = new FrameSender(GROUP, transport, portableBulk, index, applied);
   sender.attachLog(log);
   const send = (kind: number, fields: Record<number, number> = {}): void => {

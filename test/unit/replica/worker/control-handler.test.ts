@@ -8,11 +8,11 @@ import { LANE_WRITES, REPLY_OK, REPLY_QUERY_FAILED } from '../../../../src/platf
 import { createRing } from '../../../../src/platform/memory/ring.ts';
 import { Applier } from '../../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
+import { DivergenceError } from '../../../../src/replica/group/divergence-guard.ts';
 import type { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
 import type { BuiltWorker } from '../../../../src/replica/worker/build.ts';
 import { ControlHandler } from '../../../../src/replica/worker/control-handler.ts';
 import type { ControlMessage, WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
-import { DivergenceError } from '../../../../src/replica/worker/scheduler.ts';
 import { ListMachine } from '../../../support/lane-kit.ts';
 
 /** Answers a query with its bytes, twice. */

@@ -12,9 +12,10 @@ import {
 } from '../../../../src/platform/memory/layout.ts';
 import { createRing, RingConsumer } from '../../../../src/platform/memory/ring.ts';
 import { MachineFailure } from '../../../../src/replica/apply/applier.ts';
+import { DivergenceError } from '../../../../src/replica/group/divergence-guard.ts';
 import { buildWorker } from '../../../../src/replica/worker/build.ts';
 import type { HostedLog } from '../../../../src/replica/worker/protocol.ts';
-import { DivergenceError, LogFailure } from '../../../../src/replica/worker/scheduler.ts';
+import { LogFailure } from '../../../../src/replica/worker/scheduler.ts';
 import { birth, built, GROUP, lead, settle } from '../../../support/built-worker.ts';
 
 const test = suite('replica/worker/group-builder');

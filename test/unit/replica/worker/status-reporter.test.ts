@@ -1,20 +1,23 @@
-/** What the coordinator sees, and who is blamed for deviating replies. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { firstMembers } from '../../../../src/paxos/member-set.ts';
 import { CANDIDATE, LEADER } from '../../../../src/paxos/replica-state.ts';
-import { LOG_FAILED, LOG_FULL, LOG_HEALTHY, LOG_SLOW } from '../../../../src/platform/memory/layout.ts';
+import {
+  DOUBT_DISPUTED,
+  DOUBT_NONE,
+  LOG_FAILED,
+  LOG_FULL,
+  LOG_HEALTHY,
+  LOG_SLOW,
+} from '../../../../src/platform/memory/layout.ts';
 import { createStatusBlock, StatusReader, StatusWriter } from '../../../../src/platform/memory/status-block.ts';
 import { LogReporter, StartProgress, StatusObserver } from '../../../../src/replica/worker/status-reporter.ts';
 
-function make(members = 3) {
+function make() {
   const block = createStatusBlock();
   const blamed: [number, number][] = [];
   let rung = 0;
   const observer = new StatusObserver(
     new StatusWriter(block),
-    members,
-    0,
     () => {
       rung += 1;
     },
@@ -40,41 +43,13 @@ test('watermarks and commands are shown', () => {
   assert.equal([reader.sampleApplied(), reader.sampledDigest], [4, 99]);
 });
 
-test('a mismatch that no third member settles is reported once, without blaming a member', () => {
-  const { observer, blamed } = make();
-  for (let slot = 10; slot < 40; slot++) observer.onDigest(2, slot, false);
-  assert.equal(blamed, [[-1, 10]]);
-});
-
-test('one diverging member of three is blamed once another agrees past that slot', () => {
-  const { observer, blamed } = make();
-  observer.onDigest(2, 10, false);
-  observer.onDigest(1, 9, true);
-  assert.equal(blamed, []);
-  observer.onDigest(1, 10, true);
-  observer.onDigest(2, 20, false);
-  assert.equal(blamed, [[2, 10]]);
-});
-
-test('if most other members differ, this replica is the one that diverged', () => {
-  const { observer, blamed } = make();
-  observer.onDigest(1, 10, false);
-  observer.onDigest(2, 11, false);
-  assert.equal(blamed, [[0, 11]]);
-});
-
-test('a standby never outvotes the voters, and is blamed if it differs from them', () => {
-  const { observer, blamed } = make(1);
-  const { members } = firstMembers([1, 2].map((id) => ({ id, host: 'h', port: id })));
-  observer.onMembers({ epoch: 2, removed: [], members: members.map((one) => ({ ...one, isVoter: one.id === 1 })) });
-  observer.onDigest(1, 10, false);
-  assert.equal(blamed, [[1, 10]]);
-});
-
-test('no member is blamed if all agree', () => {
-  const { observer, blamed } = make(5);
-  for (let m = 1; m < 5; m++) observer.onDigest(m, 10, true);
-  assert.equal(blamed, []);
+test('a dispute is reported without naming a member, and shown until a quorum agrees', () => {
+  const { observer, reader, blamed, rung } = make();
+  observer.onDispute(10);
+  assert.equal([reader.doubt, blamed, rung()], [DOUBT_DISPUTED, [[-1, 10]], 1]);
+  observer.onOutvoted(2, 10);
+  observer.onConfirmed();
+  assert.equal([reader.doubt, blamed.at(-1), rung()], [DOUBT_NONE, [2, 10], 2]);
 });
 
 // What status and operator hear of a log.

@@ -1,0 +1,27 @@
+/** A machine that adds up numbers. The query of this module's URL selects its kind, and a factor that changes its rules. */
+import { defineMachine } from '../../../src/machine/define-machine.ts';
+
+const query = new URL(import.meta.url).searchParams;
+const factor = Number(query.get('factor'));
+const identity = { name: 'sum', version: 1 };
+
+/** Replies nothing, so that only the state shows the factor. */
+const plain = () =>
+  defineMachine<number, null, number | undefined, { sum: number }>({
+    ...{ ...identity, init: () => ({ sum: 0 }) },
+    apply(state, amount) {
+      state.sum += amount * factor;
+      return undefined;
+    },
+    query: (state) => state.sum,
+  });
+
+const storeBacked = () =>
+  defineMachine<number, null, number | undefined>({
+    ...{ ...identity, state: 'store' },
+    apply: (state, amount) => void state.put('sum', (state.get<number>('sum') ?? 0) + amount * factor),
+    query: (state) => state.get<number>('sum') ?? 0,
+  });
+
+// biome-ignore lint/style/noDefaultExport: reason: Synod loads a machine from the default export
+export default query.get('kind') === 'plain' ? plain() : storeBacked();
