@@ -7,7 +7,15 @@ export function headlineTable(rows: readonly Row[]): string[] {
   const own = rows.filter(({ suite }) => suite === HEADLINE);
   if (own.length === 0) return [];
   const others = [{ key: 'base', title: 'base build' }, ...PEERS].filter(({ key }) => has(own, `${key}Times`));
-  const head = ['', 'per second', 'median', '99th pct', 'spread', ...others.map(({ title }) => `vs ${title}`), 'also'];
+  const head = [
+    '',
+    'per second',
+    'median',
+    '99th pct',
+    'spread',
+    ...others.map(({ title }) => `vs ${title}`),
+    'vs a baseline',
+  ];
   const body = own.flatMap((row, index) => {
     const heading = row['setup'] === own[index - 1]?.['setup'] ? [] : [String(row['setup'])];
     const title = `  ${String(row['title'])}`;

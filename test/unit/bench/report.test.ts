@@ -32,7 +32,7 @@ test('the table has a column for a peer that ran, a note for one that did not, a
     row({ ok: false, error: 'no disk' }),
   ]);
   assert.equal(lines.slice(1, 6), [
-    '       per second  median  99th pct  spread  vs C raft  also',
+    '       per second  median  99th pct  spread  vs C raft  vs a baseline',
     'One process',
     '  put       1,000  552 µs   1.23 ms   ± 4 %     3.46 ×  0.50 × the bare disk',
     '  put   1,410,000  552 µs   1.23 ms   ± 4 %     3.46 ×  0.50 × the bare disk',
