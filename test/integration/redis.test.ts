@@ -146,4 +146,20 @@ test("the store's first write to a shard can read its expiry date back", async (
   }
 });
 
+test('a clean stop lets running scripts commit', async () => {
+  const { nodes, clients, close } = await openNodes(1);
+  try {
+    const count = "return redis.call('INCR', KEYS[1])";
+    await clients[0].eval(count, 1, 'n');
+    const requests = () => /^synod_resp_requests_total (\d+)/m.exec(nodes[0].clientMetrics())?.[1];
+    const before = requests();
+    const call = clients[0].eval(`for i = 1, 2e6 do end ${count}`, 1, 'n');
+    while (requests() === before) await new Promise(setImmediate);
+    await nodes[0].close();
+    assert.is(await call, 2);
+  } finally {
+    await close();
+  }
+});
+
 test.run();
