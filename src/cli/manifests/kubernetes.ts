@@ -213,6 +213,8 @@ function containerOf(deployment: Deployment): Container {
       { name: 'client', containerPort: CLIENT_PORT },
       { name: 'monitor', containerPort: MONITOR_PORT },
     ],
+    // The node answers /healthz while it reads its log, however long that takes. The hour is for the steps before that.
+    startupProbe: probe('/healthz', { failureThreshold: 720 }),
     // A pod without a quorum fails the readiness probe but passes the liveness probe, because restarting it would not
     // bring the other nodes back.
     readinessProbe: probe('/readyz', { failureThreshold: 2 }),

@@ -51,4 +51,11 @@ test('pods have a seccomp profile and use a locally built image', () => {
   assert.match(file, 'imagePullPolicy: IfNotPresent');
 });
 
+test('no probe that restarts a pod depends on its readiness, and the first answer may take an hour', () => {
+  const file = kubernetesFile({ name: 'orders', nodes: 3, shards: 8, image: 'synod:1', storage: '5Gi' });
+  const [{ startupProbe, livenessProbe }] = parseAllDocuments(file)[3].toJS().spec.template.spec.containers;
+  for (const { httpGet } of [startupProbe, livenessProbe]) assert.equal(httpGet, { path: '/healthz', port: 'monitor' });
+  assert.is(startupProbe.periodSeconds * startupProbe.failureThreshold, 3600);
+});
+
 test.run();
