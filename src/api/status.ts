@@ -102,6 +102,8 @@ export interface ShardStatus {
   error: string | undefined;
   /** Present if the replicas have different plain states, although none of them has stopped. */
   divergence?: string;
+  /** Present while a running replica ignores another member, because their logs differ. */
+  isForked?: boolean;
   /** Why the shard currently rejects commands, although it serves reads. */
   refusal: string | undefined;
   replicas: ReplicaStatus[];
@@ -216,6 +218,8 @@ export interface NodeShardStatus extends Omit<ReplicaStatus, 'replica' | 'error'
   error: string | undefined;
   /** Present if the replicas have different plain states, although none of them has stopped. */
   divergence?: string;
+  /** Present while a running replica ignores another member, because their logs differ. */
+  isForked?: boolean;
   /** Why this node currently rejects the shard's commands, although it serves reads. */
   refusal: string | undefined;
 }

@@ -54,7 +54,7 @@ export function describeCluster(parts: StatusParts, shards: number): ClusterStat
       leader: router.leaderOf(shard),
       preferred: preferredMember(shard, topology),
       error: router.failureOf(shard)?.message,
-      ...divergenceOf(parts, shard),
+      ...mismatchesOf(parts, shard),
       refusal: router.describeRefusal(shard),
       replicas: topology.hosted.map((replica) => describeReplica(router.statusOf(shard, replica), replica)),
     })),
@@ -81,7 +81,7 @@ export function describeNode(
         leader: nodeIds[router.leaderOf(shard)] ?? 0,
         preferred: nodeIds[preferredMember(shard, topology)] ?? 0,
         error: router.failureOf(shard)?.message,
-        ...divergenceOf(parts, shard),
+        ...mismatchesOf(parts, shard),
         refusal: router.describeRefusal(shard),
         ...status,
       };
@@ -90,9 +90,13 @@ export function describeNode(
   };
 }
 
-function divergenceOf({ states }: StatusParts, shard: number): { divergence?: string } {
+function mismatchesOf(
+  { states, topology, router }: StatusParts,
+  shard: number,
+): { divergence?: string; isForked?: boolean } {
   const divergence = states?.describe(shard);
-  return divergence === undefined ? {} : { divergence };
+  const isForked = topology.hosted.some((_, replica) => router.statusOf(shard, replica).isForked);
+  return { ...(divergence !== undefined && { divergence }), ...(isForked && { isForked }) };
 }
 
 export function describeLinks({ nodeIds, hosted }: Topology, linkStatus: SharedArrayBuffer): LinkStatus[] {

@@ -315,6 +315,8 @@ export const DOUBT_NONE = 0;
 export const DOUBT_UNCONFIRMED = 1;
 /** The replica has waited in vain for a quorum that agrees with its replies. */
 export const DOUBT_DISPUTED = 2;
+/** 1 while the replica ignores a member whose log differs from its own. */
+export const STATUS_FORKED_WORD = 28;
 /**
  * The index of a flag in a group's status block. A client that watches keys sets the flag to 1 and waits on it. When
  * the worker next applies a slot, it clears the flag and wakes the waiting clients.

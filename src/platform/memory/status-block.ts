@@ -31,6 +31,7 @@ import {
   STATUS_FAILURE_WORD,
   STATUS_FLUSH_US_WORD,
   STATUS_FLUSHES_WORD,
+  STATUS_FORKED_WORD,
   STATUS_HEAP_BYTES_WORD,
   STATUS_KEYS_WORD,
   STATUS_LEADER_COMMIT_WORD,
@@ -159,6 +160,10 @@ export class StatusWriter {
     return Atomics.exchange(this.words, STATUS_STATE_FULL_WORD, word) !== word;
   }
 
+  setForked(isForked: boolean): void {
+    Atomics.store(this.words, STATUS_FORKED_WORD, isForked ? 1 : 0);
+  }
+
   /** Sets one of the DOUBT_* constants. Returns true if the value changed. */
   setDoubt(doubt: number): boolean {
     return Atomics.exchange(this.words, STATUS_DOUBT_WORD, doubt) !== doubt;
@@ -220,6 +225,7 @@ export class StatusWriter {
   clear(): void {
     Atomics.store(this.words, STATUS_LOG_STATE_WORD, LOG_HEALTHY);
     Atomics.store(this.words, STATUS_ERROR_WORD, 0);
+    Atomics.store(this.words, STATUS_FORKED_WORD, 0);
     Atomics.store(this.words, STATUS_LEADER_HINT_WORD, 0);
     Atomics.store(this.words, STATUS_ROLE_WORD, ROLE_STARTING);
   }
@@ -247,6 +253,11 @@ export class StatusReader {
 
   get isStateFull(): boolean {
     return Atomics.load(this.words, STATUS_STATE_FULL_WORD) === 1;
+  }
+
+  /** True while the replica runs, and ignores a member whose log differs from its own. */
+  get isForked(): boolean {
+    return Atomics.load(this.words, STATUS_FORKED_WORD) === 1 && this.error === 0;
   }
 
   get keys(): number {

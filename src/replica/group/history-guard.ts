@@ -117,6 +117,17 @@ export class HistoryGuard {
     this.#chain = ports.chain;
   }
 
+  /**
+   * Returns true while some member's log is known to differ. Call it once per tick. It keeps the group from quiescing
+   * meanwhile, so that the end of the mismatch is reported too.
+   */
+  checkMismatch(): boolean {
+    if (this.#differing === 0) return false;
+    this.#ports.replica.quiescence.recordActivity();
+    this.#expire();
+    return this.#differing !== 0;
+  }
+
   /** Returns the space that a frame of this kind needs after its header for `stamp`. */
   trailerBytes(kind: number): number {
     return ((TRAILER_KINDS >>> kind) & 1) === 1 && this.#chain.end > 0 ? TRAILER_BYTES : 0;

@@ -536,6 +536,7 @@ export class GroupBuilder {
     if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
     if ((this.#stores.get(groupId) as StoreMeter).tick()) snapshots?.request();
     if (status.setStateFull(isStateFull(this.#machines.get(groupId) as StateMachine))) this.#notifyClient();
+    if (isRunning) status.setForked(driver.history.checkMismatch());
     const { leaderHint } = driver.replica.state;
     if (status.leaderHint !== leaderHint) {
       status.setLeaderHint(leaderHint);

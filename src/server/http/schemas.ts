@@ -28,7 +28,7 @@ const REPLICA = {
   snapshot: ref('SnapshotStatus'),
 };
 const SHARD = each('shard leader preferred', INTEGER);
-const SHARD_PROBLEMS = each('error divergence refusal', STRING);
+const SHARD_PROBLEMS = { ...each('error divergence refusal', STRING), isForked: BOOLEAN };
 const MEMORY = { ...each('usedBytes limitBytes', INTEGER), isFull: BOOLEAN };
 const ENGINE = {
   durability: STRING,

@@ -17,6 +17,7 @@ interface Condition {
 }
 
 const FORK_ADVICE = 'Follow "The histories differ" in recovery.md.';
+const DIVERGENCE_ADVICE = 'Follow "Replicas have diverged" in recovery.md.';
 
 const CONDITIONS: readonly Condition[] = [
   {
@@ -32,12 +33,12 @@ const CONDITIONS: readonly Condition[] = [
   {
     holds: ({ fault }) => fault === 'diverged',
     verbs: ['has diverged', 'have diverged'],
-    advice: 'The state machine is not deterministic, or a state is damaged. The error of the shard has the remedy.',
+    advice: DIVERGENCE_ADVICE,
   },
   {
     holds: ({ mismatch }) => mismatch === 'state',
     verbs: ['reports that the states have diverged', 'report that the states have diverged'],
-    advice: 'The state machine is not deterministic, or a state is damaged. The log has the remedy.',
+    advice: DIVERGENCE_ADVICE,
   },
   {
     holds: ({ fault, log }) => fault === 'stopped' && log !== 'failed',

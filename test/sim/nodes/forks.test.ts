@@ -150,6 +150,29 @@ scripted('a fork that no stamp reveals is found across snapshots, and the majori
 const accept = (host: Host, without?: number[]) => host.tool(() => acceptDirectory(DIRECTORY, { without }));
 const isExcluded = ({ disk }: Host): boolean => disk.find(`${DIRECTORY}/given-up.json`) !== undefined;
 
+scripted('every member names a fork in its headline, and none does after the repair', async (operator) => {
+  const hosts = await fork(operator, 3, 3);
+  const [one, two] = hosts;
+  const expectHeadlines = async (pattern: RegExp): Promise<void> => {
+    for (const host of hosts)
+      await operator.until(`node ${host.id} says ${pattern}`, async () => {
+        const overview = (await host.execute(() => host.node?.assess?.())) as { title: string } | undefined;
+        return pattern.test(overview?.title ?? '');
+      });
+  };
+  two.start();
+  await operator.until('a running member shows the mismatch', () =>
+    hosts.some(({ node }) => node?.status().shards[0].isForked),
+  );
+  await expectForked(operator, two);
+  await expectHeadlines(new RegExp(`node ${two.id} has stopped because the histories differ`));
+  await close(one, two);
+  await accept(one, [2]);
+  one.start();
+  await operator.rejoin(two);
+  await expectHeadlines(/^Serving$/);
+});
+
 scripted('the runbook for differing histories restores service', async (operator) => {
   const [one, two, three] = await fork(operator, 3, 3);
   two.start();
