@@ -52,6 +52,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     env: { SYNOD_TEST_SHARDS: '16384', MALLOC_MMAP_MAX_: '1000000' },
   },
   installed: { summary: 'installs the package as users do', command: ['platforms/installed/main.js'] },
+  examples: {
+    summary: "runs the manual's examples uncompiled on Node.js 24 and 26",
+    command: ['platforms/installed/examples.js'],
+  },
   git: { summary: 'installs from a git URL with npm, pnpm and Yarn', command: ['platforms/installed/from-git.js'] },
   ecosystem: {
     summary: 'runs the adapters against the libraries that they serve',

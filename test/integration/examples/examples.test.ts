@@ -5,13 +5,14 @@
 import { once } from 'node:events';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { type Cluster, json, kv } from 'synod';
+import { type Cluster, json, kv, openCluster } from 'synod';
 import { openTestCluster, type TimeMachine } from 'synod/testing';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HttpServer } from '../../../src/server/http/server.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { effort } from '../../support/effort.ts';
+import { MachineModules } from '../../support/machine-modules.ts';
 import { Manual } from './manual.ts';
 
 const NODES = 'http://10.0.0.1:7201,http://10.0.0.2:7201';
@@ -106,7 +107,7 @@ test('the transfer example moves money exactly once', async () => {
 });
 
 test("a machine of one's own, its test, and its clients", async () => {
-  const machine = await manual.save('ledger.js', manual.text('Plain state'));
+  const machine = await manual.save('ledger', manual.text('Plain state'));
   await manual.run('Plain state 2');
   await manual.run('Testing a machine');
   await using bank = await openTestCluster({ machine });
@@ -116,10 +117,47 @@ test("a machine of one's own, its test, and its clients", async () => {
   try {
     await manual.run('Remote callers', {}, { [NODES]: endpoint.url });
     await manual.run('Machine sessions', {}, { [NODES]: endpoint.url });
+    const imports = "import { openClient } from 'synod/client';\nimport machine from './ledger.ts';";
+    const disposing = `${imports}\nawait using bank = openClient({ url: '${endpoint.url}', machine });`;
+    await import(await manual.save('disposing', disposing));
     assert.equal(await bank.read('bank', 'bob' as never), { ok: true, balance: 20 });
   } finally {
     await endpoint.close(10);
   }
+});
+
+test('the fast ledger keeps its rules and its balances, and allocates nothing per transfer', async () => {
+  const step = 'Step 3: a raw machine and lanes';
+  const machine = await manual.save('fast-ledger', manual.text(step));
+  const { sendTransfers } = await import(await manual.save('send-transfers', manual.text(`${step} 2`)));
+  await manual.run(`${step} 3`);
+  using files = new MachineModules();
+  const open = () => openCluster({ directory: files.data, durability: 'fs', replicas: 1, shards: 1, machine });
+  const query = (account: number) => new Uint8Array(Int32Array.of(account).buffer);
+  {
+    await using bank = await open();
+    const lane = bank.lane('bank');
+    const [made, refused] = [Int32Array.of(0, 1, 30, 1, 99_999, 20), Int32Array.of(1, 2, 11, 1, 2, -1, 0, 100_000, 1)];
+    assert.equal([await sendTransfers(lane, made), await sendTransfers(lane, refused)], [2, 0]);
+    assert.equal([...(await bank.propose('bank', Uint8Array.of(1)))], [2]);
+    const many = Int32Array.from({ length: 3 * 200_000 }, (_, i) => [0, 5, 1][i % 3]);
+    // V8 optimizes the worker's code at its own pace, and unoptimized code allocates.
+    let bytesPerCommand = Number.POSITIVE_INFINITY;
+    for (let round = 0; round < 20 && bytesPerCommand >= 8; round++) {
+      await bank.measureAllocation('start');
+      assert.is(await sendTransfers(lane, many), 200_000);
+      const [{ bytes, commands }] = await bank.measureAllocation('stop');
+      bytesPerCommand = bytes / commands;
+    }
+    assert.ok(bytesPerCommand < 8, `${bytesPerCommand} bytes per command, and the smallest object has 16`);
+  }
+  await using bank = await open();
+  const balances = await Promise.all([1, 2, 99_999].map((account) => bank.read('bank', query(account))));
+  assert.equal(
+    balances.map((reply) => Buffer.from(reply).readDoubleLE()),
+    [10, 0, 20],
+  );
+  assert.is(await codeOf(bank.read('bank', query(-1))), 'ERR_SYNOD_MACHINE_FAILED');
 });
 
 test('the tracing example times calls', async () => {

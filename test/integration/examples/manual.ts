@@ -1,4 +1,7 @@
-/** The TypeScript blocks of the manual as modules of a project that has Synod installed. */
+/**
+ * The TypeScript blocks of the manual as modules of a project that has Synod installed. Node.js 24 and later run them as
+ * they are written. For an earlier release they are compiled.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +12,8 @@ import { transform } from 'esbuild';
 import * as assert from 'uvu/assert';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
-const PAGES = ['store', 'recipes', 'machines', 'using', 'client'];
+const PAGES = ['store', 'recipes', 'machines', 'machine-speed', 'using', 'client'];
+const RUNS_UNCOMPILED = Number.parseInt(process.versions.node, 10) >= 24;
 /** The names that the examples expect the surrounding application to define. */
 const AROUND = `
 declare const cluster: import('synod').Cluster, signal: AbortSignal, index: Map<string, string>;
@@ -53,9 +57,11 @@ export class Manual {
     return text;
   }
 
-  async save(file: string, text: string): Promise<string> {
-    const path = join(this.#home, file);
-    writeFileSync(path, (await transform(text, { loader: 'ts', target: 'node20' })).code);
+  /** Writes a module whose name, without an extension, is `name`. Returns its URL. */
+  async save(name: string, text: string): Promise<string> {
+    const path = join(this.#home, `${name}.${RUNS_UNCOMPILED ? 'ts' : 'js'}`);
+    const compile = () => transform(text.replaceAll(".ts'", ".js'"), { loader: 'ts', target: 'node20' });
+    writeFileSync(path, RUNS_UNCOMPILED ? text : (await compile()).code);
     return pathToFileURL(path).href;
   }
 
@@ -74,7 +80,7 @@ export class Manual {
     this.#runs += 1;
     const run = `example${this.#runs}`;
     Reflect.set(globalThis, run, scope);
-    const url = await this.save(`${run}.js`, `const { ${Object.keys(scope)} } = ${run};\n${text}`);
+    const url = await this.save(run, `const { ${Object.keys(scope)} } = ${run};\n${text}`);
     const exports = await import(url).finally(() => Reflect.deleteProperty(globalThis, run));
     const expected = [...text.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => line);
     assert.equal(printed, expected, name);
@@ -87,13 +93,17 @@ export class Manual {
     const compilerOptions = {
       strict: true,
       noEmit: true,
+      allowImportingTsExtensions: true,
       skipLibCheck: true,
       module: 'nodenext',
       lib: ['esnext'],
       types: ['node'],
       typeRoots,
     };
-    files.push(['around.d.ts', AROUND], ['tsconfig.json', JSON.stringify({ compilerOptions, include: ['*.ts'] })]);
+    files.push(
+      ['around.d.ts', AROUND],
+      ['tsconfig.json', JSON.stringify({ compilerOptions, files: files.map(([file]) => file).concat('around.d.ts') })],
+    );
     for (const [file, text] of files) writeFileSync(join(this.#home, file), text);
     const { status, stdout } = spawnSync(join(ROOT, 'node_modules/.bin/tsc'), { cwd: this.#home, encoding: 'utf8' });
     assert.is(status, 0, stdout);

@@ -65,6 +65,13 @@ export function install(folder: string, ...packages: string[]): void {
   run(folder, 'npm', 'install', '--no-audit', '--no-fund', ...packages);
 }
 
+/** Installs a release of Node.js into a new project folder, and returns the path of its binary. */
+export function installNode(folder: string, release: string): string {
+  const system = `node-${process.platform}-${process.arch}`;
+  install(folder, `${system}@${release}`);
+  return join(folder, 'node_modules', system, 'bin', 'node');
+}
+
 export function readmeExample(): string {
   return /```js\n(\/\/ example\.mjs\n[^`]+)```/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))?.[1] ?? '';
 }

@@ -7,7 +7,7 @@ import * as assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { useFrameworks } from './frameworks.ts';
-import { install, manual, pack, readmeExample, run, Steps, webpackSettings, withFolder } from './kit.ts';
+import { install, installNode, manual, pack, readmeExample, run, Steps, webpackSettings, withFolder } from './kit.ts';
 import { validateManifests } from './schemas.ts';
 
 const RELEASES = ['20', '22', '24', 'latest'];
@@ -83,9 +83,7 @@ function lint(steps: Steps, folder: string, tarball: string): void {
 }
 
 function runOn(steps: Steps, folder: string, app: string, release: string): void {
-  const system = `node-${process.platform}-${process.arch}`;
-  install(folder, `${system}@${release}`);
-  const node = join(folder, 'node_modules', system, 'bin', 'node');
+  const node = installNode(folder, release);
   const version = run(app, node, '--version').trim();
   steps.check(`Node.js ${version}: import, require, and without the addon`, () => {
     assert.equal(run(app, node, 'app.mjs'), 'hello\n');

@@ -33,6 +33,37 @@ test('references that a library takes in a thread of Synod follow the command', 
   assert.equal(globalsNow(), before);
 });
 
+// biome-ignore lint/suspicious/noExplicitAny: reason: the types of Node.js 20 do not have Temporal
+const { Temporal } = globalThis as { Temporal?: any };
+
+// `npm run verify -- examples` runs this on Node.js 26.
+(Temporal === undefined ? test.skip : test)("Temporal.Now follows the command's clock and the machine's zone", () => {
+  const { instant } = Temporal.Now;
+  const uninstall = installEnvironment('Pacific/Chatham');
+  try {
+    const { Now } = Temporal;
+    assert.ok(Now.instant().epochMilliseconds > 1e12);
+    Object.assign(deterministicSources(), { nowMs: Date.UTC(2001, 5, 1, 12), random: () => 0.25 });
+    const seen = [
+      Now.instant(),
+      Now.zonedDateTimeISO(),
+      Now.plainDateTimeISO('UTC'),
+      Now.plainDateISO(),
+      Now.plainTimeISO(),
+    ];
+    assert.equal(seen.map(String), [
+      '2001-06-01T12:00:00Z',
+      '2001-06-02T00:45:00+12:45[Pacific/Chatham]',
+      '2001-06-01T12:00:00',
+      '2001-06-02',
+      '00:45:00',
+    ]);
+  } finally {
+    uninstall();
+  }
+  assert.is(Temporal.Now.instant, instant);
+});
+
 function inProcessZone<Result>(zone: string, work: () => Result): Result {
   const before = process.env['TZ'];
   process.env['TZ'] = zone;
