@@ -1,4 +1,5 @@
 /** What a cluster or node knows about the servers in front of it. They are closed together with their owner. */
+import type { Overview } from './overview.ts';
 
 /** A node's listeners for clients. */
 export interface NodeEndpoint {
@@ -15,7 +16,7 @@ export interface NodeEndpoint {
 }
 
 /** The server for the dashboard, probes and metrics. */
-export interface MonitorHandle<Overview = object> {
+export interface MonitorHandle {
   readonly url: string;
   /** The most recent overview. */
   readonly overview: Overview | undefined;

@@ -8,7 +8,6 @@ import type { Node } from '../engine/node.ts';
 import { healthSamples } from '../server/metrics/prom-client.ts';
 import { Monitor, type MonitorSource } from '../server/monitor/monitor.ts';
 import { certificateEndOf, type Extras, observeCluster, observeNode } from '../server/monitor/observe.ts';
-import type { Overview } from '../server/monitor/overview.ts';
 import { PeerStatusExchange } from '../server/monitor/peer-status.ts';
 import { MonitorServer, type MonitorServerOptions, overviewSamples, watchFreeSpace } from '../server/monitor/server.ts';
 
@@ -119,7 +118,7 @@ export async function watch(
     return onDemand.look(Date.now());
   };
   healthSamples.set(handle, () => [
-    ...overviewSamples((handle.monitor?.overview as Overview | undefined) ?? onDemand.look(Date.now())),
+    ...overviewSamples(handle.monitor?.overview ?? onDemand.look(Date.now())),
     ...refusalSamples(more.ownMetrics?.() ?? ''),
   ]);
   if (listen === 'off') return;

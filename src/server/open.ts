@@ -2,16 +2,18 @@
  * Opens a node's HTTP and Redis listeners, if its settings enable them. The listeners use the node's TLS certificates.
  * The certificates and the file of client roles are reloaded when they change.
  */
+
 import type { NodeEndpoint } from '../api/endpoints.ts';
 import { renderMetrics } from '../api/prometheus.ts';
 import { isLoopback, type NodeConfig, readAccessFile, replyBudgetBytes } from '../config/index.ts';
 import { keyOfKvCommand } from '../machine/kv/protocol/single-key.ts';
 import { versionOf } from '../transport/tls/certificates.ts';
-import { Authorizer } from './http/auth.ts';
-import type { ClientTarget } from './http/context.ts';
+import { Authorizer } from './auth.ts';
 import { HttpServer } from './http/server.ts';
 import { RedisListener } from './resp/listener.ts';
 import { RespServer } from './resp/server.ts';
+import { upgradeTo } from './resp/upgrade.ts';
+import type { ClientTarget } from './target.ts';
 import { loadNodeTls } from './tls.ts';
 
 const FILES_CHECK_MS = 2000;
@@ -41,7 +43,7 @@ export async function openNodeEndpoint(
   };
   const resp = new RespServer({ ...options, limits });
   const endpoint =
-    listen && (await HttpServer.open({ ...options, listen, tls: tlsAt(listen), upgrade: resp, streamsMax }));
+    listen && (await HttpServer.open({ ...options, listen, tls: tlsAt(listen), upgrade: upgradeTo(resp), streamsMax }));
   const redis =
     respListen &&
     (await RedisListener.open(resp, respListen, tlsAt(respListen)).catch(async (error: unknown) => {

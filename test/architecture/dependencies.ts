@@ -52,11 +52,19 @@ const PURE = ['base/', 'paxos/'];
 
 const belowSrc = (path: string): string => (path.startsWith('src/') ? path.slice('src/'.length) : `../${path}`);
 
+/** These folders of one area do not import each other. What they share is in the folder above them. */
+const APART = ['server/http/', 'server/resp/'];
+
+function crossesApart(from: string, to: string): boolean {
+  const [one, other] = [from, to].map((path) => APART.find((folder) => belowSrc(path).startsWith(folder)));
+  return one !== undefined && other !== undefined && one !== other;
+}
+
 export function dependencyViolations(file: SourceFile): string[] {
   const area = Object.keys(MAY_IMPORT).findLast((prefix) => belowSrc(file.path).startsWith(prefix));
   if (area === undefined) return [`${file.path}: belongs to no area`];
   return file.imports
-    .filter(({ target }) => !isAllowed(area, target))
+    .filter(({ target }) => !isAllowed(area, target) || crossesApart(file.path, target))
     .map(({ target, line }) => `${file.path}:${line}: may not import ${target}`);
 }
 

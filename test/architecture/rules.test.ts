@@ -46,6 +46,13 @@ test('an import from a forbidden area or package is reported', () => {
       "import { on } from 'node:events';",
     ],
   );
+  separates(dependencyViolations, 'src/engine/node.ts', ["import { a } from '../server/open.ts';"], []);
+  separates(
+    dependencyViolations,
+    'src/server/http/server.ts',
+    ["import { a } from '../resp/server.ts';"],
+    ["import { a } from '../auth.ts';"],
+  );
   assert.match(dependencyViolations(parse('src/stray/file.ts', ''))[0] as string, /no area/);
 });
 

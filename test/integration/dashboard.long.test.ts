@@ -10,10 +10,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openDashboard } from '../../src/cli/demo/dashboard.ts';
 import { kv, openCluster } from '../../src/index.ts';
-import type { ClientTarget } from '../../src/server/http/context.ts';
 import { HttpServer } from '../../src/server/http/server.ts';
 import { monitorRoutes } from '../../src/server/monitor/routes.ts';
 import { EventStreams } from '../../src/server/monitor/sse.ts';
+import type { ClientTarget } from '../../src/server/target.ts';
 import { SCENES, type Scene, watchScene } from '../support/monitor-scenes.ts';
 
 const SIZES = [

@@ -1,12 +1,13 @@
 /** A real process with one hold of each kind is killed, or stopped until its holds have expired in real time. */
+
 import { fork } from 'node:child_process';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { barrier, election, lock, queue } from '../../src/client/recipes/index.ts';
 import { recipeStore } from '../../src/client/recipes/namespace.ts';
 import { kv } from '../../src/index.ts';
-import { HttpServer } from '../../src/server/http/server.ts';
 import { openTestCluster } from '../../src/testing/index.ts';
+import { openEndpoint } from '../support/http-endpoint.ts';
 import { until } from '../support/until.ts';
 
 const TTL_MS = 8000;
@@ -18,7 +19,7 @@ const test = suite('integration: holders');
 async function play(fault: 'SIGKILL' | 'SIGSTOP'): Promise<void> {
   await using cluster = await openTestCluster({ timeoutMs: 60_000 });
   const listen = { host: '127.0.0.1', port: 0 };
-  const endpoint = await HttpServer.open({
+  const endpoint = await openEndpoint({
     target: cluster,
     listen,
     payloadBytesMax: 1 << 16,

@@ -1,8 +1,9 @@
 /** `POST /propose` applies a command once per `Idempotency-Key`, for every kind of machine. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Cluster, kv } from '../../src/index.ts';
-import { HttpServer } from '../../src/server/http/server.ts';
+import { openEndpoint } from '../support/http-endpoint.ts';
 import { MachineModules } from '../support/machine-modules.ts';
 
 const test = suite('integration/http-ids');
@@ -21,7 +22,7 @@ type Post = (body: string | Uint8Array, id?: string) => Promise<[number, Uint8Ar
 async function withServer(cluster: object, check: (post: Post) => Promise<void>): Promise<void> {
   const { inBytes: target = cluster as Cluster } = cluster as { inBytes?: Cluster };
   const listen = { host: '127.0.0.1', port: 0 };
-  const server = await HttpServer.open({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 60_000 });
+  const server = await openEndpoint({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 60_000 });
   try {
     await check(async (body, id) => {
       const headers = { 'content-type': 'application/octet-stream', ...(id && { 'idempotency-key': id }) };

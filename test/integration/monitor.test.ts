@@ -1,8 +1,8 @@
 /** Tests the monitor endpoint of a real cluster: it reports events, and closes with the handle. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { Overview } from '../../src/api/overview.ts';
 import { kv, openCluster, openNode } from '../../src/index.ts';
-import type { Overview } from '../../src/server/monitor/overview.ts';
 import { freePorts } from '../support/node-process.ts';
 
 const SMALL = { durability: 'memory', shards: 2, workers: 1, memoryLogBytes: 2 ** 25, monitorListen: 0 } as const;

@@ -7,7 +7,7 @@ import { Redis } from 'ioredis';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, type NodeOptions, openNode } from '../../src/index.ts';
-import { digestOf } from '../../src/server/http/auth.ts';
+import { digestOf } from '../../src/server/auth.ts';
 import { effort } from '../support/effort.ts';
 import { freePorts } from '../support/node-process.ts';
 import { commandLine, exchange, HAS_REDIS, pipeline, startRedis } from '../support/redis-endpoint.ts';

@@ -1,8 +1,8 @@
 /** A client endpoint over kv machines in this thread. */
 
 import { shardOf } from '../../src/api/routing.ts';
-import type { ClientTarget } from '../../src/server/http/context.ts';
-import { type ClientEndpointOptions, HttpServer } from '../../src/server/http/server.ts';
+import type { ClientTarget } from '../../src/server/target.ts';
+import { type EndpointOptions, openEndpoint } from './http-endpoint.ts';
 import { KvCluster, KvProcess } from './kv-cluster.ts';
 
 class Target extends KvProcess implements ClientTarget {
@@ -24,9 +24,9 @@ class Target extends KvProcess implements ClientTarget {
   }
 }
 
-export async function serve(cluster = new KvCluster(2), options: Partial<ClientEndpointOptions> = {}) {
+export async function serve(cluster = new KvCluster(2), options: Partial<EndpointOptions> = {}) {
   const target = new Target(cluster);
   const listen = { host: '127.0.0.1', port: 0 };
-  const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 1000, ...options });
+  const endpoint = await openEndpoint({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 1000, ...options });
   return { cluster, target, endpoint, url: endpoint.url };
 }

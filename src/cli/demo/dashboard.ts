@@ -3,10 +3,10 @@
  * transfer a shard's leadership. It shows how many acknowledged commands are missing, which must always be zero.
  */
 
+import type { Order } from '../../api/overview.ts';
 import type { Cluster } from '../../index.ts';
 import { watch } from '../../open/start-monitor.ts';
 import { observeCluster } from '../../server/monitor/observe.ts';
-import type { Order } from '../../server/monitor/overview.ts';
 import { watchFreeSpace } from '../../server/monitor/server.ts';
 
 /** The load generator's figures for the last second. */

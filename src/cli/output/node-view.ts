@@ -3,12 +3,12 @@
  * release may lack that, and its health is then derived from `/status`, which has no reports of the other members.
  */
 
+import type { Overview } from '../../api/overview.ts';
 import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
 import { Monitor, type Observation } from '../../server/monitor/monitor.ts';
 import { observeOverview, observeStatus } from '../../server/monitor/observe.ts';
-import type { Overview } from '../../server/monitor/overview.ts';
 
 export interface NodeView {
   kind: Overview['kind'];

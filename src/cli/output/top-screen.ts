@@ -1,6 +1,7 @@
 /** Renders one screen of `synod top` as a string: the health summary, problems, recent history and leaders. */
+
+import type { MemberOverview, Overview, PastOverview } from '../../api/overview.ts';
 import { STAGE_NAMES } from '../../api/status.ts';
-import type { MemberOverview, Overview, PastOverview } from '../../server/monitor/overview.ts';
 
 const SIGNS = { ok: '✓', wait: '…', warn: '!', bad: '✕' };
 const BARS = '▁▂▃▄▅▆▇█';

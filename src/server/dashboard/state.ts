@@ -1,5 +1,5 @@
 /** The page's state: the data received and the user's selection. */
-import type { Overview, PastOverview } from '../monitor/overview.ts';
+import type { Overview, PastOverview } from '../../api/overview.ts';
 
 const PAST_SECONDS = 900;
 /** How long a shard is highlighted after its leader changed. */

@@ -16,7 +16,7 @@ import { BEGIN } from '../../client/store/change-feed.ts';
 import { recipeKeys } from '../../client/store/keyspace.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
 import { StoreHandle } from '../../client/store/store.ts';
-import type { ClientTarget } from './context.ts';
+import type { ClientTarget } from '../target.ts';
 
 /**
  * A watch cursor of up to this length is used directly as an event id. Clients send the id back in a header, so the

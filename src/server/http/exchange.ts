@@ -9,6 +9,7 @@ import type { Socket } from 'node:net';
 import { tooLarge } from '../../api/command-size.ts';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
+import { HttpError } from '../http-error.ts';
 
 /** HTTP statuses by error code. Other errors get 503 if they are retryable, and otherwise 500. */
 const STATUS_OF: Partial<Record<ErrorCode, number>> = {
@@ -72,21 +73,6 @@ const COMMON_HEADERS = {
   'x-content-type-options': 'nosniff',
   'content-security-policy': "default-src 'self'; img-src data:; frame-ancestors 'none'",
 };
-
-/** An error that rejects an invalid request. It carries the HTTP status to respond with. */
-export class HttpError extends Error {
-  readonly status: number;
-  /** The value of the Allow header, for status 405. */
-  readonly allow: string | undefined;
-  readonly code: ErrorCode = 'ERR_SYNOD_CONFIG';
-
-  constructor(status: number, message: string, allow?: string) {
-    super(message);
-    this.name = 'HttpError';
-    this.status = status;
-    this.allow = allow;
-  }
-}
 
 export class HttpExchange {
   readonly request: IncomingMessage;

@@ -14,8 +14,10 @@ import { SynodError } from '../../base/errors.ts';
 import { kv } from '../../client/store/open.ts';
 import { TTL_MS_MAX } from '../../client/store/operations.ts';
 import type { Expected, PutOptions, Store } from '../../client/store/types.ts';
-import type { ClientTarget, RouteContext } from './context.ts';
-import { HttpError, type HttpExchange } from './exchange.ts';
+import { HttpError } from '../http-error.ts';
+import type { ClientTarget } from '../target.ts';
+import type { RouteContext } from './context.ts';
+import type { HttpExchange } from './exchange.ts';
 import { matches, readPreconditions } from './preconditions.ts';
 
 export const KV_PATH = '/kv/';

@@ -3,7 +3,8 @@
  * ignored, because browsers and caches add parameters of their own.
  */
 import { suggestName } from '../../base/suggest.ts';
-import { HttpError, type HttpExchange } from './exchange.ts';
+import { HttpError } from '../http-error.ts';
+import type { HttpExchange } from './exchange.ts';
 import { OPENAPI } from './openapi.ts';
 
 /** The query parameters of each path. `/kv/{key}` is listed as `/kv/`. */

@@ -1,6 +1,6 @@
 /** `If-Match` and `If-None-Match` as in RFC 9110, section 13.1. A key's entity tag is its revision in quotes. */
 import type { IncomingMessage } from 'node:http';
-import { HttpError } from './exchange.ts';
+import { HttpError } from '../http-error.ts';
 
 /**
  * A parsed `If-Match` or `If-None-Match` header: `*`, or the key revisions that it lists, in ascending order. Entity

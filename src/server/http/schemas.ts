@@ -1,5 +1,5 @@
 /**
- * The JSON schemas of the endpoint's responses. They mirror the types in api/status.ts and server/monitor/overview.ts.
+ * The JSON schemas of the endpoint's responses. They mirror the types in api/status.ts and api/overview.ts.
  */
 import { ROLES, STAGE_NAMES } from '../../api/status.ts';
 

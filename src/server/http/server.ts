@@ -13,18 +13,20 @@ import { renderMetrics, type Sample } from '../../api/prometheus.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LogThrottle } from '../../base/log-throttle.ts';
 import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
+import type { Authorizer, RequiredRole } from '../auth.ts';
 import { CertifiedSockets } from '../certified-sockets.ts';
-import { RespServer } from '../resp/server.ts';
-import { acceptUpgrade, UpgradableRequest } from '../resp/upgrade.ts';
-import type { Authorizer, RequiredRole } from './auth.ts';
+import { HttpError } from '../http-error.ts';
+import { AccessDenied, AccessRejections } from '../rejections.ts';
+import type { ClientTarget } from '../target.ts';
+import type { UpgradeTarget } from '../upgrade-target.ts';
 import { Connections } from './connections.ts';
-import type { ClientTarget, RouteContext } from './context.ts';
-import { HttpError, HttpExchange } from './exchange.ts';
+import type { RouteContext } from './context.ts';
+import { HttpExchange } from './exchange.ts';
 import { KV_PATH } from './kv-routes.ts';
 import { checkParameterNames } from './parameter-names.ts';
-import { AccessDenied, AccessRejections } from './rejections.ts';
 import { ROUTES, type RouteEntry, type Routes, routeOf } from './routes.ts';
 import { HttpSessions } from './sessions.ts';
+import { UpgradableRequest } from './upgradable-request.ts';
 
 export interface ClientEndpointOptions {
   target: ClientTarget;
@@ -55,11 +57,8 @@ export interface ClientEndpointOptions {
    * error messages.
    */
   setting?: string;
-  /**
-   * The Redis-protocol (RESP) server that takes over a connection after an HTTP Upgrade request. If this option and
-   * `routes` are both omitted, the endpoint creates such a server itself. `false` disables upgrades.
-   */
-  upgrade?: RespServer | false;
+  /** Takes over a connection after an HTTP Upgrade request. Without it, such a request is served as HTTP. */
+  upgrade?: UpgradeTarget | undefined;
   /** The maximum number of open requests that wait for changes (`/watch` event streams and `/news` long polls). */
   streamsMax?: number | undefined;
 }
@@ -105,7 +104,7 @@ export class HttpServer {
   readonly #rejections: AccessRejections;
   /** The latest response on each connection. */
   readonly #responses = new WeakMap<Duplex, ServerResponse>();
-  readonly #resp: RespServer | undefined;
+  readonly #upgrade: UpgradeTarget | undefined;
   #access: Authorizer | undefined;
   readonly #connections = new Connections();
   /** The open long-running requests, such as watches, each with the client role that it requires. */
@@ -134,8 +133,8 @@ export class HttpServer {
   private constructor(options: ClientEndpointOptions) {
     this.#options = options;
     this.#routes = options.routes ?? ROUTES;
-    this.#resp = (options.upgrade ?? (options.routes === undefined && new RespServer(options))) || undefined;
-    this.#rejections = this.#resp?.rejections ?? new AccessRejections(options.warn ?? (() => {}));
+    this.#upgrade = options.upgrade;
+    this.#rejections = this.#upgrade?.rejections ?? new AccessRejections(options.warn ?? (() => {}));
     this.#access = options.access;
     // A client certificate is mandatory only if there are no access rules. With access rules, a client may use a token
     // instead, and a certificate that fails verification is ignored.
@@ -143,7 +142,7 @@ export class HttpServer {
     this.#certified = options.tls && new CertifiedSockets(this.#server as TlsServer);
     this.#server.on('connection', (socket: Socket) => this.#connections.add(socket));
     this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => this.#serve(request, response));
-    if (this.#resp !== undefined) this.#serveUpgrades(this.#resp);
+    if (this.#upgrade !== undefined) this.#serveUpgrades(this.#upgrade);
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, { remoteAddress }: Socket) =>
       this.#rejections.add('handshake', remoteAddress, 'a connection', error.code ?? error.message),
     );
@@ -191,7 +190,7 @@ export class HttpServer {
    */
   renewAccess(access: Authorizer): void {
     this.#access = access;
-    this.#resp?.renewAccess(access);
+    this.#upgrade?.renewAccess(access);
     for (const [exchange, role] of this.#streams) {
       try {
         access.admit(exchange.request, role);
@@ -213,7 +212,7 @@ export class HttpServer {
     // stay open.
     const idle = setInterval(() => this.#server.closeIdleConnections(), IDLE_POLL_MS);
     const timer = setTimeout(() => this.#server.closeAllConnections(), withinMs);
-    await Promise.all([closed, this.#resp?.close(withinMs)]);
+    await Promise.all([closed, this.#upgrade?.close(withinMs)]);
     this.#context.sessions.close();
     clearInterval(idle);
     clearTimeout(timer);
@@ -237,9 +236,9 @@ export class HttpServer {
     });
   }
 
-  #serveUpgrades(resp: RespServer): void {
+  #serveUpgrades(upgrade: UpgradeTarget): void {
     this.#server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
-      const status = acceptUpgrade(resp, request, head, () => this.#checkHost(request.headers.host ?? ''));
+      const status = upgrade.accept(request, head, () => this.#checkHost(request.headers.host ?? ''));
       this.#count(`/routing ${status}`);
       if (status === 101) this.#connections.detach(socket);
     });
@@ -365,7 +364,7 @@ export class HttpServer {
     return [
       ...requests,
       ...this.#rejections.samples(),
-      ...(this.#resp?.samples() ?? []),
+      ...(this.#upgrade?.samples() ?? []),
       plain('synod_endpoint_refused_connections_total', this.#connections.evicted),
       plain('synod_endpoint_malformed_requests_total', this.#malformed),
       plain('process_resident_memory_bytes', process.memoryUsage.rss()),

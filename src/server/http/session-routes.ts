@@ -7,7 +7,8 @@
  *   POST /session/close?token=
  */
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
-import { admitTo, keyHeadroom, type RouteContext } from './context.ts';
+import { admitTo, keyHeadroom } from '../target.ts';
+import type { RouteContext } from './context.ts';
 import type { HttpExchange } from './exchange.ts';
 import { knownRouting } from './kv-routes.ts';
 

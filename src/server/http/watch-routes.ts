@@ -13,9 +13,11 @@ import { BEGIN, nextRevision } from '../../client/store/change-feed.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
 import type { Watcher } from '../../client/store/watcher.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import { type ClientTarget, type RouteContext, unreadyShards } from './context.ts';
+import { HttpError } from '../http-error.ts';
+import { type ClientTarget, unreadyShards } from '../target.ts';
+import type { RouteContext } from './context.ts';
 import { CursorRecords, EventIds } from './event-ids.ts';
-import { HttpError, type HttpExchange } from './exchange.ts';
+import type { HttpExchange } from './exchange.ts';
 import { knownRouting, storeOf } from './kv-routes.ts';
 
 /** A keep-alive message is sent at this interval, so that proxies do not close a quiet event stream. */

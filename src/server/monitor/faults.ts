@@ -1,5 +1,5 @@
 /** Names the faults that the headline of the health summary must never omit: stopped replicas and unusable disks. */
-import type { Fault, MemberOverview, Problem } from './overview.ts';
+import type { Fault, MemberOverview, Problem } from '../../api/overview.ts';
 
 /** Classifies the `error` of a shard. A status has only the message, whichever release it comes from. */
 export function faultOf(error: string | undefined): Fault | undefined {

@@ -2,8 +2,9 @@
  * Summarizes a cluster's health in one sentence: whether it serves, which members are missing, and how many more may
  * fail. The dashboard, `synod top`, `synod status` and the alerts all use this assessment, so they agree.
  */
+
+import type { LogState, MemberOverview, Problem, Verdict } from '../../api/overview.ts';
 import { describeFaults, joined, replicaProblems } from './faults.ts';
-import type { LogState, MemberOverview, Problem, Verdict } from './overview.ts';
 
 export interface HealthInput {
   kind: 'node' | 'replica';

@@ -6,10 +6,11 @@
  *
  * The monitor has no timer: its owner calls `look`, normally once a second.
  */
+
+import type { HappenedEvent, MemberOverview, MemoryOverview, Overview, PastOverview } from '../../api/overview.ts';
 import { changesBetween } from './events.ts';
 import { assessHealth } from './health.ts';
 import { withMemory } from './memory-health.ts';
-import type { HappenedEvent, MemberOverview, MemoryOverview, Overview, PastOverview } from './overview.ts';
 
 /**
  * The state of the cluster at one moment. The monitor derives rates from the cumulative counters of successive

@@ -8,9 +8,10 @@
  * The messages are small and rare, so they are JSON. Reports are read field by field, because another version of Synod
  * may send more or fewer fields.
  */
+
+import type { LogState, MemberState } from '../../api/overview.ts';
 import type { NodeStatus } from '../../api/status.ts';
 import { describeSelf, FAULTS, type Member, type PeerStatus, unlinkedIds } from './observe.ts';
-import type { LogState, MemberState } from './overview.ts';
 
 /** A peer's status report is ignored once it is older than this. */
 const REPORT_AGE_MS_MAX = 3500;

@@ -4,10 +4,11 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Order } from '../../api/overview.ts';
 import { packageRoot } from '../../platform/module-url.ts';
-import { HttpError, type HttpExchange } from '../http/exchange.ts';
+import type { HttpExchange } from '../http/exchange.ts';
 import { ROUTES, type RouteEntry, type Routes } from '../http/routes.ts';
-import type { Order } from './overview.ts';
+import { HttpError } from '../http-error.ts';
 import type { EventStreams } from './sse.ts';
 
 const READ_ONLY = ['/healthz', '/readyz', '/status', '/metrics', '/overview'];

@@ -5,12 +5,12 @@
  *   timer, engine events ─▶ Monitor ─▶ EventStreams ─▶ browsers
  */
 import { statfs } from 'node:fs/promises';
+import type { Level, Order, Overview } from '../../api/overview.ts';
 import { nameOf, renderMetrics, type Sample } from '../../api/prometheus.ts';
 import type { Address } from '../../config/index.ts';
-import type { ClientTarget } from '../http/context.ts';
 import { HttpServer } from '../http/server.ts';
+import type { ClientTarget } from '../target.ts';
 import { Monitor, type MonitorSource } from './monitor.ts';
-import type { Level, Order, Overview } from './overview.ts';
 import { monitorRoutes } from './routes.ts';
 import { EventStreams } from './sse.ts';
 

@@ -2,8 +2,9 @@
  * Streams the dashboard's data to browsers as server-sent events: first the recent history, then each new cluster
  * overview. A slow reader is disconnected so that no backlog builds up; browsers reconnect automatically.
  */
+
+import type { Overview } from '../../api/overview.ts';
 import type { Monitor } from './monitor.ts';
-import type { Overview } from './overview.ts';
 
 /** The part of an HTTP response that an event stream needs. */
 export interface EventSink {

@@ -2,7 +2,7 @@
  * The table of all supported Redis commands. This file also implements the commands that touch no keys, such as AUTH,
  * HELLO and PING.
  */
-import { AccessDenied } from '../http/rejections.ts';
+import { AccessDenied } from '../rejections.ts';
 import { type Client, type Command, command, int64, MANY, word } from './command.ts';
 import { checkDatabase } from './databases.ts';
 import { KEY_COMMANDS } from './key-commands.ts';

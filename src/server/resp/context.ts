@@ -4,9 +4,9 @@
  */
 import type { NodeHello } from '../../api/resp-runs.ts';
 import type { ByteHost } from '../../client/store/kv-calls.ts';
-import type { Authorizer } from '../http/auth.ts';
-import type { ClientTarget } from '../http/context.ts';
-import type { AccessRejections } from '../http/rejections.ts';
+import type { Authorizer } from '../auth.ts';
+import type { AccessRejections } from '../rejections.ts';
+import type { ClientTarget } from '../target.ts';
 import type { ReplyBudget } from './reply-budget.ts';
 
 /** The part of a cluster or node that the server needs. */

@@ -16,7 +16,7 @@ import { type ItemResult, readAtomic } from '../../machine/kv/protocol/decode.ts
 import { isReadOnly } from '../../machine/kv/protocol/encode.ts';
 import { ITEM_COPY, ITEM_GET, ITEM_SPLICE } from '../../machine/kv/protocol/layout.ts';
 import { KV_CONFLICT, KV_GET, KV_OK, KV_PUT } from '../../machine/kv/protocol/single-key.ts';
-import { AccessDenied } from '../http/rejections.ts';
+import { AccessDenied } from '../rejections.ts';
 import { type Client, type Command, checkKey, type Plan, type Steps, word } from './command.ts';
 import { COMMANDS, usesKeys } from './command-table.ts';
 import { Connection, replyDropped } from './connection.ts';

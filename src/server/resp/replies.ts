@@ -3,7 +3,7 @@
  * byte. Long ones are buffers, which do not count toward the heap limit.
  */
 import { SynodError } from '../../base/errors.ts';
-import { AccessDenied } from '../http/rejections.ts';
+import { AccessDenied } from '../rejections.ts';
 import { ProtocolError } from './parser.ts';
 
 export type Reply = string | Buffer;

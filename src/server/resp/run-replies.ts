@@ -4,7 +4,7 @@
  */
 import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES, type WireError } from '../../api/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
-import { AccessDenied } from '../http/rejections.ts';
+import { AccessDenied } from '../rejections.ts';
 
 /**
  * The bytes reserved at the start of the buffer for the message header. The header is written last, because it contains

@@ -6,8 +6,8 @@
 import type { Socket } from 'node:net';
 import type { Sample } from '../../api/prometheus.ts';
 import type { NodeHello } from '../../api/resp-runs.ts';
-import type { Authorizer } from '../http/auth.ts';
-import { AccessRejections } from '../http/rejections.ts';
+import type { Authorizer } from '../auth.ts';
+import { AccessRejections } from '../rejections.ts';
 import type { Connection } from './connection.ts';
 import {
   DEFAULT_LIMITS,

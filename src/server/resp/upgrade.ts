@@ -2,52 +2,31 @@
  * Handles the HTTP Upgrade request with which the `synod/client` library switches a connection on the HTTP port to
  * RESP, the Redis wire protocol.
  */
-import { IncomingMessage, STATUS_CODES } from 'node:http';
+
+import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { UPGRADE_PROTOCOL } from '../../api/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
-import { bearerTokenOf } from '../http/auth.ts';
-import { AccessDenied } from '../http/rejections.ts';
+import { bearerTokenOf } from '../auth.ts';
+import { AccessDenied } from '../rejections.ts';
+import type { UpgradeTarget } from '../upgrade-target.ts';
 import { RunConnection } from './run-connection.ts';
 import type { RespServer } from './server.ts';
 
 const LINGER_MS = 1000;
-const WANTS_UPGRADE = Symbol('wantsUpgrade');
 
-/**
- * An HTTP request whose `upgrade` property is true only if it asks for Synod's own protocol. By default, Node.js passes
- * every request with an Upgrade header to the server's 'upgrade' listener. But curl and Java add `Upgrade: h2c` to
- * ordinary requests, which must still be served as HTTP.
- */
-export class UpgradableRequest extends IncomingMessage {
-  /**
-   * Stores the value that Node.js assigns to `upgrade`. It is not a private field, because the base constructor makes
-   * that assignment before private fields exist.
-   */
-  declare [WANTS_UPGRADE]: boolean | null;
-
-  get upgrade(): boolean {
-    if (this[WANTS_UPGRADE] !== true) return false;
-    return this.method === 'GET' && this.url === '/routing' && this.headers.upgrade?.toLowerCase() === UPGRADE_PROTOCOL;
-  }
-
-  set upgrade(value: boolean | null) {
-    this[WANTS_UPGRADE] = value;
-  }
+/** Lets an HTTP server hand its upgraded connections to `server`. */
+export function upgradeTo(server: RespServer): UpgradeTarget {
+  return {
+    rejections: server.rejections,
+    accept: (request, head, checkHost) => acceptUpgrade(server, request, head, checkHost),
+    renewAccess: (access) => server.renewAccess(access),
+    samples: () => server.samples(),
+    close: (withinMs) => server.close(withinMs),
+  };
 }
 
-/**
- * Answers an upgrade request with 101 and hands the socket to `server`, or answers with an error and closes it.
- *
- * @param checkHost Throws AccessDenied if the request is for a host name that the endpoint does not serve.
- * @returns The HTTP status.
- */
-export function acceptUpgrade(
-  server: RespServer,
-  request: IncomingMessage,
-  head: Buffer,
-  checkHost: () => void,
-): number {
+function acceptUpgrade(server: RespServer, request: IncomingMessage, head: Buffer, checkHost: () => void): number {
   const { socket } = request;
   socket.on('error', () => {});
   try {

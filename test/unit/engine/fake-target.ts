@@ -1,7 +1,7 @@
 /** A ClientTarget without a cluster. It echoes each request, unless a test sets `answer`. */
 
 import type { ProposeOptions } from '../../../src/api/options.ts';
-import type { ClientTarget, TargetStatus } from '../../../src/server/http/context.ts';
+import type { ClientTarget, TargetStatus } from '../../../src/server/target.ts';
 
 export class FakeTarget implements ClientTarget {
   readonly calls: string[] = [];

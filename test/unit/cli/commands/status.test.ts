@@ -1,8 +1,8 @@
 /** `synod status`: table, JSON, metrics, readiness, and waiting for it. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { TargetStatus } from '../../../../src/server/http/context.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
+import type { TargetStatus } from '../../../../src/server/target.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 

@@ -4,8 +4,8 @@ import * as assert from 'uvu/assert';
 import type { NodeStatus } from '../../../../src/api/status.ts';
 import { monitorOf, sentenceOf, viewOf } from '../../../../src/cli/output/node-view.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
-import type { TargetStatus } from '../../../../src/server/http/context.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
+import type { TargetStatus } from '../../../../src/server/target.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 

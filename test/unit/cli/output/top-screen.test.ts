@@ -1,7 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { Overview } from '../../../../src/api/overview.ts';
 import { screenOf } from '../../../../src/cli/output/top-screen.ts';
-import type { Overview } from '../../../../src/server/monitor/overview.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 
 const SIZE = { width: 80, height: 30, hasColour: false };

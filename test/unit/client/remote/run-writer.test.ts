@@ -7,9 +7,9 @@ import { KvCalls, keysOfShards } from '../../../../src/client/store/kv-calls.ts'
 import { kv } from '../../../../src/client/store/open.ts';
 import { encodeUpgrade, mayGrow } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KV_RUN, RANGE_COUNT } from '../../../../src/machine/kv/protocol/layout.ts';
-import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
-import { HttpServer } from '../../../../src/server/http/server.ts';
+import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { codeOf } from '../../../support/code-of.ts';
+import { openEndpoint } from '../../../support/http-endpoint.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 
@@ -166,7 +166,7 @@ for (const [protocol, options] of [
     const listen = old.endpoint.address;
     await old.endpoint.close(10);
     const next = await serve(upgraded(4), options);
-    const endpoint = await HttpServer.open({
+    const endpoint = await openEndpoint({
       ...options,
       target: next.target,
       listen,

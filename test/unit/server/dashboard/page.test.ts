@@ -1,9 +1,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { Overview } from '../../../../src/api/overview.ts';
 import { ago, bytes, milliseconds, short } from '../../../../src/server/dashboard/format.ts';
 import { columnsOf, scaleFor } from '../../../../src/server/dashboard/scale.ts';
 import { remember, state } from '../../../../src/server/dashboard/state.ts';
-import type { Overview } from '../../../../src/server/monitor/overview.ts';
 
 const told = (at: number, rate: number, p99: number | null, leaders: string): Overview =>
   ({ at, rate, p99, leaders }) as Overview;

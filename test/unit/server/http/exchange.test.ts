@@ -5,7 +5,8 @@ import type { AddressInfo } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { HttpError, HttpExchange } from '../../../../src/server/http/exchange.ts';
+import { HttpExchange } from '../../../../src/server/http/exchange.ts';
+import { HttpError } from '../../../../src/server/http-error.ts';
 
 const test = suite('server/http/exchange');
 

@@ -1,9 +1,10 @@
 /** The route table and the readiness rules. server.test.ts tests the handlers. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { TargetStatus } from '../../../../src/server/http/context.ts';
-import type { HttpError, HttpExchange } from '../../../../src/server/http/exchange.ts';
+import type { HttpExchange } from '../../../../src/server/http/exchange.ts';
 import { fullShards, ROUTES, routeOf, unreadyShards } from '../../../../src/server/http/routes.ts';
+import type { HttpError } from '../../../../src/server/http-error.ts';
+import type { TargetStatus } from '../../../../src/server/target.ts';
 
 const test = suite('server/http/routes');
 

@@ -1,4 +1,5 @@
 /** The endpoint over real sockets and a target that only echoes: routes, limits, hostile clients. */
+
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { connect, type Socket } from 'node:net';
@@ -7,7 +8,8 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { keyOfKvCommand, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { IDLE_CONNECTIONS_MAX } from '../../../../src/server/http/connections.ts';
-import { HttpServer } from '../../../../src/server/http/server.ts';
+import type { HttpServer } from '../../../../src/server/http/server.ts';
+import { openEndpoint } from '../../../support/http-endpoint.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
 const test = suite('server/http/server');
@@ -19,7 +21,7 @@ let endpoint: HttpServer;
 
 test.before.each(async () => {
   target = new FakeTarget();
-  endpoint = await HttpServer.open({ target, listen: LOOPBACK, payloadBytesMax: BYTES_MAX, timeoutMs: 777 });
+  endpoint = await openEndpoint({ target, listen: LOOPBACK, payloadBytesMax: BYTES_MAX, timeoutMs: 777 });
 });
 test.after.each(() => endpoint.close());
 
@@ -159,7 +161,7 @@ test('an oversized chunked body is rejected while it is still being sent', async
 test('a kv command whose key belongs to another shard is rejected', async () => {
   await endpoint.close();
   const options = { target, listen: LOOPBACK, payloadBytesMax: BYTES_MAX, timeoutMs: 777 };
-  endpoint = await HttpServer.open({ ...options, keyOfCommand: keyOfKvCommand });
+  endpoint = await openEndpoint({ ...options, keyOfCommand: keyOfKvCommand });
   for (const path of ['/propose', '/read']) {
     const refused = await post(`${path}?key=k`, kv.get('other'));
     assert.is(refused.status, 400);
@@ -223,18 +225,18 @@ test('an answered request gets no second response if the rest of it is malformed
 
 test('an address beyond loopback requires tls or insecure', async () => {
   const open = { target, listen: { host: '0.0.0.0', port: 0 }, payloadBytesMax: 1, timeoutMs: 1 };
-  await HttpServer.open(open).then(
+  await openEndpoint(open).then(
     () => assert.unreachable(),
     (error: SynodError) => {
       assert.is(error.code, 'ERR_SYNOD_CONFIG');
       assert.match(error.message, /^client.listen: 0.0.0.0:0 is reachable from other machines/);
     },
   );
-  await (await HttpServer.open({ ...open, insecure: true })).close();
+  await (await openEndpoint({ ...open, insecure: true })).close();
 });
 
 test('an address that is in use is reported', async () => {
-  await HttpServer.open({ target, listen: endpoint.address, payloadBytesMax: 1, timeoutMs: 1 }).then(
+  await openEndpoint({ target, listen: endpoint.address, payloadBytesMax: 1, timeoutMs: 1 }).then(
     () => assert.unreachable(),
     (error: Error) => assert.match(error.message, /cannot listen on .* \(EADDRINUSE\)/),
   );

@@ -3,7 +3,7 @@ import * as assert from 'uvu/assert';
 import { openCluster } from '../../../../src/index.ts';
 import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
 import { keyOfKvCommand, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
+import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 

@@ -1,7 +1,7 @@
 /** Event streams: resuming, their budget, revoked access and nodes without a leader. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
+import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 

@@ -1,7 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { MemberOverview } from '../../../../src/api/overview.ts';
 import { changesBetween, type Seen } from '../../../../src/server/monitor/events.ts';
-import type { MemberOverview } from '../../../../src/server/monitor/overview.ts';
 
 const node = (changes: Partial<MemberOverview> = {}): MemberOverview =>
   ({ name: 'node 1', state: 'up', log: 'sound', votes: true, restarts: 0, unlinked: [], ...changes }) as MemberOverview;

@@ -1,7 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { MemberOverview } from '../../../../src/api/overview.ts';
 import { assessHealth, type HealthInput } from '../../../../src/server/monitor/health.ts';
-import type { MemberOverview } from '../../../../src/server/monitor/overview.ts';
 
 const member = (id: number, changes: Partial<MemberOverview> = {}): MemberOverview => ({
   name: `node ${id}`,

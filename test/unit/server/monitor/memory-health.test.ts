@@ -1,7 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { Verdict } from '../../../../src/api/overview.ts';
 import { withMemory } from '../../../../src/server/monitor/memory-health.ts';
-import type { Verdict } from '../../../../src/server/monitor/overview.ts';
 
 const OK: Verdict = { level: 'ok', title: 'Serving', text: '', voting: 3, needed: 2, problems: [] };
 const memory = (usedBytes: number, limitBytes = 100) => ({

@@ -1,10 +1,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ClientTarget } from '../../../../src/server/http/context.ts';
+import type { Order } from '../../../../src/api/overview.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
-import type { Order } from '../../../../src/server/monitor/overview.ts';
 import { monitorRoutes, PAGE_PATHS, pageFile } from '../../../../src/server/monitor/routes.ts';
 import { EventStreams } from '../../../../src/server/monitor/sse.ts';
+import type { ClientTarget } from '../../../../src/server/target.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 
 const target = { status: () => ({ id: 1, shards: [] }), metrics: () => 'synod_up 1\n' } as unknown as ClientTarget;

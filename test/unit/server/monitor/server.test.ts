@@ -1,8 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ClientTarget } from '../../../../src/server/http/context.ts';
-import type { Overview } from '../../../../src/server/monitor/overview.ts';
+import type { Overview } from '../../../../src/api/overview.ts';
 import { MonitorServer, overviewSamples, watchFreeSpace } from '../../../../src/server/monitor/server.ts';
+import type { ClientTarget } from '../../../../src/server/target.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 import { until } from '../../../support/until.ts';
 

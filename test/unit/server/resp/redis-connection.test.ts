@@ -15,7 +15,7 @@ import { type Sender, senderOf } from '../../../../src/api/calls.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { kv } from '../../../../src/client/index.ts';
 import { encodeAtomic, item } from '../../../../src/machine/kv/protocol/encode.ts';
-import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
+import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { ProtocolError, RequestParser } from '../../../../src/server/resp/parser.ts';
 import { TestCertificates } from '../../../support/certificates.ts';
 import { effort } from '../../../support/effort.ts';

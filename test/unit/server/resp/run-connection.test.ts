@@ -16,7 +16,7 @@ import {
 import { shardOf } from '../../../../src/api/routing.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { kv } from '../../../../src/client/store/open.ts';
-import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
+import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { until } from '../../../support/until.ts';
 

@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert';
 import type { ReadOptions } from '../../../../src/api/options.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { mayGrow } from '../../../../src/machine/kv/protocol/encode.ts';
-import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
+import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { decimalSum } from '../../../../src/server/resp/decimal-sum.ts';
 import { effort } from '../../../support/effort.ts';
 import {

@@ -8,8 +8,8 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { type AccessEntry, ROLES, type Role } from '../../config/index.ts';
-import { dnsNamesOf, nodeName } from '../../transport/tls/identity.ts';
+import { type AccessEntry, ROLES, type Role } from '../config/index.ts';
+import { dnsNamesOf, nodeName } from '../transport/tls/identity.ts';
 import { AccessDenied } from './rejections.ts';
 
 /** The role that a client needs in order to use a route. 'anybody' means that the route needs no credentials. */

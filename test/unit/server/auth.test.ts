@@ -1,19 +1,21 @@
 /** Access control over real connections, with tokens, certificates and resumed TLS sessions. */
+
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { connect } from 'node:tls';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { signNode, validFor } from '../../../../src/cli/commands/cert-authority.ts';
-import type { AccessEntry } from '../../../../src/config/index.ts';
-import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
-import { HttpServer } from '../../../../src/server/http/server.ts';
-import { nodeName } from '../../../../src/transport/tls/identity.ts';
-import { TestCertificates } from '../../../support/certificates.ts';
-import { FakeTarget } from '../../engine/fake-target.ts';
+import { signNode, validFor } from '../../../src/cli/commands/cert-authority.ts';
+import type { AccessEntry } from '../../../src/config/index.ts';
+import { Authorizer, digestOf } from '../../../src/server/auth.ts';
+import type { HttpServer } from '../../../src/server/http/server.ts';
+import { nodeName } from '../../../src/transport/tls/identity.ts';
+import { TestCertificates } from '../../support/certificates.ts';
+import { openEndpoint } from '../../support/http-endpoint.ts';
+import { FakeTarget } from '../engine/fake-target.ts';
 
-const test = suite('server/http/auth');
+const test = suite('server/auth');
 
 const ENTRIES: AccessEntry[] = [
   { name: 'reader', role: 'read', token: digestOf('r') },
@@ -31,7 +33,7 @@ test.before.each(() => {
 });
 
 const open = (more: object = {}): Promise<HttpServer> =>
-  HttpServer.open({
+  openEndpoint({
     ...{ target: new FakeTarget(), listen: LISTEN, access, warn: (text) => said.push(text) },
     ...LIMITS,
     ...more,

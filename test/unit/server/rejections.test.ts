@@ -1,9 +1,9 @@
 /** Every rejection is counted, and repeated ones are logged only occasionally. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { AccessRejections } from '../../../../src/server/http/rejections.ts';
+import { AccessRejections } from '../../../src/server/rejections.ts';
 
-const test = suite('server/http/rejections');
+const test = suite('server/rejections');
 
 test('repeated rejections are all counted but logged once', () => {
   const said: string[] = [];

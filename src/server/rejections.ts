@@ -3,9 +3,9 @@
  * was logged in the last few seconds.
  */
 
-import type { Sample } from '../../api/prometheus.ts';
-import { LogThrottle } from '../../base/log-throttle.ts';
-import { HttpError } from './exchange.ts';
+import type { Sample } from '../api/prometheus.ts';
+import { LogThrottle } from '../base/log-throttle.ts';
+import { HttpError } from './http-error.ts';
 
 /**
  * Why a request was rejected.

@@ -1,0 +1,111 @@
+/** The cluster or node as the HTTP and Redis servers see it, and the checks that remote payloads pass on their way in. */
+
+import type { ProposeOptions, ReadOptions, SessionHandle, SessionOptions } from '../api/options.ts';
+import type { Routing } from '../api/routing.ts';
+import type { MachineStatus } from '../api/status.ts';
+import { KEY_HEADROOM_BYTES } from '../base/limits.ts';
+import { encodeUpgrade, upgradeVersion } from '../machine/kv/protocol/encode.ts';
+import { KV_VERSION_LATEST, KV_VERSION_REQUIRED } from '../machine/kv/protocol/layout.ts';
+
+/** The part of a cluster or node that the client endpoint uses. */
+export interface ClientTarget {
+  propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
+  read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
+  session?(options: SessionOptions): Promise<SessionHandle>;
+  status(): TargetStatus;
+  /**
+   * Holds `gate`, which validates commands and queries before they are submitted. `gate` is set only if the state
+   * machine was created with `defineMachine`.
+   */
+  readonly rollout?: { readonly gate: PayloadGate | undefined } | undefined;
+  shardOf(key: string): number;
+  /** How keys map to shards. On a new node, this is a promise until the node has first connected to its peers. */
+  readonly routing: Routing | Promise<Routing>;
+  /**
+   * The latest summary of the cluster's health, as shown on the dashboard. It is undefined unless `monitorListen` is
+   * set.
+   */
+  readonly overview?: object | undefined;
+  /** Assesses the cluster's health on request. It is used if there is no `overview`. */
+  readonly assess?: (() => Promise<object>) | undefined;
+  /** Returns Prometheus text. */
+  metrics(): string;
+  /**
+   * Asks the shard's leader to transfer its leadership to `to`, which is a replica index for an in-process cluster and
+   * a node id otherwise.
+   */
+  transferLeadership(shard: number, to: number): void;
+  snapshot(shard: number): void;
+  /** Yields a backup of all shards as a sequence of byte chunks. */
+  backupParts(options: { timeout: number; signal: AbortSignal }): AsyncGenerator<Uint8Array>;
+  /** Replaces the cluster's members. An in-process cluster does not have this method. */
+  changeMembers?(
+    members: string,
+    options: { standbys: readonly number[]; epoch: number | undefined; timeout: number },
+  ): Promise<void>;
+}
+
+/** Validates a command or query before it is submitted, and returns the bytes to submit (machine/command-gate). */
+interface PayloadGate {
+  basicForm(payload: Uint8Array): Uint8Array;
+  admit(payload: Uint8Array, isCommand: boolean, to: Destination): Uint8Array;
+}
+
+/** The shard that a payload is sent to, and the caller's routing key if the protocol carries it. */
+interface Destination {
+  key?: string;
+  isShardOf(key: string): boolean;
+}
+
+/** Validates a remote caller's command or query, and returns the bytes to submit. Every entrance passes through here. */
+export function admitTo(
+  target: Pick<ClientTarget, 'rollout'>,
+  to: Destination,
+  payload: Uint8Array,
+  isCommand: boolean,
+): Uint8Array {
+  if (isCommand && upgradeVersion(payload) === KV_VERSION_REQUIRED) return toLatestVersion(payload);
+  return target.rollout?.gate?.admit(payload, isCommand, to) ?? payload;
+}
+
+/** Like `admitTo`, for the shard of `key`. */
+export function admit(target: ClientTarget, key: string, payload: Uint8Array, isCommand: boolean): Uint8Array {
+  const isShardOf = (other: string): boolean => target.shardOf(other) === target.shardOf(key);
+  return admitTo(target, { key, isShardOf }, payload, isCommand);
+}
+
+/** Raises a kv upgrade command, which may begin with the sidecar's mark, to the latest version. */
+function toLatestVersion(upgrade: Uint8Array): Uint8Array {
+  const latest = encodeUpgrade(KV_VERSION_LATEST);
+  return Uint8Array.of(...upgrade.subarray(0, upgrade.length - latest.length), ...latest);
+}
+
+/** The bytes by which a body may exceed `payloadBytesMax`, because a client adds the routing key for a machine. */
+export function keyHeadroom(target: ClientTarget): number {
+  return target.rollout?.gate === undefined ? 0 : KEY_HEADROOM_BYTES;
+}
+
+/** The fields that the status of a cluster and that of a node have in common. */
+export interface TargetStatus {
+  /**
+   * The node's id; undefined for an in-process cluster. Node ids start at 1, so a node reports a shard without a leader
+   * as `leader: 0`. Replica indexes start at 0, so an in-process cluster reports it as `leader: -1`.
+   */
+  id?: number;
+  /** The shards in which this node is a voting member but cannot vote yet. */
+  withoutVote?: readonly number[];
+  machine?: MachineStatus;
+  shards: readonly {
+    shard: number;
+    leader: number;
+    error: string | undefined;
+    /** The reason why the shard currently rejects commands, such as a full disk; undefined if it accepts them. */
+    refusal?: string | undefined;
+  }[];
+}
+
+/** The shards that have no known leader or have stopped on this node. */
+export function unreadyShards(status: TargetStatus): number[] {
+  const first = status.id === undefined ? 0 : 1;
+  return status.shards.filter(({ leader, error }) => leader < first || error !== undefined).map(({ shard }) => shard);
+}
