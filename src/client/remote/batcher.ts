@@ -44,6 +44,8 @@ export class Batch implements Limits {
   readonly signal: AbortSignal | undefined;
   /** The routing key of each call. It is kept so that the call can be routed again if the shard count changes. */
   readonly keys: string[] = [];
+  /** The place of each write in call order (write-order.ts). */
+  readonly serials: number[] = [];
   readonly payloads: Uint8Array[] = [];
   readonly receivers: Receiver<unknown>[] = [];
   readonly contexts: unknown[] = [];

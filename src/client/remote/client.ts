@@ -1,13 +1,13 @@
 /**
  * A handle on a cluster that runs in other processes. It uses the nodes' client endpoints and does not load the engine.
  *
- *   call ─▶ Batcher ─▶ WriteQueue ─▶ RunWriter ─▶ Transport ─▶ NodePool ─▶ pipelined protocol, or HTTP
+ *   call ─▶ WriteOrder ─▶ Batcher ─▶ WriteQueue ─▶ RunWriter ─▶ Transport ─▶ NodePool ─▶ pipelined protocol, or HTTP
  *
  * kv commands are sent in runs: numbered batches that the kv machine applies at most once.
  */
 import { listOf, proposeMany } from '../../api/batch.ts';
-import { BYTES_RECEIVER, callCommand, callQuery, forward, type Receiver, type Sender } from '../../api/calls.ts';
-import { type Limits, optionsWithin } from '../../api/deadline.ts';
+import { BYTES_RECEIVER, callCommand, callQuery, type Receiver, type Sender } from '../../api/calls.ts';
+import { type Limits, optionsWithin, timedOutUnsent } from '../../api/deadline.ts';
 import type { CommandOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { RUN_MODES } from '../../api/resp-runs.ts';
 import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
@@ -42,6 +42,7 @@ import type { ClientTls } from './tls-options.ts';
 import { type Result, remaining, type Target, Transport } from './transport.ts';
 import { type ClientMachine, typedClient, ValueCalls } from './typed-client.ts';
 import { WatchPoller } from './watch-poller.ts';
+import { WriteOrder } from './write-order.ts';
 import { WriteQueue } from './write-queue.ts';
 
 export interface ClientOptions {
@@ -79,6 +80,7 @@ export class Client implements ByteHost, AsyncDisposable {
   readonly #http: HttpClient;
   readonly #transport: Transport;
   readonly #batcher = new Batcher((batch) => this.#sendBatch(batch));
+  readonly #order = new WriteOrder();
   readonly #targets: Target[] = [];
   readonly #queues = new WeakMap<Target, WriteQueue>();
   /** Sends raw commands, whose key is checked. */
@@ -205,11 +207,14 @@ export class Client implements ByteHost, AsyncDisposable {
       checkPayload(bytes);
       const { routing } = this.#transport;
       const isFormOpen = routing?.isKvBeside === true && !this.#transport.knowsForm;
-      if (routing === undefined || this.#routingWaiters.size > 0 || (isFormOpen && lacksKey(ANY_PLAIN, bytes))) {
+      const isUnrouted =
+        routing === undefined || this.#routingWaiters.size > 0 || (isFormOpen && lacksKey(ANY_PLAIN, bytes));
+      if (isUnrouted || (kind !== 'query' && this.#order.mustWait(routing.shards))) {
         const [copy, limits] = [new Uint8Array(bytes), this.#limits(options)];
         const resend = () => this.#enqueue(key, copy, kind, to, context, { ...options, ...optionsWithin(limits) });
         // A call that only waits its turn asks for the form too. It would otherwise wake the earlier calls in a loop.
-        this.#awaitRouting(limits, resend, (error) => to.fail(context, error), isFormOpen);
+        if (isUnrouted) this.#awaitRouting(limits, resend, (error) => to.fail(context, error), isFormOpen);
+        else this.#order.delay(limits, resend, (error) => to.fail(context, error));
         return;
       }
       if (kind === 'raw') checkNamedKey(key, bytes, routing);
@@ -218,9 +223,10 @@ export class Client implements ByteHost, AsyncDisposable {
       const keyed = lacksKey(this.#transport.machine, bytes) ? withKey(key, bytes) : bytes;
       const payload = delivery === 'run' && routing.isKvBeside === true ? bytes.subarray(SIDECAR_PREFIX_BYTES) : keyed;
       const timeoutMs = checkTimeout(options?.timeout ?? this.timeoutMs);
-      this.#batcher
-        .batchFor(this.#targetOf(key, routing), mode, delivery, payload, timeoutMs, checkSignal(options?.signal))
-        .add(key, payload, to, context);
+      const signal = checkSignal(options?.signal);
+      const batch = this.#batcher.batchFor(this.#targetOf(key, routing), mode, delivery, payload, timeoutMs, signal);
+      batch.add(key, payload, to, context);
+      if (mode === 'write') batch.serials.push(this.#order.begin(routing.shards));
     } catch (error) {
       to.fail(context, error);
     }
@@ -247,25 +253,36 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 
   readonly #settle = (batch: Batch, i: number, result: Result): void => {
-    if (result instanceof Uint8Array || result.code !== 'ERR_SYNOD_CROSS_SHARD') batch.settle(i, result);
+    const isWrite = batch.mode === 'write';
+    const isStale = this.#transport.routing?.shards !== batch.target.routing.shards;
+    if (result instanceof Uint8Array || result.code !== 'ERR_SYNOD_CROSS_SHARD' || !isStale) batch.settle(i, result);
     else {
-      const bytes = batch.delivery === 'run' ? withMark(batch.target, batch.payloads[i]) : batch.payloads[i];
-      forward(this.#reroute(result, batch.keys[i], bytes, batch), batch.receivers[i], batch.contexts[i]);
+      const reroute = (): void => this.#reroute(result, batch, i);
+      if (isWrite) this.#order.delay(batch, reroute, (error) => batch.settle(i, error as SynodError), batch.serials[i]);
+      else reroute();
     }
+    if (isWrite) this.#order.end();
   };
 
   /**
    * If a call was rejected because the cluster's shard count has changed, sends the call again to the key's new shard.
-   * Otherwise rethrows `error`.
+   * Otherwise fails it with `error`.
    */
-  async #reroute(error: SynodError, key: string, bytes: Uint8Array, call: Batch) {
-    if (performance.now() >= call.deadline) throw error;
-    const routing = this.#transport.routing ?? (await this.#fetchRouting(call));
-    const kv = kvPart(bytes, routing);
-    if (routing.shards === call.target.routing.shards || (kv !== undefined && !canReroute(kv, key, routing)))
-      throw error;
-    if (call.mode === 'write') return callCommand(this, key, bytes, BYTES_RECEIVER, optionsWithin(call));
-    return callQuery(this, key, bytes, BYTES_RECEIVER, { ...optionsWithin(call), consistency: call.mode });
+  #reroute(error: SynodError, batch: Batch, i: number): void {
+    const { mode, target, keys, payloads, receivers, contexts } = batch;
+    const bytes = batch.delivery === 'run' ? withMark(target, payloads[i]) : payloads[i];
+    const resend = (routing: Routing): void => {
+      const kv = kvPart(bytes, routing);
+      const isMoved =
+        routing.shards !== target.routing.shards && (kv === undefined || canReroute(kv, keys[i], routing));
+      if (!isMoved) batch.settle(i, error);
+      else if (mode === 'write') this.sendCommand(keys[i], bytes, receivers[i], contexts[i], optionsWithin(batch));
+      else this.sendQuery(keys[i], bytes, receivers[i], contexts[i], { ...optionsWithin(batch), consistency: mode });
+    };
+    const { routing } = this.#transport;
+    if (performance.now() >= batch.deadline) batch.settle(i, timedOutUnsent());
+    else if (routing !== undefined) resend(routing);
+    else this.#awaitRouting(batch, resend, (failure) => batch.settle(i, failure as SynodError));
   }
 
   /**
