@@ -102,10 +102,6 @@ export function fail(name: string, source: string, value: unknown, allowed: stri
 
 function failUnknown(name: string, source: string, names: readonly string[]): never {
   const at = source === '' ? '' : ` (${source})`;
-  if (name === 'reshard') {
-    const steps = 'run synod backup, stop all nodes, and run synod restore FILE DIR --shards COUNT for each of them';
-    throw new SynodError('ERR_SYNOD_CONFIG', `reshard${at}: only openCluster has this option. For nodes, ${steps}.`);
-  }
   const near = suggestName(name, names);
   const hint = near === undefined ? `the options are ${names.join(', ')}` : `did you mean ${near}?`;
   throw new SynodError('ERR_SYNOD_CONFIG', `${shorten(name)}${at}: unknown option; ${hint}`);

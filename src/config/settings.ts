@@ -126,7 +126,7 @@ export const SETTINGS: readonly Setting[] = [
   // Settings for the replicas, shards, worker threads and state machine.
   cluster('replicas', 3, odd(1, MEMBERS_MAX), 'number of replicas of each shard; a majority must be running'),
   both('shards', 4, integer(1, GROUPS_MAX), 'number of independent Paxos groups that the keys are spread over'),
-  cluster(
+  both(
     'reshard',
     false,
     yesOrNo(),

@@ -153,6 +153,12 @@ export interface CommonConfig {
    * Default: `'refuse'`.
    */
   lostReplicas: 'refuse' | 'rejoin';
+  /**
+   * Allows startup to redistribute the stored data if the data directory was created with a different shard count, or
+   * has fewer write-ahead logs than there are workers. A node then waits until every member has started with it.
+   * Default: false.
+   */
+  reshard: boolean;
   /** Seed for all internal randomness; random by default. */
   seed: number;
   /** Returns whether `node` may lead `shard`. It is called once per second. By default every node may. */
@@ -165,11 +171,6 @@ export interface CommonConfig {
 export interface Config extends CommonConfig {
   /** Number of replicas of each shard; a majority must be running. Default: 3. */
   replicas: number;
-  /**
-   * Allows startup to redistribute the stored data if the data directory was created with a different shard count, or
-   * has fewer write-ahead logs than there are workers. Default: false.
-   */
-  reshard: boolean;
 }
 
 /** Paths of PEM files. The files are reloaded when they change. */

@@ -1,6 +1,6 @@
 /**
  * `openNode` validates the options, locks the directory, and starts the group workers and the transport worker. It does
- * not wait for the other nodes. If a step fails, everything started so far is released.
+ * not wait for the other nodes, unless it must reshard with them. If a step fails, everything started so far is released.
  */
 
 import { MEMBERS_MAX } from '../base/limits.ts';
@@ -20,11 +20,14 @@ import { StampExchange } from '../engine/identity/stamp-exchange.ts';
 import { type MachineDeployment, prepareMachine } from '../engine/machine-deployment.ts';
 import { initialEpochStatus } from '../engine/membership/announcements.ts';
 import { aboutCluster, MembershipChanges, othersOf } from '../engine/membership/changes.ts';
+import type { ReshardReport } from '../engine/membership/description.ts';
 import { FeatureNegotiation } from '../engine/membership/feature-negotiation.ts';
 import { joinCluster, storedExclusions } from '../engine/membership/join.ts';
 import { MemberTable } from '../engine/membership/member-table.ts';
-import { Node } from '../engine/node.ts';
+import { Node, type NodeParts } from '../engine/node.ts';
 import { awaitDirectory, compileEarly, openHandle, openWorkers } from '../engine/open.ts';
+import { reshardNode, type StartSource } from '../engine/resharding/reshard-node.ts';
+import { SourceNode } from '../engine/resharding/source-node.ts';
 import { TransportSupervisor } from '../engine/workers/supervisor.ts';
 import { hostingOf, workersAsked } from '../engine/workers/topology.ts';
 import { WorkerDataFactory } from '../engine/workers/worker-data.ts';
@@ -33,6 +36,7 @@ import { firstMembers } from '../paxos/member-set.ts';
 import { moduleUrl } from '../platform/module-url.ts';
 import { openNodeEndpoint } from '../server/open.ts';
 import { loadNodeTls, tlsFilesOf } from '../server/tls.ts';
+import type { HeldDirectory } from '../storage/datadir/lock.ts';
 import { openNodeDirectory, volatileNodeDirectory } from '../storage/datadir/node-directory.ts';
 import type { JoinedCluster, OpenedNodeDirectory } from '../storage/datadir/node-metadata.ts';
 import { replicaOfNode } from '../storage/datadir/replica-directories.ts';
@@ -44,7 +48,7 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
 
 /**
  * Opens one node of a cluster. It resolves once the node has recovered its logs and is listening. Use `node.ready()` to
- * wait for leaders.
+ * wait for leaders. If `reshard` asks for a change, it first waits for every member, and moves the data.
  *
  * @typeParam M The type of a `defineMachine` machine, as in `openNode<typeof ledger>(…)`, which types commands and
  * replies.
@@ -53,6 +57,7 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
  * certificate is invalid.
  * @throws {SynodError} `ERR_SYNOD_DIRECTORY*`, `ERR_SYNOD_DURABILITY` or `ERR_SYNOD_LOG_DAMAGED` if the directory
  * cannot be used.
+ * @throws {SynodError} `ERR_SYNOD_RESHARD` or `ERR_SYNOD_DISK_FULL` if a member cannot move its data. All keep the old count.
  * @throws {SynodError} `ERR_SYNOD_LISTEN` if an address is in use, or `ERR_SYNOD_WORKER_START` if a worker does not
  * start.
  * @example
@@ -63,15 +68,41 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
 export async function openNode<M = unknown>(options: NodeOptions): Promise<Opened<Node, M>> {
   const config = pinNodePaths(validateNodeOptions(options));
   await awaitDirectory(config);
-  const node = await withStartProbes(config.monitorListen, (probes) => startNode(config, probes));
+  const node = await withStartProbes(config.monitorListen, async (probes) => {
+    const material = await loadNodeTls(config);
+    const hasResharded = await reshardNode(config, {
+      material,
+      start: sourceStarter(material),
+      show: (text) => probes.show(text),
+    });
+    // The default of `shards` is the directory's count, which an interrupted change may just have set.
+    const current = hasResharded
+      ? pinNodePaths(validateNodeOptions({ ...options, directory: config.directory }))
+      : config;
+    return startNode(current, material, probes);
+  });
   return typedHandle(node, await definitionOf(config.machine)) as Opened<Node, M>;
 }
 
-async function startNode(given: NodeConfig, probes: StartProbes): Promise<Node> {
+function sourceStarter(material: TlsCertificates | undefined): StartSource {
+  return async (given, machine, held, report) => {
+    let config = given;
+    const directory = await joinCluster(config, material, (joined) => {
+      config = withClusterLimit(config, joined?.payloadBytesMax);
+      return takeDirectory(config, joined, held);
+    });
+    return openHandle(
+      directory,
+      () => new SourceNode(nodeParts(config, directory, material, machine, report)),
+      (node) => node.join(async () => undefined),
+    );
+  };
+}
+
+async function startNode(given: NodeConfig, material: TlsCertificates | undefined, probes: StartProbes): Promise<Node> {
   let config = given;
   if (config.compileEarly) compileEarly();
   const machine = await prepareMachine(config, true);
-  const material = await loadNodeTls(config);
   const directory = await joinCluster(config, material, (joined) => {
     config = withClusterLimit(config, joined?.payloadBytesMax);
     return takeDirectory(config, joined);
@@ -79,7 +110,7 @@ async function startNode(given: NodeConfig, probes: StartProbes): Promise<Node> 
   return openHandle(
     directory,
     () => {
-      const node = makeNode(config, directory, material, machine);
+      const node = new Node(nodeParts(config, directory, material, machine));
       probes.follow(node);
       return node;
     },
@@ -94,7 +125,11 @@ async function startNode(given: NodeConfig, probes: StartProbes): Promise<Node> 
   );
 }
 
-function takeDirectory(config: NodeConfig, joined: JoinedCluster | undefined): OpenedNodeDirectory {
+function takeDirectory(
+  config: NodeConfig,
+  joined: JoinedCluster | undefined,
+  held?: HeldDirectory,
+): OpenedNodeDirectory {
   const identity = {
     cluster: config.cluster,
     id: config.id,
@@ -109,15 +144,17 @@ function takeDirectory(config: NodeConfig, joined: JoinedCluster | undefined): O
     joined,
   };
   if (config.directory === undefined || config.durability === 'memory') return volatileNodeDirectory(identity);
-  return openNodeDirectory({ ...identity, directory: config.directory });
+  return openNodeDirectory({ ...identity, directory: config.directory }, held);
 }
 
-function makeNode(
+/** `reshard` is given if the node is opened only to be resharded. */
+function nodeParts(
   config: NodeConfig,
   directory: OpenedNodeDirectory,
   material: TlsCertificates | undefined,
   machine: MachineDeployment,
-): Node {
+  reshard?: () => ReshardReport,
+): NodeParts {
   const present = directory.members ?? firstMembers(config.members);
   const hosting = { ...hostingOf(config, directory.logs), preferredNodes: config.preferredNodes };
   const memberTable = new MemberTable(present, config.id, directory.place, hosting, directory.former);
@@ -132,9 +169,10 @@ function makeNode(
   });
   workerData.machine = machine;
   const { memory } = workerData;
-  const parts = openWorkers(workerData, ([ends]) => directory.release(ends));
+  // Resharding replaces the WALs, and the new ones would seem to be rolled back if they were compared with these ends.
+  const parts = openWorkers(workerData, ([ends]) => directory.release(reshard === undefined ? ends : []));
   const features = new FeatureNegotiation(parts.routing, othersOf(present, config.id), directory);
-  return new Node({
+  return {
     ...parts,
     features,
     config,
@@ -152,7 +190,10 @@ function makeNode(
         linkStatus: memory.linkStatus,
         members: MEMBERS_MAX,
         startTimeoutMs: config.startTimeoutMs,
-        startupData: () => ({ ...transportData(config, workerData, directory, memberTable), stamps: stamps.own }),
+        startupData: () => ({
+          ...transportData(config, workerData, directory, memberTable, reshard?.()),
+          stamps: stamps.own,
+        }),
         onMessage: (message) => onTransportMessage(message, node, stamps, late.members as MembershipChanges),
         onWarning: (text) => node.warn(text),
       });
@@ -163,6 +204,7 @@ function makeNode(
           ...{ id: config.id, shards: config.shards, timeoutMs: config.timeoutMs },
           ...{ directory, present, memberTable, features, memory, workers: memberTable.topology.workers },
           epochStatus,
+          reshard,
           exclusions: late.stamps,
           onFork: (by) => late.stamps?.onFork(by),
           probe: createProber(material, config.insecure, {
@@ -174,7 +216,7 @@ function makeNode(
       );
       return late.members;
     },
-  });
+  };
 }
 
 function onTransportMessage(
@@ -206,6 +248,7 @@ function transportData(
   workerData: WorkerDataFactory,
   directory: OpenedNodeDirectory,
   memberTable: MemberTable,
+  reshard: ReshardReport | undefined,
 ): Omit<TransportData, 'ownerEpoch' | 'control'> {
   const { topology, memory } = workerData;
   return {
@@ -242,6 +285,7 @@ function transportData(
       directory.members ?? firstMembers(config.members),
       undefined,
       storedExclusions(directory),
+      reshard,
     ),
     listen: config.listen,
     tls: tlsFilesOf(config),

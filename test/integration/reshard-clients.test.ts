@@ -163,7 +163,7 @@ long('the programs of the manual print what their comments say', () => {
 
 long("the manual's script moves three nodes to five shards", async () => {
   const output = await paste(`set -e\ntrap 'kill $PIDS 2>/dev/null || true' EXIT\n${blocksOf('sh')[0]}`);
-  assert.match(output, /new-3: 5 shards[\s\S]*^hello/m);
+  assert.match(output, /Resharding from 2 to 5 shards: done[\s\S]*^hello/m);
 });
 
 test.run();

@@ -12,7 +12,6 @@ import {
   kv,
   type Machine,
   openCluster,
-  openNode,
   restore,
   type SynodError,
 } from '../../src/index.ts';
@@ -253,14 +252,13 @@ long('a lost replica is rebuilt by resharding, and a copy from before the change
   assert.is(await kv(cluster).count(''), KEYS.length);
 });
 
-test('an invalid count, an unknown option of restore, and reshard for a node are configuration errors', async () => {
+test('an invalid count and an unknown option of restore are configuration errors', async () => {
   for (const shards of [0, 1.5, 16_385, Number.NaN]) {
     await rejects(open({ shards, reshard: true }), 'ERR_SYNOD_CONFIG', /^shards/);
     await rejects(restore('backup', data(), { shards }), 'ERR_SYNOD_CONFIG', /^shards/);
   }
   await rejects(restore('backup', data(), { shard: 2 } as never), 'ERR_SYNOD_CONFIG', /unknown option/);
   await rejects(restore('backup', data(), 3 as never), 'ERR_SYNOD_CONFIG', /expected an object/);
-  await rejects(openNode({ reshard: true } as never), 'ERR_SYNOD_CONFIG', /synod restore FILE DIR --shards/);
   assert.is((await runCli(['restore', 'backup', data(), '--shards', '0'])).code, 2);
   assert.not.ok(existsSync(data()));
 });

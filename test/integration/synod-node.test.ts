@@ -112,7 +112,7 @@ more('a different shard count is rejected with a remedy, but the number of worke
   const args = ['node', '--config', 'synod.yaml', '--id', '1', '--directory', 'node-1', '--shards', '3'];
   const { code, stderr } = await runCli(args, { directory: home });
   assert.is(code, 1);
-  assert.match(stderr, /made with 2 shards, not 3: open it with shards 2\. .*synod restore/);
+  assert.match(stderr, /made with 2 shards, not 3: open it with shards 2\. .*reshard: true/);
   assert.is(await end((await start(1, '--workers', '2')).child, 'SIGTERM'), 0);
 });
 

@@ -6,6 +6,7 @@ import { LINK_MUTATIONS } from './link-mutations.ts';
 import type { Mutation } from './mutation.ts';
 import { MUTATIONS } from './mutations.ts';
 import { OUTDATED_MUTATIONS } from './outdated-mutations.ts';
+import { RESHARD_MUTATIONS } from './reshard-mutations.ts';
 import { REST_MUTATIONS } from './rest-mutations.ts';
 import { STORY_MUTATIONS } from './story-mutations.ts';
 import { TRANSPORT_MUTATIONS } from './transport-mutations.ts';
@@ -20,4 +21,5 @@ export const EVERY_MUTATION: readonly Mutation[] = [
   ...REST_MUTATIONS,
   ...OUTDATED_MUTATIONS,
   ...STORY_MUTATIONS,
+  ...RESHARD_MUTATIONS,
 ];

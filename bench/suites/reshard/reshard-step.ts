@@ -1,11 +1,13 @@
 /** One step of the reshard suite, in a process of its own: `reshard-step <step> <directory> <keys>`. It prints JSON. */
 import { join } from 'node:path';
-import { type Cluster, kv, openCluster, restore, text } from '../../../src/index.ts';
+import { type Cluster, kv, openCluster, restore } from '../../../src/index.ts';
+import { fill, NEW_SHARDS, OLD_SHARDS } from './reshard-data.ts';
 
 export type Step = keyof typeof STEPS;
 
 export interface StepResult {
   seconds: number;
+  cpuSeconds: number;
   peakMb: number;
   /**
    * The duration in seconds of each phase that resharding reports in its log messages. The last phase includes starting
@@ -14,21 +16,27 @@ export interface StepResult {
   steps: Record<string, number>;
 }
 
-const BATCH = 4096;
-const VALUE = 'v'.repeat(64);
 const [name, directory, count] = process.argv.slice(2);
 const keys = Number(count);
 const [data, file] = [join(directory, 'data'), join(directory, 'backup')];
-const keyOf = (n: number): string => `key-${String(n).padStart(12, '0')}`;
 const began = new Map<string, number>();
 
 async function timed<Result>(work: () => Promise<Result>): Promise<[Result, StepResult]> {
-  const start = performance.now();
+  const [start, before] = [performance.now(), process.cpuUsage()];
   const result = await work();
   const times = [...began.values(), performance.now()];
   const steps = [...began.keys()].map((step, i) => [`${step}Seconds`, (times[i + 1] - times[i]) / 1000]);
   const seconds = (performance.now() - start) / 1000;
-  return [result, { seconds, peakMb: process.resourceUsage().maxRSS / 1000, steps: Object.fromEntries(steps) }];
+  const { user, system } = process.cpuUsage(before);
+  return [
+    result,
+    {
+      seconds,
+      cpuSeconds: (user + system) / 1e6,
+      peakMb: process.resourceUsage().maxRSS / 1000,
+      steps: Object.fromEntries(steps),
+    },
+  ];
 }
 
 async function timedOpen(open: () => Promise<Cluster>, expected: number): Promise<StepResult> {
@@ -45,22 +53,18 @@ function noteStep({ step }: { step?: string }): void {
 
 const STEPS = {
   async backup() {
-    await using cluster = await openCluster({ directory: data, shards: 4 });
-    const store = kv(cluster, { codec: text });
-    for (let first = 0; first < keys; first += BATCH) {
-      const length = Math.min(BATCH, keys - first);
-      await Promise.all(Array.from({ length }, (_, i) => store.put(keyOf(first + i), VALUE)));
-    }
+    await using cluster = await openCluster({ directory: data, shards: OLD_SHARDS });
+    await fill(cluster, keys);
     return (await timed(() => cluster.backup(file)))[1];
   },
   restore: async () => (await timed(() => restore(file, join(directory, 'restored'))))[1],
-  'restore-7': async () => (await timed(() => restore(file, join(directory, 'restored-7'), { shards: 7 })))[1],
+  'restore-7': async () => (await timed(() => restore(file, join(directory, 'restored-7'), { shards: NEW_SHARDS })))[1],
   reshard() {
     const logger = { debug() {}, info: noteStep, warn() {}, error() {} };
-    return timedOpen(() => openCluster({ directory: data, shards: 7, reshard: true, logger }), keys);
+    return timedOpen(() => openCluster({ directory: data, shards: NEW_SHARDS, reshard: true, logger }), keys);
   },
   open: () => timedOpen(() => openCluster({ directory: data }), keys),
-  'open-empty': () => timedOpen(() => openCluster({ directory: join(directory, 'empty'), shards: 7 }), 0),
+  'open-empty': () => timedOpen(() => openCluster({ directory: join(directory, 'empty'), shards: NEW_SHARDS }), 0),
 };
 
 console.log(JSON.stringify(await STEPS[name as Step]()));

@@ -82,6 +82,8 @@ export class NodeThread {
     else if (message.kind === 'resources') {
       this.#resources = message.resources;
       const { lock } = message.resources;
+      // Resharding opens the directory more than once.
+      clearInterval(this.#heartbeat);
       // The node's thread cannot show its heartbeat while it recovers the log.
       if (lock !== undefined) this.#heartbeat = setInterval(() => new LockHeartbeat(lock).show(), LOCK_HEARTBEAT_MS);
     }

@@ -10,6 +10,7 @@ import type { Logger, NodeConfig } from '../../config/types.ts';
 import { NODE_SETTINGS } from '../../config/validate.ts';
 import { describeOpened, type OpenedNode } from '../../engine/workers/node-task.ts';
 import { servesOnWorker } from '../../engine/workers/thread-sharing.ts';
+import { isResharding } from '../../storage/datadir/node-generation.ts';
 import { exampleLines, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../args/config-flags.ts';
 import { EXIT_INTERRUPTED, EXIT_OK } from '../args/exit-codes.ts';
@@ -33,9 +34,10 @@ export async function runNode(args: readonly string[]): Promise<number> {
     file: configFileOf(values, process.env),
   });
   const opening = open(config, stderrLogger(isJson));
-  // `openNode` does not resolve while the node waits to join or rejoin a cluster. There is no node to close yet, so a
-  // stop signal during that wait exits the process directly.
-  const mayWait = config.join || (config.lostReplicas === 'rejoin' && !config.bootstrap);
+  // `openNode` does not resolve while the node waits to join or rejoin a cluster, or is being resharded. There is no
+  // node to close yet, so a stop signal during that wait exits the process directly.
+  const mayReshard = config.reshard || (config.directory !== undefined && isResharding(config.directory));
+  const mayWait = config.join || (config.lostReplicas === 'rejoin' && !config.bootstrap) || mayReshard;
   const wasStopped = mayWait && (await Promise.race([opening.then(() => false), stop.then(() => true)]));
   if (wasStopped) process.exit((await stop) === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED);
   const node = await opening;

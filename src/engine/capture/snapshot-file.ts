@@ -2,21 +2,27 @@
 import { closeSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
+import type { MemberSet } from '../../paxos/member-set.ts';
 import { syncDirectory, unwritable, writeWhole } from '../../storage/datadir/files.ts';
 import { snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { type Crc, SnapshotEncoder, type SnapshotName } from '../../storage/snapshot/format.ts';
+
+type SnapshotHeader = SnapshotName & { members?: MemberSet | undefined };
+
+/** The offset of the checksum in a block. */
+const BLOCK_CRC_AT = 12;
 
 /**
  * Encodes the chunks of a serialized state as the blocks of a snapshot file, without a worker thread. The generator
  * yields after each chunk. A block is valid only during the `append` call that receives it.
  */
 export function* encodeImage(
-  name: SnapshotName,
+  name: SnapshotHeader,
   crc: Crc,
   chunks: Iterable<Uint8Array>,
   append: (block: Uint8Array) => void,
 ): Generator<void> {
-  const encoder = new SnapshotEncoder(name, crc, append);
+  const encoder = new SnapshotEncoder(name, crc, append, name.members);
   try {
     for (const chunk of chunks) {
       let from = 0;
@@ -32,15 +38,16 @@ export function* encodeImage(
 
 /**
  * Writes a snapshot file into a new `group-<g>` folder inside the staging folder `stage`, yielding after each chunk. At
- * the end it fsyncs the file and the folder.
+ * the end it fsyncs the file and the folder. Returns the last block's checksum, which covers the whole file.
  */
 export function* writeSnapshotFile(
   stage: string,
-  name: SnapshotName,
+  name: SnapshotHeader,
   crc: Crc,
   chunks: Iterable<Uint8Array>,
   onWritten?: (bytes: number) => void,
-): Generator<void> {
+): Generator<void, number> {
+  let checksum = 0;
   const folder = join(stage, `group-${name.group}`);
   let file: number | undefined;
   try {
@@ -48,10 +55,12 @@ export function* writeSnapshotFile(
     file = openSync(join(folder, snapshotFileName(name.watermark)), 'w');
     yield* encodeImage(name, crc, chunks, (block) => {
       writeWhole(file as number, block);
+      checksum = new DataView(block.buffer, block.byteOffset).getInt32(BLOCK_CRC_AT, true);
       onWritten?.(block.length);
     });
     fsyncSync(file);
     syncDirectory(folder);
+    return checksum;
   } catch (error) {
     throw error instanceof SynodError ? error : unwritable(stage, error);
   } finally {

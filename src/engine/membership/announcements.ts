@@ -12,7 +12,7 @@ import { isMemberSet, type MemberEntry, type MemberSet } from '../../paxos/membe
 import type { EpochStatus } from '../../replica/worker/protocol.ts';
 import type { Exclusion } from '../../storage/datadir/exclusion.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
-import { type AboutCluster, hasTrustedSet, isFromAbandoned } from './description.ts';
+import { type AboutCluster, hasTrustedSet, isFromAbandoned, succeeds } from './description.ts';
 
 const PROBE_MS = 200;
 /**
@@ -51,6 +51,8 @@ export interface AnnouncementPorts {
   onDescription(by: number, about: AboutCluster): void;
   /** Called when a probe of node `by` has finished. `text` is '' if the node did not answer. */
   onAnswer(by: number, text: string): void;
+  /** Called when node `by` reports that the cluster was resharded without this node's directory. */
+  onSuperseded?(by: number): void;
   /** Called in every probe interval. */
   onRound?(): void;
   /** Sends `epochStatus` to the workers after it has changed. */
@@ -109,6 +111,7 @@ export class Announcements {
   receive(by: number, text: string): AboutCluster | undefined {
     const about = parse(text);
     const known = this.#ports.set();
+    if (!this.#isClosed && succeeds(about, this.#ports.directory.clusterId)) this.#ports.onSuperseded?.(by);
     if (this.#isClosed || about?.clusterId !== this.#ports.directory.clusterId || !isMemberSet(about.set))
       return undefined;
     if (isFromAbandoned(about, this.#ports.exclusions())) return undefined;

@@ -16,6 +16,7 @@ import { checkMembers, type Member } from '../../config/index.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
 import type { ControlMessage, EpochStatus, WorkerMessage } from '../../replica/worker/protocol.ts';
 import type { Exclusion } from '../../storage/datadir/exclusion.ts';
+import { describeSuperseded } from '../../storage/datadir/node-generation.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { createProber, NoAnswer, ProbeResult } from '../../transport/connection/probe.ts';
 import type { TransportControl } from '../../transport/link/worker-protocol.ts';
@@ -23,7 +24,7 @@ import { invalidOption, resolveTimeout } from '../calls/validate.ts';
 import type { StampExchange } from '../identity/stamp-exchange.ts';
 import type { SharedMemory } from '../workers/shared-memory.ts';
 import { ANSWER_MS, Announcements } from './announcements.ts';
-import { type AboutCluster, hasTrustedSet } from './description.ts';
+import { type AboutCluster, hasTrustedSet, type ReshardReport } from './description.ts';
 import type { FeatureNegotiation } from './feature-negotiation.ts';
 import type { MemberTable } from './member-table.ts';
 import { PeerWatch, type PeerWatchPorts } from './peer-watch.ts';
@@ -84,6 +85,8 @@ export interface NodeMembersParts {
    * that directory.
    */
   onFork?(by: number): void;
+  /** Returns this node's report, if it was opened only to be resharded. */
+  reshard?: (() => ReshardReport) | undefined;
 }
 
 export function aboutCluster(
@@ -93,8 +96,9 @@ export function aboutCluster(
   set: MemberSet,
   progress?: ReportedProgress,
   exclusions: readonly Exclusion[] = [],
+  reshard?: ReshardReport,
 ): string {
-  const { clusterId, memberIds, routesByTag, givenName } = directory;
+  const { clusterId, memberIds, routesByTag, givenName, ancestors } = directory;
   return JSON.stringify({
     exclusions,
     ...(directory.dataDir === undefined ? {} : { sender: { id: nodeId, incarnation: directory.incarnation } }),
@@ -105,6 +109,8 @@ export function aboutCluster(
     payloadBytesMax: directory.payloadBytesMax,
     ...(routesByTag === undefined ? {} : { routesByTag }),
     ...(givenName === undefined ? {} : { givenName }),
+    ...(ancestors === undefined ? {} : { ancestors }),
+    ...(reshard === undefined ? {} : { reshard }),
     set,
     ...(progress === undefined ? {} : { progress }),
   } satisfies AboutCluster);
@@ -149,7 +155,7 @@ export class MembershipChanges {
       set: () => this.#membership.set,
       isUp: (memberIndex) => host.isUp(memberIndex),
       probe: async (member, announces) => {
-        const text = announces ? this.#description : '';
+        const text = announces ? this.description : '';
         const answer = await parts.probe({ ...member, nodeId: member.id }, ANSWER_MS, text).catch(() => undefined);
         return answer?.about ?? '';
       },
@@ -157,6 +163,10 @@ export class MembershipChanges {
       onDescription: (by, about) => this.#onDescription(by, about),
       onAnswer: (by, text) => {
         if (!this.onAnnouncement(by, text)) this.#peers.onSilence(by);
+      },
+      onSuperseded: (by) => {
+        this.stopLeading();
+        host.warn(describeSuperseded(id, by));
       },
       onRound: () => this.#peers.review(),
       publish: () => this.#publishEpochStatus(),
@@ -416,12 +426,13 @@ export class MembershipChanges {
   }
 
   #publishDescription(): void {
-    this.#host.transport({ kind: 'about', text: this.#description });
+    this.#host.transport({ kind: 'about', text: this.description });
   }
 
-  get #description(): string {
-    const { id, directory, shards, exclusions } = this.#parts;
-    return aboutCluster(id, directory, shards, this.#membership.set, this.#own, exclusions?.exclusions);
+  /** The JSON text with which this node answers probes. */
+  get description(): string {
+    const { id, directory, shards, exclusions, reshard } = this.#parts;
+    return aboutCluster(id, directory, shards, this.#membership.set, this.#own, exclusions?.exclusions, reshard?.());
   }
 
   #onDescription(by: number, about: AboutCluster): void {

@@ -1,4 +1,5 @@
 /** The description of its cluster that a node sends, as JSON, in a probe and in the response to a probe. */
+import type { ErrorCode } from '../../base/errors.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import { type Exclusion, isAbandoned, type MemberDirectory } from '../../storage/datadir/exclusion.ts';
 import type { JoinedCluster, SeenPeer } from '../../storage/datadir/node-metadata.ts';
@@ -15,6 +16,32 @@ export interface AboutCluster extends JoinedCluster {
   seen?: Readonly<Record<string, SeenPeer>>;
   /** The sender and its data directory. Earlier versions and nodes without a directory omit the field. */
   sender?: MemberDirectory;
+  /** Set while the sender takes part in a change of the shard count. It then has no callers. */
+  reshard?: ReshardReport;
+}
+
+/** How far a member has come in changing the shard count (resharding/agreement.ts). */
+export interface ReshardReport {
+  step: 'asking' | 'captured' | 'built' | 'prepared' | 'committed' | 'withdrawn';
+  /** The requested shard count. */
+  shards: number;
+  /** The name and version of the member's state machine. */
+  machine: string;
+  /** A random id of the member's call to `openNode`. */
+  run: number;
+  /** A random number that changes whenever the member opens the old shards. */
+  nonce: number;
+  /** The attempt's name, from the step `captured` on. */
+  attempt?: number;
+  /** The checksum of the new shards, from the step `built` on. */
+  checksum?: number;
+  /** Why the member cannot reshard, and the runs of the other members that this ends. */
+  refusal?: { code: ErrorCode; message: string; runs: number[] };
+}
+
+/** True if the sender's cluster has replaced the cluster `clusterId` by resharding. */
+export function succeeds(about: AboutCluster | undefined, clusterId: number): boolean {
+  return Array.isArray(about?.ancestors) && about.ancestors.includes(clusterId);
 }
 
 /** True if the sender was added in a history that `synod accept` has abandoned, according to this node's exclusions. */

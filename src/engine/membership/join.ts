@@ -87,7 +87,7 @@ export function storedExclusions({ dataDir, incarnation }: OpenedNodeDirectory):
  * Gets the cluster's identity for a node that has no `node.json`. Returns undefined if the node neither joins nor
  * rejoins.
  */
-async function findCluster(
+export async function findCluster(
   config: NodeConfig,
   material: TlsCertificates | undefined,
 ): Promise<(AboutCluster & JoinedCluster) | undefined> {
@@ -219,7 +219,7 @@ function usedBefore(id: number): SynodError {
   );
 }
 
-/** Probes the other members and returns their answers, newest epoch first. */
+/** Probes the other members and returns their answers, the latest generation and epoch first. */
 async function probeMembers(
   { id, shards, members, insecure }: NodeConfig,
   material: TlsCertificates | undefined,
@@ -231,5 +231,6 @@ async function probeMembers(
   const reports = answers.flatMap((answer): AboutCluster[] =>
     answer.status === 'fulfilled' && answer.value.about !== '' ? [JSON.parse(answer.value.about) as AboutCluster] : [],
   );
-  return reports.sort((a, b) => b.set.epoch - a.set.epoch);
+  const generationOf = ({ ancestors = [] }: AboutCluster): number => ancestors.length;
+  return reports.sort((a, b) => generationOf(b) - generationOf(a) || b.set.epoch - a.set.epoch);
 }

@@ -1,30 +1,37 @@
 /**
- * Logs the progress of `openCluster({ reshard: true })`: one line when each step begins, and one line per second while
- * the step runs.
+ * Logs the progress of resharding: one line when each step begins, and one line per second while the step runs. A node
+ * also says what it is waiting for.
  */
 import type { Logger } from '../../config/index.ts';
 
 const REPORT_MS = 1000;
+const REPEAT_WAIT_MS = 10_000;
 
 const STEPS = {
   recover: 'recovering the old shards',
   read: 'reading the old shards',
   write: 'writing the new shards',
+  prepare: 'agreeing on the switch',
   switch: 'switching to the new shards',
   done: 'done',
+  abandon: 'abandoned, because a member has left the attempt',
 } as const;
 
 export class ReshardProgress {
   readonly #logger: Logger | undefined;
   readonly #from: number;
   readonly #to: number;
+  readonly #show: (text: string) => void;
   #step: keyof typeof STEPS = 'recover';
   #total = 0;
   #reportedMs = 0;
+  #awaited = '';
   /** The number of shards that the current step has finished. */
   done = 0;
 
-  constructor(logger: Logger | undefined, from: number, to: number) {
+  /** `show` also receives each line. */
+  constructor(logger: Logger | undefined, from: number, to: number, show = (_text: string): void => {}) {
+    this.#show = show;
     this.#logger = logger;
     this.#from = from;
     this.#to = to;
@@ -33,7 +40,7 @@ export class ReshardProgress {
   begin(step: keyof typeof STEPS): void {
     this.#step = step;
     this.#total = step === 'recover' || step === 'read' ? this.#from : this.#to;
-    this.done = step === 'switch' || step === 'done' ? this.#total : 0;
+    this.done = step === 'recover' || step === 'read' || step === 'write' ? 0 : this.#total;
     this.#report();
   }
 
@@ -42,15 +49,26 @@ export class ReshardProgress {
     if (performance.now() - this.#reportedMs >= REPORT_MS) this.#report();
   };
 
+  /** Logs what the node is waiting for, within a second of a change, and otherwise every ten seconds. */
+  wait(awaited: string): void {
+    if (performance.now() - this.#reportedMs < (awaited === this.#awaited ? REPEAT_WAIT_MS : REPORT_MS)) return;
+    this.#log('wait', `waiting for ${awaited}`);
+    this.#awaited = awaited;
+  }
+
   #report(): void {
-    const fields = { from: this.#from, to: this.#to, step: this.#step, done: this.done, total: this.#total };
-    const count = fields.done < fields.total ? ` (${fields.done} of ${fields.total} done)` : '';
+    const count = this.done < this.#total ? ` (${this.done} of ${this.#total} done)` : '';
+    this.#log(this.#step, `${STEPS[this.#step]}${count}`);
+    this.#awaited = '';
+  }
+
+  #log(step: string, text: string): void {
+    const fields = { from: this.#from, to: this.#to, step, done: this.done, total: this.#total };
     this.#reportedMs = performance.now();
+    const line = `Resharding from ${fields.from} to ${fields.to} shards: ${text}.`;
+    this.#show(line);
     try {
-      this.#logger?.info(
-        fields,
-        `Resharding from ${fields.from} to ${fields.to} shards: ${STEPS[fields.step]}${count}.`,
-      );
+      this.#logger?.info(fields, line);
     } catch {
       // reason: a logger that throws must not interrupt resharding.
     }

@@ -1,6 +1,7 @@
 /**
- * After resharding, replaces the data of an in-process cluster with the new generation of data, which has its own
- * cluster id, shard count and WALs. The commit point is one atomic write of `cluster.json` (cluster-directory.ts).
+ * After resharding, replaces the data of a replica with the new generation of data, which has its own cluster id,
+ * shard count and WALs. The commit point is one atomic write of `cluster.json` (cluster-directory.ts), or of a node's
+ * `node.json` (node-generation.ts).
  *
  *   before the write   replica-<i>/snapshots/reshard-<id>.tmp/group-<g>/ is built; a restart deletes it
  *   after the write    old WALs and snapshots are deleted ─▶ .tmp is renamed to .new
@@ -51,12 +52,12 @@ export function* shareStage(from: string, to: string): Generator<void> {
  * changes nothing, if there is no staging directory. That happens if the replica's directory was replaced after
  * resharding was committed.
  */
-export function installStage(dataDir: string, clusterId: number, logs: number): boolean {
+export function installStage(dataDir: string, clusterId: number, logs: number, { keepsStamp = false } = {}): boolean {
   const snapshots = join(dataDir, SNAPSHOTS);
   const staged = stageOf(dataDir, clusterId);
   const cleared = staged.replace(/tmp$/, 'new');
   if (existsSync(staged)) {
-    deleteOldData(dataDir, logs);
+    deleteOldData(dataDir, logs, keepsStamp);
     renameSync(staged, cleared);
   }
   if (!existsSync(cleared)) return false;
@@ -71,7 +72,7 @@ export function installStage(dataDir: string, clusterId: number, logs: number): 
   return true;
 }
 
-function deleteOldData(dataDir: string, logs: number): void {
+function deleteOldData(dataDir: string, logs: number, keepsStamp: boolean): void {
   for (const name of readdirSync(dataDir)) {
     const log = LOG.exec(name)?.[1];
     if (log === undefined) continue;
@@ -81,7 +82,7 @@ function deleteOldData(dataDir: string, logs: number): void {
     syncDirectory(directory);
     if (Number(log) >= logs) removeIfPossible(directory);
   }
-  for (const stamp of ['stamp', 'stamp.json']) rmSync(join(dataDir, stamp), { force: true });
+  for (const stamp of keepsStamp ? [] : ['stamp', 'stamp.json']) rmSync(join(dataDir, stamp), { force: true });
   syncDirectory(dataDir);
   const snapshots = join(dataDir, SNAPSHOTS);
   for (const name of readdirSync(snapshots)) if (GROUP.test(name)) rmSync(join(snapshots, name), { recursive: true });

@@ -22,10 +22,12 @@ import { movedCluster, readReplica } from './convert-replica.ts';
 import { directoryState } from './directory-state.ts';
 import { checkNotGivenUp } from './excluded-members.ts';
 import { hasSegments, makeDirectory, mismatch, prepareDirectory, readJson } from './files.ts';
-import { lockDirectory } from './lock.ts';
+import { removeStages } from './generation-switch.ts';
+import { type HeldDirectory, lockDirectory } from './lock.ts';
 import {
   FIRST_START,
   FORMAT_CHANGED,
+  FORMAT_FIRST,
   type JoinedCluster,
   keyRuleOf,
   MEMBERS_TO_REJOIN,
@@ -41,7 +43,6 @@ import { forgetRestored, matchesRestoredCluster, restoredNode, undoMistakenStart
 import { setStateAside } from './spare-state.ts';
 import { hasStamp, mintMark } from './stamp-file.ts';
 
-const FORMAT = 1;
 /** An incarnation is its creation time in milliseconds times this value, plus a random number below this value. */
 const INCARNATION_RANDOM = 2 ** 11;
 
@@ -74,24 +75,25 @@ function presentIncarnation({ isReplacement, incarnation, peers }: NodeFile): nu
 
 /**
  * Locks and opens the directory. Throws ERR_SYNOD_DIRECTORY, ERR_SYNOD_DIRECTORY_MISMATCH or
- * ERR_SYNOD_DIRECTORY_LOCKED.
+ * ERR_SYNOD_DIRECTORY_LOCKED. `taken` is the directory's lock, if the caller has already taken it.
  */
-export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
+export function openNodeDirectory(asked: NodeIdentity, taken?: HeldDirectory): OpenedNodeDirectory {
   // The path is made absolute because the process may change its working directory before a worker restarts.
   const identity = { ...asked, directory: resolve(asked.directory) };
   prepareDirectory(identity.directory);
-  const held = lockDirectory(identity.directory);
+  const held = taken ?? lockDirectory(identity.directory);
   try {
     const path = join(identity.directory, 'node.json');
     undoMistakenStart(identity);
     const former = existsSync(path) ? checked(identity, path) : adopted(identity);
     const restored = former === undefined ? restoredNode(identity) : undefined;
-    const restoredFile = restored && { ...restored, format: FORMAT, incarnation: mintIncarnation() };
+    const restoredFile = restored && { ...restored, format: FORMAT_FIRST, incarnation: mintIncarnation() };
     const stored = former ?? restoredFile ?? firstStart(identity, path);
     const { machine, addresses } = identity;
     const declared = { ...(machine !== undefined && { machine }), ...(addresses !== undefined && { addresses }) };
     if (!existsSync(path)) stored.payloadBytesMax = identity.payloadBytesMax;
     const file = { ...stored, ...declared, incarnation: presentIncarnation(stored), boots: stored.boots + 1 };
+    removeStages(identity.directory);
     for (let log = 0; log < file.logs; log++) makeDirectory(join(identity.directory, `log-${log}`));
     // Decide whether this directory has been started before. A first start that was interrupted before it wrote
     // `stamp.json` does not count.
@@ -187,7 +189,7 @@ function adopted(identity: NodeIdentity): NodeFile | undefined {
   if (replica === undefined) return undefined;
   const { clusterId, nodeId, shards, logs, boots, isForgotten, routesByTag = false } = replica;
   const file: NodeFile = {
-    ...{ format: FORMAT, clusterId, nodeId, memberIds: [...memberIds], shards, logs, routesByTag },
+    ...{ format: FORMAT_FIRST, clusterId, nodeId, memberIds: [...memberIds], shards, logs, routesByTag },
     ...{ incarnation: mintIncarnation(), boots, isSettled: boots > 0, isReplacement: false, isForgotten, peers: {} },
   };
   return agreed(identity, file);
@@ -214,7 +216,7 @@ function firstStart(identity: NodeIdentity, path: string): NodeFile {
   const canRejoin = memberIds.length >= MEMBERS_TO_REJOIN;
   if (!bootstrap && (lostReplicas === 'refuse' || !canRejoin)) throw refusedEmpty(directory, memberIds.length);
   return {
-    format: FORMAT,
+    format: FORMAT_FIRST,
     clusterId: clusterIdOf(cluster, memberIds),
     nodeId: id,
     memberIds: [...memberIds],
@@ -249,7 +251,7 @@ function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
   const isLost = isBack !== undefined;
   const place = isBack === 'member' ? set?.members.find((member) => member.id === id)?.place : undefined;
   return {
-    ...{ format: FORMAT, clusterId, nodeId: id, memberIds: [...memberIds], shards, logs: workers, routesByTag },
+    ...{ format: FORMAT_FIRST, clusterId, nodeId: id, memberIds: [...memberIds], shards, logs: workers, routesByTag },
     ...{
       incarnation: mintIncarnation(joined.lastIncarnation),
       boots: 0,
@@ -258,6 +260,7 @@ function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
       isForgotten: isLost,
     },
     ...{ peers: {}, isJoined: isBack !== 'founder', ...(givenName !== undefined && { cluster: givenName }) },
+    ...(joined.ancestors !== undefined && { ancestors: joined.ancestors }),
     ...(exclusions.length > 0 && { inheritedExclusions: exclusions }),
     // A rejoining member stores the membership in the same write as its identity. Otherwise, after a restart, it would
     // wait to be added as a new node.
@@ -287,9 +290,9 @@ function refusedEmpty(what: string, members: number): SynodError {
 /** Reads `node.json` and checks it against the requested identity. */
 function checked(identity: NodeIdentity, path: string): NodeFile {
   const file = readJson<NodeFile>(path);
-  if (file.format !== FORMAT && file.format !== FORMAT_CHANGED)
+  if (file.format !== FORMAT_FIRST && file.format !== FORMAT_CHANGED)
     throw mismatch(
-      `${path} has format ${file.format}, but this version reads format ${FORMAT}. Use the version that created ` +
+      `${path} has format ${file.format}, but this version reads format ${FORMAT_FIRST}. Use the version that created ` +
         'it.',
     );
   checkNotGivenUp(identity.directory, file.incarnation);
@@ -317,7 +320,7 @@ function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
     );
   if (file.shards !== shards)
     throw mismatch(
-      `${directory} was made with ${file.shards} shards, not ${shards}: open it with shards ${file.shards}. To change the count, take a backup and run synod restore with --shards ${shards}.`,
+      `${directory} was made with ${file.shards} shards, not ${shards}: open it with shards ${file.shards}. To change the count, start every member with shards: ${shards} and reshard: true.`,
     );
   const empty = emptyLog(directory, file);
   if (empty === undefined) return file;

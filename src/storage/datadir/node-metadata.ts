@@ -18,6 +18,7 @@ import type { LockOwner } from './lock-heartbeat.ts';
 import { dropSpareState } from './spare-state.ts';
 import { type Origin, StampStore, timeOf } from './stamp-file.ts';
 
+export const FORMAT_FIRST = 1;
 /**
  * The format number of `node.json` once the membership has changed. Versions of Synod that do not support membership
  * changes reject it.
@@ -73,8 +74,8 @@ export interface NodeFile {
    */
   routesByTag?: boolean | null;
   /**
-   * The cluster's name. It is stored only for a cluster that was restored from a backup, because the id of such a
-   * cluster is not derived from its name.
+   * The cluster's name. It is stored only for a cluster that was restored from a backup or resharded, because the id of
+   * such a cluster is not derived from its name.
    */
   cluster?: string;
   /** The name of the state machine that the node ran at its last start. */
@@ -108,6 +109,22 @@ export interface NodeFile {
    * a crash cannot leave a directory that joined the cluster without them.
    */
   inheritedExclusions?: readonly Exclusion[];
+  /** The ids that the cluster had before each change of its shard count, oldest first. */
+  ancestors?: readonly number[];
+  /** Set from when the node has prepared a change of the shard count until that is decided (node-generation.ts). */
+  prepared?: PreparedGeneration;
+  /** True while the snapshots of a committed change replace the old data. */
+  isInstalling?: boolean;
+}
+
+/** A complete build of the resharded data, which waits in the staging directory. */
+export interface PreparedGeneration {
+  clusterId: number;
+  shards: number;
+  logs: number;
+  checksum: number;
+  /** The description of the old cluster, with which the node answers probes while it waits. */
+  about: string;
 }
 
 export interface OpenedNodeDirectory {
@@ -166,6 +183,8 @@ export interface OpenedNodeDirectory {
    * name.
    */
   readonly givenName: string | undefined;
+  /** The ids that the cluster had before each change of its shard count. */
+  readonly ancestors?: readonly number[] | undefined;
   /** The ids of the cluster's initial members, before any membership change. */
   readonly memberIds: readonly number[];
   readonly isJoined: boolean;
@@ -344,6 +363,10 @@ export class NodeMetadata implements OpenedNodeDirectory {
 
   get givenName(): string | undefined {
     return this.#file.cluster;
+  }
+
+  get ancestors(): readonly number[] | undefined {
+    return this.#file.ancestors;
   }
 
   get memberIds(): readonly number[] {
@@ -557,6 +580,8 @@ export interface JoinedCluster {
    * name.
    */
   givenName?: string;
+  /** The ids that the cluster had before each change of its shard count. */
+  ancestors?: readonly number[];
   /**
    * Set if this node is already a member and has lost its directory. It is 'founder' if the membership has never
    * changed, and 'member' otherwise.

@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path';
 import { directoryState } from './directory-state.ts';
 import { mismatch, readJson } from './files.ts';
 import { lockDirectory } from './lock.ts';
+import { finishGeneration } from './node-generation.ts';
 import { type NodeFile, voterIdsOf } from './node-metadata.ts';
 import { checkArrived, isRestored } from './restored-directory.ts';
 import { lastWritten } from './stamp-file.ts';
@@ -40,6 +41,7 @@ export function lockOfflineDirectory(path: string): OfflineDirectory {
   }
   const { release } = lockDirectory(directory);
   try {
+    finishGeneration(directory);
     const stored = readJson<NodeFile>(file);
     checkArrived(directory);
     if (stored.isJoined === true && directoryState(stored) === 'waiting')

@@ -34,19 +34,20 @@ export class NoAnswer extends Error {
 
 /**
  * Starts a listener that answers probes and rejects all other connections until it is closed. Rejects with
- * ERR_SYNOD_LISTEN if the address cannot be bound.
+ * ERR_SYNOD_LISTEN if the address cannot be bound. `about` returns the description to answer with.
  */
 export async function serveProbes(
   material: TlsCertificates | undefined,
   isInsecure: boolean,
   self: Identity,
   listen: { host: string; port: number },
+  about = (): string => '',
 ): Promise<{ port: number; close(): void }> {
   const listener = new Listener(material, isInsecure, {
     onRefused: () => {},
     onLine: (line, release) =>
       void new Handshake(line, {
-        ...{ self, answersOnly: true, expect: () => undefined },
+        ...{ self, about, answersOnly: true, expect: () => undefined },
         ...{ onDone: release, onFailed: release },
       }),
   });

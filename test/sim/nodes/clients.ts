@@ -45,7 +45,7 @@ export class Clients {
     for (const [at, { code, message }] of outcomes.entries()) {
       if (code === undefined || isExplained(code)) continue;
       // A remote watch can outlive its cluster, and the next one has no earlier changes.
-      if (code === 'ERR_SYNOD_REVISION_GONE' && !timeline.isIntactSince(began)) continue;
+      if (code === 'ERR_SYNOD_REVISION_GONE' && (timeline.isResharded || !timeline.isIntactSince(began))) continue;
       if (!wasFaulty && !isFaulty()) around.world.fail(`${calls[at].name} at ${nameOf(endpoint)} fails: ${message}`);
     }
     return outcomes;

@@ -28,7 +28,8 @@ const ALARMS = /stopped on replica|different states|differ from|histories differ
 export type Stop = 'close' | 'kill' | 'power cut';
 
 /** The part of a command line that differs between nodes and starts. */
-export interface CommandLine extends Pick<NodeOptions, 'bootstrap' | 'join' | 'lostReplicas'> {
+export interface CommandLine
+  extends Pick<NodeOptions, 'bootstrap' | 'join' | 'lostReplicas' | 'shards' | 'workers' | 'reshard'> {
   members: readonly number[];
 }
 
@@ -66,6 +67,8 @@ export class Host {
   hasClient = true;
   /** Why the last start failed, once that process has exited. */
   failure: SynodError | undefined;
+  /** Is called with each line that the node logs, at the moment when it does. */
+  onLog: ((text: string) => void) | undefined;
   /** The `machine` setting of the next start. */
   machine: string;
   readonly paths: Paths = { directory: DIRECTORY, backup: BACKUP };
@@ -100,6 +103,7 @@ export class Host {
       trace(`  node ${this.id}: ${text}`);
       const isAlarm = ALARMS.test(text) || (text.includes('worker exited') && this.#crashed !== process);
       if (text.includes('INVARIANT') || (isAlarm && !this.isFaulty)) world.fail(`node ${this.id} logged: ${text}`);
+      this.onLog?.(text);
     };
     const ids = [...new Set([...commandLine.members, this.id])].sort((a, b) => a - b);
     const machine = this.#previousCode ?? this.machine;

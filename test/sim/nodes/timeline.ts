@@ -34,6 +34,8 @@ export const later = (one: Mark, other: Mark): Mark => (one.time <= other.time ?
 
 export class Timeline {
   readonly listeners: ((loss: Loss) => void)[] = [];
+  /** True once nodes have been resharded, which keeps all writes but not the changes that a watch resumes from. */
+  isResharded = false;
   readonly #history: History;
   #time = 0;
   #lastLoss = 0;

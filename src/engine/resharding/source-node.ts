@@ -1,0 +1,101 @@
+/**
+ * A node that is opened with its old shard count and without callers, only to write its state to snapshots for
+ * resharding. It starts like any node, so it catches up or rejoins first, whatever state its directory was left in.
+ */
+import { keysOfShards } from '../../api/routing.ts';
+import { SynodError } from '../../base/errors.ts';
+import type { Slot } from '../../base/types.ts';
+import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../platform/memory/layout.ts';
+import { listOf } from '../availability.ts';
+import { awaitApplied, type BarrierPort, snapshotFailure } from '../capture/barrier.ts';
+import type { AboutCluster } from '../membership/description.ts';
+import { Node } from '../node.ts';
+
+const SHARDS_AT_ONCE = 16;
+const BARRIER_MS = 2000;
+/** A snapshot request is repeated at this interval, because the request is lost if the worker restarts. */
+const REPEAT_MS = 5000;
+const TRANSIENT = /^ERR_SYNOD_(TIMEOUT|NO_LEADER|OUTCOME_UNKNOWN)$/;
+
+export class SourceNode extends Node {
+  /** True once the members have agreed on the snapshots. */
+  isCaptured = false;
+  /** For each shard, the last snapshot request, and the number of failed snapshots before the first one. */
+  readonly #requests = new Map<number, { applied: Slot; atMs: number; failures: number }>();
+
+  /** True once a shard's timers are stopped, which lasts until the node is opened again. */
+  get isFrozen(): boolean {
+    return this.#requests.size > 0;
+  }
+
+  /** Returns the description with which the node answers probes. */
+  describe(): AboutCluster {
+    return JSON.parse(this.membership.description) as AboutCluster;
+  }
+
+  /** Makes the node answer probes with its latest report. */
+  republish(): void {
+    this.membership.refresh();
+  }
+
+  /** Says what must happen before the state can be captured, if anything. Throws if a shard has stopped. */
+  obstacle(): string | undefined {
+    const { shards, links, isChanging, withoutVote = [], machine } = this.status();
+    for (const { shard } of shards) {
+      const failure = this.failureOf(shard);
+      if (failure !== undefined) throw failure;
+    }
+    const unlinked = links.filter(({ state }) => state !== 'up').map(({ node }) => node);
+    if (unlinked.length > 0) return `a link to ${listOf('node', unlinked)}`;
+    if (isChanging) return 'the change of members to end';
+    if (withoutVote.length > 0) return `this node to catch up in ${listOf('shard', withoutVote)}`;
+    if (machine !== undefined && (machine.isInstalled === false || machine.activeVersion < machine.version))
+      return `the switch to version ${machine.version} of the machine`;
+    return undefined;
+  }
+
+  /** Resolves with true once this node has applied every command that was acknowledged before the call. */
+  async passBarrier(): Promise<boolean> {
+    const keys = keysOfShards(await this.routing);
+    const port: BarrierPort = {
+      statusesOf: (shard) => [this.router.statusOf(shard, 0)],
+      failureOf: (shard) => this.failureOf(shard),
+      read: (key, query, options) => this.read(key, query, options),
+      session: (options) => this.session(options),
+    };
+    for (let first = 0; first < keys.length; first += SHARDS_AT_ONCE) {
+      const some = keys.slice(first, first + SHARDS_AT_ONCE);
+      const results = await Promise.allSettled(some.map((key, i) => awaitApplied(port, first + i, key, BARRIER_MS)));
+      const failure = results.find((result) => result.status === 'rejected');
+      if (failure === undefined) continue;
+      if (failure.reason instanceof SynodError && TRANSIENT.test(failure.reason.code)) return false;
+      throw failure.reason;
+    }
+    return true;
+  }
+
+  /**
+   * Requests the snapshots that are missing, and returns for each shard the slot of one that holds all that the node
+   * has applied, or undefined if there is none yet. A request also stops the shard's timers, so that the members' logs
+   * stop growing and their snapshots come to have the same slots.
+   */
+  snapshotAll(shards: number): (Slot | undefined)[] {
+    return Array.from({ length: shards }, (_, shard) => {
+      const status = this.router.statusOf(shard, 0);
+      const { applied } = status;
+      const last = this.#requests.get(shard);
+      if (last !== undefined && applied > 0 && status.snapshot(SNAPSHOT_WATERMARK) === applied) return applied;
+      const failures = last?.failures ?? status.snapshot(SNAPSHOT_FAILURES);
+      if (status.snapshot(SNAPSHOT_FAILURES) > failures) throw snapshotFailure(shard, status);
+      if (last?.applied === applied && performance.now() < last.atMs + REPEAT_MS) return undefined;
+      this.#requests.set(shard, { applied, atMs: performance.now(), failures });
+      this.slot(0, shard).post({ kind: 'snapshot', groupId: shard, isFinal: true });
+      return undefined;
+    });
+  }
+
+  /** A transfer of leadership or another snapshot would only move the shards away from the agreed slots. */
+  protected override stopGroups(): Promise<void> {
+    return this.isCaptured ? this.workers.close() : super.stopGroups();
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * The durable steps with which a node changes its shard count (engine/resharding/agreement.ts). Each is one atomic write
+ * of `node.json`, so a crash leaves the directory in one of these states:
+ *
+ *   ordinary ── prepare ──▶ prepared ── commit ──▶ installing ── the build replaces the old data ──▶ ordinary
+ *       ▲────── abandon ───────┘
+ *
+ * The new generation has its own cluster id, but keeps the members, the exclusions and the generation stamps. A copy
+ * of a prepared directory that is put back later is therefore detected like any other old copy.
+ */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { SynodError } from '../../base/errors.ts';
+import { mismatch, readJson, writeDurably } from './files.ts';
+import { installStage, removeStages, stageOf } from './generation-switch.ts';
+import { FORMAT_CHANGED, FORMAT_FIRST, type NodeFile, type PreparedGeneration } from './node-metadata.ts';
+
+/** The format of `node.json` while it is prepared or installing. Earlier releases would serve the old data. */
+export const FORMAT_RESHARDING = 3;
+
+const pathIn = (directory: string): string => join(directory, 'node.json');
+
+/** Returns undefined if the directory has never been started as a node. */
+export function readNodeFile(directory: string): NodeFile | undefined {
+  return existsSync(pathIn(directory)) ? readJson<NodeFile>(pathIn(directory)) : undefined;
+}
+
+/** True if the node cannot open before it has completed or abandoned a change of the shard count. */
+export function isResharding(directory: string): boolean {
+  return readNodeFile(directory)?.format === FORMAT_RESHARDING;
+}
+
+function write(directory: string, file: NodeFile): void {
+  const ordinary = file.members === undefined ? FORMAT_FIRST : FORMAT_CHANGED;
+  const format = file.prepared !== undefined || file.isInstalling === true ? FORMAT_RESHARDING : ordinary;
+  writeDurably(directory, pathIn(directory), { ...file, format });
+}
+
+/** Promises to keep the complete build `prepared`, and not to serve the old data, until the members have decided. */
+export function prepareGeneration(directory: string, prepared: PreparedGeneration): void {
+  write(directory, { ...readJson<NodeFile>(pathIn(directory)), prepared });
+}
+
+export function abandonGeneration(directory: string): void {
+  const { prepared: _prepared, ...file } = readJson<NodeFile>(pathIn(directory));
+  write(directory, file);
+  removeStages(directory);
+}
+
+/** Deletes a build, unless the directory has promised to keep it. */
+export function discardBuild(directory: string): void {
+  if (!isResharding(directory)) removeStages(directory);
+}
+
+/** Switches to the prepared generation. The cluster's name is stored because the new id is not derived from it. */
+export function commitGeneration(directory: string, cluster: string): void {
+  const { prepared, ...file } = readJson<NodeFile>(pathIn(directory));
+  const { clusterId, shards, logs } = prepared as PreparedGeneration;
+  if (!existsSync(stageOf(directory, clusterId))) throw lostBuild(directory);
+  const ancestors = [...(file.ancestors ?? []), file.clusterId];
+  write(directory, { ...file, clusterId, cluster, shards, logs, ancestors, isSettled: false, isInstalling: true });
+  finishGeneration(directory);
+}
+
+/** Completes a committed switch, also after a crash. Does nothing in any other state. */
+export function finishGeneration(directory: string): void {
+  const stored = readNodeFile(directory);
+  if (stored?.isInstalling !== true) return;
+  const { isInstalling: _isInstalling, ...file } = stored;
+  if (!installStage(directory, file.clusterId, file.logs, { keepsStamp: true })) throw lostBuild(directory);
+  write(directory, file);
+  removeStages(directory);
+}
+
+const LOST_DISK = 'Treat it as a lost disk: empty it, and follow "A node lost its disk" in recovery.md.';
+
+function lostBuild(directory: string): SynodError {
+  return mismatch(
+    `The members have changed the shard count, but the new shards in ${directory} are missing. ${LOST_DISK}`,
+  );
+}
+
+/** Describes a directory that lacks a change of the shard count which node `by` has made. */
+export function describeSuperseded(nodeId: number, by: number): string {
+  return `The directory of node ${nodeId} is an old copy from before the cluster was resharded, as node ${by} reports. ${LOST_DISK}`;
+}

@@ -1,0 +1,97 @@
+/** Mutations of the rules by which nodes change their shard count (engine/resharding/agreement.ts). */
+import { type Mutation, m } from './mutation.ts';
+
+const RULES = 'engine/resharding/agreement';
+const NODE = 'engine/resharding/reshard-node';
+const SOURCE = 'engine/resharding/source-node';
+const DIRECTORY = 'storage/datadir/node-generation';
+const UNIT = ['unit/engine/resharding/agreement'];
+const SIM = ['sim/nodes/resharding.test'];
+
+export const RESHARD_MUTATIONS: readonly Mutation[] = [
+  m(
+    RULES,
+    'report?.shards === own.shards',
+    'report !== undefined',
+    'resharding: members that ask for different counts go on (R1)',
+    UNIT,
+  ),
+  m(
+    'open/open-node',
+    'node.join(async () => undefined)',
+    'node.join(() => openNodeEndpoint(node, config, () => {}))',
+    'resharding: a node that asks has callers (R1)',
+    SIM,
+  ),
+  m(
+    NODE,
+    '!(await node.passBarrier())',
+    'false',
+    'resharding: the snapshots need not hold the acknowledged writes (R2)',
+    SIM,
+  ),
+  m(SOURCE, 'if (isChanging)', 'if (false)', 'resharding: a change of members need not have ended (R2)', SIM),
+  m(
+    SOURCE,
+    'machine.activeVersion < machine.version',
+    'false',
+    'resharding: a version switch need not have ended (R2)',
+    SIM,
+  ),
+  m(
+    NODE,
+    'node.isFrozen && absent.some(',
+    'false && absent.some(',
+    'resharding: the timers stay stopped after a member has left',
+    SIM,
+  ),
+  m(RULES, '${nonces} ${cut}', '${nonces}', 'resharding: members build from different slots (R3)', UNIT),
+  m(RULES, '${nonces} ${cut}', '${cut}', 'resharding: an abandoned attempt can be continued (R3)', UNIT),
+  m(
+    RULES,
+    "answers.every(isSame) ? 'prepare' : 'differ'",
+    "'prepare'",
+    'resharding: different builds are accepted (R4)',
+    SIM,
+  ),
+  m(
+    RULES,
+    "awaited.length === 0 ? { outcome: 'commit'",
+    "true ? { outcome: 'commit'",
+    'resharding: a member commits before all have prepared (R5)',
+    SIM,
+  ),
+  m(
+    RULES,
+    'answers.some(hasCommitted)',
+    'false',
+    'resharding: a member that missed the commit does not learn of it (R5)',
+    SIM,
+  ),
+  m(
+    RULES,
+    'staying.length === 0',
+    'staying.length < answers.length',
+    'resharding: a member abandons although another may have committed (R6)',
+    SIM,
+  ),
+  m(
+    RULES,
+    "return { outcome: 'withdraw'",
+    "return { outcome: 'abandon'",
+    'resharding: a member abandons before the others have withdrawn (R6)',
+    UNIT,
+  ),
+  m(NODE, 'if (later !== undefined)', 'if (false)', 'resharding: an old copy with the request waits forever (R7)', SIM),
+  m(
+    'engine/membership/announcements',
+    'this.#ports.onSuperseded?.(by)',
+    'void 0',
+    'resharding: an old volume serves the old shards (R7)',
+    SIM,
+  ),
+  m(DIRECTORY, 'if (!isResharding(directory))', 'if (true)', 'resharding: a prepared build is deleted', SIM),
+  m(DIRECTORY, 'keepsStamp: true', 'keepsStamp: false', 'resharding: a copy of a prepared directory is trusted', SIM),
+  m(NODE, 'finishGeneration(directory);', '', 'resharding: an interrupted switch is not completed', SIM),
+  m(NODE, '!this.#isRefusedByPeer', 'false', 'resharding: a refusal does not reach the other members', SIM),
+];

@@ -1,0 +1,222 @@
+/**
+ * The episode in which the nodes change their shard count, or add a worker, through their settings. It declares no loss,
+ * so the workloads require every write that was acknowledged before it, during it, or between two attempts.
+ *
+ *   a member falls behind ─▶ all stop ─▶ start with the request ─▶ a fault at some step ─▶ repair ─▶ all serve
+ *                                                 ▲──────────── perhaps abandoned ◀──────────┘
+ */
+import type { Entry } from './disk.ts';
+import { interrupt } from './episodes.ts';
+import type { CommandLine, Host } from './host.ts';
+import { idsOf, type Operator } from './operator.ts';
+import type { StoryEpisode } from './stage.ts';
+
+/** The log line with which a node begins each step. */
+export const STEPS = {
+  recover: /: recovering the old shards/,
+  read: /: reading the old shards/,
+  write: /: writing the new shards/,
+  prepare: /: agreeing on the switch/,
+  switch: /: switching to the new shards/,
+  done: /shards: done/,
+} as const;
+export const OLD_COPY = /old copy from before the cluster was resharded/;
+
+export type Step = keyof typeof STEPS;
+export type Request = Pick<CommandLine, 'shards' | 'workers' | 'reshard'>;
+
+const FAULTS = ['kill', 'power cut', 'kill of all', 'power cut of all', 'absence', 'removed request'] as const;
+/** The manual repairs these only if the other voters are a majority. */
+const DISK_FAULTS = ['old copy', 'lost disk'] as const;
+type Fault = (typeof FAULTS)[number] | (typeof DISK_FAULTS)[number];
+
+/** A step changes the disk at most about this often, and lasts at most about this long. */
+const STEP_WRITES = 24;
+const STEP_MS = 250;
+const ABSENCE_MS = 2000;
+/** A fault is left out if its step has not begun after this time, because an earlier fault has ended the attempt. */
+const STRIKE_MS = 6000;
+
+export const RESHARD_EPISODES: Readonly<Record<string, StoryEpisode>> = {
+  'resharding nodes': {
+    weight: 3,
+    isPossible: (stage) => stage.endMixedVersions === undefined,
+    run: ({ operator }) => new Resharding(operator).play(),
+  },
+};
+
+/** Calls `action` once, while `host` logs the beginning of `step`. */
+export function onStep(host: Host, step: Step, action: () => void): void {
+  host.onLog = (text) => {
+    if (!STEPS[step].test(text)) return;
+    host.onLog = undefined;
+    action();
+  };
+}
+
+class Resharding {
+  readonly #operator: Operator;
+  readonly #from: number;
+  readonly #request: Request;
+  /** The one member whose disk may be damaged. */
+  readonly #fragile: Host;
+  /** Its directory at earlier moments of the episode. */
+  readonly #copies: Entry[] = [];
+  #isDamaged = false;
+
+  constructor(operator: Operator) {
+    const { prng, around, members } = operator;
+    this.#operator = operator;
+    this.#from = around.settings.shards as number;
+    const addsWorker = this.#from > 1 && operator.counts['resharding adds a worker'] === undefined && prng.chance(0.3);
+    const shards = addsWorker ? this.#from : prng.pick([1, 2, 3].filter((count) => count !== this.#from));
+    if (addsWorker) operator.count('resharding adds a worker');
+    this.#request = { shards, reshard: true, ...(addsWorker && { workers: 2 }) };
+    this.#fragile = prng.pick(members);
+  }
+
+  async play(): Promise<void> {
+    const operator = this.#operator;
+    const { prng, around, members } = operator;
+    await this.#fallBehind();
+    operator.onResharding();
+    operator.timeline.isResharded = true;
+    this.#copies.push(this.#fragile.copy());
+    await this.#restartWith(members, this.#request);
+    for (let faults = prng.pick([0, 1, 1, 1, 2, 3]); faults > 0 && !this.#isDone; faults--) await this.#strike();
+    await operator.until('all members are resharded', async () => {
+      await this.#repair();
+      return this.#isDone;
+    });
+    around.settings.shards = this.#request.shards as number;
+    operator.copies = [];
+    // The request may stay in the settings, and then does nothing.
+    for (const host of members) this.#set(host, prng.chance(0.5) ? { reshard: true } : {});
+    await operator.ready();
+  }
+
+  get #isDone(): boolean {
+    const { shards, workers = 1 } = this.#request;
+    return this.#operator.members.every(({ node }) => {
+      const status = node?.status();
+      return status?.shards.length === shards && status?.workers.length === workers;
+    });
+  }
+
+  /** One member may miss the last writes. */
+  async #fallBehind(): Promise<void> {
+    const operator = this.#operator;
+    const spare = operator.voters.length >= 3 ? operator.members : operator.standbys;
+    if (spare.length === 0 || operator.prng.chance(0.4)) return;
+    const behind = operator.prng.pick(spare);
+    operator.count('resharding with a member behind');
+    await operator.stop([behind]);
+    await operator.expectService(operator.voters.find((host) => host !== behind) as Host);
+  }
+
+  #set(host: Host, request: Request): void {
+    const { shards: _shards, workers: _workers, reshard: _reshard, ...rest } = host.commandLine;
+    host.commandLine = { ...rest, ...request };
+  }
+
+  /** Restarts the hosts with other settings. They start together, or one by one while the rest keep serving. */
+  async #restartWith(hosts: readonly Host[], request: Request): Promise<void> {
+    const operator = this.#operator;
+    const groups = operator.prng.chance(0.7) ? [hosts] : operator.shuffled(hosts).map((host) => [host]);
+    for (const [at, group] of groups.entries()) {
+      if (at > 0) await operator.idle(600);
+      await operator.stop(group);
+      for (const host of group) this.#set(host, request);
+      await operator.start(group);
+    }
+  }
+
+  async #strike(): Promise<void> {
+    const operator = this.#operator;
+    const { prng, members, around } = operator;
+    const fault = prng.pick<Fault>(operator.voters.length >= 3 ? [...FAULTS, ...DISK_FAULTS] : FAULTS);
+    const isDiskFault = fault === 'old copy' || fault === 'lost disk';
+    const victim = isDiskFault ? this.#fragile : prng.pick(members);
+    const step = prng.pick(Object.keys(STEPS) as Step[]);
+    // The fault may follow the step of another member, so that it also meets a victim that is ahead or behind.
+    const witness = prng.chance(0.7) ? victim : prng.pick(members);
+    const isCut = fault !== 'absence' && fault !== 'kill' && fault !== 'kill of all' && prng.chance(0.6);
+    const cutAt = isCut && witness === victim ? prng.range(1, STEP_WRITES) : Infinity;
+    if (!(await this.#reach(witness, step, cutAt))) return;
+    operator.count(`${fault} during resharding`);
+    operator.count(`fault in resharding step ${step}`);
+    if (fault === 'absence') {
+      const end = interrupt(operator, victim, prng.pick(['pause', 'isolate']));
+      await operator.idle(ABSENCE_MS);
+      return end();
+    }
+    for (const host of fault.endsWith('of all') ? members : [victim]) host.kill(!fault.startsWith('kill'));
+    this.#copies.push(this.#fragile.copy());
+    if (prng.chance(0.4)) await around.world.sleep(ABSENCE_MS * prng.float());
+    this.#isDamaged ||= isDiskFault;
+    if (fault === 'old copy') victim.putBack(prng.pick(this.#copies), false);
+    if (fault === 'lost disk') this.#wipe(victim);
+    if (fault === 'removed request') await this.#removeRequest(victim);
+  }
+
+  /** Resolves with true during `step` of `host` or soon after, or once the power has failed at its `cutAt`th write. */
+  async #reach(host: Host, step: Step, cutAt: number): Promise<boolean> {
+    const { world } = this.#operator.around;
+    const { prng } = this.#operator;
+    // The first step begins with the start.
+    if (step === 'recover' && host.node === undefined) host.kill();
+    let isReached = false;
+    onStep(host, step, () => {
+      isReached = true;
+      if (cutAt !== Infinity) host.cutPowerAt(cutAt);
+    });
+    for (const end = world.now + this.#operator.allow(STRIKE_MS); !isReached; await world.sleep(5)) {
+      if (world.now > end || host.node !== undefined) break;
+      await this.#repair();
+    }
+    host.onLog = undefined;
+    if (isReached && prng.chance(cutAt === Infinity ? 0.4 : 1)) await world.sleep(STEP_MS * prng.float() ** 2);
+    return isReached;
+  }
+
+  /** The host starts with its old settings. Unless the change was committed, the old shards must take writes again. */
+  async #removeRequest(host: Host): Promise<void> {
+    const operator = this.#operator;
+    this.#set(host, { shards: this.#from });
+    host.start();
+    await operator.until(`node ${host.id} opens or refuses`, async () => {
+      if (host.failure !== undefined || host.node !== undefined) return true;
+      await this.#repair(host);
+      return false;
+    });
+    const isRepaired = !this.#isDamaged && this.#request.shards !== this.#from;
+    if (host.node !== undefined && isRepaired) {
+      operator.count('resharding abandoned');
+      if (operator.prng.chance(0.5)) await this.#restartWith(operator.members, { shards: this.#from });
+      await operator.until(`node ${host.id} serves the old shards`, async () => {
+        await this.#repair();
+        return operator.serves(host);
+      });
+    }
+    const withdrawn = operator.members.filter(({ commandLine }) => commandLine.reshard !== true);
+    await this.#restartWith(withdrawn, this.#request);
+  }
+
+  #wipe(host: Host): void {
+    host.wipe();
+    host.commandLine = { members: idsOf(this.#operator.members), lostReplicas: 'rejoin', ...this.#request };
+  }
+
+  /** Starts the members that are down, and follows the advice of one that is refused as an old copy. */
+  async #repair(except?: Host): Promise<void> {
+    const { members, around } = this.#operator;
+    for (const host of members.filter((one) => one.process === undefined && one !== except)) {
+      if (OLD_COPY.test(host.failure?.message ?? '')) {
+        if (host !== this.#fragile || !this.#isDamaged) around.world.fail(`node ${host.id} is refused as an old copy`);
+        this.#operator.count('old copy refused after resharding');
+        this.#wipe(host);
+      }
+      host.start();
+    }
+  }
+}
