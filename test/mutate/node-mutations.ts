@@ -15,6 +15,13 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     ['unit/replica/requests/forwarder', ...SIM],
   ),
   m(
+    'replica/worker/group-runner',
+    'this.#owesTime = true;',
+    '',
+    'a new shard reads an expiry date before it knows the calendar',
+    ['integration/redis', 'unit/replica/requests/kv-upgrade'],
+  ),
+  m(
     'platform/memory/lane-reader',
     'this.awaitsReview = true;',
     '',
