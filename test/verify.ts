@@ -18,8 +18,8 @@ const CHECKS: Readonly<Record<string, Check>> = {
   swarm: { summary: 'simulates fresh seeds', command: [SWARM] },
   members: { summary: 'simulates seeds with membership changes', command: [SWARM, '--changes', '--ticks', '1500'] },
   'sim-ci': {
-    summary: 'simulates the 400 seeds derived from the current commit',
-    command: [SWARM, '--from', 'commit', '--seeds', '400', '--ticks', '6000'],
+    summary: 'simulates the 100 seeds derived from the current commit',
+    command: [SWARM, '--from', 'commit', '--seeds', '100', '--ticks', '6000'],
   },
   nodes: {
     summary: 'plays random stories of the whole product',

@@ -3,7 +3,7 @@
  * flags. The first few seeds run again to measure line coverage of the core. `--from commit` derives the seeds from the
  * commit, so that a failed run can be repeated.
  *
- * It exits with 1 on a violation, if a run chose no value, or if some fault class never occurred.
+ * It exits with 1 on a violation, if a run chose no value, or if some fault class never occurred in 400 runs or more.
  */
 import { fork, spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';

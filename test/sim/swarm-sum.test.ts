@@ -8,7 +8,7 @@ import { FaultCounts } from './fault-counts.ts';
 import { NO_TIMES } from './speed.ts';
 import type { JobReport } from './swarm-job.ts';
 import { swarmShape } from './swarm-shape.ts';
-import { SwarmSum } from './swarm-sum.ts';
+import { RUNS_FOR_EVERY_FAULT, SwarmSum } from './swarm-sum.ts';
 
 function run(change: Partial<JobReport> = {}, missing = ''): JobReport {
   const counts = new FaultCounts();
@@ -37,7 +37,7 @@ test('a swarm fails on a violation, an empty run, a fault class that never occur
   const cases: [JobReport[], RegExp][] = [
     [[run({ violation: 'tick 3: lost' })], /seed 1: tick 3: lost/],
     [[run(), run({ chosen: 0 })], /1 runs chose nothing/],
-    [[run({}, 'misdirectedWrite')], /never struck: misdirectedWrite/],
+    [Array.from({ length: RUNS_FOR_EVERY_FAULT }, () => run({}, 'misdirectedWrite')), /never struck: misdirectedWrite/],
     [[], /no seed ran/],
   ];
   for (const [runs, pattern] of cases) {

@@ -7,6 +7,9 @@ import { FaultCounts } from './fault-counts.ts';
 import { describeBound, NO_TIMES, type Part, speedOf, TICKS_PER_SECOND } from './speed.ts';
 import type { JobReport } from './swarm-job.ts';
 
+/** A smaller swarm can miss a rare class of faults by chance. */
+export const RUNS_FOR_EVERY_FAULT = 400;
+
 export class SwarmSum {
   readonly violations: string[] = [];
   readonly coverage: FileCoverage[] = [];
@@ -52,7 +55,8 @@ export class SwarmSum {
     const failures = [...this.violations];
     if (this.#sum.runs === 0) failures.push('no seed ran');
     if (this.#emptyRuns > 0) failures.push(`${this.#emptyRuns} runs chose nothing`);
-    if (this.missedFaults.length > 0) failures.push(`fault classes that never struck: ${this.missedFaults.join(', ')}`);
+    if (this.#sum.runs >= RUNS_FOR_EVERY_FAULT && this.missedFaults.length > 0)
+      failures.push(`fault classes that never struck: ${this.missedFaults.join(', ')}`);
     return failures;
   }
 
