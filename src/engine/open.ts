@@ -35,7 +35,6 @@ export function openWorkers(
   const { config, topology, directories, memory, leading } = factory;
   // The group workers, and the threads for the transport and for snapshots.
   checkRoomForThreads(topology.hosted.length * topology.workers + 2);
-  warnOfShortage(factory);
   const load = loadNative(config.native);
   const { binding } = load;
   config.logger?.info({}, describeNative(load));
@@ -227,12 +226,4 @@ const V8_WITH_MAGLEV = 12;
  */
 export function compileEarly(v8 = process.versions.v8, setFlag = setFlagsFromString): void {
   if (Number.parseInt(v8, 10) < V8_WITH_MAGLEV) setFlag(`--interrupt-budget=${INTERRUPT_BUDGET}`);
-}
-
-/** Nobody can listen to the handle's events yet, so without a logger this is a process warning. */
-function warnOfShortage({ config: { logger }, memory }: WorkerDataFactory): void {
-  const { shortage } = memory.plan;
-  if (shortage === undefined) return;
-  if (logger === undefined) process.emitWarning(shortage, 'SynodWarning');
-  else logger.warn({}, shortage);
 }

@@ -105,7 +105,7 @@ export function describeLinks({ nodeIds, hosted }: Topology, linkStatus: SharedA
   );
 }
 
-function describeMemory({ memory: { usedBytes, limitBytes, budgetBytes, isFull } }: Router): MemoryStatus {
+function describeMemory({ memory: { usedBytes, limitBytes, budgetBytes }, isFull }: Router): MemoryStatus {
   return { usedBytes, limitBytes, budgetBytes, isFull };
 }
 

@@ -65,15 +65,20 @@ test('a full store serves reads and deletes in every thread, and deletes lift th
 test('memory that one shard has freed is not promised to another before a restart', async () => {
   using directory = scratch();
   const options = { ...SMALL, directory: directory.path, replicas: 1, shards: 2 };
-  await using cluster = await openCluster(options);
+  const { lines, logger } = listen();
+  await using cluster = await openCluster({ ...options, logger });
+  assert.match(lines[0], /budget \(memoryBytesMax\) of 96 MiB is too small/);
   const other = [...'bcdefgh'].find((tag) => cluster.shardOf(`{${tag}}`) !== cluster.shardOf('{a}'));
   await fill((index) => kv(cluster).put(`{a}${index}`, VALUE));
   await kv(cluster).clear('{a}');
+  assert.not(cluster.status().memory.isFull);
   assert.match(
     (await fill((index) => kv(cluster).put(`{${other}}${index}`, VALUE))).message,
     /other shards still hold/,
   );
   assert.ok(cluster.status().memory.usedBytes < 2 * MIB);
+  assert.ok(cluster.status().memory.isFull);
+  assert.match(cluster.metrics(), /^synod_memory_full 1$/m);
   assert.is(await codeOf(kv(cluster).put('{a}', VALUE)), 'none');
   // These keys make the hash table grow, which says nothing about the free blocks.
   await Promise.all(Array.from({ length: 5000 }, (_, index) => kv(cluster).put(`{a}${index}`, 'x')));
@@ -81,6 +86,18 @@ test('memory that one shard has freed is not promised to another before a restar
   await cluster.close();
   await using reopened = await openCluster(options);
   assert.is(await codeOf(kv(reopened).put(`{${other}}`, VALUE)), 'none');
+});
+
+test('an empty store accepts writes in every shard, whatever memory the shards have kept', async () => {
+  using directory = scratch();
+  await using cluster = await openCluster({ ...SMALL, directory: directory.path, replicas: 1, shards: 3 });
+  const tags = [0, 1, 2].map((shard) => [...'abcdefghijklmnop'].find((tag) => cluster.shardOf(`{${tag}}`) === shard));
+  for (const tag of tags.slice(0, 2)) {
+    await fill((index) => kv(cluster).put(`{${tag}}${index}`, VALUE));
+    await kv(cluster).clear('');
+  }
+  assert.not(cluster.status().memory.isFull);
+  for (const tag of tags) assert.is(await codeOf(kv(cluster).put(`{${tag}}`, 'x')), 'none');
 });
 
 test('the smallest member sets the limit, and a full node stays ready and answers Redis clients with OOM', async () => {
@@ -181,6 +198,8 @@ for (const native of effort(['auto'] as const, ['auto', 'off'] as const)) {
 
     await using many = await openCluster({ ...options, shards: 32 });
     assert.match((await fill((index) => kv(many).put(`key-${index % 64}`, VALUE))).message, /buffers of busy shards/);
+    await kv(many).clear('');
+    assert.is(await codeOf(Promise.all([...'abcdefgh'].map((key) => kv(many).put(key, 'x')))), 'none');
   });
 }
 

@@ -205,17 +205,24 @@ export class Router {
     const isAtLimit = this.#isAtMemoryLimit(group, command);
     if (!(isAtLimit || this.#groups[group].isStateFull) || (command !== undefined && !this.mayGrow(command)))
       return undefined;
-    if (!isAtLimit) return shardFull(group);
-    if (!this.memory.isFull) return heldByOthers(group);
     if (command !== undefined) this.onFull?.();
-    return budgetExhausted(this.memory);
+    if (!isAtLimit) return shardFull(group);
+    return this.memory.isFull ? budgetExhausted(this.memory) : heldByOthers(group);
+  }
+
+  /** True if `growthRefusalOf` refuses in some shard. The status, the metric and the warning all report this. */
+  get isFull(): boolean {
+    return this.#groups.some((view, group) => view.isStateFull || this.#isAtMemoryLimit(group));
   }
 
   #isAtMemoryLimit(group: GroupId, command?: Uint8Array): boolean {
     if (this.memory.isFull) return true;
     if (!this.memory.isSpent) return false;
     const needed = command !== undefined && isForSidecar(command) ? REUSES_FOR_KEYS : REUSES_ALWAYS;
-    for (const status of this.#groups[group].statuses) if (status.reuses < needed) return true;
+    const { statuses } = this.#groups[group];
+    const stores = this.#groups.length * statuses.length;
+    for (const status of statuses)
+      if (status.reuses < needed && !this.memory.isSmall(status.storeBytes, stores)) return true;
     return false;
   }
 

@@ -57,7 +57,7 @@ export class FakeCluster {
       config,
       topology: { logs: 1, workers: 1, nodeIds: [1, 2, 3], hosted: [0, 1, 2] },
       routing: { shards, byTag: true },
-      memory: { status, clientDoorbell, innerLinks: new LocalLinks([0, 1, 2]) },
+      memory: { status, clientDoorbell, plan: {}, innerLinks: new LocalLinks([0, 1, 2]) },
       clusterId: 7,
       leading: { payload: 0 },
       images: (replica, group) => ({ open: (from) => this.openImage(replica, group, from) }),

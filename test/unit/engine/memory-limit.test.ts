@@ -15,6 +15,7 @@ function cluster(...limits: number[]) {
       others: () => members.filter((id) => id !== index + 1),
       send: (to, bytes) => assert.ok(nodes[to - 1].limit.onPeerMessage(index + 1, bytes)),
       warn: (text) => warnings.push(text),
+      isFull: () => gauge.isFull,
     });
     return { gauge, limit, warnings, seen: () => [gauge.limitBytes / UNIT, gauge.limiter] };
   });

@@ -112,7 +112,10 @@ test('when all memory is taken, only commands that can reuse freed memory pass',
     new Int32Array(group.statuses[0][0])[STATUS_REUSES_WORD] = reuses;
     return commands.filter((command) => router.growthRefusalOf(0, command) === undefined);
   };
+  assert.equal([passing(0), router.isFull], [commands, false], 'an empty store accepts everything');
+  router.memory.setShare(new Int32Array(1), 0, 32);
   assert.equal([0, REUSES_FOR_KEYS, REUSES_ALWAYS].map(passing), [[], [commands[0]], commands]);
+  assert.equal([router.isFull, passing(0), router.isFull], [false, [], true]);
 });
 
 test("if a replica's state memory is nearly full, commands that may grow the state are rejected", () => {
@@ -125,6 +128,7 @@ test("if a replica's state memory is nearly full, commands that may grow the sta
   assert.equal(codes(), ['ERR_SYNOD_STATE_FULL', undefined, 'ERR_SYNOD_STATE_FULL']);
   assert.is(watched.router.refusalFor(0, LANE_WRITES, kv.put('a', 'b'))?.code, 'ERR_SYNOD_STATE_FULL');
   assert.is(watched.router.refusalFor(0, LANE_READS), undefined, 'reads go on');
+  assert.ok(watched.router.isFull);
   watched.status(2).setStateFull(false);
   watched.router.check();
   assert.equal(codes(), [undefined, undefined, undefined]);
