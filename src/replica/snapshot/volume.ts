@@ -4,6 +4,7 @@
  */
 import { LOG_SEGMENT_BYTES, SNAPSHOT_LOG_BYTES_DEFAULT } from '../../base/limits.ts';
 import type { VolumeSpace } from '../../platform/free-space.ts';
+import { headroomOf } from '../../storage/wal/segment-pool.ts';
 
 const MIB = 2 ** 20;
 /** The WALs, each with one interval per retained snapshot and the current one, may take this share of the free space. */
@@ -36,10 +37,11 @@ export function volumeWarning(use: VolumeUse, directory: string, space: VolumeSp
   if (space === undefined) return undefined;
   const { everyBytes, logs } = use;
   const volume = `The volume of ${directory}`;
-  if (space.totalBytes < logs * LOG_BYTES_MIN) {
+  const neededBytes = logs * LOG_BYTES_MIN + headroomOf(space.totalBytes);
+  if (space.totalBytes < neededBytes) {
     const need = logs === 1 ? 'the log needs' : `${logs} logs (one per replica and worker) need`;
     return (
-      `${volume} is too small: it has ${mebibytes(space.totalBytes)}, and ${need} ${mebibytes(logs * LOG_BYTES_MIN)} ` +
+      `${volume} is too small: it has ${mebibytes(space.totalBytes)}, and ${need} ${mebibytes(neededBytes)} ` +
       'besides the snapshots. Writes may fail with ERR_SYNOD_DISK_FULL. Use a larger volume.'
     );
   }

@@ -11,7 +11,7 @@ import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { FSYNC_STRATEGY, type FsyncStrategy } from '../../platform/os.ts';
 import { deviceError, errnoOf, isTransient } from './device-errors.ts';
-import { FILL_NAME, type FileCalls, SegmentPool, syncDirectory } from './segment-pool.ts';
+import { FILL_NAME, type FileCalls, keepHeadroom, SegmentPool, syncDirectory } from './segment-pool.ts';
 import { segmentFileName } from './segment-reader.ts';
 import type { WalDevice } from './wal.ts';
 
@@ -165,7 +165,12 @@ export class FsDevice implements WalDevice {
   #zero(path: string, flags: number, from: number, end: number): void {
     const file = this.#fs.openSync(path, flags, 0o644);
     try {
+      // The small first segment of a start may use any space.
+      const isWhole = end === LOG_SEGMENT_BYTES;
+      if (isWhole) keepHeadroom(this.#directory, end - from);
       for (let at = from; at < end; at += ZEROS.length) this.#put(file, ZEROS, 0, ZEROS.length, at);
+      // Another WAL may have allocated a segment at the same time.
+      if (isWhole) keepHeadroom(this.#directory, 0);
       this.#fs.fdatasyncSync(file);
     } catch (error) {
       // The unfinished part would otherwise keep the disk's last free bytes, which a start needs.

@@ -7,6 +7,7 @@
  * A recycled file is not erased. Every old header in it is bound to its former WAL position, so recovery cannot mistake
  * the old contents for new data (rule S11).
  */
+import { constants } from 'node:os';
 import { join } from 'node:path';
 import { LOG_SEGMENT_BYTES, LOG_SPARE_SEGMENTS_MAX } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
@@ -121,6 +122,19 @@ export class SegmentPool {
       else this.#fs.unlinkSync(path);
     }
   }
+}
+
+/** Returns the bytes of a volume that WALs leave free, because snapshots need space before they can free any log. */
+export function headroomOf(volumeBytes: number): number {
+  return Math.min(volumeBytes / 16, 2 * LOG_SEGMENT_BYTES);
+}
+
+/** Throws ENOSPC if allocating `bytes` under `directory` would take the headroom. */
+export function keepHeadroom(directory: string, bytes: number, space = measureVolume(directory)): void {
+  if (space === undefined || space.freeBytes >= bytes + headroomOf(space.totalBytes)) return;
+  throw Object.assign(new Error('ENOSPC: the remaining space is kept for snapshots'), {
+    errno: -constants.errno.ENOSPC,
+  });
 }
 
 export function syncDirectory(directory: string, fs: FileCalls): void {

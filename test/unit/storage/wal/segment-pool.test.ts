@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES, LOG_SPARE_SEGMENTS_MAX } from '../../../../src/base/limits.ts';
-import { type FileCalls, SegmentPool, syncDirectory } from '../../../../src/storage/wal/segment-pool.ts';
+import { type FileCalls, keepHeadroom, SegmentPool, syncDirectory } from '../../../../src/storage/wal/segment-pool.ts';
 import { segmentFileName } from '../../../../src/storage/wal/segment-reader.ts';
 
 const test = suite<{ directory: string }>('storage/wal/segment-pool');
@@ -98,6 +98,18 @@ test('a trimmed segment is deleted instead of recycled', ({ directory }) => {
   truncateSync(pathOf(directory, 0), 8192);
   new SegmentPool(directory, nodeFs).retire(0);
   assert.equal(readdirSync(directory), []);
+});
+
+test('a segment may not take the last sixteenth of a small volume, or the last 32 MiB of a large one', () => {
+  const allocate = (total: number, free: number) => () =>
+    keepHeadroom('', LOG_SEGMENT_BYTES, { totalBytes: total * 2 ** 20, freeBytes: free * 2 ** 20 });
+  for (const [total, least] of [
+    [160, 26],
+    [100_000, 48],
+  ]) {
+    assert.not.throws(allocate(total, least));
+    assert.throws(allocate(total, least - 1), /ENOSPC/);
+  }
 });
 
 test.run();
