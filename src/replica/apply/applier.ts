@@ -126,6 +126,7 @@ export class Applier {
    * JavaScript value (`plainState`). No slots are applied while such a scan is in progress.
    */
   readonly scanner: StateScanner | undefined;
+  #isFromVersionedImage = false;
   queryLength = 0;
   queryStatus = REPLY_OK;
 
@@ -173,12 +174,13 @@ export class Applier {
   }
 
   /**
-   * True if this replica's state can be compared with that of other replicas. It is false during a snapshot restore. It
-   * is also false before the first command and while a version switch is pending, because replicas may then hold the
-   * results of different `init` functions.
+   * True if this replica's state can be compared with that of other replicas. Before the first command, replicas may
+   * hold the results of different `init` functions. So may they while a version switch is pending, unless the state
+   * comes from the snapshot of a versioned machine.
    */
   get isComparable(): boolean {
-    return this.commands > 0 && !this.isRestoring && !this.version.isBehind;
+    if (this.commands === 0 || this.isRestoring || this.isMigrating) return false;
+    return !this.version.isBehind || this.#isFromVersionedImage;
   }
 
   get logTimeMs(): number {
@@ -540,6 +542,7 @@ export class Applier {
     this.#logTime[0] = head[0];
     this.digest = head[1];
     this.commands = head[2];
+    this.#isFromVersionedImage = this.version.active > 0;
     this.isRestoring = false;
   }
 

@@ -9,6 +9,7 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
+import { SEE_SAFE_CODE } from '../../machine/mistakes.ts';
 import { M_BALLOT, M_COMMIT, M_EPOCH, M_KIND, M_SLOT, M_VALUE_CRC } from '../../paxos/message.ts';
 import { KIND_FLOOR } from '../../storage/wal/format.ts';
 import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../storage/wal/wal.ts';
@@ -119,8 +120,7 @@ export class ReplayCheck {
   }
 }
 
-const REMEDY =
-  'Start the previous code once, with its machineOptions, time zone, locale and release of Node.js, and close it cleanly, or set acceptChangedReplies to keep the new outcome. If nothing has changed, see "Determinism" in machines.md.';
+const REMEDY = `Start the previous code once, with its machineOptions, time zone, locale and release of Node.js, and close it cleanly, or set acceptChangedReplies to keep the new outcome. If nothing has changed, the machine is not deterministic. ${SEE_SAFE_CODE}`;
 
 /** Replays the log at startup, up to its last checkpoint. Throws ERR_SYNOD_REPLAY_DIFFERS at the first mismatch. */
 export function verifyReplay(driver: GroupDriver, onStep: () => void): void {

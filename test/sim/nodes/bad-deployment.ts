@@ -80,7 +80,7 @@ async function badDeployment(stage: Stage): Promise<void> {
   for (const host of others)
     if (host.node?.status().shards.some(({ role }) => role === 'stopped'))
       around.world.fail(`node ${host.id} has stopped, although it belongs to the majority`);
-  for (const host of members) await operator.expectService(host);
+  for (const host of operator.members) await operator.expectService(host);
   for (const host of members) host.isFaulty = false;
 }
 
@@ -143,7 +143,18 @@ async function expectContainment(stage: Stage, victim: Host, others: readonly Ho
   });
 }
 
-/** Rolls the code back. If that does not repair the node, or at once, it gets an empty directory. */
+async function replace(operator: Operator, victim: Host): Promise<void> {
+  const through = operator.prng.pick(operator.voters.filter((host) => host !== victim));
+  const added = await operator.offer();
+  const [voters, standbys] = [operator.voters, operator.standbys].map((hosts) =>
+    hosts.map((host) => (host === victim ? added : host)),
+  );
+  await operator.change(through, { voters, standbys });
+  await operator.stop([victim]);
+  operator.removed = operator.removed.filter((host) => host !== victim);
+}
+
+/** Rolls the code back. If that does not repair the node, or at once, it gets an empty directory or is replaced. */
 async function repair({ operator }: Stage, victim: Host): Promise<void> {
   await operator.stop([victim]);
   victim.machine = operator.machine;
@@ -155,8 +166,9 @@ async function repair({ operator }: Stage, victim: Host): Promise<void> {
     await operator.around.world.sleep(operator.allow(COMPARISON_MS));
     isRepaired = errorsAt(victim).every((error) => error === undefined);
   }
-  operator.count(isRepaired ? 'divergence repaired by a rollback' : 'divergence repaired by a rejoin');
-  if (!isRepaired) await operator.rejoin(victim);
+  const mayRejoin = operator.voters.length >= 3 && operator.prng.chance(0.7);
+  operator.count(`divergence repaired by a ${isRepaired ? 'rollback' : mayRejoin ? 'rejoin' : 'replacement'}`);
+  if (!isRepaired) await (mayRejoin ? operator.rejoin(victim) : replace(operator, victim));
   suspects.delete(victim);
   await operator.ready();
 }

@@ -7,6 +7,7 @@ import { kv } from '../../../src/client/store/open.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import { backupStopped } from '../../../src/engine/backup/offline-source.ts';
 import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { GroupDriver } from '../../../src/replica/group/driver.ts';
 import { effort } from '../../support/effort.ts';
 import { codeOf, expectRefusals, hasStopped } from './bad-deployment.ts';
 import { expectToPass } from './expect.ts';
@@ -20,12 +21,14 @@ const test = suite('sim node divergence');
 const DIVERGED = 'ERR_SYNOD_NONDETERMINISTIC';
 const RECORD = 'snapshots/group-0/diverged.json';
 type Kind = 'plain' | 'store';
-const sum = (kind: Kind, factor: number): string =>
-  new URL(`./sum-machine.js?kind=${kind}&factor=${factor}`, import.meta.url).href;
+const sum = (kind: Kind, factor: number, release = '1'): string =>
+  new URL(`./sum-machine.js?kind=${kind}&factor=${factor}&version=${release}`, import.meta.url).href;
+/** These must be loaded before time becomes virtual. */
+const LATER = [sum('plain', 1, '2'), sum('plain', 2, '2'), sum('plain', 1, '2&throws'), sum('plain', 1, '3')];
 
 function scripted(title: string, kind: Kind, script: (operator: Operator) => Promise<void>, more?: NodeOptions): void {
   test(`${title} (${kind})`, async () => {
-    for (const factor of [1, 2, 3]) await loadHostedMachine(sum(kind, factor));
+    for (const url of [...[1, 2, 3].map((factor) => sum(kind, factor)), ...LATER]) await loadHostedMachine(url);
     await expectToPass(seedsFrom(1, effort(1, 4)), script, { shards: 1, machine: sum(kind, 1), ...more });
   });
 }
@@ -208,5 +211,43 @@ scripted(
     await expectSum(operator, hosts, 5);
   },
 );
+
+scripted('a new version that drops the old rules halts at its first node', 'plain', async (operator) => {
+  const [bad, ...good] = await startVoters(operator, 3);
+  await propose(bad, 5);
+  await deploy(operator, bad, sum('plain', 2, '2'));
+  await propose(good[0], 7);
+  await operator.until('the changed node stops', () => hasStopped(bad));
+  await expectSum(operator, good, 12);
+});
+
+scripted('a node stops if later code has replayed a switch with another result', 'plain', async (operator) => {
+  const [bad, ...good] = await startVoters(operator, 3);
+  await propose(bad, 5);
+  await deploy(operator, bad, sum('plain', 1, '2&throws'));
+  await deploy(operator, good[0], sum('plain', 1, '2'));
+  await good[1].stop('close');
+  // The node applies the switch only after it has logged later slots, and so will replay it from its own log.
+  const { applyChosen } = GroupDriver.prototype;
+  const { world } = operator.around;
+  GroupDriver.prototype.applyChosen = function (limit) {
+    return world.current.process === bad.process ? 0 : applyChosen.call(this, limit);
+  };
+  await launch(operator, good[1], sum('plain', 1, '2'));
+  await operator.until('version 2 is active', async () => (await read(good[0])) === 1005);
+  for (const amount of [0, 0]) await propose(good[0], amount);
+  GroupDriver.prototype.applyChosen = applyChosen;
+  await expectSum(operator, good, 1005);
+  await operator.until('the migration has failed', () => shardAt(bad).role === 'stopped');
+  await bad.stop('close');
+  await launch(operator, bad, sum('plain', 1, '3'));
+  await operator.until('the node stops', () => hasStopped(bad));
+  await expectSum(operator, good, 1005);
+});
+
+test('stories with a bad deployment pass every oracle', async () => {
+  const results = await expectToPass(seedsFrom(1, effort(4, 24)), { episodes: 1, only: ['bad deployment'] });
+  assert.ok(results.some(({ counts }) => counts['diverged voter'] > 0));
+});
 
 test.run();

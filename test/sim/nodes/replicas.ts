@@ -149,7 +149,7 @@ export class ReplicaOracle {
     const text = Buffer.from(bytes.buffer, bytes.byteOffset + offset, length).toString('latin1');
     const isFirst = this.#compare('values', `in ${place}`, text, host.id);
     if (replica.copy !== undefined) applyValue.apply(replica.copy.applier, value);
-    if (replica.openImages > 0 || !applier.isComparable) return;
+    if (replica.openImages > 0 || !applier.isComparable || applier.version.isBehind) return;
     // Work that is spread over several slots, such as expiry, is the hardest to continue after a restore.
     const isInterrupted = applier.dueMs <= applier.logTimeMs;
     const isRestored = isFirst && this.#prng.chance(isInterrupted ? 0.7 : 0.5 / replica.slotsPerImage);

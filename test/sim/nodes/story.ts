@@ -9,6 +9,7 @@
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import { BACKUP_EPISODES, restoreAll, takeBackup } from './backups.ts';
+import { BAD_DEPLOYMENT_EPISODES } from './bad-deployment.ts';
 import { Clients } from './clients.ts';
 import { Coverage } from './coverage.ts';
 import { completeDeployment, DEPLOYMENT_EPISODES } from './deployments.ts';
@@ -74,6 +75,7 @@ export const STORY_EPISODES: Readonly<Record<string, StoryEpisode>> = {
   ...BACKUP_EPISODES,
   ...DEPLOYMENT_EPISODES,
   ...ROLLBACK_EPISODES,
+  ...BAD_DEPLOYMENT_EPISODES,
   ...SPARE_EPISODES,
 };
 
@@ -104,7 +106,7 @@ const IMPOSSIBLE: readonly (readonly string[])[] = [
   ['added machine', 'machine calls', 'timers', ...MACHINES],
   ['raw machine', 'timers'],
   // A deployment ends before the next one begins, and before resharding, which runs one version of the machine.
-  ...[...DEPLOYMENTS, 'mixed versions'].map((name) => [name, 'resharding', 'failing migration']),
+  ...[...DEPLOYMENTS, 'mixed versions'].map((name) => [name, 'resharding', 'failing migration', 'bad deployment']),
   DEPLOYMENTS,
   // Only a rollback has a slow link.
   ['slow link', ...EPISODE_NAMES.filter((name) => name !== 'rollbacks' && !DEPLOYMENTS.includes(name))],

@@ -1,9 +1,9 @@
-/** A machine that adds up numbers. The query of this module's URL selects its kind, and a factor that changes its rules. */
+/** A machine that adds up numbers. The query of this module's URL selects its kind, its version, and a factor that changes its rules. */
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 
 const query = new URL(import.meta.url).searchParams;
 const factor = Number(query.get('factor'));
-const identity = { name: 'sum', version: 1 };
+const identity = { name: 'sum', version: Number(query.get('version')) };
 
 /** Replies nothing, so that only the state shows the factor. */
 const plain = () =>
@@ -14,6 +14,11 @@ const plain = () =>
       return undefined;
     },
     query: (state) => state.sum,
+    // Like most programs, it converts to its own version and not to `context.version`.
+    migrate(state, from) {
+      if (query.has('throws')) throw new Error('a failing migration');
+      return { sum: state.sum + 1000 * (identity.version - from) };
+    },
   });
 
 const storeBacked = () =>
