@@ -80,6 +80,10 @@ export const SUITE_LIST: Readonly<Record<string, Suite>> = {
     about: 'user state machines',
     cases: async () => (await import('./machines/machines.bench.ts')).machinesCases(),
   },
+  examples: {
+    about: "the manual's own machines, and each step that makes its ledger faster, beside C raft",
+    cases: async () => (await import('./examples/examples.bench.ts')).examplesCases(),
+  },
   model: {
     about: 'CPU time per command by thread, and a prediction for other numbers of cores',
     cases: async (settings) => (await import('./model/model.bench.ts')).modelCases(settings),
