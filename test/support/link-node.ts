@@ -7,7 +7,7 @@ import type { TransportData } from '../../src/transport/link/worker-protocol.ts'
 import { type Arrival, TestNode } from './transport-kit.ts';
 
 export type LinkNodeCommand =
-  | { kind: 'open'; memberIndex: number; memberCount: number; overrides: Partial<TransportData> }
+  | { kind: 'open'; memberIndex: number; memberCount: number; overrides: Partial<TransportData>; isLossy: boolean }
   | { kind: 'address'; host: string; ports: number[] }
   | { kind: 'start' }
   /**
@@ -23,7 +23,10 @@ export type LinkNodeCommand =
 export interface Received {
   count: number;
   last: number;
-  /** True if the frames of each stream arrived in the order in which they were sent. */
+  /**
+   * True if the frames of each stream arrived once, in the order in which they were sent. On a lossy link, which may
+   * switch back from its sockets in the middle of a stream, the frames that were still in a socket may arrive late.
+   */
   isInOrder: boolean;
 }
 
@@ -46,8 +49,13 @@ class LinkNode {
   readonly #memberCount: number;
   readonly #received: Received[];
   readonly #lastOfLane: number[] = [];
+  readonly #lastLateOfLane: number[] = [];
+  readonly #seen = new Set<string>();
+  readonly #sending: Promise<void>[] = [];
+  readonly #isLossy: boolean;
 
-  constructor(node: TestNode, memberCount: number) {
+  constructor(node: TestNode, memberCount: number, isLossy: boolean) {
+    this.#isLossy = isLossy;
     this.#node = node;
     this.#memberCount = memberCount;
     this.#received = Array.from({ length: memberCount }, () => ({ count: 0, last: -1, isInOrder: true }));
@@ -64,7 +72,13 @@ class LinkNode {
     });
   }
 
+  /** Waits for earlier calls, which could otherwise be overtaken while they wait for space in a ring. */
   send(to: number, first: number, count: number): Promise<void> {
+    this.#sending[to] = Promise.resolve(this.#sending[to]).then(() => this.#sendNow(to, first, count));
+    return this.#sending[to];
+  }
+
+  #sendNow(to: number, first: number, count: number): Promise<void> {
     let mark = first;
     return new Promise((resolve) => {
       const more = (): void => {
@@ -110,8 +124,11 @@ class LinkNode {
     const received = this.#received[from] as Received;
     // The streams can overtake each other, so order is checked per stream. A frame's size determines its stream.
     const lane = from * 2 + (mark % SIZES.length === 0 ? 0 : 1);
-    if (mark <= (this.#lastOfLane[lane] ?? -1)) received.isInOrder = false;
-    this.#lastOfLane[lane] = mark;
+    const isLate = mark <= (this.#lastOfLane[lane] ?? -1);
+    const lastOf = isLate && this.#isLossy ? this.#lastLateOfLane : this.#lastOfLane;
+    if (mark <= (lastOf[lane] ?? -1) || this.#seen.has(`${from} ${mark}`)) received.isInOrder = false;
+    lastOf[lane] = mark;
+    this.#seen.add(`${from} ${mark}`);
     received.count += 1;
     received.last = Math.max(received.last, mark);
   }
@@ -125,7 +142,7 @@ async function obey(command: LinkNodeCommand): Promise<unknown> {
       const { memberIndex, memberCount, overrides } = command;
       const opened = new TestNode({ memberIndex, memberCount, overrides });
       await opened.open();
-      node = new LinkNode(opened, memberCount);
+      node = new LinkNode(opened, memberCount, command.isLossy);
       return opened.port;
     }
     case 'start':

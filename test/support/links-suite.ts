@@ -31,8 +31,8 @@ export interface LinksKind {
   /** Overrides the frames per exchange, for slow machines. */
   frames?: number;
   /**
-   * True if the transport is so slow that links sometimes time out. Frames in flight are then lost, but the rest stay
-   * in order.
+   * True if the transport is so slow that links sometimes time out. Frames in flight are then lost, and those in a
+   * socket can be overtaken when the link switches back.
    */
   isLossy?: boolean;
 }
@@ -156,7 +156,7 @@ class Cluster {
   }
 
   async #launch(memberIndex: number, bootCounter: number): Promise<void> {
-    const { transport, provider, host } = this.#kind;
+    const { transport, provider, host, isLossy = false } = this.#kind;
     const node = new NodeProcess();
     this.nodes[memberIndex] = node;
     const overrides = {
@@ -167,7 +167,7 @@ class Cluster {
       bootCounter,
       native: 'required' as const,
     };
-    node.port = await node.ask({ kind: 'open', memberIndex, memberCount: NODES, overrides });
+    node.port = await node.ask({ kind: 'open', memberIndex, memberCount: NODES, overrides, isLossy });
   }
 
   async #address(): Promise<void> {

@@ -97,7 +97,8 @@ export interface UpgradeLink {
   wake(): void;
   /**
    * Makes the link send over this pair of faster channels instead of its sockets. Receiving on the new channels works
-   * even before this call. If either channel closes, frames go over the sockets again and `onDowngraded` is called.
+   * even before this call. Frames that are still in a socket may be overtaken, which the protocol treats like any other
+   * delay. If either channel closes, frames go over the sockets again and `onDowngraded` is called.
    */
   adopt(pair: ChannelPair): void;
 }

@@ -8,6 +8,7 @@ import { basename, join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Cluster, kv, openCluster } from '../../../src/index.ts';
+import { until } from '../../support/until.ts';
 
 const SECTOR_BYTES = 512;
 const MIB = 2 ** 20;
@@ -68,7 +69,18 @@ test('a store to a block that has gone bad restarts only the worker, and no writ
   await kv(first).put('a', 'kept');
   // The kernel checks its list only when it maps a page for writing, and the first huge page is mapped already.
   spoil(filesIn(directory, /\.seg$/)[0], 2 * MIB + MIB / 8);
-  for (const key of keys) await kv(first).put(key, VALUE);
+  // Without another replica, calls fail until the worker is back.
+  for (const key of keys)
+    await until(
+      () =>
+        kv(first)
+          .put(key, VALUE)
+          .then(
+            () => true,
+            () => false,
+          ),
+      WAIT_MS,
+    );
   assert.is(first.status().workers[0].restarts, 1);
   await first.close();
   const second = await open(directory);

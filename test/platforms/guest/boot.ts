@@ -1,7 +1,8 @@
 /**
  * Boots an emulated machine, runs the suites of one task in it, relays its console, and collects the results.
  *
- * The emulator runs without KVM. Everything is slow, so no test may depend on timing.
+ * The emulator runs without KVM. While the guest is busy, its clock advances by 2 ns per instruction, so that a loaded
+ * host does not make the nodes' timeouts expire.
  */
 import { spawn } from 'node:child_process';
 import { rmSync, truncateSync, writeFileSync } from 'node:fs';
@@ -77,7 +78,7 @@ export async function runGuest({ task, directory, kernel, initramfs }: GuestRun)
   writeFileSync(memory, '');
   truncateSync(memory, NVDIMM_BYTES);
   const machine = [
-    ...['-machine', 'pc,nvdimm=on', '-accel', 'tcg,thread=multi', '-cpu', 'max', '-smp', '2'],
+    ...['-machine', 'pc,nvdimm=on', '-accel', 'tcg', '-icount', 'shift=1', '-cpu', 'max'],
     ...['-m', `${MEMORY},slots=2,maxmem=4G`, '-nic', 'none', '-no-reboot', '-nographic', '-serial', 'mon:stdio'],
     ...['-object', `memory-backend-file,id=nv,share=on,mem-path=${memory},size=${NVDIMM_BYTES}`],
     ...['-device', 'nvdimm,id=nvdimm0,memdev=nv'],

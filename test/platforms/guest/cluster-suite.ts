@@ -33,7 +33,8 @@ const warningsOf = (id: number) => cluster.node(id - 1).warnings.filter((text) =
 
 const test = suite(`a cluster on verbs ${isLimited ? 'with the default' : 'without a'} locked-memory limit`);
 
-test.before(async () => {
+// This is not a hook, because uvu does not print the errors of hooks.
+test('the nodes start', async () => {
   const options = { members, bootstrap: true, insecure: true, startTimeoutMs: WAIT_MS, timeoutMs: WAIT_MS };
   await Promise.all(
     members.map(({ port }, index) => cluster.start(index, { ...options, listen: { host: '0.0.0.0', port } })),

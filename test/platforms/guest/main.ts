@@ -23,7 +23,7 @@ const TOOLS: readonly [file: string, debianPackage: string][] = [
   ['/usr/bin/ndctl', 'ndctl'],
   ['/usr/sbin/mkfs.ext4', 'e2fsprogs'],
 ];
-const TASKS: readonly GuestTask[] = ['rdma', 'cluster', 'dax'];
+const TASKS: readonly GuestTask[] = ['cluster', 'dax', 'rdma'];
 
 async function main(args: readonly string[]): Promise<void> {
   const unknown = args.find((arg) => !TASKS.some((task) => task === arg));
