@@ -6,6 +6,7 @@ const NODE = 'engine/resharding/reshard-node';
 const SOURCE = 'engine/resharding/source-node';
 const DIRECTORY = 'storage/datadir/node-generation';
 const UNIT = ['unit/engine/resharding/agreement'];
+const STATUS = ['unit/engine/resharding/source-node'];
 const SIM = ['sim/nodes/resharding.test'];
 
 export const RESHARD_MUTATIONS: readonly Mutation[] = [
@@ -30,13 +31,13 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
     'resharding: the snapshots need not hold the acknowledged writes (R2)',
     SIM,
   ),
-  m(SOURCE, 'if (isChanging)', 'if (false)', 'resharding: a change of members need not have ended (R2)', SIM),
+  m(SOURCE, 'if (isChanging)', 'if (false)', 'resharding: a change of members need not have ended (R2)', STATUS),
   m(
     SOURCE,
     'machine.activeVersion < machine.version',
     'false',
     'resharding: a version switch need not have ended (R2)',
-    SIM,
+    STATUS,
   ),
   m(
     NODE,

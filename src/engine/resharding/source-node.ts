@@ -3,6 +3,7 @@
  * resharding. It starts like any node, so it catches up or rejoins first, whatever state its directory was left in.
  */
 import { keysOfShards } from '../../api/routing.ts';
+import type { NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../platform/memory/layout.ts';
@@ -16,6 +17,17 @@ const BARRIER_MS = 2000;
 /** A snapshot request is repeated at this interval, because the request is lost if the worker restarts. */
 const REPEAT_MS = 5000;
 const TRANSIENT = /^ERR_SYNOD_(TIMEOUT|NO_LEADER|OUTCOME_UNKNOWN)$/;
+
+/** Says what must happen before a node with this status can capture its state (rule R2), if anything. */
+export function obstacleIn({ links, isChanging, withoutVote = [], machine }: NodeStatus): string | undefined {
+  const unlinked = links.filter(({ state }) => state !== 'up').map(({ node }) => node);
+  if (unlinked.length > 0) return `a link to ${listOf('node', unlinked)}`;
+  if (isChanging) return 'the change of members to end';
+  if (withoutVote.length > 0) return `this node to catch up in ${listOf('shard', withoutVote)}`;
+  if (machine !== undefined && (machine.isInstalled === false || machine.activeVersion < machine.version))
+    return `the switch to version ${machine.version} of the machine`;
+  return undefined;
+}
 
 export class SourceNode extends Node {
   /** True once the members have agreed on the snapshots. */
@@ -40,18 +52,12 @@ export class SourceNode extends Node {
 
   /** Says what must happen before the state can be captured, if anything. Throws if a shard has stopped. */
   obstacle(): string | undefined {
-    const { shards, links, isChanging, withoutVote = [], machine } = this.status();
-    for (const { shard } of shards) {
+    const status = this.status();
+    for (const { shard } of status.shards) {
       const failure = this.failureOf(shard);
       if (failure !== undefined) throw failure;
     }
-    const unlinked = links.filter(({ state }) => state !== 'up').map(({ node }) => node);
-    if (unlinked.length > 0) return `a link to ${listOf('node', unlinked)}`;
-    if (isChanging) return 'the change of members to end';
-    if (withoutVote.length > 0) return `this node to catch up in ${listOf('shard', withoutVote)}`;
-    if (machine !== undefined && (machine.isInstalled === false || machine.activeVersion < machine.version))
-      return `the switch to version ${machine.version} of the machine`;
-    return undefined;
+    return obstacleIn(status);
   }
 
   /** Resolves with true once this node has applied every command that was acknowledged before the call. */

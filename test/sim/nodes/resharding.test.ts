@@ -269,7 +269,7 @@ scripted('an old volume of the only voter does not serve the old shards', async 
 
 scripted('the power may fail before any write of the switch', async (operator) => {
   const [host] = await operator.bootstrap([1]);
-  for (let cutAt = 1, shards = 3; ; cutAt += effort(3, 1), shards = 5 - shards) {
+  for (let cutAt = 1, shards = 3; ; cutAt += effort(5, 1), shards = 5 - shards) {
     ask(operator, { shards, reshard: true });
     const { process } = host;
     let isDone = false;
@@ -309,5 +309,10 @@ for (const [what, defect, cause] of REFUSALS) {
     { machine: machineWith(defect), shards: 1 },
   );
 }
+
+test('random stories survive faults at every step', async () => {
+  const results = await expectToPass(seedsFrom(1, effort(2, 30)), { episodes: 1, only: ['resharding nodes'] });
+  assert.ok(results.every(({ counts }) => counts['resharding nodes'] === 1));
+});
 
 test.run();

@@ -18,6 +18,7 @@ import type { Host } from './host.ts';
 import { MACHINE_KINDS, type Release, releaseOf, urlOf } from './ledger.ts';
 import type { Operator } from './operator.ts';
 import { OVERLAPS, OWN_FAULTS } from './overlaps.ts';
+import { RESHARD_EPISODES } from './reshard-episode.ts';
 import { ROLLBACK_EPISODES } from './rollbacks.ts';
 import { SPARE_EPISODES } from './spares.ts';
 import type { Backup, Stage, StoryEpisode } from './stage.ts';
@@ -77,6 +78,7 @@ export const STORY_EPISODES: Readonly<Record<string, StoryEpisode>> = {
   ...ROLLBACK_EPISODES,
   ...BAD_DEPLOYMENT_EPISODES,
   ...SPARE_EPISODES,
+  ...RESHARD_EPISODES,
 };
 
 const MACHINES = MACHINE_KINDS.map((kind) => `${kind} machine`);
@@ -106,7 +108,13 @@ const IMPOSSIBLE: readonly (readonly string[])[] = [
   ['added machine', 'machine calls', 'timers', ...MACHINES],
   ['raw machine', 'timers'],
   // A deployment ends before the next one begins, and before resharding, which runs one version of the machine.
-  ...[...DEPLOYMENTS, 'mixed versions'].map((name) => [name, 'resharding', 'failing migration', 'bad deployment']),
+  ...[...DEPLOYMENTS, 'mixed versions'].map((name) => [
+    name,
+    'resharding',
+    'resharding nodes',
+    'failing migration',
+    'bad deployment',
+  ]),
   DEPLOYMENTS,
   // Only a rollback has a slow link.
   ['slow link', ...EPISODE_NAMES.filter((name) => name !== 'rollbacks' && !DEPLOYMENTS.includes(name))],
