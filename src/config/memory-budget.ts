@@ -114,6 +114,12 @@ export function budgetFor(stateBytes: number, workers: number): number {
   return (fixed + DURABLE_FACTOR * stateBytes) / (1 - BUFFER_SHARE_MAX);
 }
 
+/** Returns how many workers per replica fit in `bytes` with their WAL caches, but at least one. 0 means no limit. */
+export function workersWithin(bytes: number, replicas: number): number {
+  if (bytes === 0) return Number.POSITIVE_INFINITY;
+  return Math.max(1, Math.floor(bytes / (replicas * (WORKER_BYTES + ENTRY_CHUNKS * LOG_SEGMENT_BYTES))));
+}
+
 /** Returns how many bytes all client connections of a node together may hold in unsent replies. */
 export function replyBudgetBytes(setting: Setting): number {
   const budget = budgetBytes(setting);

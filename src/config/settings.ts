@@ -28,6 +28,7 @@ import {
   WINDOW_SLOTS_MAX,
 } from '../base/limits.ts';
 import { address, members } from './addresses.ts';
+import { WORKERS_MAX } from './auto-workers.ts';
 import { size } from './sizes.ts';
 import {
   aFunction,
@@ -67,7 +68,6 @@ const SPIN_US = 300;
 const SPIN_US_MAX = 5000;
 const BATCH_BYTES_MIN = 4096;
 const BATCH_BYTES_MAX = 1 << 19;
-const WORKERS_MAX = 64;
 const TIMEOUT_MS_DEFAULT = 30_000;
 const WAITERS_DEFAULT = 1_000_000;
 const WAITERS_MAX = 100_000_000;
@@ -136,7 +136,7 @@ export const SETTINGS: readonly Setting[] = [
     'workers',
     'auto',
     wordOr(['per-group', 'auto'], integer(1, WORKERS_MAX)),
-    'worker threads per replica; auto is 1 in a cluster; in a node it is one per core, or one per four cores for a new kv directory, and at most shards',
+    'worker threads per replica; auto follows the cores and the machine, and is at most shards and the number of logs in an existing directory',
   ),
   both('machine', 'kv', textOrUrl("'kv', 'counter', 'audit', or the path or URL of a module"), 'the state machine'),
   both('machineOptions', undefined, jsonObject(), 'plain data for a user machine; must be equal on all nodes'),

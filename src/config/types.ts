@@ -35,9 +35,9 @@ export interface CommonConfig {
    */
   shards: number;
   /**
-   * Number of worker threads per replica. Default: `'auto'`, which is 1 for an in-process cluster. For a node it is one
-   * per CPU core, or one per four cores if the node starts the `kv` machine on a new data directory, but never more
-   * than `shards`.
+   * Number of worker threads per replica. Default: `'auto'`, which follows the CPU cores, but never exceeds `shards` or
+   * the number of logs in an existing directory. A user's machine gets as many as the cores can run. The `kv` machine
+   * gets one in an in-process cluster, and one per four cores in a node.
    */
   workers: number | 'per-group';
   /** The state machine: 'kv', 'counter', 'audit', or the path or URL of a module. Default: `'kv'`. */

@@ -6,10 +6,12 @@
  */
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { type Address, formatMember, isLoopback, isUnspecified, type Member } from './addresses.ts';
+import { autoWorkers } from './auto-workers.ts';
 import { defaultLimit, laneBytesFor } from './command-limit.ts';
+import { usableCores } from './cores.ts';
+import { budgetBytes } from './memory-budget.ts';
 import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
 import { type Setting, settingsOf } from './settings.ts';
 import type { ClusterOptions, Config, NodeConfig, NodeOptions, TlsFiles } from './types.ts';
@@ -37,14 +39,14 @@ function optionsLayer(settings: typeof CLUSTER_SETTINGS, options: unknown): Laye
 
 export function clusterConfig(resolved: Resolved): Readonly<Config> {
   takeStoredShards(resolved);
-  complete(resolved, 1);
+  complete(resolved);
   checkRelations(resolved);
   return freeze(pick(resolved, CLUSTER_SETTINGS) as unknown as Config);
 }
 
 export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
   takeStoredShards(resolved);
-  complete(resolved, nodeWorkers(resolved));
+  complete(resolved);
   checkRelations(resolved);
   const members = get<readonly Member[] | undefined>(resolved, 'members');
   if (members === undefined)
@@ -79,26 +81,23 @@ function pick(resolved: Resolved, settings: readonly Setting[]): Record<string, 
   return Object.fromEntries(settings.map(({ name }) => [name, get(resolved, name)]));
 }
 
-/**
- * By default, a new node with the `kv` state machine gets one worker thread per this many CPU cores. More workers would
- * not help, because one worker applies kv commands faster than the application thread and the network thread can supply
- * them.
- */
-const CORES_PER_KV_WORKER = 4;
+function defaultWorkers(resolved: Resolved): number {
+  const shards = get<number>(resolved, 'shards');
+  const directory = usedDirectory(resolved);
+  // Another shard count either creates the WALs again or is refused.
+  const keepsLogs = directory !== undefined && storedShards(directory) === shards;
+  return autoWorkers({
+    machine: get(resolved, 'machine'),
+    shards,
+    replicas: get(resolved, 'replicas'),
+    logs: keepsLogs ? storedCount(directory, 'logs') : undefined,
+    cores: usableCores(),
+    budgetBytes: budgetBytes(get(resolved, 'memoryBytesMax')),
+  });
+}
 
-/**
- * Returns a node's default number of worker threads: at most one per core and per shard. A new node with the `kv`
- * machine gets fewer, because each worker has its own write-ahead log (WAL), and shards in different WALs cannot share
- * an fsync. An existing `kv` node gets one worker per stored WAL, because a worker with several WALs would sync them
- * one after another.
- */
-function nodeWorkers(resolved: Resolved): number {
-  const cores = availableParallelism();
-  const most = Math.min(get<number>(resolved, 'shards'), cores);
-  if (get(resolved, 'machine') !== 'kv') return most;
-  const directory = get<string | undefined>(resolved, 'directory');
-  const logs = directory === undefined ? undefined : storedCount(directory, 'logs');
-  return Math.max(1, Math.min(most, logs ?? Math.ceil(cores / CORES_PER_KV_WORKER)));
+function usedDirectory(resolved: Resolved): string | undefined {
+  return get(resolved, 'durability') === 'memory' ? undefined : get(resolved, 'directory');
 }
 
 function takeStoredShards(resolved: Resolved): void {
@@ -112,8 +111,8 @@ function takeStoredShards(resolved: Resolved): void {
  * Fills in the defaults that must be computed: the worker count, the lease time, the random seed, and the sizes of
  * commands and of the request buffer.
  */
-function complete(resolved: Resolved, workers: number): void {
-  if (get(resolved, 'workers') === 'auto') replace(resolved, 'workers', workers);
+function complete(resolved: Resolved): void {
+  if (get(resolved, 'workers') === 'auto') replace(resolved, 'workers', defaultWorkers(resolved));
   if (get(resolved, 'leaseMs') === 'auto') replace(resolved, 'leaseMs', electionTimeoutMs(resolved) >> 1);
   if (get(resolved, 'seed') === undefined) replace(resolved, 'seed', randomBytes(4).readUInt32LE());
   if (resolved.get('payloadBytesMax')?.source === 'default')
@@ -124,8 +123,7 @@ function complete(resolved: Resolved, workers: number): void {
 }
 
 function payloadLimit(resolved: Resolved): number {
-  const directory =
-    get(resolved, 'durability') === 'memory' ? undefined : get<string | undefined>(resolved, 'directory');
+  const directory = usedDirectory(resolved);
   // A restored backup starts a new cluster. A replica's folder has the limit among the settings of its cluster.
   const stored =
     directory === undefined ? undefined : storedMetadata(directory, ['node.json', 'cluster.json', 'identity.json']);

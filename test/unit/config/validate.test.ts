@@ -1,10 +1,11 @@
 /** Options become a complete, frozen Config, or an error that names path, value and range. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { availableParallelism, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
+import { usableCores } from '../../../src/config/cores.ts';
 import { layerOfObject, type Resolved, resolveSettings } from '../../../src/config/resolve.ts';
 import type { ClusterOptions, NodeOptions } from '../../../src/config/types.ts';
 import {
@@ -62,19 +63,20 @@ test('every setting is present in the result under its name, with its default', 
   assert.is(Object.keys(config).length, CLUSTER_SETTINGS.length);
 });
 
-test('workers default to 1 in a cluster, and in a node follow its cores, shards, machine and existing logs', () => {
+test('automatic workers follow the cores for a new directory or count, and otherwise the logs', () => {
+  const cores = usableCores();
+  const user = { machine: './ledger.mjs', memoryBytesMax: 0 };
   assert.is(validateOptions({ directory: '/d' }).workers, 1);
-  assert.is(validateNodeOptions({ ...NODE, shards: 1 }).workers, 1);
-  const cores = availableParallelism();
-  assert.is(validateNodeOptions({ ...NODE, shards: 1024, machine: 'counter' }).workers, cores);
-  assert.is(validateNodeOptions({ ...NODE, shards: 1024 }).workers, Math.ceil(cores / 4));
+  assert.is(validateOptions({ directory: '/d', ...user, replicas: 1, shards: 2 }).workers, cores > 2 ? 2 : 1);
+  assert.is(validateNodeOptions({ ...NODE, ...user, shards: 2 }).workers, Math.min(2, cores));
+  assert.is(validateNodeOptions({ ...NODE, ...user, memoryBytesMax: '256 MiB' }).workers, 1);
   const directory = mkdtempSync(join(tmpdir(), 'synod-workers-'));
+  const stored = { ...NODE, ...user, directory, reshard: true };
+  writeFileSync(join(directory, 'node.json'), JSON.stringify({ shards: 4, logs: 1 }));
+  assert.is(validateNodeOptions(stored).workers, 1);
+  assert.is(validateNodeOptions({ ...stored, shards: 2 }).workers, Math.min(2, cores));
   writeFileSync(join(directory, 'node.json'), JSON.stringify({ shards: 4, logs: 2 }));
-  assert.is(
-    validateNodeOptions({ ...NODE, directory }).workers,
-    Math.min(2, cores),
-    'existing logs keep their workers',
-  );
+  assert.is(validateNodeOptions({ ...NODE, directory }).workers, Math.min(2, cores));
   rmSync(directory, { recursive: true });
   assert.is(validateNodeOptions({ ...NODE, workers: 3 }).workers, 3);
 });

@@ -75,6 +75,13 @@ test('the number of logs is fixed: fewer workers host several each, and surplus 
   assert.equal(warnings, [{ logs: 3, workers: 5 }]);
 });
 
+test('more workers than shards cause a warning with the remedy', () => {
+  const texts: string[] = [];
+  const logger = { debug() {}, info() {}, error() {}, warn: (_: object, text: string) => texts.push(text) };
+  assert.equal(hostingOf(config({ workers: 9, logger }), 0), { logs: 6, workers: 6 });
+  assert.match(texts.join(), /^Only 6 of 9 workers can run.*raise shards/);
+});
+
 test('every machine that handles no kv commands gets a kv sidecar', () => {
   for (const [machine, isKvBeside] of [
     ['kv', false],
