@@ -1,7 +1,5 @@
 /** Applies the file of `--config` to the benchmark's settings. A flag takes precedence over the file. */
-import { layerOfFile } from '../../src/config/config-file.ts';
-import { resolveSettings } from '../../src/config/resolve.ts';
-import { SETTINGS } from '../../src/config/settings.ts';
+import { readMeasuredConfig } from '../../src/cli/load/measured-config.ts';
 import { validateOptions } from '../../src/config/validate.ts';
 import type { Settings } from './flags.ts';
 
@@ -9,7 +7,6 @@ import type { Settings } from './flags.ts';
 const FLAGGED: readonly string[] = ['shards', 'workers', 'replicas', 'durability', 'machine', 'machineOptions', 'seed'];
 /** The only settings of a node that apply. The others name the user's own cluster, which the benchmark must not touch. */
 const OF_NODES: readonly string[] = ['transport', 'rdmaProvider'];
-const NEVER: readonly string[] = ['directory', 'monitorListen', 'reshard', 'lostReplicas'];
 
 /**
  * Returns the settings with those of the file, and the names of the file's settings that do not apply to a benchmark.
@@ -18,14 +15,13 @@ const NEVER: readonly string[] = ['directory', 'monitorListen', 'reshard', 'lost
 export async function withConfig(flags: Settings): Promise<{ settings: Settings; unused: string[] }> {
   const unused: string[] = [];
   if (flags.config === undefined) return { settings: flags, unused };
-  const resolved = resolveSettings(SETTINGS, [await layerOfFile(SETTINGS, flags.config)]);
+  const file = await readMeasuredConfig(flags.config);
   const [own, options, nodeOptions]: Record<string, unknown>[] = [{}, {}, {}];
-  for (const { name, scope } of SETTINGS) {
-    const { value, source } = resolved.get(name) ?? {};
-    if (source === 'default' || flags.given.includes(name)) continue;
+  for (const [name, value] of Object.entries({ ...file.options, ...file.others })) {
+    if (flags.given.includes(name)) continue;
     if (FLAGGED.includes(name)) own[name] = value;
     else if (OF_NODES.includes(name)) nodeOptions[name] = value;
-    else if (scope === 'node' || NEVER.includes(name)) unused.push(name);
+    else if (name in file.others) unused.push(name);
     else options[name] = value;
   }
   const settings: Settings = { ...flags, ...own, options, nodeOptions };

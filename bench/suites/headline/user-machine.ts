@@ -1,9 +1,13 @@
 /** The state machine of the headline cases and its commands: those of `--machine` and `--command`, or else a ledger. */
-import { FlagError } from '../../../src/cli/args/flags.ts';
-import { definitionOf } from '../../../src/machine/load.ts';
+import type { FlagError } from '../../../src/cli/args/flags.ts';
+import {
+  type CommandAt,
+  commandError,
+  EXAMPLE_COMMAND,
+  jsonCommands,
+  machineCommands,
+} from '../../../src/cli/load/user-commands.ts';
 import type { Settings } from '../../harness/flags.ts';
-
-const TRANSFER = '{"from":"cash","to":"account-$n","amount":1}';
 
 /** Returns the `machine` option. `entry` is the URL of the Synod build that will run it. */
 export function machineOf({ machine }: Settings, entry: string): string {
@@ -22,23 +26,11 @@ export function machineOf({ machine }: Settings, entry: string): string {
   return `data:text/javascript,${encodeURIComponent(source)}`;
 }
 
-/**
- * Returns a function that makes command number `n`: a value for a machine of `defineMachine`, and otherwise the text's
- * bytes. Throws if the machine cannot be loaded or the command is not what it takes.
- */
-export async function commandsOf({ machine, command = TRANSFER }: Settings): Promise<(n: number) => unknown> {
-  const textAt = (n: number): string => command.replaceAll('$n', String(n));
-  if (machine !== 'kv' && (await definitionOf(machine)) === undefined) return (n) => Buffer.from(textAt(n));
-  try {
-    JSON.parse(textAt(0));
-  } catch {
-    throw new FlagError('--command', `expected JSON, such as '${TRANSFER}', got '${command}'`);
-  }
-  return (n) => JSON.parse(textAt(n));
+/** Throws if the machine cannot be loaded or the command is not what it takes. */
+export async function commandsOf({ machine, command = EXAMPLE_COMMAND }: Settings): Promise<CommandAt> {
+  return machine === 'kv' ? jsonCommands(command) : machineCommands(machine, command);
 }
 
-/** Returns the error for a machine that failed on the first command, after which a measurement would mean nothing. */
-export function firstCommandError({ command = TRANSFER }: Settings, error: unknown): FlagError {
-  const reason = (error as Error).message.split('\n', 1)[0];
-  return new FlagError('--command', `pass a command that the machine accepts; '${command}' failed with: ${reason}`);
+export function firstCommandError({ command = EXAMPLE_COMMAND }: Settings, error: unknown): FlagError {
+  return commandError(command, error);
 }

@@ -1,5 +1,5 @@
 /**
- * Generates one shard's kv commands for the demo, `synod tune` and the benchmarks. The commands are puts,
+ * Generates one shard's kv commands for the demo and the benchmarks. The commands are puts,
  * compare-and-swaps at the last seen revision, and increments, over keys in seeded random order. Of every four keys,
  * three get puts and swaps and one is a counter.
  *

@@ -1,5 +1,5 @@
 /**
- * The load loop shared by the demo, the benchmarks and `synod tune`. Each shard has one lane, a ring buffer for
+ * The load loop shared by the demo and the benchmarks. Each shard has one lane, a ring buffer for
  * submitting commands. A pass reads the replies of every lane and refills it. A turn repeats passes for a few
  * milliseconds, and then yields to the event loop.
  *

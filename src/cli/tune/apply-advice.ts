@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { readJson } from '../../storage/datadir/files.ts';
 import { FlagError } from '../args/flags.ts';
-import type { Tuning } from './search.ts';
+import { counted, type Layout } from './search.ts';
 
 /** The metadata file of each kind of data directory. */
 const FILES = { node: 'node.json', cluster: 'cluster.json', restored: 'restored.json' } as const;
@@ -36,28 +36,31 @@ export function readExistingCluster(directory: string): ExistingCluster {
   return { directory, kind: found[0] as ExistingCluster['kind'], shards, logs, hasUserMachine };
 }
 
+/** True if a start with these values needs `reshard: true`. */
+export function needsReshard({ kind, shards, logs }: ExistingCluster, layout: Layout): boolean {
+  return kind !== 'restored' && (layout.shards !== shards || layout.workers > logs);
+}
+
 /** Returns the lines of the advice. */
-export function applyAdvice(existing: ExistingCluster, { shards, workers }: Tuning): string[] {
+export function applyAdvice(existing: ExistingCluster, { shards, workers }: Layout): string[] {
   const { directory, kind, logs, hasUserMachine } = existing;
   const has = `${directory} has ${counted(existing.shards, 'shard')}${kind === 'restored' ? '' : ` and ${counted(logs, 'log')}`}.`;
   if (shards === existing.shards && workers <= logs)
-    return [`${has} No data has to move: set the values above and restart.`];
+    return [`${has} No data has to move: use the recommended settings at the next start.`];
   const needsMethods = hasUserMachine && shards !== existing.shards;
-  const restore = `synod restore move.synod <new directory> --shards ${shards}${needsMethods ? ' --machine <module>' : ''}`;
+  const restore = `synod restore FILE DIRECTORY --shards ${shards}${needsMethods ? ' --machine MODULE' : ''}`;
   const steps = {
     cluster: [
-      `${has} Close the cluster, and open it with the values above and reshard: true:`,
+      `${has} Take a backup, close the cluster, and open it with the recommended settings:`,
       `  await openCluster({ ...options, shards: ${shards}, workers: ${workers}, reshard: true });`,
     ],
     node: [
-      `${has} Nodes take these values through a backup, and are unavailable meanwhile:`,
-      '  1. Stop the writers, and run: synod backup move.synod',
-      `  2. Stop all nodes, and run for each: ${restore}`,
-      `  3. Start the nodes on the new directories with --shards ${shards} --workers ${workers}`,
+      `${has} The nodes move their data themselves, and are unavailable meanwhile:`,
+      '  1. Take a backup, and stop all nodes.',
+      `  2. Give every node the recommended settings, or the flags --shards ${shards} --workers ${workers} --reshard`,
+      '  3. Start all nodes. Each waits for the others before it moves any data.',
     ],
     restored: [`${has} It has not started yet, so restore the backup again:`, `  ${restore}`],
   };
   return [...steps[kind], ...(needsMethods ? ['The machine needs exportByKey and importByKey for this.'] : [])];
 }
-
-const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;

@@ -1,6 +1,7 @@
-/** Estimates the busy threads, memory and disk space of a node from its settings and the size of its state. */
+/** Estimates the shards that a state needs, and the busy threads, memory and disk space of a node that holds it. */
 import { LOG_SEGMENT_BYTES, PEER_CONTROL_RING_BYTES, PEER_RING_BYTES, SNAPSHOTS_KEPT } from '../../base/limits.ts';
 import { budgetFor } from '../../config/memory-budget.ts';
+import { SHARD_BYTES_MAX } from '../../engine/resharding/kv-repartition.ts';
 
 export interface Sized {
   members: number;
@@ -26,8 +27,20 @@ const INTERVAL = 1.5;
 /** The number of snapshots on disk: the retained ones, plus one that is being written or received. */
 const SNAPSHOTS_ON_DISK = SNAPSHOTS_KEPT + 1;
 /** What a key takes in memory beyond its size in a snapshot. */
-const KEY_MEMORY_BYTES = 50;
+export const KEY_MEMORY_BYTES = 50;
 const SEGMENTS_AHEAD = 2;
+/** The state may grow by this factor before the shard count has to change. */
+const GROWTH = 2;
+/** The limits of a plain state: the size of a shard's snapshot, and the number of entries that V8 allows in a `Map`. */
+const PLAIN_BYTES_MAX = 2 ** 32;
+const MAP_ENTRIES_MAX = 2 ** 24;
+
+/** Returns the lowest power of two of shards that holds the keys with room to grow. */
+export function shardsToHold(keys: number, bytesPerKey: number, isUserMachine: boolean): number {
+  const bytes = bytesPerKey + KEY_MEMORY_BYTES;
+  const keysPerShard = isUserMachine ? Math.min(PLAIN_BYTES_MAX / bytes, MAP_ENTRIES_MAX) : SHARD_BYTES_MAX / bytes;
+  return 2 ** Math.max(0, Math.ceil(Math.log2((GROWTH * keys) / keysPerShard)));
+}
 
 export function sizeOf({ members, workers, keys, bytesPerKey, snapshotLogBytes }: Sized): Size {
   const state = keys * bytesPerKey;

@@ -1,85 +1,179 @@
-/** One trial of `synod tune`: it runs a cluster with the given settings and load in a scratch directory. */
+/** One trial of `synod tune`: it opens a scratch cluster, warms it up, and measures the calls of this thread. */
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
-import { groupOfKey } from '../../api/routing.ts';
+import { SynodError } from '../../base/errors.ts';
 import { Histogram } from '../../base/histogram.ts';
-import { type Cluster, type ClusterOptions, openCluster } from '../../index.ts';
-import { EncodedCommands } from '../load/command-table.ts';
-import { awaitAnswers, drive, makeClients, refusedBy } from '../load/drive.ts';
-import type { Tuning } from './search.ts';
+import { type Cluster, type ClusterOptions, kv, openCluster } from '../../index.ts';
+import { FlagError } from '../args/flags.ts';
+import { KEY_BYTES, keyName } from '../load/key-table.ts';
+import { type CommandAt, commandError } from '../load/user-commands.ts';
+import type { Layout } from './search.ts';
+import { KEY_MEMORY_BYTES } from './sizing.ts';
 
 export interface Load {
-  replicas: number;
-  /** The size of a command in bytes. */
+  /** The settings of the cluster, apart from its directory, shards and workers. */
+  options: ClusterOptions;
+  /** The size of a put's key and value together, in bytes. */
   payload: number;
   keys: number;
   /** The number of commands in flight, over all shards. */
   inFlight: number;
-  durability: NonNullable<ClusterOptions['durability']>;
+  /** The flag `--command` and its commands. Without them, the load puts values into the store. */
+  commands?: { text: string; at: CommandAt } | undefined;
+}
+
+export interface TrialPlan {
+  directory: string;
+  /** Every trial has new threads, which run slowly until V8 has optimized their code. */
+  warmMs: number;
+  measureMs: number;
+  /** If set, the result includes `bytesPerKey`. */
+  measuresState?: boolean;
+  /** Ends the trial early, which then rejects. */
+  signal?: AbortSignal;
 }
 
 export interface Measured {
   perSecond: number;
+  /** The latency of a call, which may be a batch. */
   p50Ms: number;
   p99Ms: number;
-  /** The size of the state per key, or null if it was not measured or the snapshots took too long. */
+  /** The share of the calls that the user's machine rejected. They count, because they were replicated and applied. */
+  rejectedShare: number;
+  /** The size of the state per key without its indexes, or null if it was not measured or that took too long. */
   bytesPerKey: number | null;
   device: string;
   durable: boolean;
 }
 
-/**
- * The length of the warm-up, as a fraction of the measured time. It lets V8 optimize the hot functions before measuring
- * starts.
- */
-const WARM_SHARE = 0.25;
-const LANE_BYTES = 1 << 22;
+/** With more commands in flight than this, an application is assumed to send batches. */
+export const CALLERS_MAX = 4096;
+const BATCH = 256;
+/** Among many calls only one in this many is timed, because reading the clock would add much to their cost. */
+const TIMED_EACH = 8;
 const US_PER_MS = 1000;
 const SNAPSHOT_MS_MAX = 5000;
 const POLL_MS = 20;
 
-/**
- * Runs a cluster under load and measures it for `ms` milliseconds. If `measureState` is set, the result includes
- * `bytesPerKey`.
- */
-export async function runTrial(
-  { shards, ...tuning }: Tuning,
-  load: Load,
-  directory: string,
-  ms: number,
-  measureState = false,
-): Promise<Measured> {
-  const { replicas, payload, keys, inFlight, durability } = load;
-  const tables = EncodedCommands.perShard(keys, shards, payload, 1, (key) => groupOfKey(key, shards));
-  const place = durability === 'memory' ? {} : { directory };
-  const cluster = await openCluster({ ...place, ...tuning, shards, replicas, durability, laneBytes: LANE_BYTES });
+/** Returns the number of commands in each call. */
+export function batchSize(inFlight: number): number {
+  return inFlight > CALLERS_MAX ? BATCH : 1;
+}
+
+/** Throws FlagError if the machine fails on the first command, or cannot keep up with the commands in flight. */
+export async function runTrial(layout: Layout, load: Load, plan: TrialPlan): Promise<Measured> {
+  const { directory } = plan;
+  const place = load.options.durability === 'memory' ? {} : { directory };
+  let cluster: Cluster | undefined;
   try {
-    const latency = new Histogram();
-    const clients = makeClients(cluster, tables, inFlight, latency);
-    await awaitAnswers(clients);
-    await drive(clients, ms * WARM_SHARE);
-    latency.reset();
-    const start = performance.now();
-    const refused = refusedBy(clients);
-    const done = (await drive(clients, ms)) - (refusedBy(clients) - refused);
-    const seconds = (performance.now() - start) / 1000;
+    cluster = (await openCluster({ ...load.options, ...place, ...layout })) as Cluster;
+    const { sent, ...figures } = await runCallers(await callsOf(cluster, load), load.inFlight, plan);
     const [worker] = cluster.status().workers;
     return {
-      perSecond: done / seconds,
-      p50Ms: latency.quantile(0.5) / US_PER_MS,
-      p99Ms: latency.quantile(0.99) / US_PER_MS,
-      bytesPerKey: measureState && durability !== 'memory' ? await stateBytes(cluster, keys) : null,
+      ...figures,
+      bytesPerKey: plan.measuresState === true ? await stateBytes(cluster, Math.min(sent, load.keys)) : null,
       device: worker?.device ?? 'unknown',
       durable: worker?.durable ?? false,
     };
   } finally {
-    await cluster.close();
+    await cluster?.close();
     await rm(directory, { recursive: true, force: true });
   }
 }
 
-/** Estimates the memory per key from the size of the snapshots. */
+/** Makes the call with the number `n`. The calls go through the keys in order, and then start again. */
+type Call = (n: number) => Promise<unknown>;
+
+async function callsOf(cluster: Cluster, { keys, payload, inFlight, commands }: Load): Promise<Call> {
+  const size = batchSize(inFlight);
+  const over = <Value>(
+    valueAt: (n: number) => Value,
+    one: (key: string, value: Value) => Promise<unknown>,
+    many: (entries: [string, Value][]) => Promise<unknown>,
+  ): Call => {
+    const entries = Array.from({ length: keys }, (_, n): [string, Value] => [keyName(n), valueAt(n)]);
+    if (size === 1) return (n) => one(entries[n % keys][0], entries[n % keys][1]);
+    const batches = Array.from({ length: Math.ceil(keys / size) }, (_, batch) =>
+      Array.from({ length: size }, (_, n) => entries[(batch * size + n) % keys]),
+    );
+    return (n) => many(batches[n % batches.length]);
+  };
+  if (commands === undefined) {
+    const [store, value] = [kv(cluster), 'x'.repeat(payload - KEY_BYTES)];
+    return over(
+      () => value,
+      (key, text) => store.put(key, text),
+      (entries) => store.putMany(entries),
+    );
+  }
+  const commandAt = commands.at as (n: number) => Uint8Array;
+  await cluster.propose(keyName(0), commandAt(0)).catch((error) => {
+    throw commandError(commands.text, error);
+  });
+  return over(
+    commandAt,
+    (key, command) => cluster.propose(key, command),
+    (entries) => cluster.proposeMany(entries),
+  );
+}
+
+type Figures = Pick<Measured, 'perSecond' | 'p50Ms' | 'p99Ms' | 'rejectedShare'> & { sent: number };
+
+/** Runs callers that each await one call at a time, without a pause between the warm-up and the measurement. */
+async function runCallers(call: Call, inFlight: number, { warmMs, measureMs, signal }: TrialPlan): Promise<Figures> {
+  const size = batchSize(inFlight);
+  const callers = Math.round(inFlight / size);
+  const timedEach = callers > BATCH ? TIMED_EACH : 1;
+  const latency = new Histogram();
+  const warmAt = performance.now() + warmMs;
+  let [started, completed, rejected] = [0, 0, 0];
+  let from: { ms: number; completed: number } | undefined;
+  let perSecond: number | undefined;
+  let failure: unknown;
+  // The callers watch the clock, because a load that never leaves the microtask queue would starve a timer. The window
+  // lasts until every caller could have been answered twice, because a slow machine answers in bursts.
+  const observe = (start: number): void => {
+    const now = performance.now();
+    if (now < warmAt || perSecond !== undefined) return;
+    from ??= { ms: now, completed };
+    latency.record(US_PER_MS * (now - start));
+    const calls = completed - from.completed;
+    if (now - from.ms >= measureMs && calls >= 2 * callers) perSecond = (1000 * size * calls) / (now - from.ms);
+  };
+  const loop = async (): Promise<void> => {
+    while (perSecond === undefined && failure === undefined && signal?.aborted !== true) {
+      const n = started++;
+      const start = n % timedEach === 0 ? performance.now() : undefined;
+      try {
+        await call(n);
+      } catch (error) {
+        if (error instanceof SynodError && error.code === 'ERR_SYNOD_REJECTED') rejected += 1;
+        else failure ??= error;
+      }
+      completed += 1;
+      if (start !== undefined) observe(start);
+    }
+  };
+  await Promise.all(Array.from({ length: callers }, loop));
+  signal?.throwIfAborted();
+  if (perSecond === undefined) throw explained(failure, inFlight);
+  const [p50Ms, p99Ms] = [latency.quantile(0.5) / US_PER_MS, latency.quantile(0.99) / US_PER_MS];
+  return { perSecond, p50Ms, p99Ms, rejectedShare: rejected / completed, sent: size * completed };
+}
+
+const OVERLOAD_CODES: readonly string[] = ['ERR_SYNOD_TIMEOUT', 'ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_FULL'];
+
+function explained(error: unknown, inFlight: number): unknown {
+  if (!(error instanceof SynodError) || !OVERLOAD_CODES.includes(error.code)) return error;
+  const problem = `the cluster could not keep up with ${inFlight} commands in flight (${error.code})`;
+  return new FlagError('--in-flight', `${problem}; pass fewer, or use an idle host`);
+}
+
+/** A store reports its size. Its snapshots would overstate it, because they also hold the history of changes. */
 async function stateBytes(cluster: Cluster, keys: number): Promise<number | null> {
+  const stores = cluster.status().shards.flatMap(({ replicas }) => replicas.slice(0, 1));
+  if (stores.some((store) => store.keys > 0))
+    return Math.max(0, stores.reduce((sum, store) => sum + store.stateBytes, 0) / keys - KEY_MEMORY_BYTES);
   const sizes = (): number[] => cluster.status().shards.map(({ replicas }) => replicas[0]?.snapshot.bytes ?? 0);
   for (const { shard } of cluster.status().shards) cluster.snapshot(shard);
   const end = performance.now() + SNAPSHOT_MS_MAX;

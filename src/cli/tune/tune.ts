@@ -1,18 +1,16 @@
 /**
- * `synod tune` measures several settings on this machine with the user's payload and load. It prints the fastest ones,
- * the resources that a node needs, and how to apply the settings to an existing cluster.
+ * `synod tune` measures pairs of `shards` and `workers` on this host with the user's machine and load. It prints the
+ * pair to use, the resources that a node needs, and how to apply the pair to an existing cluster.
+ *
+ *   flags ─▶ subject ─▶ first run: size of a key ─▶ plan ─▶ search, one trial at a time ─▶ report
  */
-import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
-import {
-  BATCH_BYTES_TARGET,
-  PAYLOAD_BYTES_SMALL,
-  SESSION_INFLIGHT_MAX,
-  SNAPSHOT_LOG_BYTES_DEFAULT,
-  WINDOW_SLOTS_MAX,
-} from '../../base/limits.ts';
+import { GROUPS_MAX, PAYLOAD_BYTES_SMALL, SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
+import { WORKERS_MAX } from '../../config/auto-workers.ts';
+import { usableCores } from '../../config/cores.ts';
+import { budgetBytes, workersWithin } from '../../config/memory-budget.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
-import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
+import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import {
   anyText,
   FlagError,
@@ -26,42 +24,67 @@ import {
 } from '../args/flags.ts';
 import { bytesNeeded, freeDiskBytes, missingSpace } from '../load/free-space.ts';
 import { ScratchDirectory } from '../load/scratch-directory.ts';
+import { EXAMPLE_COMMAND } from '../load/user-commands.ts';
 import { withProgress } from '../output/progress.ts';
-import { applyAdvice, readExistingCluster } from './apply-advice.ts';
-import { type Choice, type Found, search, type Tuning } from './search.ts';
-import { type Size, sizeOf } from './sizing.ts';
-import { type Load, type Measured, runTrial } from './trial.ts';
+import { stopListener } from '../stop-signals.ts';
+import { applyAdvice, needsReshard } from './apply-advice.ts';
+import { adviceText, type Plan, planText, subjectText, trialText } from './report.ts';
+import { candidatesFor, type Layout, search, trialsMax } from './search.ts';
+import { shardsToHold, sizeOf } from './sizing.ts';
+import { KEYS_TRIED_MAX, readSubject, type Subject, type SubjectFlags } from './subject.ts';
+import { CALLERS_MAX, type Measured, runTrial } from './trial.ts';
 
-const FIRST: Tuning = { shards: 4, workers: 1, windowSlots: WINDOW_SLOTS_MAX, batchBytes: BATCH_BYTES_TARGET };
-const KIB = 1024;
-const PAYLOAD_MIN = 48;
-/** Trials use at most this many keys, because preparing more would take longer than the trial. */
-const KEYS_TRIED_MAX = 100_000;
+const KEYS_MIN = 1024;
 const KEYS_MAX = 1e10;
+const PAYLOAD_MIN = 48;
 const SECONDS_MAX = 3600;
 const MEMBERS_MAX = 15;
-/** The share of a trial's time that goes to opening the cluster, its first snapshot and cleaning up. */
-const OVERHEAD = 0.45;
-const SHARDS_TRIED = [1, 4, 8, 16];
-const WORKERS_TRIED_MAX = 4;
+/** The time of a trial without `--seconds`. What the two shares leave is for opening and closing its cluster. */
+const TRIAL_MS = 8000;
+const WARM_SHARE = 5 / 8;
+const MEASURE_SHARE = 2 / 8;
+const FIRST_RUN_MS = 1000;
+/** The workers of a trial may take this share of the memory budget. */
+const MEMORY_SHARE = 1 / 2;
+const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 
 const FLAGS: readonly FlagSetting[] = [
-  { name: 'payload', default: 64, ...sizeIn(PAYLOAD_MIN, PAYLOAD_BYTES_SMALL), doc: 'size of a command in bytes' },
+  { name: 'config', default: undefined, ...anyText('a path'), doc: 'configuration file of your cluster or node' },
+  { name: 'machine', default: undefined, ...anyText('a path or URL'), doc: 'your state machine, in place of kv' },
+  {
+    name: 'command',
+    default: undefined,
+    ...anyText('JSON, or text for a raw machine'),
+    doc: "a typical command of your machine; $n in it stands for the key's number",
+  },
+  { name: 'payload', default: 64, ...sizeIn(PAYLOAD_MIN, PAYLOAD_BYTES_SMALL), doc: 'bytes of a key and its value' },
   {
     name: 'inFlight',
-    default: SESSION_INFLIGHT_MAX,
+    default: undefined,
     ...integerIn(1, SESSION_INFLIGHT_MAX),
-    doc: 'number of commands in flight; use few to tune for latency, and many for throughput',
+    doc:
+      `number of commands in flight, which are sent in batches above ${CALLERS_MAX}; use few to tune for latency; ` +
+      `by default ${SESSION_INFLIGHT_MAX}, or ${CALLERS_MAX} with your machine`,
   },
-  { name: 'keys', default: KEYS_TRIED_MAX, ...integerIn(KIB, KEYS_MAX), doc: 'expected number of keys' },
-  { name: 'replicas', default: 3, ...oddIn(1, MEMBERS_MAX), doc: 'number of replicas, which all run on this machine' },
+  { name: 'keys', default: KEYS_TRIED_MAX, ...integerIn(KEYS_MIN, KEYS_MAX), doc: 'expected number of keys' },
+  {
+    name: 'replicas',
+    default: undefined,
+    ...oddIn(1, MEMBERS_MAX),
+    doc: "number of replicas, which all run on this host; by default 3, or 1 with a node's file or directory",
+  },
   {
     name: 'durability',
-    default: 'auto',
+    default: undefined,
     ...oneOf(['auto', 'dax', 'direct', 'buffered', 'fs', 'memory']),
-    doc: 'how the log is written',
+    doc: 'how the log is written; by default auto',
   },
-  { name: 'seconds', default: 45, ...numberIn(2, SECONDS_MAX), doc: 'total time of all trials' },
+  {
+    name: 'seconds',
+    default: undefined,
+    ...numberIn(2, SECONDS_MAX),
+    doc: `total time of all trials; by default each takes ${TRIAL_MS / 1000} seconds`,
+  },
   {
     name: 'directory',
     default: undefined,
@@ -74,17 +97,23 @@ const FLAGS: readonly FlagSetting[] = [
 
 const HELP: CommandHelp = {
   usage: 'synod tune [flags]',
-  summary: 'Measures values of shards, workers, windowSlots and batchBytes on this machine, and prints the fastest.',
+  summary: 'Measures pairs of shards and workers on this host, and prints the settings to use.',
   details: [
-    'Trials run the kv machine in ./.synod-demo, which is removed afterwards. Run it on an idle machine, on ' +
-      'the disk that will hold the logs.',
+    'It takes up to two minutes on two cores, and four on 64. Trials run in ./.synod-demo, which is removed ' +
+      'afterwards. Run it on an idle host, on the disk that will hold the logs.',
   ],
-  examples: ['synod tune --payload 512 --in-flight 200 --keys 5000000'],
+  examples: [
+    'synod tune --payload 512 --in-flight 200 --keys 5000000',
+    `synod tune --config synod.yaml --machine ./ledger.mjs --command '${EXAMPLE_COMMAND}'`,
+  ],
   flags: FLAGS,
-  exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
+  exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_INTERRUPTED],
 };
 
-interface Row extends Tuning, Measured {}
+interface Flags extends SubjectFlags {
+  seconds?: number;
+  json: boolean;
+}
 
 export async function runTune(args: readonly string[]): Promise<number> {
   const { values } = parseCall(HELP.flags, args);
@@ -92,108 +121,99 @@ export async function runTune(args: readonly string[]): Promise<number> {
     console.log(commandHelp(HELP));
     return EXIT_OK;
   }
-  const asked = values as unknown as Load & { seconds: number; json: boolean; directory?: string };
-  const existing = asked.directory === undefined ? undefined : readExistingCluster(asked.directory);
-  // Round the payload size up to a multiple of 8 bytes, because the load generator copies commands in whole words.
-  const load = { ...asked, payload: Math.ceil(asked.payload / 8) * 8, keys: Math.min(asked.keys, KEYS_TRIED_MAX) };
-  await checkSpace(load, asked.seconds);
+  const flags = values as unknown as Flags;
+  const cores = usableCores();
+  const subject = await readSubject(flags, cores);
   const directory = await ScratchDirectory.prepare(undefined);
-  const say = (text: string): void => {
-    if (!asked.json) console.log(text);
-  };
+  const stop = new AbortController();
+  const onSignal = stopListener(
+    () => stop.abort(),
+    () => process.exit(EXIT_INTERRUPTED),
+  );
+  for (const signal of SIGNALS) process.on(signal, onSignal);
   try {
-    const choices = choicesFor(load);
-    const trials = choices.reduce((sum, { values: tried }) => sum + tried.length, 0);
-    const ms = (asked.seconds * 1000 * (1 - OVERHEAD)) / trials;
-    say(HEAD);
-    const rows: Row[] = [];
-    const measure = async (tuning: Tuning): Promise<number> => {
-      const place = join(directory.path, String(rows.length));
-      const trial = runTrial(tuning, load, place, ms, rows.length === 0);
-      const measured = await withProgress(() => `trial ${rows.length + 1} of ${trials}`, trial);
-      rows.push({ ...tuning, ...measured });
-      say(lineOf({ ...tuning, ...measured }));
-      return measured.perSecond;
-    };
-    const found = await follow(search(FIRST, choices), measure);
-    const size = sizeFor(found.best, load.replicas, asked.keys, rows[0]?.bytesPerKey ?? load.payload);
-    const apply = existing && applyAdvice(existing, found.best);
-    if (asked.json) console.log(JSON.stringify({ ...found, size, trials: rows, apply }));
-    else printResult(found, size, load, asked.keys, rows[0]);
-    say(`\n${apply?.join('\n') ?? 'For a cluster that has data, add --directory to see how to apply these settings.'}`);
+    await tune(subject, flags, cores, directory.path, stop.signal);
     return EXIT_OK;
+  } catch (error) {
+    if (stop.signal.aborted) return EXIT_INTERRUPTED;
+    throw error;
   } finally {
     await directory.remove();
+    for (const signal of SIGNALS) process.off(signal, onSignal);
   }
 }
 
-async function checkSpace({ durability, payload, replicas }: Load, seconds: number): Promise<void> {
-  if (durability === 'memory') return;
+async function tune(subject: Subject, flags: Flags, cores: number, home: string, signal: AbortSignal): Promise<void> {
+  const { load, config, existing } = subject;
+  const say = (text: string): void => {
+    if (!flags.json) console.log(text);
+  };
+  const workersMax = await workersToTry(subject, flags, cores);
+  say(subjectText(subject, cores));
+  // The first run also warms up this thread, which would otherwise be cold only for the baseline.
+  const firstMs = Math.min(FIRST_RUN_MS, (flags.seconds ?? SECONDS_MAX) * 50);
+  const firstRun = { directory: join(home, 'first'), warmMs: firstMs, measureMs: firstMs, measuresState: true, signal };
+  const first = await runTrial({ shards: 1, workers: 1 }, load, firstRun);
+  const bytesPerKey = Math.max(load.payload, first.bytesPerKey ?? 0);
+  const plan = planFor(subject, flags, bytesPerKey, workersMax);
+  say(planText(plan, flags.keys));
+
+  const rows: (Layout & Measured)[] = [];
+  const times = { warmMs: plan.warmMs, measureMs: plan.trialMs * MEASURE_SHARE };
+  const steps = search(plan.baseline, plan.candidates);
+  let step = steps.next();
+  while (!step.done) {
+    const number = rows.length + 1;
+    const trial = runTrial(step.value, load, { directory: join(home, String(number)), ...times, signal });
+    const row = { ...step.value, ...(await withProgress(() => `trial ${number} of up to ${plan.trials}`, trial)) };
+    rows.push(row);
+    say(trialText(number, plan, row));
+    step = steps.next(row.perSecond);
+  }
+
+  const found = step.value;
+  const { windowSlots, batchBytes, snapshotLogBytes } = config;
+  const state = { keys: flags.keys, bytesPerKey, snapshotLogBytes };
+  const size = sizeOf({ members: subject.members, workers: found.best.workers, ...state });
+  const apply = existing && applyAdvice(existing, found.best);
+  const advice = { found, size, apply, needsReshard: existing !== undefined && needsReshard(existing, found.best) };
+  say(adviceText(advice, subject, plan, flags.keys, rows[rows.length - 1]));
+  if (!flags.json) return;
+  // Programs read the two fixed settings from `best` and from the trials, and the size of a key from the first trial.
+  rows[0].bytesPerKey = first.bytesPerKey;
+  const [best, ...trials] = [found.best, ...rows].map((row) => ({ ...row, windowSlots, batchBytes }));
+  console.log(JSON.stringify({ ...found, best, baseline: plan.baseline, size, trials, apply }));
+}
+
+function planFor(subject: Subject, { keys, seconds }: Flags, bytesPerKey: number, workersMax: number): Plan {
+  const shardsMin = shardsToHold(keys, bytesPerKey, subject.load.commands !== undefined);
+  if (shardsMin > GROUPS_MAX) {
+    const state = `${keys} keys of ${Math.round(bytesPerKey)} bytes`;
+    throw new FlagError('--keys', `${state} do not fit in ${GROUPS_MAX} shards; divide them among several clusters`);
+  }
+  const baseline = subject.baseline(shardsMin);
+  // Each shard needs a command in flight to be of any use.
+  const candidates = candidatesFor(baseline, { shardsMin, shardsMax: subject.load.inFlight, workersMax });
+  const trials = trialsMax(candidates.length);
+  const trialMs = seconds === undefined ? TRIAL_MS : (1000 * seconds) / trials;
+  return { baseline, candidates, shardsMin, trials, trialMs, warmMs: trialMs * WARM_SHARE };
+}
+
+/** Returns the number of cores, or fewer if the memory or the disk cannot hold that many workers for each replica. */
+async function workersToTry({ load, config }: Subject, flags: Flags, cores: number): Promise<number> {
+  const { replicas } = config;
+  let workers = Math.min(
+    cores,
+    WORKERS_MAX,
+    workersWithin(MEMORY_SHARE * budgetBytes(config.memoryBytesMax), replicas),
+  );
+  if (load.options.durability === 'memory') return workers;
   // Each trial deletes its files, so the space is needed for only one trial.
-  const needed = bytesNeeded({
-    seconds: Math.max(2, seconds / 8),
-    payload,
-    replicas,
-    logsPerReplica: WORKERS_TRIED_MAX,
-  });
-  const missing = missingSpace(needed, await freeDiskBytes('.'), '.');
-  if (missing !== undefined) throw new FlagError('--seconds', `${missing}; a shorter run needs less`);
-}
-
-function choicesFor({ inFlight }: Load): Choice[] {
-  const cores = Math.min(WORKERS_TRIED_MAX, availableParallelism());
-  return [
-    { axis: 'shards', values: SHARDS_TRIED.filter((shards) => shards <= inFlight) },
-    { axis: 'workers', values: Array.from({ length: cores }, (_, index) => index + 1) },
-    { axis: 'batchBytes', values: [32 * KIB, BATCH_BYTES_TARGET, 512 * KIB] },
-    { axis: 'windowSlots', values: [16, 64, WINDOW_SLOTS_MAX] },
-  ];
-}
-
-async function follow(
-  trials: Generator<Tuning, Found, number>,
-  measure: (tuning: Tuning) => Promise<number>,
-): Promise<Found> {
-  let step = trials.next();
-  while (!step.done) step = trials.next(await measure(step.value));
-  return step.value;
-}
-
-function sizeFor({ workers }: Tuning, members: number, keys: number, bytesPerKey: number): Size {
-  return sizeOf({ members, workers, keys, bytesPerKey, snapshotLogBytes: SNAPSHOT_LOG_BYTES_DEFAULT });
-}
-
-const WIDTHS = [6, 7, 11, 10, 12, 9, 9];
-const cellsOf = (cells: readonly (string | number)[]): string =>
-  cells.map((cell, column) => String(cell).padStart(WIDTHS[column] ?? 0)).join('  ');
-const HEAD = cellsOf(['shards', 'workers', 'windowSlots', 'batchBytes', 'commands/s', 'p50 ms', 'p99 ms']);
-
-function lineOf({ shards, workers, windowSlots, batchBytes, perSecond, p50Ms, p99Ms }: Row): string {
-  const rate = Math.round(perSecond).toLocaleString('en-US');
-  return cellsOf([shards, workers, windowSlots, batchBytes, rate, p50Ms.toFixed(2), p99Ms.toFixed(2)]);
-}
-
-function printResult(
-  { best, reasons, noisePercent }: Found,
-  size: Size,
-  { replicas, payload }: Load,
-  keys: number,
-  row?: Row,
-): void {
-  const gigabytes = (bytes: number): string => `${(bytes / 1e9).toFixed(1)} GB`;
-  const device = `${row?.device ?? 'unknown'}${row?.durable === true ? '' : ', not durable'}`;
-  console.log(`
-Results (log device ${device}; less than ${noisePercent} % counts as noise):
-${reasons.map((reason) => `  ${reason}`).join('\n')}
-
-Recommended settings:
-${Object.entries(best)
-  .map(([name, value]) => `${name}: ${value}`)
-  .join('\n')}
-
-Each of ${replicas} nodes, with ${keys.toLocaleString('en-US')} keys of ${payload} bytes, needs about
-  threads  ${size.threads} busy
-  memory   ${gigabytes(size.memoryBytes)}
-  disk     ${gigabytes(size.diskBytes)}
-  per shard: ${gigabytes(size.memoryBytes / best.shards)} of memory and ${gigabytes(size.diskBytes / best.shards)} of disk`);
+  const seconds = flags.seconds === undefined ? TRIAL_MS / 1000 : flags.seconds / trialsMax(1);
+  const free = await freeDiskBytes('.');
+  const missing = (): string | undefined =>
+    missingSpace(bytesNeeded({ seconds, payload: load.payload, replicas, logsPerReplica: workers }), free, '.');
+  while (workers > 1 && missing() !== undefined) workers >>= 1;
+  if (missing() !== undefined) throw new FlagError('--seconds', `${missing()}; a shorter run needs less`);
+  return workers;
 }

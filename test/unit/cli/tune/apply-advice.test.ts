@@ -12,7 +12,7 @@ function adviceFor(files: Record<string, object>, shards: number, workers: numbe
   const directory = mkdtempSync(join(tmpdir(), 'synod-advice-'));
   try {
     for (const [name, content] of Object.entries(files)) writeFileSync(join(directory, name), JSON.stringify(content));
-    return applyAdvice(readExistingCluster(directory), { shards, workers, windowSlots: 1, batchBytes: 1 }).join('\n');
+    return applyAdvice(readExistingCluster(directory), { shards, workers }).join('\n');
   } finally {
     rmSync(directory, { recursive: true });
   }
@@ -26,12 +26,14 @@ test('a cluster needs reshard: true for another count or more workers than logs,
   assert.match(adviceFor({ 'cluster.json': STORED }, 4, 2), /has 4 shards and 2 logs\. No data has to move/);
 });
 
-test('a node or a restored directory needs a restore, with the module of a user machine', () => {
-  assert.match(adviceFor({ 'node.json': STORED }, 8, 2), /synod backup[\s\S]*synod restore .* --shards 8\n/);
-  assert.match(
-    adviceFor({ 'node.json': STORED, 'machine.json': { kind: 'user' } }, 8, 2),
-    /--machine[\s\S]*exportByKey/,
-  );
+test('nodes need a restart of all with --reshard, and a user machine needs its two methods only for another count', () => {
+  assert.match(adviceFor({ 'node.json': STORED }, 8, 2), /stop all nodes[\s\S]*--shards 8 --workers 2 --reshard\n/);
+  const user = { 'node.json': STORED, 'machine.json': { kind: 'user' } };
+  assert.match(adviceFor(user, 8, 2), 'exportByKey');
+  assert.not.match(adviceFor(user, 4, 4), 'exportByKey');
+});
+
+test('a restored directory that has not started needs another restore', () => {
   assert.match(adviceFor({ 'restored.json': { shards: 4 } }, 8, 2), /restore the backup again/);
 });
 

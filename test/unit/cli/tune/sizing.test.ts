@@ -1,7 +1,7 @@
 /** The calculator grows where a node does. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { sizeOf } from '../../../../src/cli/tune/sizing.ts';
+import { shardsToHold, sizeOf } from '../../../../src/cli/tune/sizing.ts';
 import { planMemory } from '../../../../src/config/index.ts';
 
 const SMALL = { members: 3, workers: 1, keys: 0, bytesPerKey: 128, snapshotLogBytes: 2 ** 28 };
@@ -26,6 +26,12 @@ test('the estimate grows with the state (memory, snapshots) and with the workers
   assert.ok(state.memoryBytes - none.memoryBytes >= 1.28e9);
   assert.is(workers.diskBytes, 2 * none.diskBytes);
   assert.ok(workers.memoryBytes > none.memoryBytes);
+});
+
+test('the fewest shards hold twice the state, in 8 GiB each and in a Map each', () => {
+  assert.is(shardsToHold(1e5, 64, false), 1);
+  assert.is(shardsToHold(1e8, 512, false), 16);
+  assert.equal([shardsToHold(1e8, 64, false), shardsToHold(1e8, 64, true)], [4, 16]);
 });
 
 test.run();

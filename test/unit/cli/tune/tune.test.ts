@@ -16,16 +16,18 @@ effort(test.skip, test)(
   async () => {
     const home = mkdtempSync(join(tmpdir(), 'synod-tune-'));
     const small = ['--seconds', '2', '--keys', '1024', '--replicas', '1', '--in-flight', '4'];
-    writeFileSync(join(home, 'cluster.json'), JSON.stringify({ shards: 99, logs: 1 }));
+    writeFileSync(join(home, 'cluster.json'), JSON.stringify({ shards: 3, logs: 1 }));
     try {
       const { code, stdout, stderr } = await runCli(['tune', ...small, '--json', '--directory', '.'], {
         directory: home,
       });
       assert.is(code, 0, stderr);
-      const { best, size, trials, reasons, apply } = JSON.parse(stdout);
-      assert.match(apply.join('\n'), `shards: ${best.shards}, workers: ${best.workers}, reshard: true`);
+      const { best, baseline, size, trials, reasons, apply } = JSON.parse(stdout);
+      assert.equal(baseline, { shards: 3, workers: 1 });
+      const steps = `shards: ${best.shards}, workers: ${best.workers}, reshard: true`;
+      assert.match(apply.join('\n'), best.shards === 3 ? 'No data has to move' : steps);
       validateOptions({ ...best, durability: 'memory' });
-      assert.ok(size.memoryBytes > 0 && trials.length >= 6 && reasons.length >= 3, stdout);
+      assert.ok(size.memoryBytes > 0 && trials.length >= 5 && reasons.length >= 2, stdout);
       assert.not.ok(existsSync(join(home, '.synod-demo')));
     } finally {
       rmSync(home, { recursive: true, force: true });

@@ -1,0 +1,37 @@
+/** Turns the flag `--command` of `synod tune` and of the benchmarks into commands for a user's state machine. */
+import { definitionOf } from '../../machine/load.ts';
+import { FlagError } from '../args/flags.ts';
+
+export const EXAMPLE_COMMAND = '{"from":"cash","to":"account-$n","amount":1}';
+
+/** Makes the command for the routing key with the number `n`. */
+export type CommandAt = (n: number) => unknown;
+
+/**
+ * Returns the commands for the machine in a module: values for a machine of `defineMachine`, and otherwise the text's
+ * bytes. Throws if the machine cannot be loaded or the command is not what it takes.
+ */
+export async function machineCommands(machine: string, command: string): Promise<CommandAt> {
+  if ((await definitionOf(machine)) !== undefined) return jsonCommands(command);
+  return (n) => Buffer.from(textAt(command, n));
+}
+
+/** Returns the values of a JSON template. Throws FlagError if it is not JSON. */
+export function jsonCommands(command: string): CommandAt {
+  try {
+    JSON.parse(textAt(command, 0));
+  } catch {
+    throw new FlagError('--command', `expected JSON, such as '${EXAMPLE_COMMAND}', got '${command}'`);
+  }
+  return (n) => JSON.parse(textAt(command, n));
+}
+
+/** Returns the error for a machine that failed on the first command, after which a measurement would mean nothing. */
+export function commandError(command: string, error: unknown): FlagError {
+  const reason = (error as Error).message.split('\n', 1)[0];
+  return new FlagError('--command', `pass a command that the machine accepts; '${command}' failed with: ${reason}`);
+}
+
+function textAt(command: string, n: number): string {
+  return command.replaceAll('$n', String(n));
+}

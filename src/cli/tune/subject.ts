@@ -1,0 +1,89 @@
+/**
+ * Decides what `synod tune` measures: the machine, its load, the replicas, and the settings to compare with. A flag
+ * takes precedence over the file of `--config`, and that over the directory of `--directory`.
+ */
+import { SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
+import { autoWorkers } from '../../config/auto-workers.ts';
+import { type ClusterOptions, type Config, validateOptions } from '../../config/index.ts';
+import { budgetBytes } from '../../config/memory-budget.ts';
+import { FlagError } from '../args/flags.ts';
+import { readMeasuredConfig } from '../load/measured-config.ts';
+import { EXAMPLE_COMMAND, machineCommands } from '../load/user-commands.ts';
+import { type ExistingCluster, readExistingCluster } from './apply-advice.ts';
+import type { Layout } from './search.ts';
+import { CALLERS_MAX, type Load } from './trial.ts';
+
+/** Trials use at most this many keys, because writing more would take longer than the trial. */
+export const KEYS_TRIED_MAX = 100_000;
+const MEMBERS_DEFAULT = 3;
+
+/** The flags that describe the subject. */
+export interface SubjectFlags {
+  payload: number;
+  keys: number;
+  inFlight?: number;
+  replicas?: number;
+  durability?: string;
+  machine?: string;
+  command?: string;
+  config?: string;
+  directory?: string;
+}
+
+export interface Subject {
+  load: Load;
+  /** The complete settings of the trials, apart from their directory, shards and workers. */
+  config: Readonly<Config>;
+  /** True if the advice is for nodes. This host then stands for one of them, and by default runs one replica. */
+  isNode: boolean;
+  members: number;
+  existing: ExistingCluster | undefined;
+  /** The names of the file's settings that the trials leave out. */
+  unused: string[];
+  /** Returns the settings that the user has without any advice, raised to `shardsMin` shards if they have fewer. */
+  baseline(shardsMin: number): Layout;
+}
+
+/** Throws FlagError or ERR_SYNOD_CONFIG for invalid input, and ERR_SYNOD_MACHINE_MODULE if the machine does not load. */
+export async function readSubject(flags: SubjectFlags, cores: number): Promise<Subject> {
+  const existing = flags.directory === undefined ? undefined : readExistingCluster(flags.directory);
+  const file = flags.config === undefined ? undefined : await readMeasuredConfig(flags.config);
+  const isNode = file?.isNode === true || existing?.kind === 'node';
+  const { shards, workers = 'auto', ...fromFile } = (file?.options ?? {}) as ClusterOptions;
+  const given = { replicas: flags.replicas, durability: flags.durability, machine: flags.machine };
+  const options: ClusterOptions = {
+    ...(isNode && { replicas: 1 }),
+    ...fromFile,
+    ...Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)),
+  };
+  const config = validateOptions({ ...options, shards: shards ?? existing?.shards, durability: 'memory' });
+  const commands = await commandsFor(config.machine, flags.command);
+  const inFlight = flags.inFlight ?? (commands === undefined ? SESSION_INFLIGHT_MAX : CALLERS_MAX);
+  const members = (file?.others['members'] as readonly unknown[] | undefined)?.length;
+  return {
+    load: { options, payload: flags.payload, keys: Math.min(flags.keys, KEYS_TRIED_MAX), inFlight, commands },
+    ...{ config, isNode, existing, unused: Object.keys(file?.others ?? {}) },
+    members: isNode ? (members ?? flags.replicas ?? MEMBERS_DEFAULT) : config.replicas,
+    baseline(shardsMin) {
+      const count = Math.max(config.shards, shardsMin);
+      if (workers !== 'auto')
+        return { shards: count, workers: workers === 'per-group' ? count : Math.min(workers, count) };
+      const logs = count === existing?.shards && Number.isFinite(existing.logs) ? existing.logs : undefined;
+      const host = { cores, budgetBytes: budgetBytes(config.memoryBytesMax) };
+      const replicas = isNode ? undefined : config.replicas;
+      return {
+        shards: count,
+        workers: autoWorkers({ machine: config.machine, shards: count, replicas, logs, ...host }),
+      };
+    },
+  };
+}
+
+async function commandsFor(machine: string, text: string | undefined): Promise<Load['commands']> {
+  if (machine === 'kv') {
+    if (text === undefined) return undefined;
+    throw new FlagError('--command', 'needs a machine of your own; pass --machine, or a --config that names one');
+  }
+  if (text !== undefined) return { text, at: await machineCommands(machine, text) };
+  throw new FlagError('--command', `missing; pass a typical command of ${machine}, such as '${EXAMPLE_COMMAND}'`);
+}
