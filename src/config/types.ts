@@ -222,7 +222,10 @@ export interface NodeConfig extends CommonConfig {
    * the `synod/client` library together.
    */
   resp: Readonly<{ listen: Address | undefined; connectionsMax: number }>;
-  /** How nodes exchange messages. Default: `'auto'`, which prefers shared memory, then RDMA, then TCP. */
+  /**
+   * How nodes exchange messages. Default: `'auto'`, which prefers shared memory, then RDMA, then TCP. RDMA is not
+   * encrypted, so a cluster with TLS uses it only with `'rdma'`.
+   */
   transport: TransportChoice;
   /** The libfabric provider for the `rdma` transport. Default: `'auto'`. */
   rdmaProvider: RdmaProvider;

@@ -27,7 +27,7 @@ export interface Advice {
   needsReshard: boolean;
 }
 
-export function subjectText({ load, config, isNode, unused }: Subject, cores: number): string {
+export function subjectText({ load, config, isNode, existing, unused }: Subject, cores: number): string {
   const size = batchSize(load.inFlight);
   const call = `${load.commands === undefined ? 'store.put' : 'propose'}${size > 1 ? `Many of ${size}` : ''}`;
   const what = load.commands === undefined ? `${load.payload} bytes each` : `on ${config.machine}`;
@@ -35,6 +35,11 @@ export function subjectText({ load, config, isNode, unused }: Subject, cores: nu
     `Load: one thread calls ${call}, with ${counted(load.inFlight, 'command')} in flight, ${what}.`,
     `Host: ${counted(cores, 'core')} for ${counted(config.replicas, 'replica')} in this process.`,
     ...(isNode ? ['This host stands for one node. The trials have no network, so nodes reach lower rates.'] : []),
+    ...(existing?.hasUserMachine === true && load.commands === undefined
+      ? [
+          `${existing.directory} belongs to a machine of your own. Pass --machine and --command to measure that machine.`,
+        ]
+      : []),
     ...(unused.length > 0 ? [`The trials leave out these settings of the file: ${unused.join(', ')}.`] : []),
     'A short first run measures the size of the state.',
   ].join('\n');
@@ -85,10 +90,10 @@ export function adviceText(advice: Advice, subject: Subject, { baseline }: Plan,
 function verdictText({ best, verdict, noisePercent }: Found): string {
   if (verdict === 'faster')
     return `The best pair is ${layoutText(best)}. Its gain exceeds the noise of ${noisePercent} %.`;
-  if (verdict === 'unchanged') return `No pair is clearly faster, so keep ${layoutText(best)}.`;
+  if (verdict === 'unchanged') return `No pair is clearly faster, so use the baseline of ${layoutText(best)}.`;
   return (
-    `Too noisy: repeated trials differ by more than the pairs do (the baseline's by up to ${noisePercent} %).\n` +
-    `Keep ${layoutText(best)}, or run this again on an idle host.`
+    `Too noisy to tell the pairs apart: trials of the same settings differ by ${noisePercent} %.\n` +
+    `Use the baseline of ${layoutText(best)}, or run this again on an idle host.`
   );
 }
 

@@ -85,12 +85,13 @@ export function* search(baseline: Layout, candidates: readonly Layout[]): Genera
   const mayHideGain = others.some(
     (entry) => gainOf(entry, base) * Math.max(noise, noiseOf(entry)) > GAIN_MIN * GAIN_MIN,
   );
-  const isNoisy = mayHideGain && [base, ...finalists].some((entry) => noiseOf(entry) > GAIN_MIN);
+  const widest = Math.max(noise, ...finalists.map(noiseOf));
+  const isNoisy = winner === undefined && mayHideGain && widest > GAIN_MIN;
   return {
     best: (winner ?? base).layout,
     verdict: winner !== undefined ? 'faster' : isNoisy ? 'noisy' : 'unchanged',
     reasons: others.map((entry) => describe(entry, base)),
-    noisePercent: Math.round((noise - 1) * PERCENT),
+    noisePercent: Math.round(((isNoisy ? widest : noise) - 1) * PERCENT),
   };
 }
 
