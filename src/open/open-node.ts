@@ -263,7 +263,7 @@ function transportData(
     shards: config.shards,
     members: memberTable.entries.map(({ id, place, host, port, incarnation }) => {
       const seen = directory.peer(id);
-      const { boots, mark = 0, beat = 0 } = seen;
+      const { boots, mark, beat } = seen;
       const known = seen.incarnation === 0 ? incarnation : seen.incarnation;
       const elsewhere = elsewhereIn(config.members, { id, host, port });
       return {

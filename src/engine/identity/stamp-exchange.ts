@@ -154,7 +154,7 @@ export class StampExchange {
     const id = this.#nodeIds[memberIndex] ?? 0;
     if (id === 0) return;
     const known = this.#directory.peer(id);
-    const isKnown = known.incarnation === incarnation && known.boots === bootCounter && (known.mark ?? 0) === mark;
+    const isKnown = known.incarnation === incarnation && known.boots === bootCounter && known.mark === mark;
     this.#keep(`the generation stamp of node ${id}`, () => {
       if (isKnown) this.#directory.recordPeerCounter(id, beat);
       else this.#directory.notePeer(id, { incarnation, boots: bootCounter, mark, beat });

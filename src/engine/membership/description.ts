@@ -2,7 +2,8 @@
 import type { ErrorCode } from '../../base/errors.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import { type Exclusion, isAbandoned, type MemberDirectory } from '../../storage/datadir/exclusion.ts';
-import type { JoinedCluster, SeenPeer } from '../../storage/datadir/node-metadata.ts';
+import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
+import type { SeenPeer } from '../../storage/datadir/stored-formats.ts';
 import type { ReportedProgress } from './progress.ts';
 
 export interface AboutCluster extends JoinedCluster {

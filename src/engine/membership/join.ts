@@ -7,6 +7,7 @@
  * A node that was down during a membership change may know none of the current members. If its settings list members
  * that its data directory does not know, the node probes those members first.
  */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -16,10 +17,11 @@ import { firstMembers, type MemberEntry, type MemberSet } from '../../paxos/memb
 import { directoryState } from '../../storage/datadir/directory-state.ts';
 import { ExcludedMembers } from '../../storage/datadir/excluded-members.ts';
 import type { Exclusion } from '../../storage/datadir/exclusion.ts';
-import { readJson } from '../../storage/datadir/files.ts';
 import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
-import { MEMBERS_TO_REJOIN, type NodeFile, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
+import { MEMBERS_TO_REJOIN, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
+import type { NodeFile } from '../../storage/datadir/stored-formats.ts';
+import { readNodeJson } from '../../storage/datadir/stored-formats.ts';
 import { createProber, serveProbes } from '../../transport/connection/probe.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import { type AboutCluster, hasTrustedSet } from './description.ts';
@@ -46,7 +48,7 @@ export async function joinCluster(
   open: Open,
 ): Promise<OpenedNodeDirectory> {
   const path = join(config.directory ?? '', 'node.json');
-  const stored = config.directory !== undefined && existsSync(path) ? readJson<NodeFile>(path) : undefined;
+  const stored = config.directory !== undefined && existsSync(path) ? readNodeJson(path) : undefined;
   // A node that is still waiting to be added has no stored member set to bring up to date.
   const established = stored === undefined || directoryState(stored) === 'waiting' ? undefined : stored;
   const found =

@@ -27,7 +27,7 @@ import {
   prepareGeneration,
   readNodeFile,
 } from '../../storage/datadir/node-generation.ts';
-import type { NodeFile, PreparedGeneration } from '../../storage/datadir/node-metadata.ts';
+import type { NodeFile, PreparedGeneration } from '../../storage/datadir/stored-formats.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import { listOf } from '../availability.ts';

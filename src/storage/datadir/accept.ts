@@ -2,16 +2,19 @@
  * `synod accept` lets a member with a possibly stale directory vote without the members that are gone (rule T16). A
  * voter's directory stays unverified: the node still catches up from every member that is not excluded.
  */
+
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import { ExcludedMembers } from './excluded-members.ts';
-import { mismatch, readJson } from './files.ts';
+import { mismatch } from './files.ts';
 import { lockDirectory } from './lock.ts';
-import { type NodeFile, voterIdsOf } from './node-metadata.ts';
+import { voterIdsOf } from './node-metadata.ts';
 import { appendAuditLine } from './offline-directory.ts';
 import { checkArrived } from './restored-directory.ts';
 import { acceptStamp, hasStamp, readDoubt } from './stamp-file.ts';
+import type { NodeFile } from './stored-formats.ts';
+import { readNodeJson } from './stored-formats.ts';
 
 export interface AcceptOptions {
   /** The ids of the members to exclude. By default, the node excludes the members that stay unreachable. */
@@ -53,7 +56,7 @@ export function acceptDirectory(path: string, { without }: AcceptOptions = {}): 
 
 function accept(home: string, without: readonly number[] | undefined): Accepted {
   const path = join(home, 'node.json');
-  const node = existsSync(path) ? readJson<NodeFile>(path) : undefined;
+  const node = existsSync(path) ? readNodeJson(path) : undefined;
   // A standby excludes no member, and the replicas of an in-process cluster are never absent.
   const voter = node !== undefined && voterIdsOf(node).includes(node.nodeId) ? node : undefined;
   if (without !== undefined) checkNames(home, voter, without);

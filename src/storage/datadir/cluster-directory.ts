@@ -10,6 +10,7 @@
  *   replica-<i>/log-<k>/         WAL segments
  *   replica-<i>/snapshots/group-<g>/
  */
+
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
@@ -31,6 +32,7 @@ import type { ReplicaDirectories } from './replica-directories.ts';
 import { forgetRestored, readRestored, shareState } from './restored-directory.ts';
 import { type Origin, REPLICA_STAMP, StampStore, timeOf } from './stamp-file.ts';
 import { readCounted, writeCounted } from './start-count.ts';
+import { completeShape } from './stored-formats.ts';
 
 const FORMAT = 1;
 /**
@@ -63,8 +65,8 @@ interface ClusterFile {
   replicas: number;
   shards: number;
   logs: number;
-  /** True if a key's hash tag selects its shard. Absent in directories created before Synod supported hash tags. */
-  routesByTag?: boolean;
+  /** True if a key's hash tag selects its shard. */
+  routesByTag: boolean;
   /** The default of that setting. Absent in directories of earlier releases. */
   payloadBytesMax?: number;
   /**
@@ -76,9 +78,7 @@ interface ClusterFile {
   generation?: number;
 }
 
-export interface StoredCluster extends Pick<ClusterFile, 'clusterId' | 'replicas' | 'shards' | 'logs'> {
-  routesByTag: boolean;
-}
+export type StoredCluster = Pick<ClusterFile, 'clusterId' | 'replicas' | 'shards' | 'logs' | 'routesByTag'>;
 
 interface IdentityFile {
   clusterId: number;
@@ -137,7 +137,7 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
     return {
       clusterId: cluster.clusterId,
       logs: cluster.logs,
-      routesByTag: cluster.routesByTag === true,
+      routesByTag: cluster.routesByTag,
       logDirectory: (replica, log) => join(config.directory, `replica-${replica}`, `log-${log}`),
       snapshotDirectory: (replica) => join(config.directory, `replica-${replica}`, 'snapshots'),
       hasLostState: (replica) => identities[replica]?.isForgotten === true,
@@ -208,7 +208,7 @@ function copyWarnings(stamps: readonly StampStore[]): string[] {
 function readCluster(directory: string): ClusterFile | undefined {
   const path = join(directory, 'cluster.json');
   if (!existsSync(path)) return undefined;
-  const cluster = readCounted<ClusterFile, 'settledBoots'>(path, 'settledBoots');
+  const cluster = completeShape(readCounted<ClusterFile, 'settledBoots'>(path, 'settledBoots'));
   if (cluster.format !== FORMAT && cluster.format !== FORMAT_SWITCHING)
     throw mismatch(`${path} has format ${cluster.format}, this version reads ${FORMAT}: use the version that made it.`);
   try {
@@ -222,8 +222,7 @@ function readCluster(directory: string): ClusterFile | undefined {
 
 /** Describes the cluster in a locked directory. Returns undefined before its first start. */
 export function readStoredCluster(directory: string): StoredCluster | undefined {
-  const cluster = readCluster(directory);
-  return cluster && { ...cluster, routesByTag: cluster.routesByTag === true };
+  return readCluster(directory);
 }
 
 /**
@@ -397,7 +396,7 @@ function boot(directory: string, cluster: ClusterFile, replica: number, boots: n
   if (identity.nodeId !== replica + 1)
     throw mismatch(`${dataDir} belongs to node ${identity.nodeId}: put the replica directories back in order.`);
   if (isLost) for (let log = 0; log < cluster.logs; log++) makeDirectory(join(dataDir, `log-${log}`));
-  const { replicas, shards, routesByTag = false, payloadBytesMax } = cluster;
+  const { replicas, shards, routesByTag, payloadBytesMax } = cluster;
   const shape = { replicas, shards, routesByTag, ...(payloadBytesMax !== undefined && { payloadBytesMax }) };
   const booted = { ...identity, boots, isForgotten: isLost || identity.isForgotten, shape };
   writeCounted(path, 'boots', booted);

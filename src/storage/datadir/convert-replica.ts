@@ -7,11 +7,13 @@
  * name, `moved-<cluster id>`, so that even a node that later starts with an empty directory learns the id from its
  * settings.
  */
+
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { mismatch, readJson } from './files.ts';
 import { lockDirectory } from './lock.ts';
 import { readCounted } from './start-count.ts';
+import { completeShape } from './stored-formats.ts';
 
 const IDENTITY = 'identity.json';
 const MOVED = /^moved-([1-9]\d{0,15})(-whole)?$/;
@@ -20,7 +22,7 @@ const MOVED = /^moved-([1-9]\d{0,15})(-whole)?$/;
 export interface ClusterShape {
   replicas: number;
   shards: number;
-  routesByTag?: boolean;
+  routesByTag: boolean;
   payloadBytesMax?: number;
 }
 
@@ -49,7 +51,7 @@ export function movedCluster(name: string): { clusterId: number; routesByTag: bo
 }
 
 function movedName({ clusterId }: ReplicaIdentity, { routesByTag }: ClusterShape): string {
-  return `moved-${clusterId}${routesByTag === true ? '' : '-whole'}`;
+  return `moved-${clusterId}${routesByTag ? '' : '-whole'}`;
 }
 
 /**
@@ -64,7 +66,7 @@ export function readReplica(
   const path = join(directory, IDENTITY);
   if (!existsSync(path)) return undefined;
   const identity = readCounted<ReplicaIdentity, 'boots'>(path, 'boots');
-  const shape = identity.shape ?? readParentShape(directory);
+  const shape = completeShape(identity.shape ?? readParentShape(directory));
   checkClosed(directory);
   const name = movedName(identity, shape);
   if (cluster !== name) {

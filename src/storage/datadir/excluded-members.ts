@@ -19,7 +19,8 @@ import { join } from 'node:path';
 import type { ExcludedMember } from '../../base/generation-stamp.ts';
 import type { Exclusion, MemberDirectory } from './exclusion.ts';
 import { mintId, mismatch, readJson, writeDurably } from './files.ts';
-import { type NodeFile, voterIdsOf } from './node-metadata.ts';
+import { voterIdsOf } from './node-metadata.ts';
+import type { NodeFile } from './stored-formats.ts';
 
 const ABSENT = 'absent.json';
 const GIVEN_UP = 'given-up.json';

@@ -13,6 +13,7 @@
  * lost, so the node either fails to start or rejoins without voting until it has caught up (rule S12). Peers reject a
  * node whose incarnation or start count is older than one that they have already seen.
  */
+
 import { createHash, randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -21,7 +22,7 @@ import type { MemberSet } from '../../paxos/member-set.ts';
 import { movedCluster, readReplica } from './convert-replica.ts';
 import { directoryState } from './directory-state.ts';
 import { checkNotGivenUp } from './excluded-members.ts';
-import { hasSegments, makeDirectory, mismatch, prepareDirectory, readJson } from './files.ts';
+import { hasSegments, makeDirectory, mismatch, prepareDirectory } from './files.ts';
 import { removeStages } from './generation-switch.ts';
 import { type HeldDirectory, lockDirectory } from './lock.ts';
 import {
@@ -31,17 +32,17 @@ import {
   type JoinedCluster,
   keyRuleOf,
   MEMBERS_TO_REJOIN,
-  type NodeFile,
   type NodeIdentity,
   NodeMetadata,
   type OpenedNodeDirectory,
-  type SeenPeer,
   SNAPSHOTS,
   UNSEEN,
 } from './node-metadata.ts';
 import { forgetRestored, matchesRestoredCluster, restoredNode, undoMistakenStart } from './restored-directory.ts';
 import { setStateAside } from './spare-state.ts';
 import { hasStamp, mintMark } from './stamp-file.ts';
+import type { NodeFile, SeenPeer } from './stored-formats.ts';
+import { readNodeJson } from './stored-formats.ts';
 
 /** An incarnation is its creation time in milliseconds times this value, plus a random number below this value. */
 const INCARNATION_RANDOM = 2 ** 11;
@@ -187,7 +188,7 @@ function adopted(identity: NodeIdentity): NodeFile | undefined {
   const { directory, cluster, memberIds } = identity;
   const replica = readReplica(directory, cluster, memberIds);
   if (replica === undefined) return undefined;
-  const { clusterId, nodeId, shards, logs, boots, isForgotten, routesByTag = false } = replica;
+  const { clusterId, nodeId, shards, logs, boots, isForgotten, routesByTag } = replica;
   const file: NodeFile = {
     ...{ format: FORMAT_FIRST, clusterId, nodeId, memberIds: [...memberIds], shards, logs, routesByTag },
     ...{ incarnation: mintIncarnation(), boots, isSettled: boots > 0, isReplacement: false, isForgotten, peers: {} },
@@ -289,7 +290,7 @@ function refusedEmpty(what: string, members: number): SynodError {
 
 /** Reads `node.json` and checks it against the requested identity. */
 function checked(identity: NodeIdentity, path: string): NodeFile {
-  const file = readJson<NodeFile>(path);
+  const file = readNodeJson(path);
   if (file.format !== FORMAT_FIRST && file.format !== FORMAT_CHANGED)
     throw mismatch(
       `${path} has format ${file.format}, but this version reads format ${FORMAT_FIRST}. Use the version that created ` +

@@ -8,12 +8,15 @@
  * The new generation has its own cluster id, but keeps the members, the exclusions and the generation stamps. A copy
  * of a prepared directory that is put back later is therefore detected like any other old copy.
  */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SynodError } from '../../base/errors.ts';
-import { mismatch, readJson, writeDurably } from './files.ts';
+import { mismatch, writeDurably } from './files.ts';
 import { installStage, removeStages, stageOf } from './generation-switch.ts';
-import { FORMAT_CHANGED, FORMAT_FIRST, type NodeFile, type PreparedGeneration } from './node-metadata.ts';
+import { FORMAT_CHANGED, FORMAT_FIRST } from './node-metadata.ts';
+import type { NodeFile, PreparedGeneration } from './stored-formats.ts';
+import { readNodeJson } from './stored-formats.ts';
 
 /** The format of `node.json` while it is prepared or installing. Earlier releases would serve the old data. */
 export const FORMAT_RESHARDING = 3;
@@ -22,7 +25,7 @@ const pathIn = (directory: string): string => join(directory, 'node.json');
 
 /** Returns undefined if the directory has never been started as a node. */
 export function readNodeFile(directory: string): NodeFile | undefined {
-  return existsSync(pathIn(directory)) ? readJson<NodeFile>(pathIn(directory)) : undefined;
+  return existsSync(pathIn(directory)) ? readNodeJson(pathIn(directory)) : undefined;
 }
 
 /** True if the node cannot open before it has completed or abandoned a change of the shard count. */
@@ -38,11 +41,11 @@ function write(directory: string, file: NodeFile): void {
 
 /** Promises to keep the complete build `prepared`, and not to serve the old data, until the members have decided. */
 export function prepareGeneration(directory: string, prepared: PreparedGeneration): void {
-  write(directory, { ...readJson<NodeFile>(pathIn(directory)), prepared });
+  write(directory, { ...readNodeJson(pathIn(directory)), prepared });
 }
 
 export function abandonGeneration(directory: string): void {
-  const { prepared: _prepared, ...file } = readJson<NodeFile>(pathIn(directory));
+  const { prepared: _prepared, ...file } = readNodeJson(pathIn(directory));
   write(directory, file);
   removeStages(directory);
 }
@@ -54,7 +57,7 @@ export function discardBuild(directory: string): void {
 
 /** Switches to the prepared generation. The cluster's name is stored because the new id is not derived from it. */
 export function commitGeneration(directory: string, cluster: string): void {
-  const { prepared, ...file } = readJson<NodeFile>(pathIn(directory));
+  const { prepared, ...file } = readNodeJson(pathIn(directory));
   const { clusterId, shards, logs } = prepared as PreparedGeneration;
   if (!existsSync(stageOf(directory, clusterId))) throw lostBuild(directory);
   const ancestors = [...(file.ancestors ?? []), file.clusterId];

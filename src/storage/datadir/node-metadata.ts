@@ -6,6 +6,7 @@
  *   a peer reports a higher counter ─▶ recordPeerCounter: written at the next `renew`
  *   a peer knows a later stamp of this node ─▶ markRolledBack: this node raises its start number and stops voting
  */
+
 import { join } from 'node:path';
 import type { GenerationStamp } from '../../base/generation-stamp.ts';
 import type { MemberEntry, MemberSet } from '../../paxos/member-set.ts';
@@ -17,6 +18,7 @@ import type { HeldDirectory } from './lock.ts';
 import type { LockOwner } from './lock-heartbeat.ts';
 import { dropSpareState } from './spare-state.ts';
 import { type Origin, StampStore, timeOf } from './stamp-file.ts';
+import type { NodeFile, SeenPeer } from './stored-formats.ts';
 
 export const FORMAT_FIRST = 1;
 /**
@@ -31,101 +33,6 @@ export const SNAPSHOTS = 'snapshots';
  */
 export const MEMBERS_TO_REJOIN = 3;
 export const FIRST_START = 'every member must connect once at the first start';
-
-/**
- * What a peer last reported about its data directory: the directory's incarnation (id) and its generation stamp, by
- * which rollbacks are detected.
- */
-export interface SeenPeer {
-  incarnation: number;
-  boots: number;
-  /**
-   * The random nonce that the peer drew at its latest start, as part of its generation stamp. Absent or 0 if the peer's
-   * version of Synod has no generation stamps.
-   */
-  mark?: number;
-  beat?: number;
-}
-
-export interface NodeFile {
-  format: number;
-  clusterId: number;
-  nodeId: number;
-  memberIds: number[];
-  shards: number;
-  logs: number;
-  /** That setting at the first start, which is its default from then on. Absent in directories of earlier releases. */
-  payloadBytesMax?: number | undefined;
-  incarnation: number;
-  boots: number;
-  /** True once a start has opened all WALs. From then on, an empty WAL directory means that data was lost. */
-  isSettled: boolean;
-  /**
-   * True if this directory replaces a lost one. Peers then accept that the node has a new, higher incarnation
-   * (directory id).
-   */
-  isReplacement: boolean;
-  /** True if this node has lost votes and its WALs do not record that loss yet (rule S12). */
-  isForgotten: boolean;
-  peers: Record<string, SeenPeer>;
-  /**
-   * True if a key's hash tag selects its shard. Null until a new node has agreed on this with its peers. Absent in
-   * directories created before Synod supported hash tags.
-   */
-  routesByTag?: boolean | null;
-  /**
-   * The cluster's name. It is stored only for a cluster that was restored from a backup or resharded, because the id of
-   * such a cluster is not derived from its name.
-   */
-  cluster?: string;
-  /** The name of the state machine that the node ran at its last start. */
-  machine?: string;
-  addresses?: Readonly<Record<string, string>>;
-  /**
-   * The newest known membership. It is absent until the first membership change; until then `memberIds` lists the
-   * members. If the WALs disagree with this field, they take precedence.
-   */
-  members?: MemberSet;
-  /**
-   * Members that have been removed from the cluster, but that a shard which has not yet applied the removal may still
-   * need to contact.
-   */
-  former?: readonly MemberEntry[];
-  /** This node's index in the member table. It is stored only after the first membership change. */
-  place?: number;
-  /**
-   * The newest membership epoch that this node learned from another node instead of from the replicated log (rule M26).
-   */
-  announcedEpoch?: number;
-  /**
-   * True if this node, as the only voter, has acted as leader without reaching any standby (non-voting member). In that
-   * case no peer has confirmed that this node's disk was not rolled back.
-   */
-  hasLedUnconfirmed?: boolean;
-  /** True if the node joined an existing cluster, and so does not know the cluster's initial configuration. */
-  isJoined?: boolean;
-  /**
-   * The exclusions that the members reported when this directory was created. They are part of the first write, so that
-   * a crash cannot leave a directory that joined the cluster without them.
-   */
-  inheritedExclusions?: readonly Exclusion[];
-  /** The ids that the cluster had before each change of its shard count, oldest first. */
-  ancestors?: readonly number[];
-  /** Set from when the node has prepared a change of the shard count until that is decided (node-generation.ts). */
-  prepared?: PreparedGeneration;
-  /** True while the snapshots of a committed change replace the old data. */
-  isInstalling?: boolean;
-}
-
-/** A complete build of the resharded data, which waits in the staging directory. */
-export interface PreparedGeneration {
-  clusterId: number;
-  shards: number;
-  logs: number;
-  checksum: number;
-  /** The description of the old cluster, with which the node answers probes while it waits. */
-  about: string;
-}
 
 export interface OpenedNodeDirectory {
   /** The absolute path of the data directory; absent if the node keeps its WALs in memory. */
@@ -258,7 +165,7 @@ export interface OpenedNodeDirectory {
   release(ends?: readonly number[]): void;
 }
 
-export const UNSEEN: SeenPeer = { incarnation: 0, boots: 0 };
+export const UNSEEN: SeenPeer = { incarnation: 0, boots: 0, mark: 0, beat: 0 };
 
 export class NodeMetadata implements OpenedNodeDirectory {
   readonly snapshotDirectory: string;
@@ -345,7 +252,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
   }
 
   get routesByTag(): boolean | undefined {
-    return this.#file.routesByTag === null ? undefined : this.#file.routesByTag === true;
+    return this.#file.routesByTag ?? undefined;
   }
 
   get payloadBytesMax(): number | undefined {
@@ -448,7 +355,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
 
   recordPeerCounter(nodeId: number, beat: number): void {
     const seen = this.#file.peers[nodeId];
-    if (seen === undefined || beat <= (seen.beat ?? 0)) return;
+    if (seen === undefined || beat <= seen.beat) return;
     seen.beat = beat;
     this.#isBehind = true;
   }
@@ -528,7 +435,7 @@ export function voterIdsOf({ members, memberIds }: NodeFile): readonly number[] 
  * not agreed yet ('open'). Nodes that were converted from an in-process cluster always announce 'plain', as they do in
  * earlier versions of Synod, because their cluster name already determines the real rule.
  */
-export function keyRuleOf(cluster: string, routesByTag: boolean | null | undefined): 'tag' | 'plain' | 'open' {
+export function keyRuleOf(cluster: string, routesByTag: boolean | null): 'tag' | 'plain' | 'open' {
   if (routesByTag === null) return 'open';
   return routesByTag === true && movedCluster(cluster) === undefined ? 'tag' : 'plain';
 }

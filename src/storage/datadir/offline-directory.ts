@@ -1,13 +1,16 @@
 /** Locks and describes the directory of a stopped node, for offline tools. */
+
 import { appendFileSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { directoryState } from './directory-state.ts';
-import { mismatch, readJson } from './files.ts';
+import { mismatch } from './files.ts';
 import { lockDirectory } from './lock.ts';
 import { finishGeneration } from './node-generation.ts';
-import { type NodeFile, voterIdsOf } from './node-metadata.ts';
+import { voterIdsOf } from './node-metadata.ts';
 import { checkArrived, isRestored } from './restored-directory.ts';
 import { lastWritten } from './stamp-file.ts';
+import type { NodeFile } from './stored-formats.ts';
+import { readNodeJson } from './stored-formats.ts';
 
 export interface OfflineDirectory extends Pick<NodeFile, 'clusterId' | 'nodeId' | 'memberIds' | 'shards' | 'logs'> {
   directory: string;
@@ -42,7 +45,7 @@ export function lockOfflineDirectory(path: string): OfflineDirectory {
   const { release } = lockDirectory(directory);
   try {
     finishGeneration(directory);
-    const stored = readJson<NodeFile>(file);
+    const stored = readNodeJson(file);
     checkArrived(directory);
     if (stored.isJoined === true && directoryState(stored) === 'waiting')
       throw mismatch(`${directory} holds no state: its node was never added. Use the directory of a member.`);

@@ -8,12 +8,15 @@
  *
  * The first start renames `restored.json` to `origin.json`, which records where the state came from.
  */
+
 import { createHash } from 'node:crypto';
 import { copyFileSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeDirectory, mismatch, readJson, syncDirectory, syncFile, writeDurably } from './files.ts';
-import type { NodeFile, NodeIdentity } from './node-metadata.ts';
+import type { NodeIdentity } from './node-metadata.ts';
 import { hasEverySnapshot, hasSpareState, putStateBack } from './spare-state.ts';
+import type { NodeFile } from './stored-formats.ts';
+import { readNodeJson } from './stored-formats.ts';
 
 const FILE = 'restored.json';
 const ORIGIN = 'origin.json';
@@ -150,7 +153,7 @@ export function undoMistakenStart(identity: NodeIdentity): void {
   const path = join(directory, 'node.json');
   const origin = join(directory, ORIGIN);
   if (!existsSync(path) || !(existsSync(origin) || isRestored(directory))) return;
-  const file = readJson<NodeFile>(path);
+  const file = readNodeJson(path);
   const hasState = hasSpareState(directory) || hasEverySnapshot(directory, file.shards);
   const isSameNode = file.nodeId === identity.id && file.shards === identity.shards;
   // Reset only if the node is now started as the sole member. That is the only safe case, because the node then needs
@@ -182,7 +185,7 @@ function isUnused(directory: string, { memberIds, members, peers, nodeId, shards
 export function checkArrived(directory: string): void {
   const path = join(directory, 'node.json');
   if (!existsSync(join(directory, ORIGIN)) || !existsSync(path)) return;
-  const file = readJson<NodeFile>(path);
+  const file = readNodeJson(path);
   const { shards, memberIds } = file;
   if (hasEverySnapshot(directory, shards)) return;
   const remedy =

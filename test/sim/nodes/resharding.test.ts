@@ -7,7 +7,7 @@ import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { loadHostedMachine } from '../../../src/machine/load.ts';
 import { readNodeFile } from '../../../src/storage/datadir/node-generation.ts';
-import type { NodeFile } from '../../../src/storage/datadir/node-metadata.ts';
+import type { NodeFile } from '../../../src/storage/datadir/stored-formats.ts';
 import { effort } from '../../support/effort.ts';
 import { interrupt } from './episodes.ts';
 import { expectToPass } from './expect.ts';

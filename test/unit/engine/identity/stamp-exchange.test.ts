@@ -6,7 +6,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { StampExchange } from '../../../../src/engine/identity/stamp-exchange.ts';
 import { ExcludedMembers } from '../../../../src/storage/datadir/excluded-members.ts';
-import type { NodeFile, OpenedNodeDirectory, SeenPeer } from '../../../../src/storage/datadir/node-metadata.ts';
+import type { OpenedNodeDirectory } from '../../../../src/storage/datadir/node-metadata.ts';
+import type { NodeFile, SeenPeer } from '../../../../src/storage/datadir/stored-formats.ts';
 import type { TransportControl } from '../../../../src/transport/link/worker-protocol.ts';
 
 const test = suite('engine/identity/stamp-exchange');
@@ -15,7 +16,7 @@ const SEEN = { kind: 'seen', memberIndex: 1, incarnation: 5, bootCounter: 3, mar
 
 function setUp(failure = '', dataDir?: string) {
   const calls: string[] = [];
-  let peer: SeenPeer = { incarnation: 0, boots: 0 };
+  let peer: SeenPeer = { incarnation: 0, boots: 0, mark: 0, beat: 0 };
   const note = (text: string): void => {
     calls.push(text);
     if (failure !== '') throw new Error(failure);

@@ -6,7 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { firstMembers } from '../../../../src/paxos/member-set.ts';
 import { checkNotGivenUp, ExcludedMembers } from '../../../../src/storage/datadir/excluded-members.ts';
-import type { NodeFile } from '../../../../src/storage/datadir/node-metadata.ts';
+import type { NodeFile } from '../../../../src/storage/datadir/stored-formats.ts';
 
 const test = suite('storage/datadir/excluded-members');
 
@@ -23,7 +23,7 @@ const givenUp = (): number[] => opened().givenUp.map(({ incarnation }) => incarn
 
 /** Node 1 is accepted; the incarnation of each member is ten times its id. */
 function accept(memberIds: number[], standby = 0, without?: number[]): void {
-  const peers = Object.fromEntries(memberIds.map((id) => [id, { incarnation: 10 * id, boots: 1 }]));
+  const peers = Object.fromEntries(memberIds.map((id) => [id, { incarnation: 10 * id, boots: 1, mark: 0, beat: 0 }]));
   const set = firstMembers(memberIds.map((id) => ({ id, host: 'here', port: id })));
   const members = { ...set, members: set.members.map((one) => ({ ...one, isVoter: one.id !== standby })) };
   opened().awaitPeers(

@@ -234,7 +234,7 @@ test('a replacement that no peer has accepted gets a later incarnation at each s
   while (Date.now() === made);
   const second = open({ lostReplicas: 'rejoin' });
   assert.ok(second.incarnation > first.incarnation);
-  second.notePeer(1, { incarnation: 5, boots: 1 });
+  second.notePeer(1, { incarnation: 5, boots: 1, mark: 0, beat: 0 });
   second.release();
   const third = open({ lostReplicas: 'rejoin' });
   third.release();
@@ -259,11 +259,11 @@ test('the path is resolved once, so the logs are found after the working directo
 test('the stamps of peers are kept across restarts', () => {
   bootstrap();
   const first = open();
-  assert.equal(first.peer(3), { incarnation: 0, boots: 0 });
-  first.notePeer(3, { incarnation: 77, boots: 4 });
+  assert.equal(first.peer(3), { incarnation: 0, boots: 0, mark: 0, beat: 0 });
+  first.notePeer(3, { incarnation: 77, boots: 4, mark: 0, beat: 0 });
   first.release();
   const second = open();
-  assert.equal(second.peer(3), { incarnation: 77, boots: 4 });
+  assert.equal(second.peer(3), { incarnation: 77, boots: 4, mark: 0, beat: 0 });
   second.release();
 });
 
@@ -282,7 +282,7 @@ test('a process that was suspended during a takeover writes nothing', () => {
   const stored = (): string[] =>
     ['node.json', 'stamp.json'].map((name) => readFileSync(join(root, 'data', name), 'utf8'));
   const before = stored();
-  directory.notePeer(1, { incarnation: 7, boots: 3 });
+  directory.notePeer(1, { incarnation: 7, boots: 3, mark: 0, beat: 0 });
   directory.settle();
   directory.markVerified();
   directory.release();
@@ -294,8 +294,8 @@ test('without a directory, only a bootstrap starts with votes (S4)', () => {
   assert.ok(volatileNodeDirectory({ ...BASE, lostReplicas: 'rejoin' }).hasLostState);
   assert.throws(() => volatileNodeDirectory(BASE), /bootstrap: true/);
   const directory = volatileNodeDirectory({ ...BASE, bootstrap: true });
-  directory.notePeer(1, { incarnation: 5, boots: 1 });
-  assert.equal(directory.peer(1), { incarnation: 5, boots: 1 });
+  directory.notePeer(1, { incarnation: 5, boots: 1, mark: 0, beat: 0 });
+  assert.equal(directory.peer(1), { incarnation: 5, boots: 1, mark: 0, beat: 0 });
 });
 
 test('once every log has recorded the loss, none is told to record it again', () => {

@@ -1,0 +1,121 @@
+/**
+ * Reads the metadata files of every release. Fields that an earlier release did not write are filled in here, so the
+ * code above has no cases for history.
+ *
+ *   routesByTag   absent before hash tags existed: the whole key selects the shard
+ *   mark, beat    absent for a peer that had no generation stamps: 0
+ *
+ * A missing `payloadBytesMax` is filled in with the settings (config/command-limit), and a missing `machine.json` is
+ * inferred from the data (engine/backup/detect-machine).
+ */
+
+import type { MemberEntry, MemberSet } from '../../paxos/member-set.ts';
+import type { Exclusion } from './exclusion.ts';
+import { readJson } from './files.ts';
+
+/**
+ * What a peer last reported about its data directory: the directory's incarnation (id) and its generation stamp, by
+ * which rollbacks are detected.
+ */
+export interface SeenPeer {
+  incarnation: number;
+  boots: number;
+  /**
+   * The random nonce that the peer drew at its latest start, as part of its generation stamp. It is 0 if the peer's
+   * version of Synod has no generation stamps.
+   */
+  mark: number;
+  beat: number;
+}
+
+export interface NodeFile {
+  format: number;
+  clusterId: number;
+  nodeId: number;
+  memberIds: number[];
+  shards: number;
+  logs: number;
+  /** That setting at the first start, which is its default from then on. Absent in directories of earlier releases. */
+  payloadBytesMax?: number | undefined;
+  incarnation: number;
+  boots: number;
+  /** True once a start has opened all WALs. From then on, an empty WAL directory means that data was lost. */
+  isSettled: boolean;
+  /**
+   * True if this directory replaces a lost one. Peers then accept that the node has a new, higher incarnation
+   * (directory id).
+   */
+  isReplacement: boolean;
+  /** True if this node has lost votes and its WALs do not record that loss yet (rule S12). */
+  isForgotten: boolean;
+  peers: Record<string, SeenPeer>;
+  /** True if a key's hash tag selects its shard. Null until a new node has agreed on this with its peers. */
+  routesByTag: boolean | null;
+  /**
+   * The cluster's name. It is stored only for a cluster that was restored from a backup or resharded, because the id of
+   * such a cluster is not derived from its name.
+   */
+  cluster?: string;
+  /** The name of the state machine that the node ran at its last start. */
+  machine?: string;
+  addresses?: Readonly<Record<string, string>>;
+  /**
+   * The newest known membership. It is absent until the first membership change; until then `memberIds` lists the
+   * members. If the WALs disagree with this field, they take precedence.
+   */
+  members?: MemberSet;
+  /**
+   * Members that have been removed from the cluster, but that a shard which has not yet applied the removal may still
+   * need to contact.
+   */
+  former?: readonly MemberEntry[];
+  /** This node's index in the member table. It is stored only after the first membership change. */
+  place?: number;
+  /**
+   * The newest membership epoch that this node learned from another node instead of from the replicated log (rule M26).
+   */
+  announcedEpoch?: number;
+  /**
+   * True if this node, as the only voter, has acted as leader without reaching any standby (non-voting member). In that
+   * case no peer has confirmed that this node's disk was not rolled back.
+   */
+  hasLedUnconfirmed?: boolean;
+  /** True if the node joined an existing cluster, and so does not know the cluster's initial configuration. */
+  isJoined?: boolean;
+  /**
+   * The exclusions that the members reported when this directory was created. They are part of the first write, so that
+   * a crash cannot leave a directory that joined the cluster without them.
+   */
+  inheritedExclusions?: readonly Exclusion[];
+  /** The ids that the cluster had before each change of its shard count, oldest first. */
+  ancestors?: readonly number[];
+  /** Set from when the node has prepared a change of the shard count until that is decided (node-generation.ts). */
+  prepared?: PreparedGeneration;
+  /** True while the snapshots of a committed change replace the old data. */
+  isInstalling?: boolean;
+}
+
+/** A complete build of the resharded data, which waits in the staging directory. */
+export interface PreparedGeneration {
+  clusterId: number;
+  shards: number;
+  logs: number;
+  checksum: number;
+  /** The description of the old cluster, with which the node answers probes while it waits. */
+  about: string;
+}
+
+/** Completes `cluster.json`, or the copy of its settings in a replica's `identity.json`. */
+export function completeShape<Shape extends { routesByTag: boolean }>(stored: Shape): Shape {
+  return { ...stored, routesByTag: stored.routesByTag === true };
+}
+
+export function readNodeJson(path: string): NodeFile {
+  const stored = readJson<NodeFile>(path);
+  const peers = Object.entries(stored.peers ?? {}).map(([id, seen]) => [
+    id,
+    { ...seen, mark: seen.mark ?? 0, beat: seen.beat ?? 0 },
+  ]);
+  const routesByTag = stored.routesByTag === undefined ? false : stored.routesByTag;
+  return { ...stored, routesByTag, peers: Object.fromEntries(peers) };
+}
