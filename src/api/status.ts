@@ -179,10 +179,7 @@ export interface MachineStatus {
    * until then.
    */
   isInstalled: boolean;
-  /**
-   * True once every member accepts calls that carry their routing key for `context.key`. Null while a new node has not
-   * learned that from its peers.
-   */
+  /** Always true: calls carry their routing key for `context.key`. A node of release 0.4 can report false or null. */
   takesKeys: boolean | null;
   /** The version of the machine's code that this process has loaded. */
   version: number;

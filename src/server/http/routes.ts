@@ -137,19 +137,14 @@ function metrics(exchange: HttpExchange, { target, ownMetrics }: RouteContext): 
   exchange.answer(200, PROMETHEUS, target.metrics() + ownMetrics());
 }
 
-/** Reads a command or query. A new node can add the routing key for a machine only once it has met its peers. */
-async function payloadOf(exchange: HttpExchange, context: RouteContext, timeout: number): Promise<Uint8Array> {
-  const { target } = context;
-  const body = await exchange.body(context.payloadBytesMax, keyHeadroom(target));
-  if (target.rollout?.gate !== undefined && target.routing instanceof Promise)
-    await KvCalls.of(target).inOrder(() => {}, { timeout, signal: exchange.signal });
-  return body;
+function payloadOf(exchange: HttpExchange, { target, payloadBytesMax }: RouteContext): Promise<Uint8Array> {
+  return exchange.body(payloadBytesMax, keyHeadroom(target));
 }
 
 async function propose(exchange: HttpExchange, context: RouteContext): Promise<void> {
   const key = exchange.text('key');
   const timeout = exchange.timeout(context.timeoutMs);
-  const body = await payloadOf(exchange, context, timeout);
+  const body = await payloadOf(exchange, context);
   const command = admit(context.target, key, body, true);
   checkKey(context, key, command);
   checkShards(exchange, context);
@@ -167,7 +162,7 @@ async function read(exchange: HttpExchange, context: RouteContext): Promise<void
   const key = exchange.text('key');
   const timeout = exchange.timeout(context.timeoutMs);
   const consistency = exchange.word('consistency', CONSISTENCIES);
-  const query = admit(context.target, key, await payloadOf(exchange, context, timeout), false);
+  const query = admit(context.target, key, await payloadOf(exchange, context), false);
   checkKey(context, key, query);
   checkShards(exchange, context);
   const options = { consistency, timeout, signal: exchange.signal } as ReadOptions;
