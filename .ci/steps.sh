@@ -1,6 +1,6 @@
 # Shared by `run` and `release`: runs steps, times them, and ends with the line `N passed, N failed`.
 set -uo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 
 passed=0
 failed=0
