@@ -10,6 +10,7 @@ import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { popcount } from '../../base/bits.ts';
 import { asRetryable, SynodError } from '../../base/errors.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
+import { SEE_SAFE_CODE } from '../../machine/mistakes.ts';
 import {
   CLIENT_CHANGE_COUNTER_WORD,
   CLIENT_CLOSING_WORD,
@@ -417,7 +418,7 @@ export function describeError(group: GroupId, replica: MemberIndex, status: Stat
         'ERR_SYNOD_NONDETERMINISTIC',
         `This replica has diverged: its results are not those of a majority (${culprit}), so it answers no reads ` +
           'and casts no votes. Its code, packages, locale or release of Node.js differ, or apply is not ' +
-          `deterministic; see "Determinism" in machines.md. ${DIVERGENCE_RUNBOOK}`,
+          `deterministic. ${SEE_SAFE_CODE} ${DIVERGENCE_RUNBOOK}`,
       );
     }
     case GROUP_ERROR_FORKED:
