@@ -65,6 +65,7 @@ function makeVolatileLog(_member: number): Wal {
 
 export interface Member {
   host: GroupScheduler;
+  transport: RingTransport;
   driver: GroupDriver;
   sessions: SessionTable;
   machine: StateMachine;
@@ -156,6 +157,7 @@ export class InThreadCluster {
     });
     const group = assembly.start(0, log);
     member.driver = group.driver;
+    member.transport = transport;
     member.sessions = assembly.sessionsOf(0);
     member.host = new GroupScheduler(log, transport, [group], (_group, error) => member.errors.push(error));
     return member;

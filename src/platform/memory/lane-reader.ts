@@ -134,11 +134,6 @@ export class LaneReader {
     return loadNumber(this.words, LANE_FLOOR_WORD);
   }
 
-  /** True if the client reviews its commands before they are sent late. */
-  get isReviewed(): boolean {
-    return Atomics.load(this.words, LANE_REVIEWS_WORD) === 1;
-  }
-
   /** The id of the lane's session, or 0 until it is open. */
   get session(): number {
     return Atomics.load(this.words, LANE_SESSION_WORD);
@@ -174,8 +169,8 @@ export class LaneReader {
   }
 
   /** Stops reading until the client has approved the unread records, if there are any and it reviews them (rule S18). */
-  private askForReview(): void {
-    if (this.isFencing || this.available() === 0 || !this.isReviewed) return;
+  askForReview(): void {
+    if (this.isFencing || this.available() === 0 || Atomics.load(this.words, LANE_REVIEWS_WORD) === 0) return;
     this.reviewTicket = (Atomics.add(this.words, LANE_REVIEW_ASKED_WORD, 1) + 1) | 0;
     this.awaitsReview = true;
   }

@@ -65,7 +65,7 @@ export class Forwarder {
    * that command has completed. The command's latency serves as a sample of the round-trip time.
    */
   readonly #firstMs = new Float64Array(LANES_PER_GROUP_MAX).fill(-1);
-  /** For each lane, the time since which the link to the leader has had no space for its next run, or -1. */
+  /** For each lane, the time since which its next run has waited for space in the link without a review, or -1. */
   readonly #blockedMs = new Float64Array(LANES_PER_GROUP_MAX).fill(-1);
   readonly #wait = new RetryTimeout(FORWARD_RETRY_MS, FORWARD_RETRY_MS_MAX);
   /**
@@ -163,17 +163,17 @@ export class Forwarder {
   #sendRun(laneServer: LaneServer, i: number, leader: MemberIndex): boolean {
     const { reader } = laneServer;
     const transport = this.#transport;
+    const now = this.#clockMs[0];
+    if (this.#blockedMs[i] >= 0 && now - this.#blockedMs[i] >= FORWARD_RETRY_MS) {
+      // The link may be down without a change of leader, so the run is as late as one that is sent again. It is reviewed
+      // while it waits, because a review that began once there is space would cost the lane its turn on a crowded link.
+      this.#blockedMs[i] = -1;
+      reader.askForReview();
+    }
     if (!reader.take(FORWARD_RUN_BYTES)) return false;
     const offset = transport.claim(leader, FRAME_HEADER_BYTES + reader.runSize, true);
-    const now = this.#clockMs[0];
     if (offset < 0) {
       if (this.#blockedMs[i] < 0) this.#blockedMs[i] = now;
-      return false;
-    }
-    if (this.#blockedMs[i] >= 0 && now - this.#blockedMs[i] >= FORWARD_RETRY_MS && reader.isReviewed) {
-      // The link was down without a change of leader, so the run is as late as one that is sent again.
-      transport.abandon();
-      this.#rewindLane(laneServer, i);
       return false;
     }
     this.#blockedMs[i] = -1;

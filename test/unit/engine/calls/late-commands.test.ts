@@ -1,7 +1,7 @@
 /** Calls at a follower whose forwarded commands get lost: only those whose callers still wait are sent again (S18). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { FORWARD_RETRY_MS_MAX, TICK_MS } from '../../../../src/base/limits.ts';
+import { FORWARD_RETRY_MS, FORWARD_RETRY_MS_MAX, TICK_MS } from '../../../../src/base/limits.ts';
 import { ClosingLanes } from '../../../../src/engine/calls/closing-lanes.ts';
 import { unknown } from '../../../../src/engine/calls/errors.ts';
 import { LaneClient } from '../../../../src/engine/calls/lane-client.ts';
@@ -17,6 +17,7 @@ import { jobEnd, NO_TIMEOUT, passes, turn, WAITING_MAX, watch } from './proposal
 const UNKNOWN = 'ERR_SYNOD_OUTCOME_UNKNOWN';
 const REPLY = 'reply of 4';
 const NONCE = 7;
+const LONG_WAIT_TICKS = (1.5 * FORWARD_RETRY_MS) / TICK_MS;
 
 const command = (value: number): Uint8Array => new Uint8Array(Int32Array.of(value).buffer);
 
@@ -55,6 +56,15 @@ class Follower {
   cut(): void {
     this.cluster.members[0].driver.onForward = (message, bytes, offset) =>
       void this.#lost.push([message.slice(), bytes.slice(offset, offset + 4096), 0]);
+  }
+
+  /** Runs while the follower's link to the leader has no space for commands. */
+  async runBlocked(ticks: number): Promise<void> {
+    const { transport } = this.cluster.members[1];
+    const { claim } = transport;
+    transport.claim = (member, size, bulk) => (bulk ? -1 : claim.call(transport, member, size, bulk));
+    await this.run(ticks);
+    transport.claim = claim;
   }
 
   /** Lets the worker take the new calls. */
@@ -177,6 +187,26 @@ test('a command that has waited for a leader is dropped too', async () => {
   assert.ok(node.proposals.lane.writer.hasUntaken);
   await node.heal();
   assert.equal([call.outcome, node.applied], [REPLY, [2]]);
+});
+
+test('a command that has waited for space in the link is dropped too', async () => {
+  const node = new Follower();
+  const controller = new AbortController();
+  watch(node.proposals.propose(command(1), { signal: controller.signal }));
+  const call = watch(node.proposals.propose(command(2)));
+  controller.abort();
+  await node.runBlocked(LONG_WAIT_TICKS);
+  await node.heal();
+  assert.equal([call.outcome, node.applied], [REPLY, [2]]);
+});
+
+test('a lane on a crowded link uses its turn, however long it has waited', async () => {
+  const node = new Follower();
+  const call = watch(node.proposals.propose(command(1)));
+  await node.runBlocked(LONG_WAIT_TICKS);
+  node.cluster.settle();
+  await node.runBlocked(LONG_WAIT_TICKS);
+  assert.equal([call.outcome, node.applied], [REPLY, [1]]);
 });
 
 test('an explicit session holds its abandoned commands back, and lastApplied does not count them', async () => {
