@@ -92,7 +92,13 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
     SIM,
   ),
   m(DIRECTORY, 'if (!isResharding(directory))', 'if (true)', 'resharding: a prepared build is deleted', SIM),
-  m(DIRECTORY, 'keepsStamp: true', 'keepsStamp: false', 'resharding: a copy of a prepared directory is trusted', SIM),
+  m(
+    DIRECTORY,
+    'keepsStamp: true',
+    'keepsStamp: false',
+    'resharding: the new shards need every member at their first start',
+    SIM,
+  ),
   m(NODE, 'finishGeneration(directory);', '', 'resharding: an interrupted switch is not completed', SIM),
   m(NODE, '!this.#isRefusedByPeer', 'false', 'resharding: a refusal does not reach the other members', SIM),
 ];

@@ -37,10 +37,10 @@ function start({ members }: Operator, host: Host, request: Request): string[] {
   return lines;
 }
 
-/** Cuts the power of all members right after a write, and starts them with the request. */
-function ask(operator: Operator, request = REQUEST): void {
+/** Cuts the power of all members right after a write, and starts them with the request. Returns their logs. */
+function ask(operator: Operator, request = REQUEST): string[][] {
   for (const host of operator.members) host.kill(true);
-  for (const host of operator.members) start(operator, host, request);
+  return operator.members.map((host) => start(operator, host, request));
 }
 
 const logs = (operator: Operator, lines: string[], pattern: RegExp): Promise<void> =>
@@ -80,8 +80,9 @@ scripted('a write survives that only a majority had voted for when the power fai
   third.kill();
   await operator.expectService(first);
   await first.execute(() => Promise.all(KEYS.map((key) => first.call(key, true))));
-  ask(operator);
+  const lines = ask(operator);
   await expectCount(operator, 3);
+  assert.not.match(lines.join('\n'), /rolled back|are older/, 'the directories stay trusted');
 });
 
 scripted(
@@ -218,9 +219,12 @@ scripted('prepared members wait for one that may have committed, even without th
 });
 
 scripted('a copy of a prepared directory switches to its build, and catches up before it votes', async (operator) => {
-  const [, , third] = await commitAtOne(operator);
+  const [first, second, third] = await commitAtOne(operator);
   const copy = third.copy();
-  await operator.start(operator.members);
+  // The directories stay verified, so a majority is enough from the first start on.
+  await operator.start([first, second]);
+  await operator.expectService(second);
+  await operator.start([third]);
   await expectCount(operator, 3);
   await operator.stop([third]);
   third.putBack(copy, false);
