@@ -144,7 +144,7 @@ export const SETTINGS: readonly Setting[] = [
     'acceptChangedReplies',
     false,
     yesOrNo(),
-    'start even if the machine answers logged commands differently than before; this changes acknowledged outcomes',
+    'start even if the machine gives logged commands other replies or another state than before; this changes acknowledged outcomes',
   ),
   both(
     'durability',
