@@ -1,4 +1,7 @@
 /** What a node derives from its members' handshakes. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -32,11 +35,11 @@ async function rolloutOf(settings = {}) {
     ...{ stop: ignore, announce: ignore, warn: ignore, reportDivergence: ignore },
   });
   rollout.update();
-  return { rollout, others, setup: deployment.setup, announced: deployment.announced };
+  return { rollout, others, deployment, setup: deployment.setup, announced: deployment.announced };
 }
 
 test('a peer of release 0.4 is refused while it may still replicate with release 0.3', async () => {
-  const { announced } = await rolloutOf();
+  const { announced } = await rolloutOf({ bootstrap: true });
   const judge = (fields: object) => {
     const exchange = new MachineExchange(ownMachine(announced, () => {}));
     const block = JSON.stringify({ ...announced, kvVersion: undefined, ...fields }).padEnd(640);
@@ -48,6 +51,28 @@ test('a peer of release 0.4 is refused while it may still replicate with release
   assert.match(judge({}) ?? '', /node 3 .* finish the upgrade to 0.4 first/);
   for (const fields of [{ kvVersion: 4 }, { beganLatest: true }, { isNew: true }]) assert.is(judge(fields), undefined);
   assert.is(announced.kvVersion, 4, 'release 0.4 waits for this');
+});
+
+test('a node that skipped release 0.4 claims the latest kv version only once it has met a peer or is alone', async () => {
+  for (const isAlone of [false, true]) {
+    const directory = mkdtempSync(join(tmpdir(), 'synod-rollout-'));
+    try {
+      const path = join(directory, 'machine.json');
+      writeFileSync(path, JSON.stringify({ kind: 'kv', version: 0 }));
+      const settings = { directory, durability: 'sync', bootstrap: true };
+      const { rollout, others, deployment, announced } = await rolloutOf(settings);
+      const claims = () => [deployment.announced.kvVersion, JSON.parse(readFileSync(path, 'utf8')).kvVersion];
+      assert.equal(claims(), [undefined, undefined]);
+      assert.ok(announced.isNew, 'peers that are upgraded together accept each other');
+      if (isAlone) others.length = 0;
+      else rollout.onHandshake(1, announced);
+      rollout.update();
+      assert.equal(claims(), [4, 4]);
+      assert.is((await rolloutOf(settings)).announced.kvVersion, 4);
+    } finally {
+      rmSync(directory, { recursive: true });
+    }
+  }
 });
 
 test('a command for an inactive version waits until the switch, its deadline, its abort or the close', async () => {
