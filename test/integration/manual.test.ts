@@ -52,6 +52,15 @@ test('the seat booking of the manual pays once and frees an unpaid hold', () => 
   assert.equal([run(program), printed.length], [printed.join(''), 3]);
 });
 
+test("the README's programs print what their comments say, and its configuration reshards their data", () => {
+  const page = readFileSync(join(ROOT, 'README.md'), 'utf8');
+  const files = [...page.matchAll(/```(?:js|yaml)\n((?:\/\/|#) (\S+)\n.*?)```/gs)];
+  for (const [, text, name] of files) writeFileSync(join(home, name), text);
+  const programs = files.map(([, text]) => text).filter((text) => text.includes('console.log'));
+  assert.is(programs.length, 3);
+  for (const program of programs) assert.is(run(program), `${/console\.log\(.*\/\/ (.*)/.exec(program)?.[1]}\n`);
+});
+
 test('a migration is tried on a backup, and a step that throws fails only the trial', () => {
   const [first, second, trial] = blocksOf('src/docs/changing-a-machine.md');
   writeFileSync(join(home, 'till.mjs'), first);

@@ -1,0 +1,67 @@
+/**
+ * Follows the tutorial from top to bottom: it saves each file and pastes each command. A comment after a command is the
+ * line that the command must print. Only the long run starts the three nodes.
+ */
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { transformSync } from 'esbuild';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { effort } from '../../support/effort.ts';
+import { paste } from '../../support/pasted-shell.ts';
+
+const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
+const RUNS_UNCOMPILED = Number.parseInt(process.versions.node, 10) >= 24;
+/** The first block installs packages. These commands give the same result without a network. */
+const INSTALL = `
+ln -s '${ROOT}' node_modules/synod
+ln -s '${ROOT}node_modules/@types' node_modules/@types
+ln -s '${process.execPath}' node_modules/.bin/node
+echo '{ "type": "module" }' > package.json
+set -e`;
+const CHECK_TYPES = `'${ROOT}node_modules/.bin/tsc' --noEmit`;
+
+const page = readFileSync(`${ROOT}src/docs/tutorial.md`, 'utf8');
+const [, ...blocks] = [...page.matchAll(/```(\w+)\n(.*?)```/gs)].map(([, language, text]) => ({ language, text }));
+const firstOfNodes = blocks.findIndex(({ text }) => text.includes('SYNOD_BOOTSTRAP=true'));
+
+const save = (name: string, text: string): string => `cat > ${name} <<'END'\n${text}END`;
+const compiled = (text: string): string => text.replaceAll(/\.ts\b/g, '.js');
+
+function commandsFor({ language, text }: { language: string; text: string }): string {
+  if (language === 'json') return save('tsconfig.json', text);
+  if (language === 'sh') {
+    // A process that was killed with SIGKILL has a status other than 0, and a test runner's report is shown on failure.
+    const script = text
+      .replace(/(kill -9.*)/, '$1 || true')
+      .replace(/(node --test.*)/, '$1 > report.txt || { cat report.txt; false; }');
+    return RUNS_UNCOMPILED ? script : (/^cp .*\n/.exec(script)?.[0] ?? '') + compiled(script);
+  }
+  const name = /^(?:\/\/|#) (\S+)/.exec(text)?.[1];
+  assert.ok(name, `a block begins with the name of its file:\n${text}`);
+  if (language !== 'ts' || RUNS_UNCOMPILED) return save(name, text);
+  return `${save(name, text)}\n${save(compiled(name), transformSync(compiled(text), { loader: 'ts' }).code)}`;
+}
+
+const test = suite('examples/tutorial');
+
+test('the tutorial prints what its comments show, and its files pass strict type checking', async () => {
+  const followed = blocks.slice(0, effort(firstOfNodes, blocks.length));
+  const steps = followed.map((block) => {
+    const isLastWithVersion1 = block.text.startsWith('cp ');
+    return (isLastWithVersion1 ? `${CHECK_TYPES}\n` : '') + commandsFor(block);
+  });
+  const stopAll = `trap 'kill -9 $(jobs -p) 2> /dev/null || true' EXIT`;
+  const output = await paste([INSTALL, stopAll, ...steps, CHECK_TYPES].join('\n'));
+  const expected = followed
+    .filter(({ language }) => language === 'sh')
+    .flatMap(({ text }) => [...text.matchAll(/ # (.*)/g)].map(([, line]) => line));
+  assert.ok(expected.length >= 8);
+  assert.equal(
+    output.split('\n').filter((line) => /^(?:[-\d ]+|[A-Z]+)$/.test(line)),
+    expected,
+    output,
+  );
+});
+
+test.run();
