@@ -1,4 +1,8 @@
-/** The public API of Synod. This file only re-exports. */
+/**
+ * The main entry point of Synod. Start with `openCluster` or `openNode`, and `kv` or `defineMachine`.
+ *
+ * @module synod
+ */
 
 export { BatchError } from './api/batch.ts';
 export { bytes, type Codec, json, type Schema, text } from './api/codecs.ts';
@@ -21,20 +25,24 @@ export type {
   StateMachine,
 } from './api/state-machine.ts';
 export type {
+  CallStatus,
   ClusterStatus,
   LinkStatus,
   MachineStatus,
   MemberStatus,
+  MemoryStatus,
   NodeShardStatus,
   NodeStatus,
   ReplicaStatus,
   ShardStatus,
+  SnapshotStatus,
+  StageStatus,
   WorkerStatus,
 } from './api/status.ts';
 export { structured } from './api/structured-codec.ts';
-export type { RepliesByType } from './api/typed-calls.ts';
+export type { MachineCalls, RepliesByType } from './api/typed-calls.ts';
 export { ERROR_CODES, type ErrorCode, SynodError } from './base/errors.ts';
-export { kv, type StoreOptions } from './client/store/open.ts';
+export { kv, type OpenStore, type StoreOptions } from './client/store/open.ts';
 export type * from './client/store/types.ts';
 export {
   type Address,
@@ -52,6 +60,7 @@ export {
   type NodeOptions,
   SETTINGS,
 } from './config/index.ts';
+export type { TlsFiles } from './config/types.ts';
 export { type Restored, type RestoreOptions, restore } from './engine/backup/restore.ts';
 export type { BackupOptions, BackupProgress } from './engine/backup/take.ts';
 export { Lane } from './engine/calls/lane.ts';

@@ -1,4 +1,9 @@
-/** `synod/keyv`: a storage adapter for Keyv 5 and 6, and through Keyv for cache-manager. It does not import Keyv. */
+/**
+ * `synod/keyv`: a storage adapter for Keyv 5 and 6, and through Keyv for cache-manager. It does not import Keyv.
+ *
+ * @module synod/keyv
+ */
+
 import { EventEmitter } from 'node:events';
 import type { SynodError } from '../base/errors.ts';
 import type { Host } from '../client/store/kv-calls.ts';
@@ -27,7 +32,12 @@ export class KeyvSynod extends EventEmitter {
    * Keyv 5 offers `iterator()` only if `opts.dialect` names a database on Keyv's fixed list. Synod is not on that list,
    * so this adapter reports etcd, the most similar one.
    */
-  readonly opts = { dialect: 'etcd', url: '' };
+  readonly opts = {
+    /** Always `'etcd'`. */
+    dialect: 'etcd',
+    /** Always empty, because the adapter opens no connection of its own. */
+    url: '',
+  };
   readonly #store: Store;
   /** The latest write in flight of each key. */
   readonly #writes = new Map<string, Promise<unknown>>();
@@ -41,10 +51,12 @@ export class KeyvSynod extends EventEmitter {
     this.#store = kv(host, checkAdapterOptions(options, 'keyv/'));
   }
 
+  /** Reads the string that Keyv stored. Resolves with undefined if the key is missing or has expired. */
   async get<Value>(key: string): Promise<Value | undefined> {
     return (await this.#store.get(this.#prefix() + key))?.value as Value | undefined;
   }
 
+  /** Reads several keys in one batch. The results are in the order of `keys`, with undefined for a missing one. */
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
     const prefix = this.#prefix();
     try {
@@ -76,14 +88,17 @@ export class KeyvSynod extends EventEmitter {
     }
   }
 
+  /** Deletes a key. Resolves with false if it did not exist. */
   delete(key: string): Promise<boolean> {
     return this.#store.delete(this.#prefix() + key);
   }
 
+  /** Deletes all keys of the namespace. It is not atomic. */
   async clear(): Promise<void> {
     await this.#store.clear(this.#prefix());
   }
 
+  /** Yields `[key, value]` for each entry of the namespace, in key order. */
   async *iterator<Value>(): AsyncGenerator<(string | Awaited<Value> | undefined)[], void> {
     const prefix = this.#prefix();
     for await (const { key, value } of this.#store.list(prefix)) yield [key.slice(prefix.length), value];

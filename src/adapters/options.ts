@@ -4,6 +4,7 @@ import { SynodError } from '../base/errors.ts';
 import type { StoreOptions } from '../client/store/open.ts';
 import type { PutOptions } from '../client/store/types.ts';
 
+/** The options that the adapters for Keyv, unstorage and web sessions share. */
 export interface AdapterOptions {
   /**
    * The prefix of every key that the adapter stores. It must not be empty, because `clear` deletes all keys that have

@@ -1,10 +1,16 @@
-/** `synod/unstorage`: a driver for unstorage, and so for Nitro and Nuxt. It does not import unstorage. */
+/**
+ * `synod/unstorage`: a driver for unstorage, and so for Nitro and Nuxt. It does not import unstorage.
+ *
+ * @module synod/unstorage
+ */
+
 import { bytes } from '../api/codecs.ts';
 import type { Host } from '../client/store/kv-calls.ts';
 import { kv } from '../client/store/open.ts';
 import type { Store } from '../client/store/types.ts';
 import { type AdapterOptions, checkAdapterOptions, expiryAfter } from './options.ts';
 
+/** The options of `synodDriver`. */
 export interface DriverOptions extends AdapterOptions {
   /** The default time to live of an item, in seconds. By default items do not expire. */
   ttl?: number;
@@ -16,21 +22,37 @@ export interface ItemOptions {
   ttl?: number;
 }
 
+/** Receives each change of an item. An item that expires is reported as `'remove'`. */
 export type WatchCallback = (event: 'update' | 'remove', key: string) => unknown;
 
 /** The subset of unstorage's `Driver` interface that Synod implements. */
 export interface SynodDriver {
+  /** The driver's name, which is always `'synod'`. */
   name: string;
-  flags: { ttl: true };
+  /** Tells unstorage which optional features the driver has. */
+  flags: {
+    /** Items can expire. */
+    ttl: true;
+  };
+  /** Resolves with true if the item exists, without reading its value. */
   hasItem(key: string): Promise<boolean>;
+  /** Reads an item as UTF-8 text. Resolves with null if it does not exist. */
   getItem(key: string): Promise<string | null>;
+  /** Reads an item's bytes. Resolves with null if it does not exist. */
   getItemRaw(key: string): Promise<Buffer | null>;
+  /** Writes an item as UTF-8 text, and replaces its expiry. */
   setItem(key: string, value: string, options?: ItemOptions): Promise<void>;
+  /** Writes an item's bytes, and replaces its expiry. */
   setItemRaw(key: string, value: Uint8Array | ArrayBuffer | string, options?: ItemOptions): Promise<void>;
+  /** Deletes an item, if it exists. */
   removeItem(key: string): Promise<void>;
+  /** Lists the keys that begin with `base`, in byte order. */
   getKeys(base?: string): Promise<string[]>;
+  /** Deletes the items whose keys begin with `base`. It is not atomic. */
   clear(base?: string): Promise<void>;
+  /** Reports the changes that any process makes, until the returned function is called. */
   watch(callback: WatchCallback): () => Promise<void>;
+  /** Ends the driver's watches. The cluster, node or client stays open. */
   dispose(): Promise<void>;
 }
 

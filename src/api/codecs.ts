@@ -10,7 +10,9 @@ import { encodeUtf8 } from '../base/utf8.ts';
  * @typeParam Input The type that writes accept. It differs from `Value` for a schema with a transform or a default.
  */
 export interface Codec<Value, Input = Value> {
+  /** Returns the bytes to store for a value. It throws if the value cannot be stored. */
   readonly encode: (value: Input) => Uint8Array;
+  /** Returns the value that stored bytes stand for. */
   readonly decode: (bytes: Uint8Array) => Value;
 }
 
@@ -22,8 +24,18 @@ export interface CodecsByPrefix {
 
 /** The part of the Standard Schema interface that `json.of` uses. Zod, Valibot, ArkType and others implement it. */
 export interface Schema<Value, Input = unknown> {
+  /** The property under which a schema library offers the standard interface. */
   readonly '~standard': {
-    readonly types?: { readonly input?: Input; readonly output: Value } | undefined;
+    /** The schema's types. They exist only for the compiler. */
+    readonly types?:
+      | {
+          /** The type that the schema accepts. */
+          readonly input?: Input;
+          /** The type that validation yields. */
+          readonly output: Value;
+        }
+      | undefined;
+    /** Returns `{ value }` or `{ issues }`. Synod rejects a schema that returns a promise. */
     readonly validate: (value: unknown) => unknown;
   };
 }
@@ -210,7 +222,10 @@ function jsonOf(schema?: Schema<unknown>): Codec<unknown> {
 
 /** Stores values with `JSON.stringify`. Use `structured` for dates, maps, sets and bigints. */
 // biome-ignore lint/suspicious/noExplicitAny: reason: JSON values are of any type
-export const json: Codec<any> & { of: typeof jsonOf } = {
+export const json: Codec<any> & {
+  /** Returns a JSON codec for one type. With a schema, every write and every read is validated. */
+  of: typeof jsonOf;
+} = {
   encode: (value) => encodeUtf8(stringify(value)),
   decode: readJson,
   of: jsonOf,

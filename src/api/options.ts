@@ -18,6 +18,7 @@ export interface ReadOptions extends ProposeOptions {
   consistency?: Consistency;
 }
 
+/** The options of opening a session. Pass `key` for a new one, or `token` to resume one. */
 export interface SessionOptions {
   /** A key that selects the shard on which the new session is opened. Any key of that shard will do. */
   key?: string;
@@ -27,6 +28,7 @@ export interface SessionOptions {
   timeout?: number;
 }
 
+/** The options of `lane`. */
 export interface LaneOptions {
   /**
    * By default a lane (a shared-memory queue to one shard) carries commands. With this option it carries reads of the
@@ -35,6 +37,7 @@ export interface LaneOptions {
   reads?: Consistency;
 }
 
+/** The deadline and the cancellation of a call. Most calls take these options. */
 export interface ProposeOptions {
   /**
    * The time limit in milliseconds. The default is the `timeoutMs` setting. When it passes, the call rejects with

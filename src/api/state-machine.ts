@@ -16,7 +16,9 @@ export interface Command {
    * The memory of `bytes`, viewed as 32-bit integers. The payload starts at index `offset / 4`, and is 8-byte aligned.
    */
   words: Int32Array;
+  /** The index in `bytes` at which the payload starts. */
   offset: number;
+  /** The size of the payload in bytes. */
   length: number;
   /** The session that sent the command. Together with `number`, it identifies the command. */
   session: number;
@@ -27,6 +29,7 @@ export interface Command {
    * backwards, and is not calendar time (rule S19).
    */
   logTimeMs: number;
+  /** The position in the shard's log. All commands of one batch share it. */
   slot: number;
   /**
    * @internal The leader's wall-clock time in Unix milliseconds, as recorded in the command's log batch. It is 0 or
@@ -44,9 +47,11 @@ export interface Command {
 
 /** The buffer for a reply: write at most `capacity` bytes at `offset`, and set `length`. */
 export interface Reply {
+  /** The memory into which the reply is written, starting at `offset`. */
   bytes: Uint8Array;
   /** The memory of `bytes`, viewed as 32-bit integers. `offset` is 8-byte aligned. */
   words: Int32Array;
+  /** The index in `bytes` at which the reply must start. */
   offset: number;
   /** The number of bytes available for the reply, at most 1 MiB. */
   capacity: number;
@@ -63,6 +68,7 @@ export interface Reply {
 
 /** Commands to apply in order. Their memory is valid only during the call. */
 export interface CommandBatch {
+  /** The memory that holds the payloads. `offsets` and `lengths` locate them. */
   bytes: Uint8Array;
   /** The memory of `bytes`, viewed as 32-bit integers. */
   words: Int32Array;
@@ -70,15 +76,17 @@ export interface CommandBatch {
   count: number;
   /** The payload of command i is `bytes[offsets[i], offsets[i] + lengths[i])`. Offsets are 8-byte aligned. */
   offsets: Int32Array;
+  /** The size of each payload in bytes. */
   lengths: Int32Array;
-  /**
-   * `sessions[i]` is the session that sent command i, and `numbers[i]` is the command's request number in that session.
-   */
+  /** The session that sent each command. */
   sessions: Int32Array;
+  /** Each command's request number within its session. */
   numbers: Float64Array;
-  /** `logTimeMs`, `slot` and `version` are as in a `Command`, and apply to the whole batch. */
+  /** The log time of the whole batch, as in a `Command`. */
   logTimeMs: number;
+  /** The batch's position in the shard's log. */
   slot: number;
+  /** The version of the user's machine that is active for the whole batch. */
   version?: number;
 }
 
@@ -87,7 +95,9 @@ export interface CommandBatch {
  * which advances `offset`.
  */
 export interface Replies {
+  /** The memory into which the replies are written. */
   bytes: Uint8Array;
+  /** The memory of `bytes`, viewed as 32-bit integers. */
   words: Int32Array;
   /** The position of the next reply, 8-byte aligned. */
   readonly offset: number;
@@ -104,6 +114,10 @@ export interface Replies {
   endMany(count: number, offset: number): void;
 }
 
+/**
+ * A raw state machine, whose commands and replies are bytes. Each replica of a shard has its own instance. All methods
+ * are synchronous, and `apply` must be deterministic. For most machines, `defineMachine` is simpler.
+ */
 export interface StateMachine {
   /** @internal Set by a `defineMachine` machine whose state is a JavaScript value. */
   readonly plainState?: PlainState | undefined;
@@ -281,8 +295,11 @@ export interface Fingerprint {
   cost: number;
 }
 
+/** What `createMachine` receives. */
 export interface MachineOptions {
+  /** The number of the shard that this instance serves, from 0. */
   groupId: number;
+  /** The index of this instance's replica. It differs between replicas, so it must not affect the state. */
   replicaIndex: number;
   /** The value of the `machineOptions` setting, if it is set. */
   machineOptions?: unknown;
@@ -290,7 +307,9 @@ export interface MachineOptions {
   openNative?(name: string): StateMachine | string;
 }
 
+/** What the module in the `machine` setting exports. */
 export interface MachineModule {
+  /** Creates an empty machine. A worker thread calls this for each replica of a shard that it starts. */
   createMachine(options: MachineOptions): StateMachine;
 }
 

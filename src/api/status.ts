@@ -4,9 +4,11 @@ import type { Reason } from './link-reasons.ts';
 
 /** One member of the cluster. */
 export interface MemberStatus {
+  /** The member's node id. */
   id: number;
-  /** The address at which the other nodes reach this member. */
+  /** The host at which the other nodes reach this member. */
   host: string;
+  /** The port at which the other nodes reach this member. */
   port: number;
   /**
    * False for a standby (non-voting member), which follows the log and serves `session` and `stale` reads but is in no
@@ -25,6 +27,7 @@ export interface MemberStatus {
 export interface ReplicaStatus {
   /** The replica's index, from 0. */
   replica: number;
+  /** The replica's part in its Paxos group, such as `'leader'` or `'follower'`. */
   role: (typeof ROLES)[number];
   /** The Paxos ballot that the replica follows. It increases with every change of leader. */
   ballot: number;
@@ -49,6 +52,7 @@ export interface ReplicaStatus {
   keys: number;
   /** The memory that the kv store uses for its live keys and their indexes. */
   stateBytes: number;
+  /** The replica's snapshots of this shard. */
   snapshot: SnapshotStatus;
 }
 
@@ -71,19 +75,21 @@ export const AT_MEMORY_LIMIT = 'The state has reached its memory limit, so only 
 export interface SnapshotStatus {
   /** The newest snapshot contains all slots below this one; 0 if there is none. */
   watermark: number;
+  /** The size of the newest snapshot. */
   bytes: number;
-  /**
-   * `ageMs` is the time since the newest snapshot was completed, or -1 if there is none. `durationMs` is how long it
-   * took to write that snapshot.
-   */
+  /** The time since the newest snapshot was completed; -1 if there is none. */
   ageMs: number;
+  /** How long it took to write the newest snapshot. */
   durationMs: number;
+  /** The number of snapshots that this replica has written. */
   taken: number;
   /** The number of snapshots received from other replicas. */
   installed: number;
+  /** The number of snapshots that failed. */
   failures: number;
   /** The reason if the last snapshot failed. */
   error: string | undefined;
+  /** The bytes of snapshots that were sent to other replicas. */
   sentBytes: number;
   /** The peak number of bytes that the machine copied to preserve its state during a snapshot. */
   keptBytes: number;
@@ -93,6 +99,7 @@ export interface SnapshotStatus {
 
 /** One shard of an in-process cluster. */
 export interface ShardStatus {
+  /** The shard's number, from 0. */
   shard: number;
   /** The index of the leading replica; -1 if there is none. */
   leader: number;
@@ -106,12 +113,15 @@ export interface ShardStatus {
   isForked?: boolean;
   /** Why the shard currently rejects commands, although it serves reads. */
   refusal: string | undefined;
+  /** The state of the shard on each replica. */
   replicas: ReplicaStatus[];
 }
 
 /** One worker thread and its write-ahead log. */
 export interface WorkerStatus {
+  /** The index of the worker's replica, from 0. */
   replica: number;
+  /** The worker's index within its replica, from 0. */
   worker: number;
   /** False while the thread is starting or restarting. */
   isUp: boolean;
@@ -161,7 +171,9 @@ export interface StageStatus {
   stage: (typeof STAGE_NAMES)[number];
   /** The number of commands whose latency has been sampled since the worker started. */
   timed: number;
+  /** The median of the recent samples, in milliseconds. */
   p50Ms: number;
+  /** The 99th percentile of the recent samples, in milliseconds. */
   p99Ms: number;
   /** A histogram of all latency samples since the worker started. */
   duration: StageHistogram;
@@ -169,6 +181,7 @@ export interface StageStatus {
 
 /** The versions of a user machine. */
 export interface MachineStatus {
+  /** The `name` that the machine declares; null if it has none. */
   name: string | null;
   /** `plain` and `store` are the two kinds of `defineMachine` machine. All others are `raw`. */
   kind: 'plain' | 'store' | 'raw';
@@ -189,23 +202,33 @@ export interface MachineStatus {
    */
   activeVersion: number;
   /** The machine version that each other node has announced; null for a node that has announced none. */
-  members: { id: number; version: number | null }[];
+  members: {
+    /** The other node's id. */
+    id: number;
+    /** The version of the code that it has loaded. */
+    version: number | null;
+  }[];
 }
 
 /** The result of `cluster.status()`. */
 export interface ClusterStatus {
   /** The versions of the user's state machine. Absent if the cluster runs only the built-in kv machine. */
   machine?: MachineStatus;
+  /** The latency of this handle's calls. */
   calls?: CallStatus;
   /** The `durability` setting. `workers[].device` is the mode that it resolved to. */
   durability: string;
+  /** The memory that the state uses, and its limit. */
   memory: MemoryStatus;
+  /** One entry for each shard, in order. */
   shards: ShardStatus[];
+  /** One entry for each worker thread of each replica. */
   workers: WorkerStatus[];
 }
 
 /** One shard as this node sees it. */
 export interface NodeShardStatus extends Omit<ReplicaStatus, 'replica' | 'error'> {
+  /** The shard's number, from 0. */
   shard: number;
   /** The id of the leading node; 0 if this node knows none. */
   leader: number;
@@ -231,19 +254,32 @@ export interface LinkStatus extends LinkSnapshot {
 export interface NodeStatus {
   /** The versions of the user's state machine. Absent if the node runs only the built-in kv machine. */
   machine?: MachineStatus;
+  /** This node's id. */
   id: number;
   /** The `durability` setting. `workers[].device` is the mode that it resolved to. */
   durability: string;
   /** The address for connections from other nodes. */
-  listen: { host: string; port: number } | undefined;
+  listen:
+    | {
+        /** The host name or IP address. */
+        host: string;
+        /** The TCP port. */
+        port: number;
+      }
+    | undefined;
+  /** The memory that the state uses, and its limit. */
   memory: MemoryStatus;
+  /** One entry for each shard, in order. */
   shards: NodeShardStatus[];
+  /** One entry for each of this node's worker threads. */
   workers: WorkerStatus[];
+  /** This node's connections to the other members. */
   links: LinkStatus[];
   /** The number of the current membership configuration. It starts at 1 and increases with each membership change. */
   epoch: number;
   /** True while a membership change is in progress or some shards on this node have not completed it. */
   isChanging: boolean;
+  /** The members of the cluster, as this node knows them. */
   members: MemberStatus[];
   /** The ids of former members, which cannot be used again. Older nodes omit this field. */
   removed?: number[];
@@ -251,9 +287,11 @@ export interface NodeStatus {
   withoutVote?: number[];
   /** Present if the cluster has continued without this node's data directory, for example after `synod accept`. */
   isExcluded?: boolean;
+  /** The latency of this handle's calls. */
   calls?: CallStatus;
 }
 
+/** The latency of a handle's calls. */
 export interface CallStatus {
   /** The durations of a sample of this handle's calls since it was opened, including failed ones. */
   duration: StageHistogram;
@@ -271,11 +309,14 @@ export const ROLES = [
   'removed',
 ] as const;
 
+/** What carries a link: a plain socket, a TLS socket, shared memory or RDMA. */
 export type ChannelKind = 'tcp' | 'tls' | 'shm' | 'rdma';
 
 /** A copy of one link's state and counters. */
 export interface LinkSnapshot {
+  /** Whether the two nodes are connected. */
   state: 'down' | 'connecting' | 'up';
+  /** What carries the link's messages; `'none'` while it is not up. */
   transport: ChannelKind | 'none';
   /** The libfabric provider, if the transport is rdma. */
   provider: string;
@@ -291,16 +332,20 @@ export interface LinkSnapshot {
   connects: number;
   /** The number of connections rejected or aborted. */
   refusals: number;
-  /**
-   * The number of protocol messages sent. `burstsOut` counts the batches in which they were sent, and `dropsOut` counts
-   * the messages that were dropped because the link was down or congested.
-   */
+  /** The number of protocol messages sent. */
   framesOut: number;
+  /** The bytes sent. */
   bytesOut: number;
+  /** The number of batches in which the messages were sent. */
   burstsOut: number;
+  /** The number of outgoing messages that were dropped because the link was down or congested. */
   dropsOut: number;
+  /** The number of protocol messages received. */
   framesIn: number;
+  /** The bytes received. */
   bytesIn: number;
+  /** The number of batches in which the messages arrived. */
   burstsIn: number;
+  /** The number of received messages that were dropped instead of being delivered to a worker. */
   dropsIn: number;
 }

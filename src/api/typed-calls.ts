@@ -3,6 +3,7 @@ import type { CommandOptions, ProposeOptions, ReadOptions } from './options.ts';
 
 /** Stands for the replies of a machine that has one handler per `type`. It exists only for the compiler. */
 export interface RepliesByType<Replies> {
+  /** Maps each `type` of command to the type of its reply. */
   readonly '~repliesByType': Replies;
 }
 
@@ -31,6 +32,7 @@ type UniformCall<Message, Reply, Options, Otherwise> = {
   call(key: string, message: Message, options?: Options): Promise<Reply> | Otherwise;
 }['call'];
 
+/** The calls of a handle whose machine was made by `defineMachine`. They take and return values, not bytes. */
 export interface MachineCalls<Command, Query, Reply, Answer = Reply> {
   /** Replicates a command and resolves with its reply. With `options.id`, a repeated call is applied only once. */
   propose: Call<Command, Reply, CommandOptions>;
@@ -39,6 +41,7 @@ export interface MachineCalls<Command, Query, Reply, Answer = Reply> {
     entries: Iterable<readonly [key: string, command: Command]>,
     options?: ProposeOptions,
   ): Promise<AnyReply<Reply>[]>;
+  /** Runs the machine's `query` on the shard of `key`, and resolves with its answer. By default it is linearizable. */
   read: Call<Query, Answer, ReadOptions>;
 }
 

@@ -1,109 +1,121 @@
 /** The errors that users see. Each has a stable code and says whether a retry can succeed. */
 
+/** What an error code says about repeating the call. */
+interface Retry<IsRetryable extends boolean> {
+  /** True if the same call may succeed later without any change by the caller. */
+  readonly retryable: IsRetryable;
+}
+
+const RETRYABLE: Retry<true> = { retryable: true };
+const FINAL: Retry<false> = { retryable: false };
+
+/** Every error code, and whether a call that failed with it may succeed if it is repeated unchanged. */
 export const ERROR_CODES = {
   /** The cluster, node or client on which the call was made has been closed. Open a new one. */
-  ERR_SYNOD_CLOSED: { retryable: false },
+  ERR_SYNOD_CLOSED: FINAL,
   /** An option has the wrong type or is out of range. */
-  ERR_SYNOD_CONFIG: { retryable: false },
+  ERR_SYNOD_CONFIG: FINAL,
   /** The client's token or certificate is missing or unknown, or its role does not allow the call. */
-  ERR_SYNOD_ACCESS: { retryable: false },
+  ERR_SYNOD_ACCESS: FINAL,
   /** A command or query is longer than `payloadBytesMax`. */
-  ERR_SYNOD_PAYLOAD_TOO_LARGE: { retryable: false },
+  ERR_SYNOD_PAYLOAD_TOO_LARGE: FINAL,
   /** The key is empty or longer than KEY_BYTES_MAX. */
-  ERR_SYNOD_KEY: { retryable: false },
+  ERR_SYNOD_KEY: FINAL,
   /**
    * The shared-memory queue that carries this client's requests to the shard is full. Poll for the replies to earlier
    * requests, then retry.
    */
-  ERR_SYNOD_FULL: { retryable: true },
+  ERR_SYNOD_FULL: RETRYABLE,
   /** The call was aborted before the command was submitted. The command was not applied. */
-  ERR_SYNOD_ABORTED: { retryable: true },
+  ERR_SYNOD_ABORTED: RETRYABLE,
   /** The call timed out before any replica took the command. The command was not applied. */
-  ERR_SYNOD_TIMEOUT: { retryable: true },
+  ERR_SYNOD_TIMEOUT: RETRYABLE,
   /** The call was aborted, timed out or closed after the command was submitted. The command may still be applied. */
-  ERR_SYNOD_OUTCOME_UNKNOWN: { retryable: false },
+  ERR_SYNOD_OUTCOME_UNKNOWN: FINAL,
   /** The command was applied exactly once, but its reply is no longer stored. */
-  ERR_SYNOD_REPLY_EVICTED: { retryable: false },
+  ERR_SYNOD_REPLY_EVICTED: FINAL,
   /** The session has expired. The outcome of its unanswered commands is unknown. Open a new session. */
-  ERR_SYNOD_SESSION_EXPIRED: { retryable: false },
+  ERR_SYNOD_SESSION_EXPIRED: FINAL,
   /** The shard's session table is full. */
-  ERR_SYNOD_SESSIONS_FULL: { retryable: true },
+  ERR_SYNOD_SESSIONS_FULL: RETRYABLE,
   /** The state machine threw an exception, which stopped the shard on that replica. */
-  ERR_SYNOD_MACHINE_FAILED: { retryable: false },
+  ERR_SYNOD_MACHINE_FAILED: FINAL,
   /**
    * Replicas gave different results for the same commands. At a node, the error is `retryable` all the same, because the
    * call was not taken and another node may answer.
    */
-  ERR_SYNOD_NONDETERMINISTIC: { retryable: false },
+  ERR_SYNOD_NONDETERMINISTIC: FINAL,
   /** The replica's log differs from those of the other voters, so it has stopped. Another node may answer. */
-  ERR_SYNOD_FORKED: { retryable: true },
+  ERR_SYNOD_FORKED: RETRYABLE,
   /** The machine module cannot be loaded or does not implement StateMachine. */
-  ERR_SYNOD_MACHINE_MODULE: { retryable: false },
+  ERR_SYNOD_MACHINE_MODULE: FINAL,
   /** The data directory cannot be created, read or written. */
-  ERR_SYNOD_DIRECTORY: { retryable: false },
+  ERR_SYNOD_DIRECTORY: FINAL,
   /** The data directory was created for another cluster, another node or another shard count. */
-  ERR_SYNOD_DIRECTORY_MISMATCH: { retryable: false },
+  ERR_SYNOD_DIRECTORY_MISMATCH: FINAL,
   /** Another process has locked the data directory. */
-  ERR_SYNOD_DIRECTORY_LOCKED: { retryable: true },
+  ERR_SYNOD_DIRECTORY_LOCKED: RETRYABLE,
   /** The disk has too little free space. */
-  ERR_SYNOD_DISK_FULL: { retryable: true },
+  ERR_SYNOD_DISK_FULL: RETRYABLE,
   /** The state has reached its memory limit (`memoryBytesMax`). The command was not applied. */
-  ERR_SYNOD_STATE_FULL: { retryable: false },
+  ERR_SYNOD_STATE_FULL: FINAL,
   /** A write or fsync of the write-ahead log failed. The log rejects all writes until the replica restarts. */
-  ERR_SYNOD_LOG_FAILED: { retryable: true },
+  ERR_SYNOD_LOG_FAILED: RETRYABLE,
   /** The write-ahead log is corrupt in the middle, not just torn at its end. Its files have been left unchanged. */
-  ERR_SYNOD_LOG_DAMAGED: { retryable: false },
-  ERR_SYNOD_SNAPSHOT_DAMAGED: { retryable: false },
+  ERR_SYNOD_LOG_DAMAGED: FINAL,
+  /** A snapshot is damaged, or one that a truncated log depends on is missing and no peer can supply it. */
+  ERR_SYNOD_SNAPSHOT_DAMAGED: FINAL,
   /** The file is not a backup, or it is damaged or truncated. */
-  ERR_SYNOD_BACKUP: { retryable: false },
+  ERR_SYNOD_BACKUP: FINAL,
   /** The stored data cannot be redistributed over a different number of shards. Nothing was changed. */
-  ERR_SYNOD_RESHARD: { retryable: false },
+  ERR_SYNOD_RESHARD: FINAL,
   /** The requested `durability` mode does not work on this path or machine. */
-  ERR_SYNOD_DURABILITY: { retryable: false },
+  ERR_SYNOD_DURABILITY: FINAL,
   /** The shard found no leader or no quorum before the deadline. */
-  ERR_SYNOD_NO_LEADER: { retryable: true },
+  ERR_SYNOD_NO_LEADER: RETRYABLE,
   /**
    * The call needs every node to run this version of Synod, but some node runs an older version or has not connected
    * yet. Nothing was done.
    */
-  ERR_SYNOD_UPGRADING: { retryable: true },
+  ERR_SYNOD_UPGRADING: RETRYABLE,
   /** A forced recovery was refused because a majority of the members is still running. */
-  ERR_SYNOD_QUORUM: { retryable: false },
+  ERR_SYNOD_QUORUM: FINAL,
   /** The `listen` address is in use or does not exist on this machine. */
-  ERR_SYNOD_LISTEN: { retryable: true },
+  ERR_SYNOD_LISTEN: RETRYABLE,
   /** The certificates cannot be read or do not match each other. */
-  ERR_SYNOD_TLS: { retryable: false },
+  ERR_SYNOD_TLS: FINAL,
   /** No node answers at the address. */
-  ERR_SYNOD_UNREACHABLE: { retryable: true },
+  ERR_SYNOD_UNREACHABLE: RETRYABLE,
   /** A worker thread could not be started in time. */
-  ERR_SYNOD_WORKER_START: { retryable: true },
+  ERR_SYNOD_WORKER_START: RETRYABLE,
   /** The keys of one command belong to different shards. Nothing was done. */
-  ERR_SYNOD_CROSS_SHARD: { retryable: false },
+  ERR_SYNOD_CROSS_SHARD: FINAL,
   /** A watch was asked to start at a revision so old that the store no longer keeps the changes since then. */
-  ERR_SYNOD_REVISION_GONE: { retryable: false },
+  ERR_SYNOD_REVISION_GONE: FINAL,
   /** The caller no longer holds a lock, lease or leadership that it had acquired. */
-  ERR_SYNOD_LOST: { retryable: false },
+  ERR_SYNOD_LOST: FINAL,
   /** A value could not be encoded or decoded, or `increment` found a value that is not a number. */
-  ERR_SYNOD_VALUE: { retryable: false },
+  ERR_SYNOD_VALUE: FINAL,
   /** A state machine that keeps its state in the key-value store threw in `apply`. The command was rolled back. */
-  ERR_SYNOD_REJECTED: { retryable: false },
+  ERR_SYNOD_REJECTED: FINAL,
   /** Over HTTP: the key does not exist. */
-  ERR_SYNOD_NOT_FOUND: { retryable: false },
+  ERR_SYNOD_NOT_FOUND: FINAL,
   /** Over HTTP: the condition in the request's `If-Match` or `If-None-Match` header is false. Nothing was changed. */
-  ERR_SYNOD_PRECONDITION: { retryable: false },
+  ERR_SYNOD_PRECONDITION: FINAL,
   /**
    * During WAL replay after a crash, the state machine gave other replies or another state than when the commands were first
    * acknowledged.
    */
-  ERR_SYNOD_REPLAY_DIFFERS: { retryable: false },
+  ERR_SYNOD_REPLAY_DIFFERS: FINAL,
   /** The requested membership change is invalid. Nothing was changed. */
-  ERR_SYNOD_MEMBERS: { retryable: false },
+  ERR_SYNOD_MEMBERS: FINAL,
   /** Another membership change is in progress, or some shards have not completed the last one. */
-  ERR_SYNOD_MEMBERS_BUSY: { retryable: true },
+  ERR_SYNOD_MEMBERS_BUSY: RETRYABLE,
   /** An internal invariant was violated. The shard stopped in order to protect acknowledged state. */
-  ERR_SYNOD_INVARIANT: { retryable: false },
+  ERR_SYNOD_INVARIANT: FINAL,
 } as const;
 
+/** The `code` of a `SynodError`. `ERROR_CODES` describes each. */
 export type ErrorCode = keyof typeof ERROR_CODES;
 
 /** The class of every error that Synod throws or rejects with. Branch on `code`; the message may change. */
@@ -116,6 +128,7 @@ export class SynodError extends Error {
     return value instanceof Error && value.name === 'SynodError' && 'retryable' in value;
   }
 
+  /** Identifies the kind of failure. Codes keep their meaning across releases. */
   readonly code: ErrorCode;
   /** True if the same call may succeed later without any change by the caller. */
   readonly retryable: boolean;

@@ -112,8 +112,12 @@ function middleOf(bucket: number): number {
  * milliseconds.
  */
 export interface StageHistogram {
+  /** The upper bound of each bucket, in milliseconds. */
   boundsMs: number[];
+  /** For each bound, the number of samples that were at most that long. */
   within: number[];
+  /** The number of all samples. */
   count: number;
+  /** The sum of all samples, in milliseconds. */
   sumMs: number;
 }

@@ -1,4 +1,8 @@
-/** The exports of `synod/client`: the remote client and the typed store, without the engine. */
+/**
+ * The exports of `synod/client`: the remote client and the typed store, without the engine.
+ *
+ * @module synod/client
+ */
 
 export { bytes, type Codec, json, type Schema, text } from '../api/codecs.ts';
 export { structured } from '../api/structured-codec.ts';
@@ -6,5 +10,6 @@ export { SynodError } from '../base/errors.ts';
 export { Client, type ClientOptions, openClient, type TypedClient } from './remote/client.ts';
 export type { ClientSession } from './remote/kv-session.ts';
 export type { MachineSession } from './remote/machine-session.ts';
+export type { ClientTls } from './remote/tls-options.ts';
 export { kv, type StoreOptions } from './store/open.ts';
 export type * from './store/types.ts';

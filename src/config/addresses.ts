@@ -6,12 +6,15 @@ import type { Range } from './value-types.ts';
 
 /** A host name or IP address, and a TCP port. */
 export interface Address {
+  /** A host name or an IP address. An IPv6 address has no brackets here. */
   readonly host: string;
+  /** The TCP port. */
   readonly port: number;
 }
 
 /** A node of the cluster, with the address at which the other nodes reach it. */
 export interface Member extends Address {
+  /** The node's id, from 1 to 1,048,575. The id of a removed member cannot be used again. */
   readonly id: number;
 }
 

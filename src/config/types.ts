@@ -14,14 +14,20 @@ import type { Address, Member } from './addresses.ts';
 export type Durability = 'auto' | 'dax' | 'direct' | 'buffered' | 'fs' | 'memory';
 /** Whether to use the native addon: if it is available (`auto`), always (`required`), or never (`off`). */
 export type NativeUse = 'auto' | 'required' | 'off';
+/** How nodes exchange messages: by sockets, shared memory or RDMA, or by the best that works. */
 export type TransportChoice = 'auto' | 'tcp' | 'shm' | 'rdma';
+/** The libfabric provider: `'verbs'` for InfiniBand and RoCE, `'efa'` on AWS, and the others for tests. */
 export type RdmaProvider = 'auto' | 'verbs' | 'efa' | 'tcp' | 'shm';
 
 /** Receives log messages. The arguments are in pino's order: fields first, then the message. */
 export interface Logger {
+  /** Receives details that help to diagnose a problem. */
   debug(fields: object, message: string): void;
+  /** Receives normal events, such as a change of leader. */
   info(fields: object, message: string): void;
+  /** Receives problems that may need attention. */
   warn(fields: object, message: string): void;
+  /** Receives failures, such as a crashed worker or a lost majority. */
   error(fields: object, message: string): void;
 }
 
@@ -173,11 +179,15 @@ export interface Config extends CommonConfig {
   replicas: number;
 }
 
-/** Paths of PEM files. The files are reloaded when they change. */
+/** The paths of a node's PEM files. The node reloads them when they change. */
 export interface TlsFiles {
+  /** The certificate of the authority that signs the node certificates. */
   ca: string;
+  /** This node's certificate. */
   cert: string;
+  /** This node's private key. */
   key: string;
+  /** The authority's certificate revocation list. */
   revoked?: string;
 }
 
@@ -221,7 +231,12 @@ export interface NodeConfig extends CommonConfig {
    * The address on which Redis clients connect, if any, and the maximum number of connections from Redis clients and
    * the `synod/client` library together.
    */
-  resp: Readonly<{ listen: Address | undefined; connectionsMax: number }>;
+  resp: Readonly<{
+    /** The address for Redis clients. If it is undefined, the node has no Redis port. */
+    listen: Address | undefined;
+    /** The maximum number of connections. */
+    connectionsMax: number;
+  }>;
   /**
    * How nodes exchange messages. Default: `'auto'`, which prefers shared memory, then RDMA, then TCP. RDMA is not
    * encrypted, so a cluster with TLS uses it only with `'rdma'`.
@@ -237,27 +252,54 @@ type Given<T> = { [Name in keyof T]?: T[Name] | undefined };
 /** A number of bytes with a unit, such as `'512MiB'`, `'2Gi'` or `'2GB'`. */
 type WrittenSize = `${number}${'' | ' '}${'B' | 'kB' | `${'K' | 'M' | 'G' | 'T'}${'B' | 'i' | 'iB'}`}`;
 type WithSizes<T> = { [Name in keyof T]: Name extends `${string}Bytes${string}` ? T[Name] | WrittenSize : T[Name] };
+/** The settings in the forms that callers may write them. */
 type WithMachineUrl<T> = Omit<WithSizes<T>, 'machine' | 'workers' | 'leaseMs' | 'monitorListen'> & {
+  /** The address of the read-only HTTP endpoint for the dashboard, probes and metrics. It is off by default. */
   monitorListen: WrittenAddress;
+  /** How long a leader may serve `lease` reads without a quorum. `'auto'` is half the election timeout. */
   leaseMs: number | 'auto';
+  /** The state machine: the path or URL of its module. The default is `'kv'`, the built-in store. */
   machine: string | URL;
+  /** The number of worker threads per replica. The default, `'auto'`, depends on the cores and the machine. */
   workers: number | 'per-group' | 'auto';
 };
 
-/** The options of `openCluster`. All are optional, and `machine` may be a URL. */
+/**
+ * The options of `openCluster`. A durable cluster needs only `directory`.
+ * @interface
+ */
 export type ClusterOptions = Given<WithMachineUrl<Config>>;
 
-/** The options of `openNode`. Addresses and members may be given as strings. */
+/**
+ * The options of `openNode`. Addresses and members may be given as strings.
+ * @interface
+ */
 export type NodeOptions = Given<Omit<WithMachineUrl<NodeConfig>, 'members' | 'listen' | 'client' | 'resp' | 'tls'>> & {
+  /** Every node with the address at which the others reach it, as in `'1@a:7101,2@b:7101,3@c:7101'`. */
   members?: string | readonly (string | Member)[] | undefined;
+  /** The address to listen on for other nodes. Default: this node's address in `members`. */
   listen?: WrittenAddress;
+  /** The certificates. They are required for addresses other than loopback, unless `insecure` is set. */
   tls?: Given<TlsFiles> | undefined;
-  resp?: { listen?: WrittenAddress; connectionsMax?: number | undefined } | undefined;
+  /** The endpoint for Redis clients. It is off by default. */
+  resp?:
+    | {
+        /** The address to listen on. */
+        listen?: WrittenAddress;
+        /** The maximum number of connections of Redis clients and `synod/client` together. */
+        connectionsMax?: number | undefined;
+      }
+    | undefined;
+  /** The HTTP endpoint for `synod/client`, the command line and other languages. It is off by default. */
   client?:
     | {
+        /** The address to listen on. */
         listen?: WrittenAddress;
+        /** Allows plain HTTP on addresses other than loopback. */
         insecure?: boolean | undefined;
+        /** The path of the file that assigns roles to clients. Without it, every client has all roles. */
         access?: string | undefined;
+        /** The maximum number of open `/watch` and `/news` requests. */
         streamsMax?: number | undefined;
       }
     | undefined;

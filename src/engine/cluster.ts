@@ -14,6 +14,7 @@ export class Cluster extends Engine {
   readonly #config: Config;
   readonly #links: EngineParts['memory']['innerLinks'];
 
+  /** @internal */
   constructor(parts: EngineParts & { config: Config }) {
     super(parts);
     this.#config = parts.config;

@@ -43,6 +43,7 @@ interface CommonDefinition<Command, Input> {
 /** A machine whose state is a JavaScript value in the worker's heap. */
 export interface MachineDefinition<Command, Query, Reply, State, Input = unknown, Answer = Reply>
   extends CommonDefinition<Command, Input> {
+  /** Returns the initial state of a shard. It must create a new value at each call, without clocks or randomness. */
   init(context: MachineContext): State;
   /**
    * Converts the state of version `fromVersion` to that of `context.version`, and returns the new state. It runs once
@@ -81,12 +82,14 @@ export interface MachineDefinition<Command, Query, Reply, State, Input = unknown
  */
 export interface StoreMachineDefinition<Command, Query, Reply, Input = unknown, Answer = Reply>
   extends CommonDefinition<Command, Input> {
+  /** Selects this kind of machine, which has no `init`. */
   state: 'store';
   /**
    * Applies a command and returns the reply. If it throws, its writes are discarded and only this call is rejected,
    * with `ERR_SYNOD_REJECTED`.
    */
   apply(state: StoreState, command: Command, context: ApplyContext): Reply;
+  /** Answers a read-only query from the data of its routing key. If it throws, only this query fails. */
   query(state: StoreView, query: Query, context: QueryContext): Answer;
   /** Handles a timer that is due. If it throws, a warning is logged, and its writes and timers are discarded. */
   onTimer?(state: StoreState, timer: Timer, context: ApplyContext): unknown;
@@ -102,6 +105,7 @@ export interface StoreMachineDefinition<Command, Query, Reply, Input = unknown, 
   migrations?: Readonly<Record<number, (state: StoreState, context: MachineContext & { key: string }) => unknown>>;
 }
 
+/** The context that every function of a machine receives. */
 export interface MachineContext {
   /** The shard's active version. It is lower than the machine's `version` until every member runs the new code. */
   readonly version: number;
@@ -110,6 +114,7 @@ export interface MachineContext {
   readonly options: any;
 }
 
+/** The context that `query` receives. */
 export type QueryContext = MachineContext & Pick<ApplyContext, 'logTimeMs' | 'key'>;
 
 /** The context that `apply` receives. Its values are the same on every replica. */
@@ -141,13 +146,18 @@ export interface ApplyContext extends MachineContext {
   random(): number;
 }
 
+/** A timer that is due, as `onTimer` receives it. */
 // biome-ignore lint/suspicious/noExplicitAny: reason: a value whose type is not named may be anything
 export interface Timer<Value = any> {
+  /** The name that was passed to `setTimer`. */
   readonly name: string;
+  /** The value that was passed to `setTimer`, if any. */
   readonly value: Value;
 }
 
+/** The result of `defineMachine`. Pass its type to `openCluster`, `openNode` or `openClient` for typed calls. */
 export interface Machine<Command, Query, Reply, State = unknown, Answer = Reply> extends MachineModule {
+  /** The object that was passed to `defineMachine`. */
   readonly definition: MachineDefinition<Command, Query, Reply, State, unknown, Answer>;
 }
 

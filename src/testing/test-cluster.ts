@@ -10,6 +10,7 @@ import { KV_OK } from '../machine/kv/protocol/single-key.ts';
 import { definitionOf } from '../machine/load.ts';
 import { openCluster } from '../open/open-cluster.ts';
 
+/** The methods that `openTestCluster` adds to a cluster, to control its time. */
 export interface TimeMachine {
   /**
    * Advances log time by `ms` milliseconds without sleeping, so that TTLs and leases expire and timers fire. The holder

@@ -7,6 +7,7 @@ import type { HoldOptions, Lock } from '../store/types.ts';
 import { type RecipeStore, recipeStore } from './namespace.ts';
 import { enter, type QueueTicket } from './wait-queue.ts';
 
+/** An election among all processes that open the same name. At most one of them leads at a time. */
 export interface Election {
   /**
    * Waits until this process is the leader. The other processes can then read `value`, for example this process's
@@ -19,6 +20,7 @@ export interface Election {
   watch(options?: { signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
 }
 
+/** The current leader of an election. */
 export interface Leader {
   /** The value that the leader passed to `campaign`. */
   value: string;

@@ -1,4 +1,9 @@
-/** The entry point `synod/recipes`. */
+/**
+ * The entry point `synod/recipes`.
+ *
+ * @module synod/recipes
+ */
+
 export type { Host } from '../store/kv-calls.ts';
 export type { Held, HoldOptions, Lock } from '../store/types.ts';
 export { barrier } from './barrier.ts';

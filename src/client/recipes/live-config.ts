@@ -30,7 +30,12 @@ function copyOf<Value>(value: Value): Value {
  * stored value cannot be decoded.
  */
 export class LiveConfig<Value extends object>
-  extends EventEmitter<{ change: [value: Value]; error: [error: unknown] }>
+  extends EventEmitter<{
+    /** The settings have changed. */
+    change: [value: Value];
+    /** The stored settings cannot be decoded, so `value` keeps the last good ones. */
+    error: [error: unknown];
+  }>
   implements AsyncDisposable
 {
   readonly #store: Store<{ [key: string]: Uint8Array }>;
@@ -136,6 +141,7 @@ export class LiveConfig<Value extends object>
     }
   }
 
+  /** Stops following the stored settings. `value` keeps the last ones. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#controller.abort();
   }

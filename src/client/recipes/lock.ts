@@ -5,6 +5,7 @@ import type { HoldOptions, Lock } from '../store/types.ts';
 import { recipeStore } from './namespace.ts';
 import { enter } from './wait-queue.ts';
 
+/** The options of `lock`. */
 export interface LockOptions extends Partial<HoldOptions> {
   /** Default: 'exclusive'. */
   mode?: 'exclusive' | 'shared';

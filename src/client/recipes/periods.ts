@@ -2,23 +2,39 @@
 import { SynodError } from '../../base/errors.ts';
 import { checkInteger, invalid } from '../store/check-options.ts';
 
+/**
+ * When the periods of a schedule begin.
+ * @inline
+ */
 export type PeriodOptions = FixedPeriods | CronPeriods;
 
+/**
+ * Periods of equal length.
+ * @inline
+ */
 interface FixedPeriods {
   /** The length of a period in milliseconds. Periods count from the Unix epoch, a Thursday, at 00:00 UTC. */
   everyMs: number;
   /** Shifts the start of each period, for example by 3 hours for 03:00 UTC. Default: 0. */
   offsetMs?: number;
+  /** Cannot be combined with `everyMs`. */
   cron?: undefined;
+  /** Applies only to `cron`. */
   timeZone?: undefined;
 }
 
+/**
+ * Periods that follow the calendar.
+ * @inline
+ */
 interface CronPeriods {
   /** A cron expression such as '0 3 * * *' or '@monthly'. A period starts at each time that it matches. */
   cron: string;
   /** The IANA time zone of `cron`, such as 'Europe/Berlin'. Default: 'UTC', so that all processes agree. */
   timeZone?: string;
+  /** Cannot be combined with `cron`. */
   everyMs?: undefined;
+  /** Applies only to `everyMs`. */
   offsetMs?: undefined;
 }
 

@@ -12,13 +12,21 @@ import { recipeKeys } from '../store/keyspace.ts';
 import { type Host, KvCalls, limitOptions, type NamedOptions } from '../store/kv-calls.ts';
 import { TTL_MS_MAX } from '../store/operations.ts';
 
+/** A token bucket for each key, which all processes share. Each `take` costs one command. */
 export interface RateLimiter {
   /** Takes `count` tokens (default 1). If there are too few, it resolves with `ok: false` and takes none. */
   take(
     key: string,
     count?: number,
     options?: ProposeOptions,
-  ): Promise<{ ok: boolean; remaining: number; retryAfterMs: number }>;
+  ): Promise<{
+    /** True if the tokens were taken. */
+    ok: boolean;
+    /** The whole tokens that are left in the bucket. */
+    remaining: number;
+    /** The milliseconds until the bucket has enough tokens again; 0 if `ok` is true. */
+    retryAfterMs: number;
+  }>;
 }
 
 const US_PER_MS = 1000;

@@ -16,8 +16,13 @@ import { type RecipeStore, recipeStore, ttlOf } from './namespace.ts';
 import { type Period, type PeriodOf, type PeriodOptions, periodsOf } from './periods.ts';
 import { enter, leave, type QueueTicket } from './wait-queue.ts';
 
+/** The options of `schedule`. Give the periods either as `everyMs` or as `cron`. */
 export type ScheduleOptions = PeriodOptions & RunOptions;
 
+/**
+ * How a schedule runs its job, and when it ends.
+ * @inline
+ */
 interface RunOptions {
   /** The pause before this process repeats a run that failed. Default: 10,000. */
   retryMs?: number;
@@ -31,6 +36,7 @@ interface RunOptions {
   timeout?: number;
 }
 
+/** One run of a scheduled job, as the work function receives it. */
 export interface ScheduledRun {
   /**
    * The start time of the period for which the job is running. It stays the same if the job is retried in that period.

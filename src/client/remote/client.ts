@@ -45,6 +45,7 @@ import { WatchPoller } from './watch-poller.ts';
 import { WriteOrder } from './write-order.ts';
 import { WriteQueue } from './write-queue.ts';
 
+/** The options of `openClient`. Only `url` is required. */
 export interface ClientOptions {
   /** The client endpoints of some or all nodes, as an array or separated by commas. A path prefix is kept. */
   url: string | URL | readonly (string | URL)[];
@@ -71,6 +72,10 @@ const ANY_PLAIN = { kind: 'plain', codec: null } as const;
 
 const parse = <T>(bytes: Uint8Array): T => JSON.parse(new TextDecoder().decode(bytes)) as T;
 
+/**
+ * A connection to a cluster that runs in other processes, from `openClient`. It fails over between the nodes, and works
+ * with `kv`, the recipes and the adapters.
+ */
 export class Client implements ByteHost, AsyncDisposable {
   /** @internal The default timeout of a call. */
   readonly timeoutMs: number;
@@ -376,6 +381,7 @@ export class Client implements ByteHost, AsyncDisposable {
     this.#transport.close();
   }
 
+  /** Calls `close()`, so that `await using` closes the client at the end of its block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
@@ -410,6 +416,7 @@ function readMode(consistency: ReadOptions['consistency'] = 'linearizable'): Non
   throw new SynodError('ERR_SYNOD_CONFIG', message);
 }
 
+/** A client for a `defineMachine` machine, whose calls take and return that machine's values. */
 export type TypedClient<Command, Query, Reply, Answer = Reply> = Omit<
   Client,
   'propose' | 'proposeMany' | 'read' | 'machineSession'

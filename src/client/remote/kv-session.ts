@@ -64,6 +64,7 @@ interface SessionRun {
   lastApplied: number;
 }
 
+/** A numbered sequence of raw kv commands, from `client.session()`. Another process can resume it. */
 export class ClientSession {
   /**
    * The token with which the session can be resumed. Store it durably before the first command, and treat it as a

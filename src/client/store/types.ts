@@ -28,6 +28,7 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
     value: ValueOf<Inputs, Key>,
     options?: PutOptions & Named & { if?: never },
   ): Promise<number>;
+  /** Writes a key only if the condition in `if` holds. Resolves with the new revision, or else with undefined. */
   put<Key extends KeyOf<Types>>(
     key: Key,
     value: ValueOf<Inputs, Key>,
@@ -49,6 +50,7 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
     by?: number,
     options?: WriteOptions & Named & { if?: never },
   ): Promise<number>;
+  /** Adds `by` only if the condition in `if` holds. Resolves with the sum, or else with undefined. */
   increment<Key extends KeyOf<Types>>(
     key: Key & Countable<ValueOf<Types, Key>>,
     by: number,
@@ -116,6 +118,7 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
     keys: Where,
     options?: ListOptions<KeyOf<Types>>,
   ): Listing<Under<Types, Where>>;
+  /** Counts the keys of a prefix or range, without reading their values. Each shard is counted separately. */
   count(keys: Keys<KeyOf<Types>>, options?: ReadOptions): Promise<number>;
   /**
    * Deletes a range and resolves with the number of keys. It is not atomic: each command deletes up to 1,000 keys.
@@ -133,6 +136,12 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
     keys: Where,
     options: WatchOptions & { initial: true },
   ): Watch<Change<Under<Types, Where>> | Marker>;
+  /**
+   * Watches keys for changes, without gaps or duplicates, even across failovers and reconnects. Changes of one shard
+   * arrive in order; there is no order between shards.
+   * @example
+   * for await (const change of store.watch('cart/', { signal })) console.log(change.type, change.key);
+   */
   watch<Where extends Keys<KeyOf<Types>>>(keys: Where, options?: WatchOptions): Watch<Change<Under<Types, Where>>>;
 
   /** Builds one command of several checks and operations. All keys must be in one shard. */
@@ -156,7 +165,9 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
   shardOf(key: KeyOf<Types>): number;
 }
 
+/** A key's value, and the revision at which it was written. */
 export interface Entry<Value> {
+  /** The stored value, decoded with the store's codec. */
   value: Value;
   /**
    * The shard's revision at which the key was last written. A shard's revision rises with every change, including
@@ -165,13 +176,23 @@ export interface Entry<Value> {
   revision: number;
 }
 
+/** An entry together with its key, as listings and watches deliver it. */
 export interface KeyedEntry<Key, Value> extends Entry<Value> {
+  /** The key, without the store's `prefix`. */
   key: Key;
 }
 
 /** A condition on a key: it has this revision, does not exist, exists, or has this value (compared in encoded form). */
-export type Expected<Value> = number | 'absent' | 'present' | { value: Value };
+export type Expected<Value> =
+  | number
+  | 'absent'
+  | 'present'
+  | {
+      /** The value that the key must have. */
+      value: Value;
+    };
 
+/** The options that every single write takes. */
 export interface GuardOptions extends ProposeOptions {
   /**
    * A lock that guards the write. The write is applied only while the lock is held, and otherwise rejects with
@@ -190,6 +211,7 @@ export interface Named {
   id?: string;
 }
 
+/** The options of a write that can give its key a lifetime. */
 export interface WriteOptions extends GuardOptions {
   /**
    * Milliseconds until the key expires, measured by the shard's replicated clock (log time). The key never expires
@@ -198,6 +220,7 @@ export interface WriteOptions extends GuardOptions {
   ttlMs?: number;
 }
 
+/** The options of `put` and `update`. Give at most one of `ttlMs`, `expiresAt` and `lease`. */
 export interface PutOptions extends WriteOptions {
   /**
    * The wall-clock time at which the key expires, as a Date or a Unix time in milliseconds. It is compared with the
@@ -212,24 +235,50 @@ export interface PutOptions extends WriteOptions {
  * A prefix ('' for all keys), one key, or a range that includes `from` and excludes `to`. The prefix 'user/1' also
  * matches 'user/10'.
  */
-export type Keys<Key = string> = (Key extends string ? string : Key) | { key: Key } | { from?: Key; to?: Key };
+export type Keys<Key = string> =
+  | (Key extends string ? string : Key)
+  | {
+      /** Selects exactly this key. */
+      key: Key;
+    }
+  | {
+      /** The first key of the range. By default the range has no lower bound. */
+      from?: Key;
+      /** The key before which the range ends. By default it has no upper bound. */
+      to?: Key;
+    };
 
+/** The options of `list`. */
 export interface ListOptions<Key = string> extends ReadOptions {
   /** Continues after this key, usually the last one of the previous page. Null and '' count as absent. */
   after?: Key | null | undefined;
   /** The maximum number of entries. Default: all, fetched page by page as they are consumed. */
   limit?: number;
+  /** Lists the keys in descending order. */
   reverse?: boolean;
 }
 
+/** The result of `list`. Iterating over it fetches one page at a time. */
 export interface Listing<Types extends object> extends AsyncIterable<EntryOf<Types>> {
+  /** Fetches all entries into memory. */
   toArray(): Promise<EntryOf<Types>[]>;
 }
 
-export interface KeyListing<Key> extends AsyncIterable<{ key: Key; revision: number }> {
-  toArray(): Promise<{ key: Key; revision: number }[]>;
+/** A key that `list` delivers with `keysOnly`. */
+export interface ListedKey<Key> {
+  /** The key, without the store's `prefix`. */
+  key: Key;
+  /** The shard's revision at which the key was last written. */
+  revision: number;
 }
 
+/** The result of `list` with `keysOnly`. Iterating over it fetches one page at a time. */
+export interface KeyListing<Key> extends AsyncIterable<ListedKey<Key>> {
+  /** Fetches all keys and their revisions into memory. */
+  toArray(): Promise<ListedKey<Key>[]>;
+}
+
+/** The options of `watch`, which say where it starts and when it ends. */
 export interface WatchOptions {
   /**
    * The first revision to deliver. By default, only future changes are delivered. Each shard has its own revisions, so
@@ -269,10 +318,31 @@ export interface Watch<Event = Change> extends AsyncIterable<Event>, AsyncDispos
 
 /** A put or deletion that a watch delivers. All changes made by one command have the same revision. */
 export type Change<Types extends object = { [key: string]: string }> =
-  | ({ type: 'put' } & EntryOf<Types>)
-  | { type: 'delete'; key: KeyOf<Types>; revision: number; isExpired: boolean };
+  | ({
+      /** The key was written, and the event carries its new entry. */
+      type: 'put';
+    } & EntryOf<Types>)
+  | {
+      /** The key was deleted or has expired. */
+      type: 'delete';
+      /** The key, without the store's `prefix`. */
+      key: KeyOf<Types>;
+      /** The shard's revision at which the key was removed. */
+      revision: number;
+      /** True if the key expired, and false if a command deleted it. */
+      isExpired: boolean;
+    };
 
-export type Marker = { type: 'reset' } | { type: 'ready' };
+/** The events between which a watch with `initial` delivers the existing keys. */
+export type Marker =
+  | {
+      /** Discard your local copy, because all existing keys follow. */
+      type: 'reset';
+    }
+  | {
+      /** All existing keys have been delivered, and changes follow. */
+      type: 'ready';
+    };
 
 /**
  * Builds an atomic command through chained calls that end with `commit`. Each `get` and `increment` adds one entry to
@@ -284,19 +354,24 @@ export interface Atomic<
   Else extends readonly unknown[] = [],
   Inputs extends object = Types,
 > {
+  /** Adds a condition. The operations run only if all conditions hold. */
   check<Key extends KeyOf<Types>>(
     key: Key,
     expected: Expected<ValueOf<Inputs, Key>>,
   ): Atomic<Types, Results, Else, Inputs>;
+  /** Reads a key, and adds its entry or undefined to the results. */
   get<Key extends KeyOf<Types>>(
     key: Key,
   ): Atomic<Types, [...Results, Entry<ValueOf<Types, Key>> | undefined], Else, Inputs>;
+  /** Writes a key and replaces its expiry. */
   put<Key extends KeyOf<Types>>(
     key: Key,
     value: ValueOf<Inputs, Key>,
     options?: Pick<PutOptions, 'ttlMs' | 'expiresAt' | 'lease'>,
   ): Atomic<Types, Results, Else, Inputs>;
+  /** Deletes a key, if it exists. */
   delete(key: KeyOf<Types>): Atomic<Types, Results, Else, Inputs>;
+  /** Adds `by` (default 1) to an integer, and adds the sum to the results. */
   increment<Key extends KeyOf<Types>>(
     key: Key & Countable<ValueOf<Types, Key>>,
     by?: number,
@@ -308,22 +383,44 @@ export interface Atomic<
       operations: Omit<Atomic<Types, [], [], Inputs>, 'check' | 'else' | 'commit'>,
     ) => Pick<Atomic<Types, Others>, 'commit'>,
   ): Atomic<Types, Results, Others, Inputs>;
+  /**
+   * Sends the command. A check that fails is not an error: the result then has `ok: false`.
+   * @throws {SynodError} `ERR_SYNOD_CROSS_SHARD`: two keys are in different shards. Nothing was written.
+   */
   commit(options?: GuardOptions & Named): Promise<Committed<Types, Results, Else>>;
 }
 
+/** The outcome of an atomic command. Test `ok` to narrow the type. */
 export type Committed<Types extends object, Results, Else> =
-  | { ok: true; revision: number; results: Results }
+  | {
+      /** All checks held, and the operations were applied. */
+      ok: true;
+      /** The shard's revision after the command. */
+      revision: number;
+      /** One result for each `get` and `increment`, in call order. */
+      results: Results;
+    }
   /** `failed` lists the keys whose checks failed. */
-  | { ok: false; failed: KeyOf<Types>[]; results: Else };
+  | {
+      /** At least one check failed, so only the operations of `else` were applied. */
+      ok: false;
+      /** The keys whose checks failed. */
+      failed: KeyOf<Types>[];
+      /** The results of the operations of `else`. */
+      results: Else;
+    };
 
+/** What the function of `store.transaction` reads and writes through. All its keys must be in one shard. */
 export interface Transaction<Types extends object, Inputs extends object = Types> {
   /** Reads a key. A value that this transaction wrote has revision 0. */
   get<Key extends KeyOf<Types>>(key: Key, options?: ProposeOptions): Promise<Entry<ValueOf<Types, Key>> | undefined>;
+  /** Writes a key when the transaction commits. Later reads of this transaction already see the value. */
   put<Key extends KeyOf<Types>>(
     key: Key,
     value: ValueOf<Inputs, Key>,
     options?: Pick<PutOptions, 'ttlMs' | 'expiresAt' | 'lease'>,
   ): void;
+  /** Deletes a key when the transaction commits. */
   delete(key: KeyOf<Types>): void;
 }
 
@@ -341,6 +438,7 @@ export interface Held extends AsyncDisposable {
   release(): Promise<void>;
 }
 
+/** The options of something that this process holds and renews, such as a lease or a lock. */
 export interface HoldOptions {
   /**
    * The number of milliseconds after its last renewal at which a lease or lock expires. The default in recipes is
@@ -353,11 +451,15 @@ export interface HoldOptions {
   signal?: AbortSignal;
 }
 
+/** A lease from `store.lease`. Pass it to `put`, so that the key is deleted when this process releases it or dies. */
 export interface Lease extends Held {
+  /** The milliseconds after its last renewal at which the lease expires. */
   readonly ttlMs: number;
 }
 
+/** A lock or leadership that this process holds. Release it with `release()` or `await using`. */
 export interface Lock extends Held {
+  /** The name under which the lock was acquired. */
   readonly name: string;
   /**
    * The fencing token, which is higher for each new holder. Send it with every write that the lock protects, and have
@@ -397,13 +499,18 @@ export type InputsOf<Codecs> = {
     : never;
 };
 
+/** Restricts `increment` to keys whose value type can hold an integer. */
 type Countable<Value> = Value extends number | string | Uint8Array ? unknown : never;
 
 declare const byteKeys: unique symbol;
+/** Marks a store that was opened with `keys: 'bytes'`, whose keys are `Uint8Array` values. */
 export interface ByteKeys<Value> {
+  /** Carries the type of the values. It exists only for the compiler. */
   readonly [byteKeys]: Value;
 }
+/** The type of a store's keys. */
 export type KeyOf<Types> = Types extends ByteKeys<unknown> ? Uint8Array : keyof Types & string;
+/** The type of the value that a store holds under `Key`. */
 export type ValueOf<Types, Key> =
   Types extends ByteKeys<infer Value>
     ? Value
@@ -412,6 +519,7 @@ export type ValueOf<Types, Key> =
       : Key extends keyof Types
         ? Types[Key]
         : never;
+/** The type of a store's entries. With a codec for each prefix, it is a union. */
 export type EntryOf<Types> =
   Types extends ByteKeys<infer Value>
     ? KeyedEntry<Uint8Array, Value>

@@ -24,6 +24,7 @@ const OPTIONS = ['shards', 'machine', 'machineOptions', 'minRevision', 'onProgre
 /** The highest allowed `minRevision`. It leaves a tenth of JavaScript's safe integers for later revisions. */
 export const MIN_REVISION_MAX = 8e15;
 
+/** The options of `restore`. None is needed to restore a backup with its own shard count. */
 export interface RestoreOptions {
   /** The shard count of the new cluster, from 1 to 16,384. The default is that of the backup. */
   shards?: number | undefined;
@@ -46,9 +47,11 @@ export interface RestoreOptions {
   onProgress?(progress: BackupProgress): void;
 }
 
+/** Describes the data directory that `restore` has created. */
 export interface Restored {
   /** The absolute path of the new directory. */
   directory: string;
+  /** The shard count of the new directory. */
   shards: number;
   /** When the backup was made, in ISO 8601 format. */
   madeAt: string;

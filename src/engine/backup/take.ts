@@ -35,17 +35,23 @@ export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'shards' | 
   failure(shard: number): SynodError | undefined;
 }
 
+/** How far a backup or a restore has come. */
 export interface BackupProgress {
-  /** The number of finished shards, out of `shards`. `bytes` counts what has been written so far. */
+  /** The number of finished shards. */
   done: number;
+  /** The number of all shards. */
   shards: number;
+  /** The bytes written so far. */
   bytes: number;
 }
 
+/** The options of `backup`. */
 export interface BackupOptions {
+  /** Aborting this signal cancels the backup. */
   signal?: AbortSignal | undefined;
   /** The time in milliseconds that each shard has to answer. The default is the `timeoutMs` setting. */
   timeout?: number | undefined;
+  /** Receives the progress while the backup is written. */
   onProgress?(progress: BackupProgress): void;
 }
 

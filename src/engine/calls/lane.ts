@@ -17,11 +17,16 @@ export interface LaneHost {
   growthRefusalOf(shard: number, command?: Uint8Array): SynodError | undefined;
 }
 
+/**
+ * A shared-memory channel to one shard, from `cluster.lane(key)`. You write commands in place with `claim`, send them
+ * with `publish` and take the replies with `poll`, without a promise for each.
+ */
 export class Lane {
   readonly #client: LaneClient;
   readonly #host: LaneHost;
   #isClosed = false;
 
+  /** @internal */
   constructor(client: LaneClient, host: LaneHost) {
     this.#client = client;
     this.#host = host;

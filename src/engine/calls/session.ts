@@ -30,6 +30,10 @@ export interface SessionHost {
   closeSession(proposals: Proposals, isOver: boolean): void;
 }
 
+/**
+ * A numbered sequence of commands to one shard, from `cluster.session()`. Another process can resume it with its
+ * `token`, and learns from `lastApplied` which commands took effect.
+ */
 export class Session {
   /** Resumes this session when passed to `session({ token })`. Store it durably before the first command. */
   readonly token: string;
@@ -37,6 +41,7 @@ export class Session {
   readonly #host: SessionHost;
   #isClosed = false;
 
+  /** @internal */
   constructor(token: string, proposals: Proposals, host: SessionHost) {
     this.token = token;
     this.#proposals = proposals;

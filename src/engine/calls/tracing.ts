@@ -26,6 +26,7 @@ export interface CallTrace {
    * 'read'.
    */
   operation: string;
+  /** The shard to which the call was sent. */
   shard: number;
   /**
    * The number of calls that this trace stands for: the traced call itself, plus the calls that sampling skipped since
@@ -34,6 +35,7 @@ export interface CallTrace {
   calls: number;
   /** The duration of the call in milliseconds. It is set once the call has settled. */
   durationMs?: number;
+  /** Why the call failed. It is absent if the call succeeded. */
   error?: SynodError;
 }
 

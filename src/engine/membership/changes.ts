@@ -39,6 +39,7 @@ const ASK_AGAIN_MS = 150;
  */
 export type MembersWanted = string | readonly (string | Member | MemberStatus)[];
 
+/** The options of `node.changeMembers`. */
 export interface ChangeOptions {
   /** The ids of the members that should not vote. Members whose entry has `votes: false` need not be listed. */
   standbys?: readonly number[] | undefined;

@@ -12,7 +12,9 @@ import type { WorkerSlot } from './supervisor.ts';
 
 /** The reply of a replica's own machine, and how far that replica had applied the log. */
 export interface Inspection {
+  /** The replica had applied all slots below this one when it answered. */
   applied: number;
+  /** The machine's answer to the query. */
   reply: Uint8Array;
 }
 

@@ -5,6 +5,7 @@ import { descriptionOf, familiesOf, LATE_METRICS, type Sample, samplesOf } from 
 
 /** The part of prom-client's `Registry` that is used. */
 export interface MetricsRegistry {
+  /** Adds one metric to the registry. */
   registerMetric(metric: never): void;
 }
 

@@ -94,12 +94,15 @@ type Bytes = Uint8Array | string;
 export const kv = {
   /** Sets a key. It expires after `ttlMs` of log time (at most 2^31 - 1), or never if `ttlMs` is 0. */
   put: (key: Bytes, value: Bytes, ttlMs = 0): Uint8Array => encode(KV_PUT, key, value, ttlMs, 0),
+  /** Builds a command that reads a key. It also works as a query for `read`. */
   get: (key: Bytes): Uint8Array => encode(KV_GET, key, '', 0, 0),
+  /** Builds a command that removes a key. Its reply has the removed revision. */
   delete: (key: Bytes): Uint8Array => encode(KV_DELETE, key, '', 0, 0),
   /** Sets a key if its revision is `expected`. Pass 0 to require that the key does not exist. */
   compareAndSwap: (key: Bytes, expected: number, value: Bytes): Uint8Array => encode(KV_SWAP, key, value, 0, expected),
   /** Adds to the 8-byte number under a key, starting from 0. A sum beyond 2^53 gets the status 'notANumber'. */
   increment: (key: Bytes, delta = 1): Uint8Array => encode(KV_INCREMENT, key, '', 0, delta),
+  /** Decodes the reply to one of these commands as `{ status, revision, value, number }`. */
   decodeReply,
 };
 
