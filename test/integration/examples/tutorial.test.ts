@@ -31,8 +31,9 @@ const compiled = (text: string): string => text.replaceAll(/\.ts\b/g, '.js');
 function commandsFor({ language, text }: { language: string; text: string }): string {
   if (language === 'json') return save('tsconfig.json', text);
   if (language === 'sh') {
-    // A process that was killed with SIGKILL has a status other than 0, and a test runner's report is shown on failure.
+    // A loaded machine starts slowly, a killed process has a status other than 0, and a report matters only on failure.
     const script = text
+      .replaceAll('--retry 30', '--retry 120')
       .replace(/(kill -9.*)/, '$1 || true')
       .replace(/(node --test.*)/, '$1 > report.txt || { cat report.txt; false; }');
     return RUNS_UNCOMPILED ? script : (/^cp .*\n/.exec(script)?.[0] ?? '') + compiled(script);
