@@ -55,7 +55,7 @@ const TASKS: Record<GuestTask, { setUp: string; suites: readonly string[] }> = {
   rdma: { setUp: RDMA_SET_UP, suites: [suiteCommand('rdma', RDMA_HOST)] },
   cluster: {
     setUp: RDMA_SET_UP,
-    suites: [`${LIMITED} ${suiteCommand('cluster', 'd0')}`, suiteCommand('cluster', 'd0')],
+    suites: [suiteCommand('cluster', 'd0'), `${LIMITED} ${suiteCommand('cluster', 'd0')}`],
   },
   dax: { setUp: DAX_SET_UP, suites: [suiteCommand('dax', '/tmp/dax'), suiteCommand('bad-block', '/tmp/dax')] },
 };

@@ -71,12 +71,12 @@ if (isLimited) {
     assert.equal(new Set(await transportsOf(IDS)), new Set(['tcp']));
   });
 } else {
-  test('while the RDMA network is down, the sockets carry the load, and afterwards RDMA does again', async () => {
-    execFileSync('ip', ['link', 'set', card, 'down']);
-    await until(async () => (await transportsOf(IDS)).filter((one) => one === 'tcp').length >= 4, WAIT_MS);
+  test('when the RDMA connections are cut, the nodes warn, keep serving, and return to RDMA', async () => {
+    // A new hardware address breaks the established connections. Taking the interface down would too, but soft-RoCE of
+    // Linux 6.1 then never connects again, not even for a newly opened provider.
+    execFileSync('ip', ['link', 'set', card, 'address', '02:00:00:00:00:02']);
+    await until(() => IDS.some((id) => warningsOf(id).some((text) => text.includes('failed'))), WAIT_MS);
     await clients.progress(30);
-    await until(() => IDS.some((id) => warningsOf(id).length > 0), WAIT_MS);
-    execFileSync('ip', ['link', 'set', card, 'up']);
     await allUse('rdma');
     await clients.progress(30);
   });
