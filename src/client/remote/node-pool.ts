@@ -326,8 +326,7 @@ class PoolCall<T> {
     const isNodeFailure = isUnknown || error.retryable === true;
     if (isNodeFailure) this.#pool.demote(node);
     // Do not retry errors that another node would repeat, or a non-idempotent write with an unknown outcome.
-    // ERR_SYNOD_UPGRADING is not retried either: a rolling upgrade outlasts any call, so the caller falls back to an
-    // older command instead.
+    // ERR_SYNOD_UPGRADING is not retried either: a rolling upgrade outlasts any call.
     if (!isNodeFailure || error.code === 'ERR_SYNOD_UPGRADING' || (isUnknown && this.#request.kind === 'write')) {
       this.end(error);
       return;

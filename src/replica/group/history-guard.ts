@@ -13,7 +13,6 @@
  *   FORWARD           AUX2 = origin + 1, SLOT = the hash at COMMIT
  *   after the header of other requests and responses   | WATERMARK (2) | ORIGIN (2) | HASH | LAST_TERM |
  *
- * Release 0.3 ignores these fields and sends none, so it is neither compared nor sent a HISTORY frame.
  * @hot
  */
 import { fromWords, highWord } from '../../base/bits.ts';

@@ -68,6 +68,7 @@ test('a node that skipped release 0.4 claims the latest kv version only once it 
       else rollout.onHandshake(1, announced);
       rollout.update();
       assert.equal(claims(), [4, 4]);
+      assert.ok(rollout.lacksKvVersion(1), 'the peer is told once its link is up');
       assert.is((await rolloutOf(settings)).announced.kvVersion, 4);
     } finally {
       rmSync(directory, { recursive: true });
