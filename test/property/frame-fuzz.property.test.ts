@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert';
 import { REASONS, type Reason } from '../../src/api/link-reasons.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
 import { BURST_DATA, BURST_HEADER_BYTES, BURST_NOTE, BurstHeaders } from '../../src/transport/channel/burst.ts';
-import { decodeHello, encodeHello, HELLO_BYTES, type Hello, LEVEL } from '../../src/transport/connection/hello.ts';
+import { decodeHello, encodeHello, HELLO_BYTES, type Hello } from '../../src/transport/connection/hello.ts';
 import { STREAM_CONTROL } from '../../src/transport/transport.ts';
 import { FuzzTarget, fuzzFrames } from '../faults/fuzz/frame-fuzz.ts';
 
@@ -48,7 +48,7 @@ test('mutated frames are rejected for many different reasons, and valid ones amo
   );
 });
 
-const hello = fc.record<Omit<Hello, 'wireVersion' | 'level'>>({
+const hello = fc.record<Omit<Hello, 'wireVersion'>>({
   clusterId: fc.integer({ min: 0, max: 2 ** 53 - 1 }),
   incarnation: fc.integer({ min: 0, max: 2 ** 53 - 1 }),
   bootCounter: fc.integer({ min: 0, max: 2 ** 53 - 1 }),
@@ -65,7 +65,7 @@ test('any hello round-trips, and is rejected if any byte changes', () => {
   fc.assert(
     fc.property(hello, fc.nat(HELLO_BYTES - 1), fc.integer({ min: 1, max: 255 }), (said, at, change) => {
       const bytes = encodeHello(said);
-      assert.equal(decodeHello(bytes), { ...said, wireVersion: 1, level: LEVEL });
+      assert.equal(decodeHello(bytes), { ...said, wireVersion: 1 });
       bytes[at] ^= change;
       assert.type(decodeHello(bytes), 'string');
     }),

@@ -88,21 +88,17 @@ test('any mix of calls in one job gives the same results with and without packs'
   assert.ok(packed > 10);
 });
 
-test('a batch takes one command per 256 puts at kv version 4, and one per put at version 3', async () => {
+test('a batch takes one command per 256 puts', async () => {
   const entries = Array.from({ length: 513 }, (_, i): [string, string] => [`${i}`, 'x']);
-  for (const [cluster, expected] of [
-    [new KvCluster().upgrade(), 3],
-    [new KvCluster(), 513],
-  ] as const) {
-    const store = kv(packing(cluster.process(), 65_536));
-    await store.clear('');
-    const { commands } = cluster;
-    assert.equal(
-      await store.putMany(entries),
-      entries.map((_, i) => i + 1),
-    );
-    assert.is(cluster.commands - commands, expected);
-  }
+  const cluster = new KvCluster();
+  const store = kv(packing(cluster.process(), 65_536));
+  await store.clear('');
+  const { commands } = cluster;
+  assert.equal(
+    await store.putMany(entries),
+    entries.map((_, i) => i + 1),
+  );
+  assert.is(cluster.commands - commands, 3);
 });
 
 test('every put of a pack whose reply is lost has an unknown outcome', async () => {
