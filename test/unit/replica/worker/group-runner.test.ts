@@ -275,6 +275,7 @@ function recovering() {
     applyChosen: () => 0,
     applier: { dueMs: Number.POSITIVE_INFINITY },
     canPropose: () => false,
+    divergence: { isInDoubt: false },
   };
   const sessions = new SessionTable();
   const host = new GroupRunner({
