@@ -1,15 +1,16 @@
 /**
  * Reads a page of the changes that concern a handle's watches. The shard tests each change against each range of a
- * query, so a query has few ranges. If the watches have more, it asks for one range that covers them all.
+ * query, so a query has few ranges. If the watches have more, it asks for wider ranges that cover them all. Sending
+ * every range instead would make each write to the shard cost as much as all the watches together.
  *
  * A remote client would then download other keys' values. It therefore reads only the keys first, and then the values
- * of those that it watches.
+ * of those that it watches. It also leaves out the gaps between its watches in which it has seen other keys change.
  */
-import type { ChangesAnswer } from '../../machine/kv/protocol/decode.ts';
+import type { ChangesAnswer, FilteredChange } from '../../machine/kv/protocol/decode.ts';
 import { CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { comparePlaces, type FeedCursor, follows } from './cursor.ts';
-import { type KeyRange, keyAfter } from './keyspace.ts';
+import { binaryText, type KeyRange, keyAfter } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import type { RangeIndex } from './range-index.ts';
 
@@ -19,46 +20,111 @@ const BOUND_BYTES_MAX = 2048;
 /** A stale read is safe, because a replica applies only chosen commands. A lagging one returns no new changes. */
 const READ_OPTIONS = { consistency: 'stale', timeout: 2000 } as const;
 
+export class OwnChanges {
+  readonly #calls: KvCalls;
+  readonly #route: string;
+  /** Changed keys that no watch wanted, the most recent first. Each stands for the gap around it. */
+  #otherKeys: Uint8Array[] = [];
+
+  constructor(calls: KvCalls, route: string) {
+    this.#calls = calls;
+    this.#route = route;
+  }
+
+  /** The page may also hold changes of keys that are not in `index`, and those may lack their values. */
+  async read(place: FeedCursor, index: RangeIndex<unknown>): Promise<ChangesAnswer> {
+    const { isRemote } = this.#calls;
+    let ranges = index.cover(isRemote ? RANGES_MAX.remote : RANGES_MAX.embedded);
+    if (!fitsQuery(ranges)) ranges = index.cover(1);
+    if (!isRemote || ranges.length === index.size) return this.#query(place, ranges);
+
+    const keys = await this.#query(place, this.#withoutBusyGaps(ranges[0], index), true);
+    const others = new Set(keys.changes.filter(({ key }) => !index.has(key)));
+    this.#otherKeys = [...[...others].map(({ key }) => key).reverse(), ...this.#otherKeys];
+    return this.#withValues(place, keys, others);
+  }
+
+  #query(place: FeedCursor, ranges: readonly KeyRange[], keysOnly = false): Promise<ChangesAnswer> {
+    return this.#calls.changes(this.#route, place, ranges, READ_OPTIONS, keysOnly);
+  }
+
+  /** Cuts as many gaps out of `all` as a query can describe, and forgets the other keys that were not needed for that. */
+  #withoutBusyGaps(all: KeyRange, index: RangeIndex<unknown>): KeyRange[] {
+    const gaps = new Map<string, KeyRange & { key: Uint8Array }>();
+    let bytes = bytesOf([all]);
+    for (const key of this.#otherKeys) {
+      if (gaps.size === RANGES_MAX.remote - 1) break;
+      const gap = index.gapAt(key);
+      if (gap === undefined || gaps.has(binaryText(gap.from)) || bytes + bytesOf([gap]) > BOUND_BYTES_MAX) continue;
+      bytes += bytesOf([gap]);
+      gaps.set(binaryText(gap.from), { ...gap, key });
+    }
+    // The copies release the replies that the keys are part of.
+    this.#otherKeys = [...gaps.values()].map(({ key }) => Uint8Array.from(key));
+    const sorted = [...gaps.values()].sort((a, b) => Buffer.compare(a.from, b.from));
+    return [...sorted, undefined].map((gap, at) => ({ from: sorted[at - 1]?.to ?? all.from, to: gap?.from ?? all.to }));
+  }
+
+  /** Adds the values of the watched keys to a page. The page ends earlier if one of the queries for them does. */
+  async #withValues(place: FeedCursor, keys: ChangesAnswer, others: Set<FilteredChange>): Promise<ChangesAnswer> {
+    let { next } = keys;
+    let missing = keys.changes.filter((change) => change.kind === CHANGE_PUT && !others.has(change));
+    const values = new Map<string, Uint8Array>();
+    // The first query goes alone. If its values fill a page, the replies to the others would be discarded.
+    for (let isFirst = true; missing.length > 0; isFirst = false) {
+      const queries = splitIntoQueries(rangesAround(missing, others));
+      const sent = isFirst ? queries.filter((ranges) => ranges.some((one) => contains(one, missing[0].key))) : queries;
+      for (const page of await Promise.all(sent.map((ranges) => this.#query(place, ranges)))) {
+        if (page.status !== KV_OK) return page;
+        if (comparePlaces(page.next, next) < 0) next = page.next;
+        for (const change of page.changes) values.set(idOf(change), change.value);
+      }
+      missing = missing.filter((change) => !follows(change, next) && !values.has(idOf(change)));
+      // Only a replica with another history can lack a change before the end of its page.
+      if (!isFirst && missing.length > 0) return { ...keys, changes: [], next: place, hasMore: true };
+    }
+    const changes = keys.changes
+      .filter((change) => !follows(change, next))
+      .map((change) => ({ ...change, value: values.get(idOf(change)) ?? change.value }));
+    return { ...keys, changes, next, hasMore: keys.hasMore || next !== keys.next };
+  }
+}
+
+const idOf = ({ revision, index }: FilteredChange): string => `${revision}.${index}`;
+
+const contains = ({ from, to }: KeyRange, key: Uint8Array): boolean =>
+  Buffer.compare(from, key) <= 0 && Buffer.compare(key, to) < 0;
+
 const bytesOf = (ranges: readonly KeyRange[]): number =>
   ranges.reduce((sum, { from, to }) => sum + from.length + to.length, 0);
 
-/** The page may also hold changes of keys that are not in `index`, and those may lack their values. */
-export async function readOwnChanges(
-  calls: KvCalls,
-  route: string,
-  place: FeedCursor,
-  index: RangeIndex<unknown>,
-): Promise<ChangesAnswer> {
-  const read = (ranges: readonly KeyRange[], keysOnly = false) =>
-    calls.changes(route, place, ranges, READ_OPTIONS, keysOnly);
-  let ranges = index.cover(calls.isRemote ? RANGES_MAX.remote : RANGES_MAX.embedded);
-  if (bytesOf(ranges) > BOUND_BYTES_MAX) ranges = index.cover(1);
-  if (!calls.isRemote || ranges.length === index.size) return read(ranges);
+const fitsQuery = (ranges: readonly KeyRange[]): boolean =>
+  ranges.length <= RANGES_MAX.remote && bytesOf(ranges) <= BOUND_BYTES_MAX;
 
-  const keys = await read(ranges, true);
-  const changes = keys.changes.map(({ key, kind }) => ({ key, kind, isOwn: index.has(key) }));
-  if (!changes.some(({ kind, isOwn }) => isOwn && kind === CHANGE_PUT)) return keys;
-  const values = await read(rangesOfOwn(changes));
-  if (values.status !== KV_OK) return values;
-  // The second query knows nothing of other watched keys that changed after the first page, so it must end there too.
-  if (comparePlaces(values.next, keys.next) < 0) return { ...values, revision: keys.revision, hasMore: true };
-  return { ...keys, changes: values.changes.filter((change) => !follows(change, keys.next)) };
+/** Returns a range for each key of `own`. If one query cannot hold those, it joins all that no other key separates. */
+function rangesAround(own: readonly FilteredChange[], others: Set<FilteredChange>): KeyRange[] {
+  const single: KeyRange[] = [];
+  const joined: KeyRange[] = [];
+  let previous: FilteredChange | undefined;
+  for (const change of [...own, ...others].sort((a, b) => Buffer.compare(a.key, b.key))) {
+    const isRepeated = previous !== undefined && Buffer.compare(previous.key, change.key) === 0;
+    if (!isRepeated && !others.has(change)) {
+      const range = { from: change.key, to: keyAfter(change.key) };
+      const adjacent = previous === undefined || others.has(previous) ? undefined : joined.pop();
+      single.push(range);
+      joined.push({ from: (adjacent ?? range).from, to: range.to });
+    }
+    previous = change;
+  }
+  return fitsQuery(single) ? single : joined;
 }
 
-/** Returns ranges around the own keys. If too many are needed, they include the shortest stretches of other keys. */
-function rangesOfOwn(changes: { key: Uint8Array; isOwn: boolean }[]): KeyRange[] {
-  const sorted = changes.sort((a, b) => Buffer.compare(a.key, b.key));
-  const own = sorted.flatMap(({ isOwn }, at) => (isOwn ? [at] : []));
-  const gaps = own
-    .map((at, i) => ({ i, length: i === 0 ? 0 : at - own[i - 1] - 1 }))
-    .filter(({ length }) => length > 0)
-    .sort((a, b) => b.length - a.length);
-  for (let count = RANGES_MAX.remote; ; count >>= 1) {
-    const starts = [0, ...gaps.slice(0, count - 1).map(({ i }) => i)].sort((a, b) => a - b);
-    const ranges = starts.map((start, i) => ({
-      from: sorted[own[start]].key,
-      to: keyAfter(sorted[own[(starts[i + 1] ?? own.length) - 1]].key),
-    }));
-    if (count === 1 || bytesOf(ranges) <= BOUND_BYTES_MAX) return ranges;
+function splitIntoQueries(ranges: readonly KeyRange[]): KeyRange[][] {
+  const queries: KeyRange[][] = [];
+  for (const range of ranges) {
+    const last = queries.at(-1);
+    if (last !== undefined && fitsQuery([...last, range])) last.push(range);
+    else queries.push([range]);
   }
+  return queries;
 }

@@ -93,6 +93,20 @@ export class RangeIndex<Value> {
     return isFound;
   }
 
+  /** Returns the stretch between two indexed ranges that contains `key`, or undefined if there is none. */
+  gapAt(key: Uint8Array): KeyRange | undefined {
+    const text = binaryText(key);
+    let below: IndexedRange | undefined;
+    let above: IndexedRange | undefined;
+    for (let node = this.#root; node !== undefined; node = text < node.range.low ? node.left : node.right) {
+      if (text < node.range.low) above = node.range;
+      else
+        for (const range of [node.range, node.left?.highest])
+          if (range !== undefined && range.high > (below?.high ?? '')) below = range;
+    }
+    return below && above && below.high <= text ? { from: below.to, to: above.from } : undefined;
+  }
+
   /** Returns at most `countMax` ranges that together cover all indexed ones. */
   cover(countMax: number): KeyRange[] {
     let first = this.#root;

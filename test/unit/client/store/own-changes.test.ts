@@ -6,16 +6,18 @@ import type { FeedCursor } from '../../../../src/client/store/cursor.ts';
 import { textKeys } from '../../../../src/client/store/keyspace.ts';
 import { type ByteHost, KvCalls } from '../../../../src/client/store/kv-calls.ts';
 import { kv } from '../../../../src/client/store/open.ts';
-import { readOwnChanges } from '../../../../src/client/store/own-changes.ts';
+import { OwnChanges } from '../../../../src/client/store/own-changes.ts';
 import { indexedRange, RangeIndex } from '../../../../src/client/store/range-index.ts';
+import { PAGE_HEADER_BYTES } from '../../../../src/machine/kv/protocol/layout.ts';
 import { effort } from '../../../support/effort.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 
 /** A client that watches `keys`. `beforeRead` runs before each of its queries. */
 function watching(cluster: KvCluster, keys: string[], beforeRead: () => unknown = () => {}) {
   const index = new RangeIndex<string>();
-  for (const key of keys) index.add(indexedRange(textKeys('').ranges({ key })[0]), key);
-  const seen = { bytes: 0, changes: [] as string[] };
+  const watch = (key: string) => index.add(indexedRange(textKeys('').ranges({ key })[0]), key);
+  for (const key of keys) watch(key);
+  const seen = { bytes: 0, queries: 0, changes: [] as string[] };
   const host: ByteHost = {
     routing: cluster.routing,
     propose: async (key, command) => cluster.apply(key, command),
@@ -24,21 +26,23 @@ function watching(cluster: KvCluster, keys: string[], beforeRead: () => unknown 
       await beforeRead();
       const reply = cluster.query(key, query);
       seen.bytes += reply.length;
+      seen.queries += 1;
       return reply;
     },
     moved: async () => {},
   };
   let place: FeedCursor = { after: 0, skip: 0 };
+  const own = new OwnChanges(KvCalls.of(host), 'any');
   const readAll = async () => {
     for (let hasMore = true; hasMore; ) {
-      const page = await readOwnChanges(KvCalls.of(host), 'any', place, index);
+      const page = await own.read(place, index);
       for (const { key, value } of page.changes)
         index.find(key, (name) => seen.changes.push(`${name}=${Buffer.from(value)}`));
       ({ next: place, hasMore } = page);
     }
     return seen;
   };
-  return { readAll };
+  return { readAll, watch };
 }
 
 const evenKeys = (count: number): string[] => Array.from({ length: count }, (_, i) => `k${2 * i}`);
@@ -60,6 +64,43 @@ for (const count of [17, 1000])
     );
     assert.ok(bytes < 10_000, `${bytes}`);
   });
+
+test('hundreds of watched keys that change at once bring no values of their neighbors', async () => {
+  const cluster = new KvCluster();
+  const store = kv(cluster.process());
+  for (let i = 0; i < 600; i++) await store.put(`k${i}`, i % 2 === 0 ? 'own' : 'x'.repeat(5000));
+  const { bytes, changes } = await watching(cluster, evenKeys(300)).readAll();
+  assert.equal(
+    changes,
+    evenKeys(300).map((key) => `${key}=own`),
+  );
+  assert.ok(bytes < 40_000, `${bytes}`);
+});
+
+test('10,000 watches download the names of other busy keys only once, and need one query', async () => {
+  const cluster = new KvCluster();
+  const store = kv(cluster.process());
+  const client = watching(cluster, evenKeys(10_000));
+  const writeOthers = async (round: number): Promise<void> => {
+    for (let i = 0; i < 500; i++) await store.put(`k${2 * (i % 50) + 1}/${round}/${i}`, '');
+  };
+  await writeOthers(0);
+  const { bytes, queries } = await client.readAll();
+  await writeOthers(1);
+  const after = await client.readAll();
+  assert.equal([after.bytes - bytes, after.queries - queries], [PAGE_HEADER_BYTES, 1]);
+});
+
+test('a key that had no watch is delivered once it has one', async () => {
+  const cluster = new KvCluster();
+  const store = kv(cluster.process());
+  const client = watching(cluster, evenKeys(100));
+  await store.put('k11', 'unwatched');
+  await client.readAll();
+  client.watch('k11');
+  await store.put('k11', 'own');
+  assert.equal((await client.readAll()).changes, ['k11=own']);
+});
 
 test('a key of the greatest length is found among many watches', async () => {
   const cluster = new KvCluster();
