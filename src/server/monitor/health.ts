@@ -134,9 +134,11 @@ function majorityOf(nodes: readonly MemberOverview[]): number {
   return Math.floor(nodes.filter(({ isNonVoting }) => isNonVoting !== true).length / 2) + 1;
 }
 
-function withoutQuorum({ kind }: HealthInput, missing: number): string {
+function withoutQuorum({ kind, nodes }: HealthInput, missing: number): string {
+  const isFull = nodes.some(({ state, log }) => state !== 'down' && log === 'full');
+  const advice = isFull ? ' Follow "A disk is full" in recovery.md.' : '';
   const more = missing === 1 ? `one more ${kind} is` : `${missing} more ${kind}s are`;
-  return `Writes are blocked until ${more} available. Stale reads still work, and no acknowledged write is lost.`;
+  return `Writes are blocked until ${more} available. Stale reads still work, and no acknowledged write is lost.${advice}`;
 }
 
 /** Says how many members may fail. Operators act on that promise, so it counts only voters about which there is no doubt. */

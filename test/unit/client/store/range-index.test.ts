@@ -25,6 +25,14 @@ test('after any additions and deletions, it finds exactly the ranges of a key, a
         found.sort((a, b) => a - b),
         expected,
       );
+      const gap = index.gapAt(one);
+      if (gap !== undefined) {
+        assert.ok(contains(gap, one));
+        assert.not(
+          keys.some((other) => contains(gap, other) && index.has(other)),
+          'a gap holds no indexed key',
+        );
+      }
       for (const countMax of [1, 16]) {
         const cover = index.cover(countMax);
         assert.ok(cover.length <= countMax && (found.length === 0 || cover.some((range) => contains(range, one))));

@@ -183,6 +183,7 @@ test('the headline names every fork, stopped or diverged replica and full disk, 
 test('full disks and stopped shards on a majority are not called serving', () => {
   const titleOf = (fault: Partial<MemberOverview>) => assessHealth(cluster({}, fault, fault)).title;
   assert.is(titleOf({ log: 'full' }), 'Not serving, node 1 and node 2 have full disks');
+  assert.match(assessHealth(cluster({}, { log: 'full' }, { log: 'full' })).text, /"A disk is full" in recovery.md/);
   assert.is(titleOf({ fault: 'stopped' }), 'Not serving every shard, node 1 and node 2 have a stopped shard');
   assert.match(titleOf({ mismatch: 'history' }), /^Writes may be blocked, /);
 });
