@@ -44,8 +44,9 @@ export class CheckpointWriter {
   /** Appends the checkpoints that are due. */
   write(clockMs: Float64Array): void {
     const { appliedWatermark, applier } = this.#driver;
-    if (clockMs[0] < this.#dueMs[0] || applier.isRestoring) return;
     const { scanner } = applier;
+    // A hash does not wait, because it may stop this replica. Only its checkpoint shows that a rollback has repaired it.
+    if ((clockMs[0] < this.#dueMs[0] && scanner?.unlogged === undefined) || applier.isRestoring) return;
     if (applier.isComparable) scanner?.hashIfCheap(appliedWatermark, clockMs);
     if (scanner?.unlogged !== undefined) {
       this.#append(scanner.unlogged.watermark, (scanner.unlogged.hash >>> 0) + 1, clockMs);
