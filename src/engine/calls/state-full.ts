@@ -10,7 +10,9 @@ import { BY_ADDRESS_SPACE, type MemoryGauge } from '../../platform/memory/memory
 
 export const REMEDY = 'Delete data, or give every member more memory (memoryBytesMax).';
 /** `count` and `clear` do not see these records, so a store that they fill seems empty. */
-const IDS = 'The ids of idempotent writes and of finished jobs take memory too, until their idsKeptMs has passed.';
+const IDS =
+  "The ids of idempotent writes, of a machine's commands and of finished jobs take memory too, until their idsKeptMs " +
+  'has passed. Deleting data does not free them.';
 
 /**
  * Returns a function that tells whether a command may grow the counted state. `definition` belongs to a `defineMachine`
@@ -40,7 +42,7 @@ export function describeUse(gauge: MemoryGauge): string {
 
 /** Words the warning for a store in which some shard rejects commands. */
 export function describeFull(gauge: MemoryGauge): string {
-  if (gauge.isFull) return `${describeUse(gauge)} Commands that may grow the state are rejected. ${REMEDY}`;
+  if (gauge.isFull) return `${describeUse(gauge)} Commands that may grow the state are rejected. ${REMEDY} ${IDS}`;
   const rejecting = `${describeUse(gauge)} Some shards reject commands that may grow the state`;
   return gauge.isSpent
     ? `${rejecting}, because the memory of deleted keys stays with their shards. Restart every member to return it.`
