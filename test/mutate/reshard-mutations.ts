@@ -99,6 +99,13 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
     'resharding: the new shards need every member at their first start',
     SIM,
   ),
+  m(
+    RULES,
+    "reshard.step !== 'committed'",
+    "reshard.step === 'asking'",
+    'resharding: a node with enough logs stays away after a restart',
+    SIM,
+  ),
   m(NODE, 'finishGeneration(directory);', '', 'resharding: an interrupted switch is not completed', SIM),
   m(NODE, '!this.#isRefusedByPeer', 'false', 'resharding: a refusal does not reach the other members', SIM),
 ];

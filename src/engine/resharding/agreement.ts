@@ -46,6 +46,11 @@ export function asksAlike(about: AboutCluster | undefined, own: ReshardReport): 
   return report?.shards === own.shards && report.machine === own.machine && report.refusal === undefined;
 }
 
+/** True if the member will wait for the others to ask for `shards`, now or once its present attempt has failed. */
+export function isPursuing({ reshard }: AboutCluster, shards: number): boolean {
+  return reshard?.shards === shards && reshard.step !== 'withdrawn' && reshard.step !== 'committed';
+}
+
 /** Rule R3. `nonces` has an entry for every member. The result is a valid cluster id. */
 export function attemptName(clusterId: number, nonces: string, cut: readonly Slot[]): number {
   const digest = createHash('sha256').update(`${clusterId} ${nonces} ${cut}`).digest();

@@ -10,7 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { machineLabel } from '../../api/machine-identity.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
-import type { NodeConfig } from '../../config/index.ts';
+import type { Member, NodeConfig } from '../../config/index.ts';
 import { storedShards } from '../../config/validate.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { collectGarbage } from '../../platform/memory/gc-pressure.ts';
@@ -35,7 +35,16 @@ import { type MachineDeployment, prepareMachine } from '../machine-deployment.ts
 import { type AboutCluster, type ReshardReport, succeeds } from '../membership/description.ts';
 import { findCluster } from '../membership/join.ts';
 import { workersAsked } from '../workers/topology.ts';
-import { type Answer, asksAlike, attemptName, judgeBuilds, judgePrepared, laggards, noncesOf } from './agreement.ts';
+import {
+  type Answer,
+  asksAlike,
+  attemptName,
+  isPursuing,
+  judgeBuilds,
+  judgePrepared,
+  laggards,
+  noncesOf,
+} from './agreement.ts';
 import { type ImageOwner, loadImageOwner } from './keyed-machine.ts';
 import { MemberExchange } from './member-exchange.ts';
 import { buildGeneration, OldSnapshot } from './next-generation.ts';
@@ -108,21 +117,24 @@ function isDue(config: DurableConfig): boolean {
 async function countToLeave(config: DurableConfig, material: TlsCertificates | undefined): Promise<number | undefined> {
   if (!config.reshard) return undefined;
   const { directory, cluster, members, shards } = config;
-  const isWanted = (about: AboutCluster | undefined): boolean =>
-    about?.reshard?.step === 'asking' && about.reshard.shards === shards;
+  const isAwaited = async (clusterId: number, present: readonly Member[]): Promise<boolean> => {
+    const answers = await new MemberExchange(config, material).poll(clusterId, present);
+    return answers.some(({ about }) => about?.clusterId === clusterId && isPursuing(about, shards));
+  };
   const stored = readNodeFile(directory);
   if (stored !== undefined) {
     if (isDue(config)) return stored.shards;
-    const { clusterId } = stored;
-    const answers = await new MemberExchange(config, material).poll(clusterId, stored.members?.members ?? members);
-    return answers.some(({ about }) => about?.clusterId === clusterId && isWanted(about)) ? shards : undefined;
+    return (await isAwaited(stored.clusterId, stored.members?.members ?? members)) ? shards : undefined;
   }
   const ids = members.map(({ id }) => id);
   const unstarted = storedShards(directory) ?? readReplica(directory, cluster, ids)?.shards;
   if (unstarted !== undefined) return unstarted === shards ? undefined : unstarted;
   // A member that has lost its disk rejoins with the cluster's present count.
   const found = config.join ? undefined : await findCluster(config, material);
-  return found !== undefined && (found.shards !== shards || isWanted(found)) ? found.shards : undefined;
+  if (found === undefined) return undefined;
+  const isNeeded =
+    found.shards !== shards || isPursuing(found, shards) || (await isAwaited(found.clusterId, found.set.members));
+  return isNeeded ? found.shards : undefined;
 }
 
 /** This node's part in one attempt. */

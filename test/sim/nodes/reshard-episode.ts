@@ -84,15 +84,34 @@ class Resharding {
     this.#copies.push(this.#fragile.copy());
     await this.#restartWith(members, this.#request);
     for (let faults = prng.pick([0, 1, 1, 1, 2, 3]); faults > 0 && !this.#isDone; faults--) await this.#strike();
-    await operator.until('all members are resharded', async () => {
-      await this.#repair();
-      return this.#isDone;
-    });
+    await this.#finish();
     around.settings.shards = this.#request.shards as number;
     operator.copies = [];
     // The request may stay in the settings, and then does nothing.
     for (const host of members) this.#set(host, prng.chance(0.5) ? { reshard: true } : {});
     await operator.ready();
+  }
+
+  /** A replaced directory already has enough logs. If its node has opened unaware of the others, it is restarted. */
+  async #finish(): Promise<void> {
+    const operator = this.#operator;
+    const fragile = this.#fragile;
+    let isAwaited = false;
+    if (this.#isDamaged && this.#request.shards === this.#from)
+      for (const host of operator.members)
+        host.onLog = (text) => {
+          isAwaited ||= text.includes(`node ${fragile.id} runs without the request`);
+        };
+    await operator.until('all members are resharded', async () => {
+      if (isAwaited && fragile.node !== undefined) {
+        operator.count('restart of a member with enough logs');
+        await operator.stop([fragile]);
+      }
+      isAwaited = false;
+      await this.#repair();
+      return this.#isDone;
+    });
+    for (const host of operator.members) host.onLog = undefined;
   }
 
   get #isDone(): boolean {

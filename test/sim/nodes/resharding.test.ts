@@ -203,6 +203,22 @@ scripted('a node whose directory fits its settings takes part when another adds 
   );
 });
 
+for (const fault of ['is killed', 'loses its disk'])
+  scripted(`a node that needs no further log takes part again after it ${fault} during the build`, async (operator) => {
+    const [first, second, third] = await operator.bootstrap([1, 2, 3]);
+    await operator.stop(operator.members);
+    const request = { workers: 2, reshard: true };
+    start(operator, second, request);
+    await logs(operator, start(operator, first, request), /node 3 does not answer/);
+    start(operator, third, { reshard: true });
+    onStep(third, 'write', () => third.kill());
+    await operator.until('the node is killed', () => third.process === undefined);
+    if (fault === 'loses its disk') third.wipe();
+    third.start({ members: [1, 2, 3], lostReplicas: 'rejoin', reshard: true });
+    await expectCount(operator, 2);
+    assert.is(first.node?.status().workers.length, 2);
+  });
+
 scripted('prepared members wait for one that may have committed, even without the request', async (operator) => {
   const [first, second, third] = await commitAtOne(operator);
   third.wipe();
