@@ -73,10 +73,7 @@ export const ERROR_CODES = {
   ERR_SYNOD_DURABILITY: FINAL,
   /** The shard found no leader or no quorum before the deadline. */
   ERR_SYNOD_NO_LEADER: RETRYABLE,
-  /**
-   * The call needs every node to run this version of Synod, but some node runs an older version or has not connected
-   * yet. Nothing was done.
-   */
+  /** The call needs a version of the machine or of Synod that some node does not run yet. Nothing was done. */
   ERR_SYNOD_UPGRADING: RETRYABLE,
   /** A forced recovery was refused because a majority of the members is still running. */
   ERR_SYNOD_QUORUM: FINAL,
