@@ -1,4 +1,5 @@
 /** Chooses the number of worker threads per replica for `workers: 'auto'`. */
+import { addressSpaceLimit } from '../platform/address-space.ts';
 import { workersWithin } from './memory-budget.ts';
 
 export const WORKERS_MAX = 64;
@@ -31,7 +32,10 @@ export interface WorkerDemand {
  * An existing directory gets one worker per WAL if the cores allow it, because a worker with several WALs syncs them
  * one after another. It never gets more, so a larger host alone does not make `reshard: true` move any data.
  */
-export function autoWorkers({ machine, shards, replicas, logs, cores, budgetBytes }: WorkerDemand): number {
+export function autoWorkers(demand: WorkerDemand, addressBytes = addressSpaceLimit()): number {
+  const { machine, shards, replicas, logs, cores, budgetBytes } = demand;
+  // Each worker reserves address space for every replica, so under `ulimit -v` more of them could make opening fail.
+  if (replicas !== undefined && Number.isFinite(addressBytes)) return 1;
   // The replicas of a cluster share the cores, and leave one to the application.
   const usable = replicas === undefined ? cores : Math.floor((cores - 1) / replicas);
   const most = Math.max(1, Math.min(usable, shards, WORKERS_MAX));

@@ -7,10 +7,10 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { usableCores } from '../platform/cores.ts';
 import { type Address, formatMember, isLoopback, isUnspecified, type Member } from './addresses.ts';
 import { autoWorkers } from './auto-workers.ts';
 import { defaultLimit, laneBytesFor } from './command-limit.ts';
-import { usableCores } from './cores.ts';
 import { budgetBytes } from './memory-budget.ts';
 import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
 import { type Setting, settingsOf } from './settings.ts';

@@ -14,9 +14,9 @@ const LAYER_3 = ['storage/', 'transport/', 'machine/'];
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'base/': [],
   'api/': [],
-  'config/': [],
   'paxos/': [],
   'platform/': [],
+  'config/': ['platform/cores.ts', 'platform/address-space.ts'],
   'storage/': ['platform/', 'paxos/message.ts', 'paxos/ballot.ts', 'paxos/member-set.ts'],
   'transport/': ['api/', 'platform/', 'paxos/message.ts'],
   'machine/': ['api/', 'platform/'],

@@ -7,8 +7,8 @@
 import { join } from 'node:path';
 import { GROUPS_MAX, PAYLOAD_BYTES_SMALL, SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
 import { WORKERS_MAX } from '../../config/auto-workers.ts';
-import { usableCores } from '../../config/cores.ts';
 import { budgetBytes, workersWithin } from '../../config/memory-budget.ts';
+import { usableCores } from '../../platform/cores.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import {

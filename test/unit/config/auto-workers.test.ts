@@ -37,6 +37,10 @@ test('a small memory budget is not spent on threads', () => {
   assert.equal([0.25, 2, 8, 32].map(within), [1, 1, 4, 16]);
 });
 
+test('a cluster whose address space is limited keeps one worker per replica', () => {
+  assert.is(autoWorkers(CLUSTER, 2 ** 34), 1);
+});
+
 test('the result is a valid value of the setting on any host', () => {
   assert.is(autoWorkers({ ...NODE, shards: 1024, cores: 256 }), 64);
 });

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
-import { usableCores } from '../../../src/config/cores.ts';
 import { layerOfObject, type Resolved, resolveSettings } from '../../../src/config/resolve.ts';
 import type { ClusterOptions, NodeOptions } from '../../../src/config/types.ts';
 import {
@@ -17,6 +16,7 @@ import {
   validateNodeOptions,
   validateOptions,
 } from '../../../src/config/validate.ts';
+import { usableCores } from '../../../src/platform/cores.ts';
 
 const test = suite('config/validate');
 

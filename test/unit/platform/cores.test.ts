@@ -1,8 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { usableCores } from '../../../src/config/cores.ts';
+import { usableCores } from '../../../src/platform/cores.ts';
 
-const test = suite('config/cores');
+const test = suite('platform/cores');
 
 function coresWith(membership: string, files: Record<string, string>): number {
   return usableCores(64, (path) =>
