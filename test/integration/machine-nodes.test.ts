@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert';
 import { openClient } from '../../src/client/index.ts';
 import { kv, type Machine, type NodeOptions, openNode } from '../../src/index.ts';
 import { readInfo } from '../../src/machine/kv/protocol/decode.ts';
-import { encodeInfo, encodeUpgrade } from '../../src/machine/kv/protocol/encode.ts';
+import { encodeInfo } from '../../src/machine/kv/protocol/encode.ts';
 import { codeOf } from '../support/code-of.ts';
 import { effort } from '../support/effort.ts';
 import { freePorts } from '../support/node-process.ts';
@@ -130,39 +130,12 @@ for (const kind of ['store-backed', 'raw']) {
   });
 }
 
-more('the leader raises a kv upgrade to version 4, also after a restart with a member down', async () => {
+more('the store uses kv version 4, also after a restart with a member down', async () => {
   await startAll('kv');
   await Promise.all(nodes.map((node) => node.close()));
   await Promise.all([0, 1].map((i) => start(i, 'kv')));
-  await nodes[0].propose('k', encodeUpgrade(3));
+  await kv(nodes[0]).put('k', 'v');
   assert.is(readInfo((await nodes[1].read('k', encodeInfo())) as Uint8Array).version, 4);
-});
-
-more('the leader lowers a kv upgrade that a lane sends before every member has announced the version', async () => {
-  await startAll('kv');
-  await Promise.all(nodes.map((node) => node.close()));
-  // The previous release leaves this file.
-  for (const i of [0, 1, 2]) writeFileSync(join(root, `${i}`, 'machine.json'), '{"kind":"kv","version":0}');
-  await Promise.all([0, 1].map((i) => start(i, 'kv')));
-  const upgradeByLane = async (i: number): Promise<number> => {
-    const lane = nodes[i].lane('k');
-    const command = encodeUpgrade(4);
-    let offset = -1;
-    await until(() => {
-      offset = lane.claim(command.length);
-      return offset >= 0;
-    });
-    lane.memory.set(command, offset);
-    lane.publish();
-    await until(() => lane.poll(() => {}, 1) > 0);
-    lane.close();
-    return readInfo((await nodes[i].read('k', encodeInfo())) as Uint8Array).version;
-  };
-  await kv(nodes[0]).increment('visits');
-  assert.is(await codeOf(nodes[0].propose('k', encodeUpgrade(4))), 'ERR_SYNOD_UPGRADING');
-  for (const i of [0, 1]) assert.is(await upgradeByLane(i), 3);
-  await start(2, 'kv');
-  await until(async () => (await upgradeByLane(0)) === 4);
 });
 
 test('the endpoint applies the command schema once, for typed clients, sessions and plain JSON', async () => {

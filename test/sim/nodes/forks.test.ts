@@ -56,8 +56,12 @@ function write(operator: Operator, host: Host, value: string): Promise<void> {
 
 async function expectValue(operator: Operator, hosts: readonly Host[], value: string): Promise<void> {
   for (const host of hosts) {
-    await operator.until(`node ${host.id} answers`, async () => !/^(ERR_|down)/.test(await read(host)));
-    assert.is(await read(host), value);
+    let answer = '';
+    await operator.until(`node ${host.id} answers`, async () => {
+      answer = await read(host);
+      return !/^(ERR_|down)/.test(answer);
+    });
+    assert.is(answer, value);
   }
 }
 
@@ -359,6 +363,8 @@ scripted(
     await write(operator, voter, 'second');
     await operator.around.world.sleep(1000);
     await close(voter);
+    // The standbys now have different histories, which they may notice and report.
+    for (const standby of [behind, ahead]) standby.isFaulty = true;
     start(voter, ahead);
     await operator.until('the voter has stopped', () => isExcluded(voter));
     assert.match(await read(voter), /^ERR_/);
