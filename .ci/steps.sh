@@ -51,7 +51,7 @@ install_packages() {
 
 # prepare NAME…: installs a compiler, the programs that the tests use, the named packages, and the dependencies.
 prepare() {
-  local packages=(libfabric1 chromium redis-server redis-tools prometheus nginx-light "$@")
+  local packages=(libfabric1 redis-server redis-tools prometheus nginx-light "$@")
   has_compiler || packages+=(g++)
   step "Node.js" node --version || finish
   step "system packages" install_packages "${packages[@]}"

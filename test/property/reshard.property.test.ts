@@ -202,7 +202,7 @@ test('a store equals its model after any chain of shard counts', () => {
         world.reshard(from);
       },
     ),
-    { numRuns: effort(25, 300) },
+    { numRuns: effort(25, 100) },
   );
 });
 

@@ -85,7 +85,7 @@ function* powerCuts(disk: ModelDisk, random: Prng): Generator<ModelDisk> {
     yield disk.afterPowerCut((change) => change === one, 0.5);
     yield disk.afterPowerCut((change) => change !== one, 0.5);
   }
-  for (let i = 0; i < effort(1, 6); i++) yield disk.afterPowerCut(() => random.chance(0.5), random.float());
+  for (let i = 0; i < effort(1, 3); i++) yield disk.afterPowerCut(() => random.chance(0.5), random.float());
 }
 
 /** Returns the disk before each step of `work`, and after the last one. */

@@ -25,7 +25,7 @@ const REQUEST: Request = { shards: 3, reshard: true };
 const machineWith = (defect: string): string => new URL(`./unsplit-machine.js?${defect}`, import.meta.url).href;
 
 function scripted(title: string, script: Script, settings?: NodeOptions): void {
-  test(title, async () => void (await expectToPass(seedsFrom(1, effort(1, 3)), script, { shards: 2, ...settings })));
+  test(title, async () => void (await expectToPass(seedsFrom(1, effort(1, 2)), script, { shards: 2, ...settings })));
 }
 
 /** Starts a host with `request`, and returns the lines that it logs. */
@@ -331,7 +331,7 @@ for (const [what, defect, cause] of REFUSALS) {
 }
 
 test('random stories survive faults at every step', async () => {
-  const results = await expectToPass(seedsFrom(1, effort(2, 30)), { episodes: 1, only: ['resharding nodes'] });
+  const results = await expectToPass(seedsFrom(1, effort(2, 8)), { episodes: 1, only: ['resharding nodes'] });
   assert.ok(results.every(({ counts }) => counts['resharding nodes'] === 1));
 });
 

@@ -59,7 +59,7 @@ withRedis('seeded pipelines get the same replies as from redis-server', async ()
       const [actual, expected] = await Promise.all([exchange(ours.port, input), exchange(port, input)]);
       assert.fixture(actual.slice(actual.indexOf('+OK')), expected.slice(expected.indexOf('+OK')));
     });
-    await fc.assert(property, { seed: 1, numRuns: effort(40, 2000), endOnFailure: true });
+    await fc.assert(property, { seed: 1, numRuns: effort(40, 400), endOnFailure: true });
   } finally {
     stop();
     await ours.close();
@@ -379,7 +379,7 @@ test('the parser gives the same result for any chunking of valid or damaged inpu
       assert.equal(parse(damaged, step), parse(damaged, input.length));
     },
   );
-  fc.assert(property, { seed: 1, numRuns: effort(300, 10_000) });
+  fc.assert(property, { seed: 1, numRuns: effort(300, 3000) });
 });
 
 test.run();

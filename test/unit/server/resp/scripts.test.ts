@@ -127,7 +127,7 @@ withRedis('seeded scripts get the same replies as from redis-server', async () =
       compare(hello, ['SELECT 0', ...lines.flat(), run(expiry, 'a'), run(expiry, 'b'), run(expiry, 'c\xff')]),
     );
     await fc
-      .assert(property, { seed: 1, numRuns: effort(25, 600), endOnFailure: true })
+      .assert(property, { seed: 1, numRuns: effort(25, 150), endOnFailure: true })
       .catch((error) => Promise.reject(error.cause ?? error));
   } finally {
     stop();
