@@ -27,9 +27,9 @@ const [OPEN_SECONDS, WARM_UP_TIMES, PEER_START_SECONDS] = [2, 3, 0.8];
 
 /** Anything that takes a turn in each round. */
 interface Contender {
-  /** If it is undefined, the contender cannot run or has failed for good. */
+  /** If it is undefined, the contender cannot run or has failed permanently. */
   round: Round | undefined;
-  /** A peer starts anew in each round, and so continues after a failure. */
+  /** A peer restarts in each round, and so continues after a failure. */
   isPeer?: boolean;
   /** The result of each round. A failed round leaves a hole. */
   readings: (Reading | undefined)[];

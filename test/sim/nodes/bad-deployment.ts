@@ -136,7 +136,7 @@ async function expectContainment(stage: Stage, victim: Host, others: readonly Ho
   await operator.stop(restarted);
   await operator.start(restarted.slice(1));
   if (!(await open(operator, victim))) around.world.fail(`node ${victim.id} cannot replay its own log`);
-  // A peer's snapshot may replace the wrong state, after which the changed code diverges anew.
+  // A peer's snapshot may replace the wrong state, after which the changed code diverges again.
   await workloads.paused(async () => {
     await operator.ready(others);
     await diverge(stage, victim, others);
