@@ -45,7 +45,7 @@ for (const durability of canMount ? ['buffered', 'fs'] : []) {
 
   test(`${durability}: a disk that the log has filled is freed, and default settings then never fill it`, () => {
     const root = mkdtempSync(join(tmpdir(), 'synod-small-disk-'));
-    const script = 'mount -t tmpfs -o size=250m tmpfs "$1" && exec "$2" "$3" "$1" "$4"';
+    const script = 'mount -t tmpfs -o size=400m tmpfs "$1" && exec "$2" "$3" "$1" "$4"';
     const args = [...NAMESPACE, 'sh', '-c', script, 'sh', root, process.execPath, SMALL_CHILD, durability];
     const { status, stdout, stderr } = spawnSync('unshare', args, { encoding: 'utf8', timeout: RUN_MS_MAX });
     rmSync(root, { recursive: true, force: true });

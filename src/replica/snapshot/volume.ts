@@ -13,8 +13,11 @@ const FREE_SHARE = 1 / 4;
 const INTERVAL_BYTES_MIN = LOG_SEGMENT_BYTES / 4;
 /** However full the disk is, snapshots write at most this many bytes for each byte of log. */
 const AMPLIFICATION_MAX = 4;
-/** At the shortest interval, a WAL needs two segments in use, two that are prepared, and the reserve for a start. */
-const LOG_BYTES_MIN = 4 * LOG_SEGMENT_BYTES + 4 * MIB;
+/**
+ * At the shortest interval, a WAL needs two segments in use, two that are prepared, one that fast writes fill while the
+ * snapshots are written, and the reserve for a start.
+ */
+const LOG_BYTES_MIN = 5 * LOG_SEGMENT_BYTES + 4 * MIB;
 
 export interface VolumeUse {
   /** The setting `snapshotLogBytes`. */
