@@ -7,7 +7,7 @@
  */
 import type { Entry } from './disk.ts';
 import { interrupt } from './episodes.ts';
-import type { CommandLine, Host } from './host.ts';
+import { type CommandLine, DIRECTORY, type Host } from './host.ts';
 import { idsOf, type Operator } from './operator.ts';
 import type { StoryEpisode } from './stage.ts';
 
@@ -170,7 +170,8 @@ class Resharding {
       return end();
     }
     for (const host of fault.endsWith('of all') ? members : [victim]) host.kill(!fault.startsWith('kill'));
-    this.#copies.push(this.#fragile.copy());
+    // After a lost disk, the member may not have created its directory again yet.
+    if (this.#fragile.disk.find(DIRECTORY) !== undefined) this.#copies.push(this.#fragile.copy());
     if (prng.chance(0.4)) await around.world.sleep(ABSENCE_MS * prng.float());
     this.#isDamaged ||= isDiskFault;
     if (fault === 'old copy') victim.putBack(prng.pick(this.#copies), false);
