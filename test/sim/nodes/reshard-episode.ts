@@ -92,12 +92,16 @@ class Resharding {
     await operator.ready();
   }
 
-  /** A replaced directory already has enough logs. If its node has opened unaware of the others, it is restarted. */
+  /**
+   * A replaced directory already has enough logs. If its node has opened unaware of the others, it is restarted. If the
+   * others have switched meanwhile, it logs that it holds an old copy, and is emptied again.
+   */
   async #finish(): Promise<void> {
     const operator = this.#operator;
     const fragile = this.#fragile;
     let isAwaited = false;
-    if (this.#isDamaged && this.#request.shards === this.#from)
+    const mayBeUnaware = this.#isDamaged && this.#request.shards === this.#from;
+    if (mayBeUnaware)
       for (const host of operator.members)
         host.onLog = (text) => {
           isAwaited ||= text.includes(`node ${fragile.id} runs without the request`);
@@ -109,7 +113,13 @@ class Resharding {
       }
       isAwaited = false;
       await this.#repair();
-      return this.#isDone;
+      if (!this.#isDone || !mayBeUnaware) return this.#isDone;
+      const links = fragile.node?.status().links ?? [];
+      if (!links.some(({ reason }) => reason === 'wrongCluster')) return links.some(({ state }) => state === 'up');
+      operator.count('old copy refused after resharding');
+      await operator.stop([fragile]);
+      this.#wipe(fragile);
+      return false;
     });
     for (const host of operator.members) host.onLog = undefined;
   }
