@@ -25,19 +25,34 @@ export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options
     }
   }
 
-  for (;;) {
-    const [routing, outcomes] = await calls.inOrder((current) => {
-      const routes = routesOf(store, keys, current);
-      // A lock can protect writes only in its own shard, which is checked for all shards before anything is deleted.
-      if (guard !== undefined) for (const route of routes) sameShard(current, route, guard.route);
-      return Promise.all([current, Promise.allSettled(routes.map(clearShard))]);
-    }, next());
-    if (isRerouted(calls.host, routing)) continue;
-    const errors = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason as SynodError] : []));
-    if (errors.length === 0) return count;
-    const cause = errors.find(({ code }) => code === 'ERR_SYNOD_OUTCOME_UNKNOWN') ?? errors[0];
-    if (count === 0 || cause.code === 'ERR_SYNOD_LOST') throw cause;
-    const message = `clear stopped with ${cause.code} after it had deleted ${count} keys. Call it again.`;
+  /** True if a command of a pass that was repeated under a new routing may have deleted keys. */
+  let isUncertain = false;
+
+  async function clearAll(): Promise<void> {
+    for (;;) {
+      const [routing, outcomes] = await calls.inOrder((current) => {
+        const routes = routesOf(store, keys, current);
+        // A lock can protect writes only in its own shard, which is checked for all shards before anything is deleted.
+        if (guard !== undefined) for (const route of routes) sameShard(current, route, guard.route);
+        return Promise.all([current, Promise.allSettled(routes.map(clearShard))]);
+      }, next());
+      const errors = outcomes.flatMap((outcome) =>
+        outcome.status === 'rejected' ? [outcome.reason as SynodError] : [],
+      );
+      const unknown = errors.find(({ code }) => code === 'ERR_SYNOD_OUTCOME_UNKNOWN');
+      if (isRerouted(calls.host, routing)) isUncertain ||= unknown !== undefined;
+      else if (errors.length === 0) return;
+      else throw unknown ?? errors[0];
+    }
+  }
+
+  try {
+    await clearAll();
+    return count;
+  } catch (error) {
+    const cause = error as SynodError;
+    if ((count === 0 && !isUncertain) || cause.code === 'ERR_SYNOD_LOST') throw cause;
+    const message = `clear stopped with ${cause.code} after it had deleted ${count} keys${isUncertain ? ' or more' : ''}. Call it again.`;
     throw new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', message, { cause });
   }
 }
