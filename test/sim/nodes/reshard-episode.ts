@@ -184,7 +184,7 @@ class Resharding {
     if (this.#fragile.disk.find(DIRECTORY) !== undefined) this.#copies.push(this.#fragile.copy());
     if (prng.chance(0.4)) await around.world.sleep(ABSENCE_MS * prng.float());
     this.#isDamaged ||= isDiskFault;
-    if (fault === 'old copy') victim.putBack(prng.pick(this.#copies), false);
+    if (fault === 'old copy' && this.#copies.length > 0) victim.putBack(prng.pick(this.#copies), false);
     if (fault === 'lost disk') this.#wipe(victim);
     if (fault === 'removed request') await this.#removeRequest(victim);
   }
@@ -234,6 +234,8 @@ class Resharding {
 
   #wipe(host: Host): void {
     host.wipe();
+    // The peers refuse a directory once another has replaced it, whether or not they are resharding.
+    this.#copies.length = 0;
     host.commandLine = { members: idsOf(this.#operator.members), lostReplicas: 'rejoin', ...this.#request };
   }
 
