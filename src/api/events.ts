@@ -38,7 +38,7 @@ export interface EngineEvents {
       replica: number;
       /** The worker's index within its replica. */
       worker: number;
-      /** What ended the thread. */
+      /** The error that ended the thread. */
       error: unknown;
     },
   ];
@@ -58,11 +58,11 @@ export interface EngineEvents {
       replica: number;
       /** The worker's index within its replica. */
       worker: number;
-      /** Which of the two the worker is reading. */
+      /** Whether the worker is reading its log or a snapshot. */
       what: 'log' | 'snapshot';
-      /** The bytes that it has read so far. */
+      /** The bytes that the worker has read so far. */
       bytes: number;
-      /** The most that it may have to read. */
+      /** The most bytes that the worker may have to read. */
       total: number;
     },
   ];
@@ -73,7 +73,7 @@ export interface EngineEvents {
       shard: number;
       /** The index of the replica on which the shard has stopped. */
       replica: number;
-      /** Why it has stopped. */
+      /** The error that stopped the shard. */
       error: SynodError;
     },
   ];
@@ -84,7 +84,7 @@ export interface EngineEvents {
       node: number;
       /** True if the link has come up. */
       isUp: boolean;
-      /** What carries the link, such as `'tcp'` or `'shm'`. */
+      /** The link's transport, such as `'tcp'` or `'shm'`. */
       transport: string;
       /** Why the link went down, as in `status().links`. */
       reason: string;

@@ -41,7 +41,7 @@ export interface LaneOptions {
 export interface ProposeOptions {
   /**
    * The time limit in milliseconds. The default is the `timeoutMs` setting. When it passes, the call rejects with
-   * `ERR_SYNOD_TIMEOUT` if the command was not submitted yet, and otherwise with `ERR_SYNOD_OUTCOME_UNKNOWN`.
+   * `ERR_SYNOD_TIMEOUT` if no replica has taken the command, and otherwise with `ERR_SYNOD_OUTCOME_UNKNOWN`.
    */
   timeout?: number;
   /**

@@ -309,14 +309,14 @@ export const ROLES = [
   'removed',
 ] as const;
 
-/** What carries a link: a plain socket, a TLS socket, shared memory or RDMA. */
+/** The transport of a link: a plain socket, a TLS socket, shared memory or RDMA. */
 export type ChannelKind = 'tcp' | 'tls' | 'shm' | 'rdma';
 
 /** A copy of one link's state and counters. */
 export interface LinkSnapshot {
   /** Whether the two nodes are connected. */
   state: 'down' | 'connecting' | 'up';
-  /** What carries the link's messages; `'none'` while it is not up. */
+  /** The transport of the link's messages; `'none'` while the link is not up. */
   transport: ChannelKind | 'none';
   /** The libfabric provider, if the transport is rdma. */
   provider: string;

@@ -363,7 +363,7 @@ export const SETTINGS: readonly Setting[] = [
     'logger',
     undefined,
     withMethods('debug', 'info', 'warn', 'error'),
-    'receives log messages as (fields, message); nothing is logged by default',
+    'receives log messages as (fields, message); without it, only warnings are shown, as process warnings',
   ),
 ];
 

@@ -51,8 +51,8 @@ export interface CommonConfig {
   /** JSON data that is passed to the application's own state machine. It must be equal on all nodes. */
   machineOptions: object | undefined;
   /**
-   * Lets a replica start even if, while it replays its log, the state machine gives different replies than it
-   * originally did. This changes outcomes that were already acknowledged to clients. Default: false.
+   * Lets a replica start even if, while it replays its log, the state machine gives other replies or reaches another
+   * state than it originally did. This changes outcomes that were already acknowledged to clients. Default: false.
    */
   acceptChangedReplies: boolean;
   /**
@@ -169,7 +169,7 @@ export interface CommonConfig {
   seed: number;
   /** Returns whether `node` may lead `shard`. It is called once per second. By default every node may. */
   canLead: ((shard: number, node: number) => boolean) | undefined;
-  /** Receives log messages as (fields, message); nothing is logged by default. */
+  /** Receives log messages as (fields, message). Without a logger, only warnings are shown, as process warnings. */
   logger: Logger | undefined;
 }
 
@@ -191,7 +191,7 @@ export interface TlsFiles {
   revoked?: string;
 }
 
-/** The node's HTTP endpoint for the command line, probes and metrics. */
+/** The node's HTTP endpoint for clients, the command line, probes and metrics. */
 export interface ClientEndpointConfig {
   /** The address to listen on. If it is undefined, the node has no HTTP endpoint. */
   listen: Address | undefined;

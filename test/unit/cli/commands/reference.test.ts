@@ -23,7 +23,7 @@ function firstCells(heading: string): string[] {
 }
 
 const CONCERNS: Readonly<Record<Scope, string>> = { cluster: 'cluster', node: 'node', both: '' };
-const ROWS_BEFORE = ['| option | default | allowed | for | |', '| --- | --- | --- | --- | --- |'];
+const ROWS_BEFORE = ['| option | default | allowed | for | meaning |', '| --- | --- | --- | --- | --- |'];
 
 /** The settings that most deployments set. The reference lists them first, in a table of their own. */
 const COMMON = [
