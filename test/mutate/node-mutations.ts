@@ -22,6 +22,13 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     ['integration/redis', 'unit/replica/requests/kv-upgrade'],
   ),
   m(
+    'engine/calls/proposals',
+    'this.lane.writer.noteUpgrade();',
+    ';',
+    "the leader overlooks a local client's kv upgrade",
+    ['integration/redis'],
+  ),
+  m(
     'platform/memory/lane-reader',
     'this.awaitsReview = true;',
     '',
