@@ -8,8 +8,6 @@
  * that its data directory does not know, the node probes those members first.
  */
 
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
 import { checkMembers, formatMember, type NodeConfig } from '../../config/index.ts';
@@ -20,8 +18,7 @@ import type { Exclusion } from '../../storage/datadir/exclusion.ts';
 import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
 import { MEMBERS_TO_REJOIN, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
-import type { NodeFile } from '../../storage/datadir/stored-formats.ts';
-import { readNodeJson } from '../../storage/datadir/stored-formats.ts';
+import { type NodeFile, readNodeFile } from '../../storage/datadir/stored-formats.ts';
 import { createProber, serveProbes } from '../../transport/connection/probe.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import { type AboutCluster, hasTrustedSet } from './description.ts';
@@ -47,8 +44,7 @@ export async function joinCluster(
   material: TlsCertificates | undefined,
   open: Open,
 ): Promise<OpenedNodeDirectory> {
-  const path = join(config.directory ?? '', 'node.json');
-  const stored = config.directory !== undefined && existsSync(path) ? readNodeJson(path) : undefined;
+  const stored = config.directory === undefined ? undefined : readNodeFile(config.directory);
   // A node that is still waiting to be added has no stored member set to bring up to date.
   const established = stored === undefined || directoryState(stored) === 'waiting' ? undefined : stored;
   const found =

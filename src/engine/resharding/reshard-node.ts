@@ -25,9 +25,8 @@ import {
   finishGeneration,
   isResharding,
   prepareGeneration,
-  readNodeFile,
 } from '../../storage/datadir/node-generation.ts';
-import type { NodeFile, PreparedGeneration } from '../../storage/datadir/stored-formats.ts';
+import { type NodeFile, type PreparedGeneration, readNodeFile } from '../../storage/datadir/stored-formats.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import { listOf } from '../availability.ts';

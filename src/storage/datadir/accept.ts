@@ -13,8 +13,7 @@ import { voterIdsOf } from './node-metadata.ts';
 import { appendAuditLine } from './offline-directory.ts';
 import { checkArrived } from './restored-directory.ts';
 import { acceptStamp, hasStamp, readDoubt } from './stamp-file.ts';
-import type { NodeFile } from './stored-formats.ts';
-import { readNodeJson } from './stored-formats.ts';
+import { type NodeFile, readNodeFile } from './stored-formats.ts';
 
 export interface AcceptOptions {
   /** The ids of the members to exclude. By default, the node excludes the members that stay unreachable. */
@@ -55,8 +54,7 @@ export function acceptDirectory(path: string, { without }: AcceptOptions = {}): 
 }
 
 function accept(home: string, without: readonly number[] | undefined): Accepted {
-  const path = join(home, 'node.json');
-  const node = existsSync(path) ? readNodeJson(path) : undefined;
+  const node = readNodeFile(home);
   // A standby excludes no member, and the replicas of an in-process cluster are never absent.
   const voter = node !== undefined && voterIdsOf(node).includes(node.nodeId) ? node : undefined;
   if (without !== undefined) checkNames(home, voter, without);

@@ -15,18 +15,12 @@ import type { SynodError } from '../../base/errors.ts';
 import { mismatch, writeDurably } from './files.ts';
 import { installStage, removeStages, stageOf } from './generation-switch.ts';
 import { FORMAT_CHANGED, FORMAT_FIRST } from './node-metadata.ts';
-import type { NodeFile, PreparedGeneration } from './stored-formats.ts';
-import { readNodeJson } from './stored-formats.ts';
+import { type NodeFile, type PreparedGeneration, readNodeFile, readNodeJson } from './stored-formats.ts';
 
 /** The format of `node.json` while it is prepared or installing. Earlier releases would serve the old data. */
 export const FORMAT_RESHARDING = 3;
 
 const pathIn = (directory: string): string => join(directory, 'node.json');
-
-/** Returns undefined if the directory has never been started as a node. */
-export function readNodeFile(directory: string): NodeFile | undefined {
-  return existsSync(pathIn(directory)) ? readNodeJson(pathIn(directory)) : undefined;
-}
 
 /** True if the node cannot open before it has completed or abandoned a change of the shard count. */
 export function isResharding(directory: string): boolean {

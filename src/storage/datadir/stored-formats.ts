@@ -9,6 +9,8 @@
  * inferred from the data (engine/backup/detect-machine).
  */
 
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type { MemberEntry, MemberSet } from '../../paxos/member-set.ts';
 import type { Exclusion } from './exclusion.ts';
 import { readJson } from './files.ts';
@@ -108,6 +110,12 @@ export interface PreparedGeneration {
 /** Completes `cluster.json`, or the copy of its settings in a replica's `identity.json`. */
 export function completeShape<Shape extends { routesByTag: boolean }>(stored: Shape): Shape {
   return { ...stored, routesByTag: stored.routesByTag === true };
+}
+
+/** Reads the `node.json` of a directory. Returns undefined if the directory has never been started as a node. */
+export function readNodeFile(directory: string): NodeFile | undefined {
+  const path = join(directory, 'node.json');
+  return existsSync(path) ? readNodeJson(path) : undefined;
 }
 
 export function readNodeJson(path: string): NodeFile {
