@@ -65,7 +65,8 @@ export class ReshardProgress {
   #log(step: string, text: string): void {
     const fields = { from: this.#from, to: this.#to, step, done: this.done, total: this.#total };
     this.#reportedMs = performance.now();
-    const line = `Resharding from ${fields.from} to ${fields.to} shards: ${text}.`;
+    const change = this.#from === this.#to ? 'to add workers' : `from ${this.#from} to ${this.#to} shards`;
+    const line = `Resharding ${change}: ${text}.`;
     this.#show(line);
     try {
       this.#logger?.info(fields, line);

@@ -18,7 +18,7 @@ export const STEPS = {
   write: /: writing the new shards/,
   prepare: /: agreeing on the switch/,
   switch: /: switching to the new shards/,
-  done: /shards: done/,
+  done: /Resharding .*: done/,
 } as const;
 export const OLD_COPY = /old copy from before the cluster was resharded/;
 
