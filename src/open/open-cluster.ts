@@ -37,7 +37,8 @@ export async function openCluster<M = unknown>(options: ClusterOptions = {}): Pr
   if (config.compileEarly) compileEarly();
   await awaitDirectory(config);
   const cluster = await withStartProbes(config.monitorListen, async (probes) => {
-    if (config.reshard) await reshardDirectory(config, startCluster);
+    if (config.reshard) await reshardDirectory(config, startCluster, (text) => probes.show(text));
+    probes.show('opening the data directory');
     return startCluster(config, await prepareMachine(config, false), Cluster, undefined, probes);
   });
   return typedHandle(cluster, await definitionOf(config.machine)) as Opened<Cluster, M>;
@@ -73,6 +74,7 @@ function startCluster<Handle extends Cluster>(
     },
     async (cluster) => {
       for (const text of directory.warnings) cluster.warn(text);
+      probes?.show('waiting for leaders');
       await leaders(cluster, config);
       await probes?.close();
       await startClusterMonitor(cluster, config);

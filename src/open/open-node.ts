@@ -75,6 +75,7 @@ export async function openNode<M = unknown>(options: NodeOptions): Promise<Opene
       start: sourceStarter(material),
       show: (text) => probes.show(text),
     });
+    probes.show('opening the data directory');
     // The default of `shards` is the directory's count, which an interrupted change may just have set.
     const current = hasResharded
       ? pinNodePaths(validateNodeOptions({ ...options, directory: config.directory }))

@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { kv, openNode } from '../../src/index.ts';
+import { kv, openCluster, openNode } from '../../src/index.ts';
 import { freePorts } from '../support/node-process.ts';
 
 const MAIN = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url));
@@ -68,6 +68,36 @@ test('a starting node is alive but not ready, and shows what it reads', async ()
   } finally {
     child.kill('SIGKILL');
     await closed;
+    rmSync(root, { recursive: true });
+  }
+});
+
+test('a cluster whose logs are read shows that it waits for leaders', async () => {
+  const root = mkdtempSync(join(tmpdir(), 'synod-slow-start-'));
+  const [gate, machine] = ['gate', 'machine.mjs'].map((name) => join(root, name));
+  // No leader serves before the switch to version 1, which waits for the gate.
+  writeFileSync(
+    machine,
+    `import { existsSync } from 'node:fs';
+    const cell = new Int32Array(new SharedArrayBuffer(4));
+    const migrate = () => { while (!existsSync(${JSON.stringify(gate)})) Atomics.wait(cell, 0, 0, 20); };
+    export const version = 1;
+    export const createMachine = () => ({ migrate, apply() {}, query() {}, snapshot: () => [], restore() {} });`,
+  );
+  const [port] = await freePorts(1);
+  const opening = openCluster({
+    machine,
+    durability: 'memory',
+    replicas: 1,
+    shards: 1,
+    monitorListen: `127.0.0.1:${port}`,
+  });
+  const ask = () => fetch(`http://127.0.0.1:${port}/readyz`).then((response) => response.text(), String);
+  try {
+    await until('/readyz shows it', async () => (await ask()).includes('"starting":"waiting for leaders"'));
+  } finally {
+    writeFileSync(gate, '');
+    await (await opening).close();
     rmSync(root, { recursive: true });
   }
 });

@@ -37,9 +37,13 @@ export type StartCluster = <Handle extends Cluster>(
 
 /**
  * Converts the data directory to the configured numbers of shards and WALs. Does nothing if the directory is new or
- * already fits the settings.
+ * already fits the settings. `show` receives each line of the progress.
  */
-export async function reshardDirectory(config: Config, start: StartCluster): Promise<void> {
+export async function reshardDirectory(
+  config: Config,
+  start: StartCluster,
+  show: (text: string) => void,
+): Promise<void> {
   if (config.directory === undefined || config.durability === 'memory') return;
   const directory = resolve(config.directory);
   if (storedShards(directory) === undefined) return;
@@ -49,7 +53,7 @@ export async function reshardDirectory(config: Config, start: StartCluster): Pro
     const from = stored?.shards ?? (isRestored(directory) ? storedShards(directory) : undefined);
     const needsLogs = stored !== undefined && workersAsked(config) > stored.logs;
     if (from === undefined || (from === config.shards && !needsLogs)) return;
-    await reshard({ ...config, directory }, from, start, held);
+    await reshard({ ...config, directory }, from, start, held, show);
     // This thread's copy of the state must be gone before the workers load theirs.
     collectGarbage();
   } finally {
@@ -62,12 +66,13 @@ async function reshard(
   from: number,
   start: StartCluster,
   held: HeldDirectory,
+  show: (text: string) => void,
 ): Promise<void> {
   const { directory, shards, logger } = config;
   const machine = await prepareMachine(config, false);
   const before = machine.announced;
   const owner = from === shards ? undefined : await loadImageOwner(config.machine, config.machineOptions);
-  const progress = new ReshardProgress(logger, from, shards);
+  const progress = new ReshardProgress(logger, from, shards, show);
   progress.begin('recover');
   const logs = readStoredCluster(directory)?.logs ?? 1;
   const workers = Math.min(logs, workersAsked(config));
