@@ -29,6 +29,23 @@ test("SYNOD_THREAD_OPTIONS replaces the application's preloads in Synod's thread
   }
 });
 
+for (const flags of [
+  ['--import', 'data:text/javascript,', '--input-type', 'module'],
+  ['--max-old-space-size=2048', '--input-type=module'],
+]) {
+  test(`the workers and the stand-in start under node ${flags.join(' ')} -e`, () => {
+    const urlOf = (path: string): string => JSON.stringify(new URL(`../../src/${path}.js`, import.meta.url));
+    const program = `import { openCluster } from ${urlOf('index')};
+      import { StandIn } from ${urlOf('transport/worker/stand-in')};
+      await (await openCluster({ durability: 'memory', replicas: 1, shards: 1 })).close();
+      const standIn = new StandIn(console.log);
+      standIn.report({ self: {}, targets: [{ nodeId: 2, host: '127.0.0.1', port: 0 }], isInsecure: true });
+      await standIn.close();`;
+    const run = spawnSync(process.execPath, [...flags, '-e', program], { encoding: 'utf8' });
+    assert.equal([run.status, run.stdout], [0, ''], run.stdout + run.stderr);
+  });
+}
+
 test('an invalid SYNOD_THREAD_OPTIONS is a configuration error that names it', () => {
   process.env['SYNOD_THREAD_OPTIONS'] = '--no-such-flag';
   try {

@@ -52,7 +52,9 @@ export class StandIn {
   /** Opening counts this thread in place of a separate transport thread, but lanes may have taken its room since. */
   #start(): void {
     checkRoomForThreads(1);
-    const thread = new Worker(moduleUrl('workers/stand-in-worker'), {
+    // Node.js refuses a module file as the entry point of a thread that has inherited `--input-type`.
+    const entry = `import ${JSON.stringify(moduleUrl('workers/stand-in-worker').href)};`;
+    const thread = new Worker(new URL(`data:text/javascript,${encodeURIComponent(entry)}`), {
       resourceLimits: { maxYoungGenerationSizeMb: 2, codeRangeSizeMb: CODE_RANGE_MB },
     });
     thread.on('error', (error) => this.#warn(error));
