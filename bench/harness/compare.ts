@@ -7,7 +7,7 @@
 import type { Figures } from './row.ts';
 import { median, spreadPercent } from './statistics.ts';
 
-/** Runs a measurement for about `ms` milliseconds, and returns either a rate or a latency. */
+/** Runs a measurement for about `ms` milliseconds, and returns a rate or a time. */
 export type Measure = (ms: number) => Promise<number>;
 
 /**
@@ -20,11 +20,13 @@ export interface Rounds {
   rounds: number;
   ms: number;
   /**
-   * What the measurements return: operations per second, or median latency in microseconds. It is also the suffix of
-   * the result fields' names.
+   * What the measurements return: operations per second, or the median latency or CPU time in microseconds. It is also
+   * the suffix of the result fields' names.
    */
-  unit: 'PerSecond' | 'P50Us';
+  unit: keyof typeof OWN_FIELDS;
 }
+
+const OWN_FIELDS = { PerSecond: 'opsPerSecond', P50Us: 'p50Us', CpuUs: 'cpuUs' } as const;
 
 export const middle = (values: number[]): number => median(values.toSorted((a, b) => a - b));
 
@@ -60,7 +62,7 @@ export async function compare(own: Measure, others: Others, { rounds, ms, unit }
       }
     }
   }
-  figures[unit === 'PerSecond' ? 'opsPerSecond' : 'p50Us'] = middle(results);
+  figures[OWN_FIELDS[unit]] = middle(results);
   if (rounds > 1) figures['spreadPercent'] = spreadPercent(results);
   for (const { name, results: theirs, ratios } of peers) {
     if (theirs.length === 0) continue;

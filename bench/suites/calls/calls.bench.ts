@@ -6,6 +6,7 @@
 
 import type { BenchCase } from '../../harness/harness.ts';
 import { fourShards, starts } from './everyday.ts';
+import { moderateLoad } from './moderate-load.ts';
 import { closing } from './setup.ts';
 import { CALLERS, type CallsCase, get, increment, latency, put, putMany, singlePut } from './store-cases.ts';
 import { httpPut, lanes, threeNodes } from './system-cases.ts';
@@ -29,6 +30,7 @@ const CASES: Readonly<Record<string, CallsCase>> = {
   'lanes-1k': lanes(1024, SNAPSHOT_WINDOWS),
   'three-nodes': threeNodes,
   latency,
+  'moderate-load': moderateLoad,
   'four-shards-8': fourShards(8),
   'four-shards-64': fourShards(64),
   starts,
