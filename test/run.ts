@@ -36,9 +36,9 @@ const FILES_PER_LONG_BATCH = 16;
 const FIRST = ['sim/', 'property/', 'unit/cli/', 'unit/server/', 'unit/storage/', 'model/', 'native/'];
 /** Each child has less than one CPU, so more helper threads for V8 would only wait for each other. */
 const CHILD_FLAGS = ['--v8-pool-size=1'];
-/** With short effort, most threads end before it pays to collect their garbage. The long run keeps V8's defaults. */
-const SHORT_FLAGS = ['--min-semi-space-size=16', '--initial-old-space-size=128', '--single-threaded-gc'];
-const SHORT_FLAGS_BY_PREFIX: Record<string, string[]> = {
+/** Most threads of a test end before it pays to collect their garbage. */
+const TUNED_FLAGS = ['--min-semi-space-size=16', '--initial-old-space-size=128', '--single-threaded-gc'];
+const TUNED_FLAGS_BY_PREFIX: Record<string, string[]> = {
   // These tests mostly start threads, each of which would optimize Node's module loader again.
   'integration/machine-': ['--no-opt'],
   // All objects die at the end of a simulation. V8 would then discard the code that it has optimized for them.
@@ -172,11 +172,11 @@ function batchesOf(files: readonly string[], { root, scope }: Options): string[]
   return batches;
 }
 
-/** Returns the flags of the child that runs `file`. */
-function flagsFor(file: string, { root, scope }: Options): string[] {
-  if (scope !== 'short' || isSlow(file)) return CHILD_FLAGS;
-  const own = Object.entries(SHORT_FLAGS_BY_PREFIX).find(([prefix]) => file.startsWith(join(root, prefix)));
-  return [...CHILD_FLAGS, ...SHORT_FLAGS, ...(own?.[1] ?? [])];
+/** Returns the flags of the child that runs `file`. Long files keep V8's defaults, unless they are simulations. */
+function flagsFor(file: string, { root }: Options): string[] {
+  if (isSlow(file) && !file.startsWith(join(root, 'sim/'))) return CHILD_FLAGS;
+  const own = Object.entries(TUNED_FLAGS_BY_PREFIX).find(([prefix]) => file.startsWith(join(root, prefix)));
+  return [...CHILD_FLAGS, ...TUNED_FLAGS, ...(own?.[1] ?? [])];
 }
 
 /** True for compiler output whose source is gone: tsc never removes what it once emitted. */

@@ -78,7 +78,7 @@ export class Judge {
     const own = file.replace(/^src/, 'unit').replace(/\.js$/, '.test.js');
     const rank = (killer: string): number => {
       const cheap = CHEAP.findIndex((folder) => killer.startsWith(folder));
-      return killer === own ? -1 : cheap >= 0 ? cheap : CHEAP.length + Number(killer.includes('.long.'));
+      return killer === own ? -1 : cheap >= 0 ? cheap : CHEAP.length + Number(/\.(long|release)\./.test(killer));
     };
     const named = killers.flatMap((part) => (part === SIM ? SIM : this.files.filter((one) => one.includes(part))));
     return [...new Set(named)].sort((a, b) => rank(a) - rank(b));

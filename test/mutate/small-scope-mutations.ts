@@ -1,7 +1,7 @@
 /** Mutations of the core that the exhaustive search or the model-based property tests must detect. */
 import { type Mutation, m } from './mutation.ts';
 
-const WALK = ['exhaustive/exhaustive.test', 'exhaustive/exhaustive.long'];
+const WALK = ['exhaustive/exhaustive.test', 'exhaustive/exhaustive.release'];
 
 export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
   m(
@@ -66,7 +66,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     '&& state.window.voteBallot[i] === state.heardBallot)',
     ')',
     "small scope: a vote of any ballot below the leader's watermark is learned as chosen (S5)",
-    ['exhaustive/exhaustive.long'],
+    ['exhaustive/exhaustive.release'],
   ),
   m(
     'paxos/proposer',

@@ -1,7 +1,7 @@
 /**
  * Explores the interleavings of small scenarios on the real Paxos core, up to a limit on the number of states. In each
  * state, only chosen values may be applied (rule I10), a slot may have only one chosen value (rule I12), and the checks
- * of invariants.ts must hold. exhaustive.long.test and `npm run verify -- exhaustive` search further.
+ * of invariants.ts must hold. exhaustive.release.test and `npm run verify -- exhaustive` search further.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

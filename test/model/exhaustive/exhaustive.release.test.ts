@@ -1,4 +1,4 @@
-/** The exhaustive search over the scenarios that take about a minute. `npm run ci` runs them. */
+/** The exhaustive search over the scenarios that take about a minute. The release check runs them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { explore, holds } from './explore-scope.ts';
