@@ -239,8 +239,13 @@ export class Client implements ByteHost, AsyncDisposable {
 
   #targetOf(key: string, routing: Routing): Target {
     const shard = shardOf(key, routing);
-    if (this.#targets[shard]?.routing !== routing)
-      this.#targets[shard] = { routing, shard, key: keysOfShards(routing)[shard] };
+    const known = this.#targets[shard];
+    if (known?.routing === routing) return known;
+    // A shard that has gained a machine keeps its target, and with it the queue that orders its writes.
+    const hasGainedMachine =
+      known?.routing.shards === routing.shards && known.routing.isKvBeside !== routing.isKvBeside;
+    if (hasGainedMachine) known.routing = routing;
+    else this.#targets[shard] = { routing, shard, key: keysOfShards(routing)[shard] };
     return this.#targets[shard];
   }
 

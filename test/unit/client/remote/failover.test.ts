@@ -11,6 +11,7 @@ import { openClient } from '../../../../src/client/remote/client.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { KV_UPGRADE } from '../../../../src/machine/kv/protocol/layout.ts';
+import { startsWithMark } from '../../../../src/machine/kv/protocol/sidecar-mark.ts';
 import { RespServer } from '../../../../src/server/resp/server.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
@@ -175,6 +176,49 @@ test('a session read is linearizable even through one address', async () => {
   await using client = openClient({ url });
   await kv(client).get('role', { consistency: 'session' });
   assert.equal(asked, ['linearizable']);
+});
+
+/** A node that already has a machine, and one that still runs only kv. */
+async function nodesThatAddMachine() {
+  const before = await serve(new KvCluster(1).upgrade());
+  const after = await serve(before.cluster);
+  Object.assign(after.target, { routing: { ...before.cluster.routing, isKvBeside: true } });
+  // A client looks for no other node while its own leads the shard.
+  for (const { target } of [before, after])
+    Object.assign(target, { status: () => ({ shards: [{ shard: 0, leader: 0 }] }) });
+  cleanups.push(() => Promise.all([before.endpoint.close(10), after.endpoint.close(10)]));
+  return { before, after };
+}
+
+test('while a machine is being added, writes work after a move to a node that lacks it', async () => {
+  const { before, after } = await nodesThatAddMachine();
+  await using client = openClient({ url: [after.url, before.url], timeout: 60_000 });
+  await kv(client).put('a', '1');
+  await after.endpoint.close(10);
+  for (const value of ['2', '3']) {
+    await kv(client).put('a', value);
+    assert.is((await kv(client).get('a'))?.value, value);
+  }
+});
+
+test('after a move to a node that has gained a machine, writes are still repeated, and stay in order', async () => {
+  const { before, after } = await nodesThatAddMachine();
+  await using client = openClient({ url: [before.url, after.url], timeout: 60_000 });
+  await kv(client).put('n', '0');
+  await before.endpoint.close(10);
+  const propose = after.target.propose.bind(after.target);
+  let second: Promise<number> | undefined;
+  // The first write was encoded without the mark. The second is made while the first is being refused.
+  let refusals = 3;
+  after.target.propose = (key, command, options) => {
+    second ??= kv(client).increment('n');
+    if (!startsWithMark(command) && refusals-- > 0)
+      return Promise.reject(new SynodError('ERR_SYNOD_NO_LEADER', 'Not yet.'));
+    return propose(key, command, options);
+  };
+  assert.equal([await kv(client).increment('n'), await second], [1, 2]);
+  after.target.lostAnswers = 1;
+  assert.is(await kv(client).increment('n'), 3);
 });
 
 test('misspelled options and values of the wrong type are rejected with a typed error', async () => {
