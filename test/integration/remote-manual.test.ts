@@ -35,6 +35,11 @@ withNginx("the client's program and an event stream work through the manual's ng
       if (text.includes('hello')) break;
     }
     assert.match(text, /event: put\ndata: \{"key":"greeting"/);
+    for (const key of ['https://a.org/x', 'a/x/../b', 'a b?c#%2F+é']) {
+      const path = `/kv/${encodeURIComponent(key)}`;
+      await (await fetch(`${url}${path}?ttlMs=600000`, { method: 'PUT', body: key })).text();
+      assert.is(await (await fetch(endpoint.url + path)).text(), key);
+    }
   } finally {
     await endpoint.close(10);
   }
