@@ -15,14 +15,16 @@ const NODES = 3;
 const CLUSTER = 'bench';
 const LANE_BYTES = 1 << 22;
 const START_MS_MAX = 30_000;
+/** Without preferred nodes, heavy load would spread the leaders again within ten seconds. */
+const PLACEMENTS = { here: { preferredNodes: [1] }, elsewhere: { preferredNodes: [2, 3] }, unchanged: {} };
 
 export interface NodesPlan {
   settings: Settings;
   directory: string;
   durability: string;
   /**
-   * Where to move the leadership of all shards before measuring: to the node that receives the load ('here'), to the
-   * other nodes ('elsewhere'), or nowhere.
+   * Where the leaders of all shards are during the measurement: at the node that receives the load ('here'), at the
+   * other nodes ('elsewhere'), or wherever Synod places them.
    */
   leader: 'here' | 'elsewhere' | 'unchanged';
   options: NodeOptions;
@@ -65,6 +67,7 @@ export class NodesUnderLoad {
       machine: 'kv',
       transport: 'tcp',
       cluster: CLUSTER,
+      ...PLACEMENTS[plan.leader],
       ...tlsOf(files, index),
       ...options,
     });
