@@ -131,8 +131,9 @@ function batches<Entry>(send: (entries: Entry[]) => unknown, at: (n: number) => 
   return calls((n) => send(all[n % all.length]), Math.ceil(settings.inFlight / BATCH), { entries: BATCH });
 }
 
-function lanes(handle: Handle, { keys, shards, payload, seed, inFlight }: Settings): Round {
-  const latency = new Histogram();
+/** Saturates one lane per shard. `latency` holds the latencies of the most recent round. */
+export function lanes(handle: Handle, settings: Settings, latency = new Histogram()): Round {
+  const { keys, shards, payload, seed, inFlight } = settings;
   const tables = EncodedCommands.perShard(keys, shards, payload, seed, (key) => groupOfKey(key, shards));
   const clients = makeClients(handle, tables, inFlight, latency);
   const succeeded = (): number => completedBy(clients) - refusedBy(clients);

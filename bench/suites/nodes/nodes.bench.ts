@@ -2,7 +2,8 @@
  * Benchmarks three durable `kv` nodes in three processes on this host, over TCP, TLS, shared memory or libfabric.
  *
  *   lane-*      saturates one lane (a ring buffer for submitting commands) per shard, either at the node that leads
- *               all shards or at a node that forwards to the leaders
+ *               all shards or at a node that forwards to the leaders, in alternating rounds with the same load on
+ *               three replicas in one process (`inProcessTimes` is the ratio of the rates)
  *   promise-*   one promise per command, 10,000 in flight
  *   lone-*      one command at a time, compared with a quorum append, a loopback round trip and four thread wake-ups
  *   read-*      linearizable gets of existing keys, with 1,000 promises in flight or with saturated lanes
@@ -19,14 +20,18 @@ import { LOG_BLOCK_BYTES } from '../../../src/base/limits.ts';
 import { EncodedCommands } from '../../../src/cli/load/command-table.ts';
 import { awaitAnswers, completedBy, drive, makeClients, refusedBy } from '../../../src/cli/load/drive.ts';
 import { RawDisk } from '../../floors/raw-medium.ts';
+import { compare, type Measure } from '../../harness/compare.ts';
 import { DEFAULTS, type Settings } from '../../harness/flags.ts';
-import { type BenchCase, type Context, type Subject, windowed } from '../../harness/harness.ts';
+import { type BenchCase, type Context, quantiles, type Subject, windowed } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
 import { warmUp } from '../../harness/thread-time.ts';
+import { EngineCluster } from '../../loads/engine-cluster.ts';
 import { hasFabric } from '../../loads/has-fabric.ts';
 import { type NodesPlan, NodesUnderLoad } from '../../loads/nodes-under-load.ts';
 import { type Call, PromiseLoad } from '../../loads/promise-load.ts';
 import { QueryMix, writeKeys } from '../../loads/query-mix.ts';
+import { type Closers, closing, ROUNDS, warmUp as warmUpAll, windowMs } from '../calls/setup.ts';
+import { lanes, type Round } from '../headline/synod-loads.ts';
 import { LoopbackEcho } from './loopback-echo.ts';
 import { changeCases } from './nodes-change.ts';
 import { failoverCase, restartCase } from './nodes-failover.ts';
@@ -34,6 +39,7 @@ import { idleCase } from './nodes-idle.ts';
 import { returnCases } from './nodes-return.ts';
 
 const WINDOW_MS = 50;
+const SETTLE_MS = 100;
 const SINGLE_PER_WINDOW = 16;
 const READS_IN_FLIGHT = 1000;
 const PROMISES_IN_FLIGHT = 10_000;
@@ -46,9 +52,9 @@ const WAKES = 4;
 
 /** The transports other than sockets. */
 const CARRIERS = [
-  { name: 'shm', options: { transport: 'shm' }, provider: undefined },
-  { name: 'rdma-tcp', options: { transport: 'rdma', rdmaProvider: 'tcp' }, provider: 'tcp' },
-  { name: 'rdma-shm', options: { transport: 'rdma', rdmaProvider: 'shm' }, provider: 'shm' },
+  { name: 'shm', options: { transport: 'shm' } },
+  { name: 'rdma-tcp', options: { transport: 'rdma', rdmaProvider: 'tcp' } },
+  { name: 'rdma-shm', options: { transport: 'rdma', rdmaProvider: 'shm' } },
 ] as const;
 
 export function nodesCases(): BenchCase[] {
@@ -62,21 +68,16 @@ export function nodesCases(): BenchCase[] {
     (next) =>
       node.propose(keys[next], commands[next]);
   return [
-    windowed('nodes', 'lane-tcp', (context) => laneSubject(context, { leader: 'here', options: {} })),
-    windowed('nodes', 'lane-tls', (context) => laneSubject(context, { leader: 'here', options: {}, isSecret: true })),
-    ...CARRIERS.map(({ name, options, provider }) =>
-      windowed('nodes', `lane-${name}`, async (context) => {
-        if (provider !== undefined && !(await hasFabric(provider))) return 'libfabric is not installed';
-        return laneSubject(context, { leader: 'here', options });
-      }),
-    ),
-    windowed('nodes', 'lane-forwarded', (context) => laneSubject(context, { leader: 'elsewhere', options: {} })),
+    laneCase('tcp', { leader: 'here', options: {} }),
+    laneCase('tls', { leader: 'here', options: {}, isSecret: true }),
+    ...CARRIERS.map(({ name, options }) => laneCase(name, { leader: 'here', options })),
+    laneCase('forwarded', { leader: 'elsewhere', options: {} }),
     windowed('nodes', 'promise-tcp', (context) => callSubject(context, 'commands', PROMISES_IN_FLIGHT, propose)),
     windowed('nodes', 'lone-tcp', singleCommandSubject),
     windowed('nodes', 'read-linearizable', (context) =>
       callSubject(context, 'reads', READS_IN_FLIGHT, read('linearizable')),
     ),
-    windowed('nodes', 'read-lanes', (context) => laneSubject(context, { leader: 'here', options: {} }, 'linearizable')),
+    windowed('nodes', 'read-lanes', readLanesSubject),
     failoverCase(),
     ...changeCases(),
     restartCase(),
@@ -107,18 +108,59 @@ function conditions(nodes: NodesUnderLoad, settings: Settings): Figures {
   };
 }
 
-async function laneSubject(context: Context, variant: Variant, reads?: 'linearizable'): Promise<Subject> {
+function laneCase(name: string, variant: Variant): BenchCase {
+  return {
+    suite: 'nodes',
+    name: `lane-${name}`,
+    async run(context) {
+      const provider = variant.options.rdmaProvider;
+      if (provider !== undefined && !(await hasFabric(provider))) return { skipped: 'libfabric is not installed' };
+      return closing((stack) => compareLanes(context, variant, stack));
+    },
+  };
+}
+
+async function compareLanes(context: Context, variant: Variant, stack: Closers): Promise<Figures> {
+  const { settings, scratch } = context;
+  const { durability, shards, inFlight, smoke } = settings;
+  const nodes = await open(context, variant);
+  stack.push(() => nodes.close());
+  const plan = { settings: { ...settings, replicas: 3 }, directory: scratch(), durability, shards };
+  const local = new EngineCluster(plan, new Histogram());
+  stack.push(() => local.close());
+  const [latency, roundLatency] = [new Histogram(), new Histogram()];
+  const inProcess = settled(lanes(await local.open(), settings));
+  const onNodes = settled(lanes(nodes.node, settings, roundLatency));
+  await warmUpAll(settings, [onNodes, inProcess]);
+  const own: Measure = async (ms) => {
+    const perSecond = await onNodes(ms);
+    latency.merge(roundLatency);
+    return perSecond;
+  };
+  const rounds = { rounds: smoke ? 1 : ROUNDS, ms: windowMs(settings), unit: 'PerSecond' } as const;
+  const figures = await compare(own, { inProcess }, rounds);
+  return { ...conditions(nodes, settings), inFlight, ...figures, latencyUs: quantiles(latency) };
+}
+
+/** Runs the load briefly before each round, so that the round does not begin with sleeping threads. */
+function settled(round: Round): Measure {
+  return async (ms) => {
+    await round(Math.min(ms, SETTLE_MS));
+    return (await round(ms)).perSecond;
+  };
+}
+
+async function readLanesSubject(context: Context): Promise<Subject> {
   const { settings } = context;
   const latency = new Histogram();
-  const nodes = await open(context, variant);
-  if (reads !== undefined) await writeKeys(nodes.node, nodes.promiseCommands());
-  const queriesOf = (table: EncodedCommands) => new QueryMix(EncodedCommands.toPromiseCommands([table]), settings.seed);
-  const mixes = reads === undefined ? nodes.tables : nodes.tables.map(queriesOf);
-  const clients = makeClients(nodes.node, mixes, settings.inFlight, latency, reads && { reads });
+  const nodes = await open(context, { leader: 'here', options: {} });
+  await writeKeys(nodes.node, nodes.promiseCommands());
+  const mixes = nodes.tables.map((table) => new QueryMix(EncodedCommands.toPromiseCommands([table]), settings.seed));
+  const clients = makeClients(nodes.node, mixes, settings.inFlight, latency, { reads: 'linearizable' });
   await awaitAnswers(clients);
   await warmUp((ms) => drive(clients, ms), settings.seconds);
   return {
-    operation: reads === undefined ? 'commands' : 'reads',
+    operation: 'reads',
     isAsync: true,
     latency,
     window: () => drive(clients, WINDOW_MS),
@@ -126,7 +168,7 @@ async function laneSubject(context: Context, variant: Variant, reads?: 'lineariz
       ...conditions(nodes, settings),
       inFlight: settings.inFlight,
       refused: refusedBy(clients),
-      ...(reads && { missingShare: clients.reduce((sum, { failed }) => sum + failed, 0) / completedBy(clients) }),
+      missingShare: clients.reduce((sum, { failed }) => sum + failed, 0) / completedBy(clients),
     }),
     close: () => nodes.close(),
   };
