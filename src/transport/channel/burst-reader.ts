@@ -14,6 +14,12 @@ import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { countShared } from '../../platform/memory/gc-pressure.ts';
 import { BURST_HEADER_BYTES, BurstValidator, burstBytesMax } from './burst.ts';
 
+/**
+ * From this size on, bytes are copied with `Buffer.fill`, which calls memcpy. `set` writes to shared memory one word at
+ * a time, or one byte at a time if a TCP segment has ended at an odd offset.
+ */
+const MEMCPY_BYTES_MIN = 1024;
+
 export class BurstReader {
   /** The header of the current burst. It is valid while `isComplete` is true. */
   readonly header: BurstValidator;
@@ -25,6 +31,7 @@ export class BurstReader {
    * How the received data violated the protocol, or undefined if it has not. After a violation, no more bytes are read.
    */
   violation: Reason | undefined = undefined;
+  readonly #bodyBuffer: Buffer;
   readonly #bulk: BulkCopy;
   #headerFilled = 0;
   #bodyFilled = 0;
@@ -34,6 +41,7 @@ export class BurstReader {
     const memory = new SharedArrayBuffer(align(Math.max(burstBytesMax(lane), NOTE_BYTES_MAX), 64));
     countShared(memory.byteLength);
     this.body = new Uint8Array(memory);
+    this.#bodyBuffer = Buffer.from(memory);
     this.bodyWords = new Int32Array(memory);
     this.#bulk = bulk;
   }
@@ -72,7 +80,9 @@ export class BurstReader {
     const { length } = this.header;
     assert(length <= this.body.length, 'a validated length must fit the receive buffer');
     const size = Math.min(length - this.#bodyFilled, chunk.length - offset);
-    if (size > 0) this.body.set(chunk.subarray(offset, offset + size), this.#bodyFilled);
+    const part = chunk.subarray(offset, offset + size);
+    if (size < MEMCPY_BYTES_MIN) this.body.set(part, this.#bodyFilled);
+    else this.#bodyBuffer.fill(part, this.#bodyFilled, this.#bodyFilled + size);
     this.#bodyFilled += size;
     if (this.#bodyFilled === length) {
       if (this.#bulk.crc32c(this.body, 0, length) === this.header.bodyCrc) this.isComplete = true;

@@ -48,6 +48,15 @@ test('every chunk size gives the same bursts', () => {
   for (let size = 1; size < bytes.length; size++) assert.equal(read(bytes, size), whole);
 });
 
+test('a large body is copied exactly, wherever its chunks end', () => {
+  const body = Uint8Array.from({ length: 8192 }, (_, index) => index % 251);
+  const headers = new BurstHeaders(1, LINK, STREAM_CONTROL);
+  headers.write(BURST_DATA, body.length, crc32c(body, 0, body.length, 0), 0);
+  const bytes = Buffer.concat([headers.bytes, body]);
+  for (const size of [1023, 1024, 1025, 4099, bytes.length])
+    assert.equal(read(bytes, size), { found: ['1:8192:0'], violation: undefined });
+});
+
 test('a flipped bit in a body is detected, and no later data is accepted', () => {
   const bytes = stream();
   bytes[BURST_HEADER_BYTES + 10] ^= 4;
