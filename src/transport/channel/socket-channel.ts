@@ -3,7 +3,7 @@
  * transport/channel/burst.
  *
  *   send ─▶ checksum ─▶ header + the ring's own bytes ─ corked ─ flush ─▶ one writev ─ callback ─▶ onReleased
- *   data ─▶ BurstReader ─▶ onRecords; if it takes only a part: pause, keep the rest, continue on resume
+ *   read ─▶ one reused buffer ─▶ BurstReader ─▶ onRecords; if it takes only a part: pause, keep the rest, continue on resume
  *
  * The socket sends directly from the outbound ring buffer, so the ring may reuse those bytes only after the write
  * callback. A small burst is copied beside its header instead, because one plain write costs much less. A PING is
@@ -12,7 +12,7 @@
 import type { Duplex } from 'node:stream';
 import { REASONS, type Reason, reasonOf } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
-import { NOTE_BYTES_MAX, SEND_BYTES_MAX } from '../../base/limits.ts';
+import { BURST_BYTES_TARGET, NOTE_BYTES_MAX, SEND_BYTES_MAX } from '../../base/limits.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { describeError } from '../connection/peer-socket.ts';
 import {
@@ -27,6 +27,7 @@ import {
 } from './burst.ts';
 import { BurstReader } from './burst-reader.ts';
 import type { Channel, ChannelEvents } from './channel.ts';
+import { readIntoOneBuffer } from './reused-buffer.ts';
 
 /**
  * The maximum number of bursts (units of transfer) whose socket write has not completed yet. The limit for bursts with
@@ -91,6 +92,7 @@ export class SocketChannel implements Channel {
    * Undefined unless the channel is stalled.
    */
   #rest: Uint8Array | undefined = undefined;
+  #hasTriedOneBuffer = false;
   #heardMs: number;
   #wasPinged = false;
   #pingsSkipped = PINGS_SKIPPED_MAX;
@@ -114,7 +116,9 @@ export class SocketChannel implements Channel {
     stream.on('error', (error) => this.#end('closed', describeError(error)));
     stream.on('end', () => this.#end('closed', 'by the peer'));
     stream.on('close', () => this.#end('closed', 'by the network'));
-    stream.on('data', (chunk: Uint8Array) => this.#onData(chunk));
+    stream.on('data', (chunk: Uint8Array) => {
+      if (this.#onData(chunk)) this.#tryOneBuffer();
+    });
     stream.resume();
   }
 
@@ -266,17 +270,26 @@ export class SocketChannel implements Channel {
     if (this.#isFull && this.room() > 0) this.#events.onRoom();
   };
 
-  #onData(chunk: Uint8Array): void {
-    if (this.#isClosed) return;
+  /** Switches to reading without allocation, once the bytes that arrived during the handshake have been consumed. */
+  #tryOneBuffer(): void {
+    if (this.#hasTriedOneBuffer || this.#isClosed || this.#stream.readableLength > 0) return;
+    this.#hasTriedOneBuffer = true;
+    readIntoOneBuffer(this.#stream, Math.min(BURST_BYTES_TARGET, burstBytesMax(this.#lane)), this.#onData);
+  }
+
+  /** Returns false if delivery is stalled. The next read may overwrite `chunk`. */
+  readonly #onData = (chunk: Uint8Array): boolean => {
+    if (this.#isClosed) return true;
     this.#heardMs = this.#now();
     if (this.#rest !== undefined) {
       // Delivery is stalled and the socket is paused, but it had already read this chunk. Keep the chunk until
       // `resume`.
       this.#rest = Buffer.concat([this.#rest, chunk]);
-      return;
+      return false;
     }
     this.#consume(chunk);
-  }
+    return !this.isStalled;
+  };
 
   #consume(chunk: Uint8Array): void {
     const reader = this.#reader;
@@ -287,7 +300,7 @@ export class SocketChannel implements Channel {
         this.close(reader.violation, 'a burst on an established connection');
       } else if (reader.isComplete && !this.#use()) {
         this.isStalled = true;
-        this.#rest = chunk.subarray(at);
+        this.#rest = Buffer.from(chunk.subarray(at));
         this.#stream.pause();
         return;
       }

@@ -1,4 +1,5 @@
 /** A channel over a stream: records in order and whole, bytes released when taken, back-pressure, pings, a last word. */
+import type { Duplex } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Reason } from '../../../../src/api/link-reasons.ts';
@@ -6,15 +7,16 @@ import { crc32c } from '../../../../src/base/crc32c.ts';
 import { SEND_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { makePortableBulk } from '../../../../src/platform/memory/bulk-copy.ts';
 import { SocketChannel } from '../../../../src/transport/channel/socket-channel.ts';
-import { STREAM_CONTROL } from '../../../../src/transport/transport.ts';
+import { STREAM_BULK, STREAM_CONTROL } from '../../../../src/transport/transport.ts';
 import { duplexPair, type PairEnd } from '../../../support/duplex-pair.ts';
+import { withSockets } from '../../../support/socket-ends.ts';
 import { until } from '../../../support/until.ts';
 
 const test = suite('transport/channel/socket-channel');
 
-interface End {
+interface End<Stream extends Duplex = PairEnd> {
   channel: SocketChannel;
-  stream: PairEnd;
+  stream: Stream;
   received: number[];
   released: number;
   closed: { reason: Reason; detail: string } | undefined;
@@ -27,8 +29,16 @@ interface End {
 
 const clock = { ms: 1000 };
 
-function open(stream: PairEnd, lane: number, linkNumber = 3): End {
-  const end: Partial<End> = { stream, received: [], released: 0, closed: undefined, notes: [], trips: [], rooms: 0 };
+function open<Stream extends Duplex>(stream: Stream, lane: number, linkNumber = 3): End<Stream> {
+  const end: Partial<End<Stream>> = {
+    stream,
+    received: [],
+    released: 0,
+    closed: undefined,
+    notes: [],
+    trips: [],
+    rooms: 0,
+  };
   end.appetite = Number.POSITIVE_INFINITY;
   end.channel = new SocketChannel({
     stream,
@@ -54,7 +64,7 @@ function open(stream: PairEnd, lane: number, linkNumber = 3): End {
       onRoom: () => (end.rooms = (end.rooms ?? 0) + 1),
     },
   });
-  return end as End;
+  return end as End<Stream>;
 }
 
 function pair(lane = STREAM_CONTROL): [End, End] {
@@ -131,6 +141,33 @@ test('a full receiver pauses the stream and loses nothing', async () => {
   await until(() => b.received.length === 23);
   assert.equal(b.received.slice(0, 4), [1, 2, 3, 3]);
 });
+
+for (const kind of ['tcp', 'tls'] as const) {
+  test(`a ${kind} receiver that stalls again and again loses nothing, although it reuses its buffer`, () =>
+    withSockets(kind, async ([left, right]) => {
+      const values = Array.from({ length: 20_000 }, (_, index) => index % 251);
+      const bytes = marks(values);
+      const a = open(left, STREAM_BULK);
+      // The first burst waits in the stream, like one that arrives together with the end of the handshake.
+      a.channel.send(bytes, 0, 64);
+      right.read(0);
+      await until(() => right.readableLength > 0);
+      const b = open(right, STREAM_BULK);
+      let chunks = 0;
+      right.on('data', () => chunks++);
+      b.appetite = 64;
+      for (let at = 64; at < bytes.length; at += 19_200) a.channel.send(bytes, at, Math.min(19_200, bytes.length - at));
+      a.channel.flush();
+      await until(() => {
+        if (b.channel.isStalled) b.appetite = 64_000;
+        b.channel.resume();
+        return b.received.length === values.length || b.closed !== undefined;
+      });
+      assert.is(b.closed, undefined);
+      assert.equal(b.received, values);
+      assert.is(chunks, 1, 'only the waiting burst is emitted as data');
+    }));
+}
 
 test('a ping is answered and measured', async () => {
   const [a, b] = pair();

@@ -1,0 +1,37 @@
+/**
+ * Makes a connected socket read into one buffer again and again. By default Node.js allocates 64 KiB for every read,
+ * and under bulk load the page faults and garbage collections for those cost more than the reads.
+ *
+ * This is what the `onread` option of `net.connect` does. Node.js offers that option neither for accepted sockets nor
+ * after a handshake has been read from the stream, so this module sets the fields that the option sets. If a stream
+ * lacks any of them, it is left alone and goes on emitting 'data'.
+ */
+import type { Duplex } from 'node:stream';
+
+interface SocketFields {
+  _handle?: { useUserBuffer?(buffer: Uint8Array): void } | null;
+  [field: symbol]: unknown;
+}
+
+/**
+ * Passes everything that `stream` receives from now on to `onRead`, instead of emitting 'data'. Returns false, and
+ * changes nothing, if the stream does not support that. No unread data may be waiting in the stream.
+ *
+ * @param bytes The most that one read takes.
+ * @param onRead Its chunk is overwritten by the next read. If it returns false, reading stops until `stream.resume()`.
+ */
+export function readIntoOneBuffer(stream: Duplex, bytes: number, onRead: (chunk: Uint8Array) => boolean): boolean {
+  const socket = stream as unknown as SocketFields;
+  const symbols = Object.getOwnPropertySymbols(stream);
+  const [bufferField, callbackField, generatorField] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map((name) =>
+    symbols.find((symbol) => symbol.description === name && socket[symbol] === null),
+  );
+  if (bufferField === undefined || callbackField === undefined || generatorField === undefined) return false;
+  if (typeof socket._handle?.useUserBuffer !== 'function') return false;
+  const buffer = new Uint8Array(bytes);
+  // The handle holds only the buffer's address. This field keeps the buffer alive for as long as the socket.
+  socket[bufferField] = buffer;
+  socket[callbackField] = (size: number): boolean => onRead(buffer.subarray(0, size));
+  socket._handle.useUserBuffer(buffer);
+  return true;
+}
