@@ -71,7 +71,8 @@ test("a replica's folder takes its machine's routing keys, time zone and version
   await (await openCluster({ ...options, directory: data })).close();
   const { clusterId } = JSON.parse(await readFile(join(data, 'cluster.json'), 'utf8'));
   const members = (await freePorts(3)).map((port, index) => `${index + 1}@127.0.0.1:${port}`).join();
-  for (const id of [1, 2]) renameSync(join(data, `replica-${id - 1}`), join(root, `${id}`));
+  // The fixture is a copy, and the cluster may have closed before its replicas were verified. All three must then answer.
+  for (const id of [1, 2, 3]) renameSync(join(data, `replica-${id - 1}`), join(root, `${id}`));
   const open = (id: number, machine = options.machine) =>
     openNode<UntypedMachine>({
       ...options,
@@ -84,6 +85,7 @@ test("a replica's folder takes its machine's routing keys, time zone and version
   assert.is(await codeOf(open(1, machineOf(1))), 'ERR_SYNOD_DIRECTORY_MISMATCH');
   await using first = await open(1);
   await using _second = await open(2);
+  await using _third = await open(3);
   assert.is(await first.propose('ann', { euros: 1 }, { id: 'moved' }), 800);
   assert.is((await first.read('ann', null)).hour, 9, 'the fixture was written in Tokyo');
 });
