@@ -1,5 +1,6 @@
 /** The adapters without their libraries. `npm run verify -- ecosystem` runs them with the libraries. */
 import { promisify } from 'node:util';
+import expressSession from 'express-session';
 import { kv } from 'synod';
 import { openTestCluster } from 'synod/testing';
 import { suite } from 'uvu';
@@ -33,6 +34,26 @@ test('a session expires with its cookie, and touch extends it without overwritin
   await cluster.advance(3_600_000);
   assert.equal([await get('default'), (await get('touched')).user], [null, 'ann']);
   assert.is(await get('x'.repeat(2000)), null);
+});
+
+test('session.save() keeps a session that touch has extended beyond its stored date, and revives none', async () => {
+  const host = new KvCluster().process();
+  const store = expressSessionStore(expressSession, host);
+  const load = () => promisify(store.load.bind(store))('id') as Promise<unknown> as Promise<expressSession.Session>;
+  const save = (session: expressSession.Session) => promisify(session.save.bind(session))();
+  const touched = JSON.stringify({ cookie: { originalMaxAge: 600_000, expires: new Date(Date.now() - 1000) } });
+  await kv(host).put('session/id', touched, { ttlMs: 300_000 });
+  const session = Object.assign(await load(), { user: 'ann' });
+  await save(session);
+  assert.is(Reflect.get(await load(), 'user'), 'ann');
+  assert.ok(((await kv(host).ttl('session/id')) as number) <= 600_000);
+
+  const ended = await load();
+  ended.cookie.expires = new Date(0);
+  await save(ended);
+  assert.is(await kv(host).count(''), 0);
+  await save(session);
+  assert.is(await kv(host).count(''), 0);
 });
 
 test('a session that is destroyed right after its first write stays destroyed', async () => {
