@@ -18,12 +18,12 @@ import { decodeValue } from './operations.ts';
 import { isRerouted, onEveryShard } from './rerouting.ts';
 import type { Keys, ListOptions } from './types.ts';
 
-type Options = Omit<ListOptions<AnyKey>, 'after'> & { after: AnyKey | undefined; keysOnly?: boolean };
+type Options = Omit<ListOptions<AnyKey>, 'after'> & { after: AnyKey | undefined; limit: number; keysOnly?: boolean };
 /** Returns the options of the next query. */
 type Steps = () => ReadOptions | undefined;
 type Listed = { key: AnyKey; value?: unknown; revision: number };
 
-/** The largest value that fits in the `limit` field of a range query. */
+/** The largest value that fits in the `limit` field of a range query, in which 0 means no limit. */
 const LIMIT_MAX = 2 ** 31 - 1;
 
 /** Returns one routing key for each shard that may hold some of `keys`. */
@@ -86,10 +86,10 @@ class Pages {
   }
 
   async #fetch(options: ReadOptions | undefined): Promise<void> {
-    const { limit = 0, reverse = false } = this.#options;
+    const { limit, reverse = false } = this.#options;
     const asked = {
       ...(this.#ranges[0] as KeyRange),
-      limit: Math.min(limit, LIMIT_MAX),
+      limit: limit > LIMIT_MAX ? 0 : limit,
       flags: (reverse ? RANGE_REVERSE : 0) | (this.#options.keysOnly ? RANGE_KEYS : 0),
     };
     const page = await this.#store.calls.page(this.#route, asked, this.#store.reading(options));
@@ -198,7 +198,7 @@ export class MergedListing implements AsyncIterable<Listed> {
     const next = () => options;
     let merged = await Merged.open(this.#store, this.#keys, this.#options, next);
     let last: Listed | undefined;
-    for (let left = this.#options.limit ?? Number.POSITIVE_INFINITY; left > 0; left--) {
+    for (let left = this.#options.limit; left > 0; left--) {
       const pages = merged.fill(next);
       if (pages !== undefined) merged = await this.#filled(merged, pages, last, next);
       last = merged.take();
@@ -227,7 +227,7 @@ export class MergedListing implements AsyncIterable<Listed> {
   async toArray(): Promise<Listed[]> {
     const next = this.#store.calls.steps(this.#readOptions());
     let merged = await Merged.open(this.#store, this.#keys, this.#options, next);
-    const { limit = Number.POSITIVE_INFINITY } = this.#options;
+    const { limit } = this.#options;
     const entries: Listed[] = [];
     while (entries.length < limit) {
       const pages = merged.fill(next);

@@ -101,4 +101,10 @@ test('a listing of many shards is in byte order, at a logarithmic number of comp
   );
 });
 
+test('a limit of null is no limit', async () => {
+  const store = kv(new KvCluster().process());
+  await store.put('a', 'x');
+  assert.is((await store.list('', { limit: null as never }).toArray()).length, 1);
+});
+
 test.run();

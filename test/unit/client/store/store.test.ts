@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
+import { structured } from '../../../../src/api/structured-codec.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
@@ -85,6 +86,45 @@ test('concurrent updates are not lost, and update keeps the time to live', async
   assert.is((await stores[0]?.get('n'))?.value, 10);
   cluster.advance(60_000);
   assert.is(await stores[0]?.get('n'), undefined);
+});
+
+test('update writes a change that deep equality does not see', async () => {
+  const host = new KvCluster().process();
+  const recent = kv<Set<string>>(host, { codec: structured });
+  await recent.put('seen', new Set(['a', 'b']));
+  await recent.update('seen', () => new Set(['b', 'a']));
+  assert.equal([...((await recent.get('seen'))?.value ?? [])], ['b', 'a']);
+
+  class Money {
+    readonly #cents: number;
+    constructor(cents: number) {
+      this.#cents = cents;
+    }
+    get cents(): number {
+      return this.#cents;
+    }
+  }
+  const balances = kv<Money>(host, {
+    codec: { encode: ({ cents }) => json.encode(cents), decode: (bytes) => new Money(json.decode(bytes)) },
+  });
+  await balances.put('ann', new Money(10));
+  await balances.update('ann', (money) => new Money((money?.cents ?? 0) + 5));
+  assert.is((await balances.get('ann'))?.value.cents, 15);
+});
+
+test('update keeps the stored bytes of an unchanged value, so a transform is not applied twice', async () => {
+  const doubled = (value: unknown) => ({ value: 2 * (value as number) });
+  const parsed = (value: unknown) =>
+    typeof value === 'string' ? { value: Number(value) } : { issues: [{ message: 'expected a string' }] };
+  for (const [validate, input, output] of [
+    [doubled, 5, 10],
+    [parsed, '5', 5],
+  ] as const) {
+    const store = kv(new KvCluster().process(), { codec: json.of<unknown>({ '~standard': { validate } }) });
+    await store.put('k', input);
+    await store.update('k', (value) => value);
+    assert.is((await store.get('k'))?.value, output);
+  }
 });
 
 test('a write that was applied resolves even if its lease was lost meanwhile', async () => {
