@@ -113,6 +113,8 @@ interface PendingNext {
 }
 
 const OVER = { value: undefined, done: true } as const;
+/** A listing tells a watch its position, so even a watch that no key can match needs a range to list. */
+const EMPTY_RANGE: KeyRange = { from: Uint8Array.of(0), to: Uint8Array.of(0) };
 
 export class Watcher implements Watch<Event> {
   readonly #store: StoreContext;
@@ -130,6 +132,7 @@ export class Watcher implements Watch<Event> {
    * count.
    */
   #routing: Routing | undefined;
+  /** The shards at their starting positions, which give the cursor until the first call of `next()`. */
   #placed: Shard[] | undefined;
   /** True if the existing keys must be listed before changes are delivered. */
   #mustList = false;
@@ -158,10 +161,14 @@ export class Watcher implements Watch<Event> {
     this.#store = store;
     this.#keys = keys;
     this.#options = options;
-    this.#ranges = store.keys.ranges(keys).map(indexedRange);
+    const ranges = store.keys.ranges(keys);
+    this.#ranges = (ranges.length > 0 ? ranges : [EMPTY_RANGE]).map(indexedRange);
     this.#start = this.#withShards((shards) => this.#place(shards));
+    const onPlaced = (shards: Shard[]): void => {
+      this.#placed = shards;
+    };
     // The first call of `next()` reports a failure.
-    this.#start.catch(() => {});
+    this.#start.then(onPlaced, () => {});
     const { signal } = options;
     if (signal?.aborted) this.#end();
     else if (signal) this.#unsubscribe = onAbort(signal, this.#end);
@@ -169,9 +176,7 @@ export class Watcher implements Watch<Event> {
 
   /** @internal Resolves once `cursor` is the position at which the watch starts. */
   get started(): Promise<void> {
-    return this.#start.then((shards) => {
-      this.#placed = shards;
-    });
+    return this.#start.then(() => {});
   }
 
   get cursor(): string {

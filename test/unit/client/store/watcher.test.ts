@@ -36,6 +36,23 @@ test('a watch delivers the writes after its call, for its keys only', async () =
   ]);
 });
 
+test('a cursor that is taken before the first next() resumes at the start of the watch', async () => {
+  const store = kv(new KvCluster().process());
+  await store.put('p/old', 'x');
+  const changes = store.watch('p/');
+  await store.put('p/new', 'x');
+  await changes[Symbol.asyncDispose]();
+  assert.equal(keysOf(await take(store.watch('p/', { after: changes.cursor }), 1)), ['put p/new']);
+});
+
+test('a watch of an empty range of byte keys has a position after its listing', async () => {
+  const store = kv(new KvCluster().process(), { keys: 'bytes' });
+  const revision = await store.put(Uint8Array.of(5), Uint8Array.of(1));
+  const changes = store.watch({ from: Uint8Array.of(9), to: Uint8Array.of(1) }, { initial: true });
+  assert.equal(keysOf(await take(changes, 2)), ['reset', 'ready']);
+  assert.is(changes.cursor, `0:${revision}.0`);
+});
+
 test('concurrent calls of next() each get one change, in order', async () => {
   const store = kv(new KvCluster().process());
   const changes = store.watch('p/')[Symbol.asyncIterator]();
