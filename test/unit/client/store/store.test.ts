@@ -127,6 +127,18 @@ test('update keeps the stored bytes of an unchanged value, so a transform is not
   }
 });
 
+test('update counts a value as unchanged if only the order of fields differs and the schema restores it', async () => {
+  const validate = (value: unknown) => {
+    const { price, name } = value as { price: number; name: string };
+    return { value: { price: 100 * price, name } };
+  };
+  const codec = json.of<{ price: number; name: string }>({ '~standard': { validate } });
+  const store = kv(new KvCluster().process(), { codec });
+  await store.put('k', { price: 3, name: 'tea' });
+  await store.update('k', () => ({ name: 'tea', price: 300 }));
+  assert.equal((await store.get('k'))?.value, { price: 300, name: 'tea' });
+});
+
 test('a write that was applied resolves even if its lease was lost meanwhile', async () => {
   const host = new KvCluster().process();
   const store = kv(host);
