@@ -58,6 +58,8 @@ function isJson(text: string): boolean {
   }
 }
 
+const SEVERAL_NODES = 'For a cluster of several nodes, give each its own --id, and list them all in --members.';
+
 export async function runRestore(args: readonly string[]): Promise<number> {
   const { values, words } = parseCall(HELP.flags, args, ['file', 'directory']);
   if (values['help'] === true) {
@@ -73,7 +75,7 @@ export async function runRestore(args: readonly string[]): Promise<number> {
   if (warning !== undefined) console.error(`warning: ${warning}`);
   const start = startOf(directory, restored.machine || (asked.machine ?? ''));
   if (values['json'] === true) console.log(JSON.stringify(restored));
-  else console.log(`${directory}: ${shards} shards as of ${madeAt}, ${sizeOf(bytes)}. ${start}`);
+  else console.log(`${directory}: ${shards} shards as of ${madeAt}, ${sizeOf(bytes)}. ${start}\n${SEVERAL_NODES}`);
   return EXIT_OK;
 }
 
