@@ -9,9 +9,6 @@ import { type Crc, SnapshotEncoder, type SnapshotName } from '../../storage/snap
 
 type SnapshotHeader = SnapshotName & { members?: MemberSet | undefined };
 
-/** The offset of the checksum in a block. */
-const BLOCK_CRC_AT = 12;
-
 /**
  * Encodes the chunks of a serialized state as the blocks of a snapshot file, without a worker thread. The generator
  * yields after each chunk. A block is valid only during the `append` call that receives it.
@@ -38,7 +35,7 @@ export function* encodeImage(
 
 /**
  * Writes a snapshot file into a new `group-<g>` folder inside the staging folder `stage`, yielding after each chunk. At
- * the end it fsyncs the file and the folder. Returns the last block's checksum, which covers the whole file.
+ * the end it fsyncs the file and the folder.
  */
 export function* writeSnapshotFile(
   stage: string,
@@ -46,8 +43,7 @@ export function* writeSnapshotFile(
   crc: Crc,
   chunks: Iterable<Uint8Array>,
   onWritten?: (bytes: number) => void,
-): Generator<void, number> {
-  let checksum = 0;
+): Generator<void> {
   const folder = join(stage, `group-${name.group}`);
   let file: number | undefined;
   try {
@@ -55,12 +51,10 @@ export function* writeSnapshotFile(
     file = openSync(join(folder, snapshotFileName(name.watermark)), 'w');
     yield* encodeImage(name, crc, chunks, (block) => {
       writeWhole(file as number, block);
-      checksum = new DataView(block.buffer, block.byteOffset).getInt32(BLOCK_CRC_AT, true);
       onWritten?.(block.length);
     });
     fsyncSync(file);
     syncDirectory(folder);
-    return checksum;
   } catch (error) {
     throw error instanceof SynodError ? error : unwritable(stage, error);
   } finally {

@@ -20,6 +20,8 @@ export interface KeyedInstance {
   entries(): Iterable<Entry>;
   add(entry: Entry, shiftMs: number): void;
   snapshot(): Iterable<Uint8Array>;
+  /** Hashes the values of a plain state. The result is undefined for a state that can only be compared as bytes. */
+  hash(): Generator<void, number | undefined>;
 }
 
 export interface KeyedMachine {
@@ -92,6 +94,10 @@ export function keyedMachine(
       restore: (chunks: readonly Uint8Array[]) =>
         stepsOf(version > 0 ? machine.restore(chunks, version) : machine.restore(chunks)),
       snapshot: () => machine.snapshot(),
+      *hash() {
+        const plain = definition && machine.plainState;
+        return plain && (yield* plain.fingerprint()).hash;
+      },
     };
     if (definition === undefined) {
       return {

@@ -20,6 +20,12 @@ interface Share {
   entries: Entry[];
 }
 
+/** The machine's part of a new shard. `hash` is that of its values, if it was asked for and the state has one. */
+export interface BuiltState {
+  chunks: readonly Uint8Array[];
+  hash?: number | undefined;
+}
+
 export class MachineRepartition {
   readonly #machine: KeyedMachine;
   readonly #placement: Placement;
@@ -86,7 +92,7 @@ export class MachineRepartition {
    * can run. `logTimeMs` is the starting value of the shard's replicated clock. Call it only once per shard, because it
    * discards the entries.
    */
-  *build(shard: number, logTimeMs: number): Generator<void, Uint8Array[]> {
+  *build(shard: number, logTimeMs: number, isHashed: boolean): Generator<void, BuiltState> {
     const sources = new Map<string, number>();
     let method = 'importByKey';
     try {
@@ -105,7 +111,7 @@ export class MachineRepartition {
       const chunks = Array.from(instance.snapshot(), (chunk) => (chunk.length === 0 ? NOTHING : new Uint8Array(chunk)));
       method = 'restore or exportByKey';
       yield* this.#verify(shard, chunks, sources);
-      return chunks;
+      return { chunks, hash: isHashed ? yield* instance.hash() : undefined };
     } catch (cause) {
       throw failed(method, `new shard ${shard}`, cause);
     }

@@ -4,6 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { crc32c } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { Slot } from '../../base/types.ts';
@@ -77,10 +78,10 @@ export interface GenerationBuild extends Pick<GenerationChange, 'owner' | 'crc' 
 
 /**
  * Durably writes the new shards to the staging directory of a node. Resolves with a checksum that is equal at nodes that
- * have built the same shards, or with 0 if the shards were only copied.
+ * have built the same states, or with 0 if the shards were only copied.
  */
 export function buildGeneration(dataDir: string, plan: GenerationBuild): Promise<number> {
-  return new StepRunner(plan.progress.tick).run(build(dataDir, plan)).catch((error) => {
+  return new StepRunner(plan.progress.tick).run(build(dataDir, plan, true)).catch((error) => {
     throw asTyped(dataDir, error);
   });
 }
@@ -88,10 +89,12 @@ export function buildGeneration(dataDir: string, plan: GenerationBuild): Promise
 function* build(
   dataDir: string,
   { old, snapshots, next, owner, crc, progress }: GenerationBuild,
+  isCompared = false,
 ): Generator<void, number> {
   const { clusterId, shards, logs } = next;
   const stage = stageOf(dataDir, clusterId);
-  const repartition = owner && new Repartition({ from: old.shards, to: shards, routesByTag: old.routesByTag }, owner);
+  const plan = { from: old.shards, to: shards, routesByTag: old.routesByTag };
+  const repartition = owner && new Repartition(plan, owner, isCompared ? crc : undefined);
   progress.begin('read');
   for (const [shard, snapshot] of snapshots.entries()) {
     if (repartition !== undefined) yield* snapshot.use(crc, (chunks) => repartition.read(shard, chunks));
@@ -111,7 +114,6 @@ function* build(
   // The members' epoch continues, and has a chosen slot in every new shard.
   const present = snapshots[0].members;
   const members = present && { ...present, since: latest - 1 };
-  let checksum = 0;
   for (let group = 0; group < shards; group++, progress.done++) {
     if (repartition === undefined) {
       const { watermark, members } = snapshots[group];
@@ -120,11 +122,12 @@ function* build(
       continue;
     }
     const header = { clusterId, group, watermark: latest, members };
-    checksum =
-      Math.imul(checksum, 31) ^ (yield* writeSnapshotFile(stage, header, crc, yield* repartition.image(group)));
+    yield* writeSnapshotFile(stage, header, crc, yield* repartition.image(group));
   }
   syncDirectory(stage);
-  return checksum;
+  if (repartition === undefined) return 0;
+  const headers = Buffer.from(JSON.stringify([latest, members]));
+  return crc32c(headers, 0, headers.length, repartition.checksum);
 }
 
 /** A snapshot of an old shard in one replica. */

@@ -8,14 +8,16 @@
  */
 import { freemem } from 'node:os';
 import { codecConflict, isSameMachine, machineLabel } from '../../api/machine-identity.ts';
+import { crc32cPair } from '../../base/crc32c.ts';
 import { sidecarPrefix } from '../../machine/kv/protocol/layout.ts';
 import { isMark } from '../../machine/kv/sidecar.ts';
 import { IMAGE_HEAD_BYTES, machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
+import type { Crc } from '../../storage/snapshot/format.ts';
 import type { ImageOwner } from './keyed-machine.ts';
 import { KvRepartition } from './kv-repartition.ts';
 import { nextChunk } from './kv-source.ts';
-import { MachineRepartition } from './machine-repartition.ts';
+import { type BuiltState, MachineRepartition } from './machine-repartition.ts';
 import { Placement, type ReshardPlan } from './placement.ts';
 import { cannotReshard, megabytes } from './refusals.ts';
 
@@ -49,8 +51,18 @@ export class Repartition {
    * than one.
    */
   readonly #states = new Set<string>();
+  readonly #crc: Crc | undefined;
+  /**
+   * The checksum of the new shards whose chunks have been read, if `crc` was given. Replicas with equal states get
+   * equal checksums, even though the bytes of their images can differ in two ways:
+   *
+   * - The head records whether the machine has read the log time, which a query does at one replica only.
+   * - A plain state keeps shared references, and a replica that has restarted has copies of the module's constants.
+   */
+  checksum = 0;
 
-  constructor(plan: ReshardPlan, owner: ImageOwner) {
+  constructor(plan: ReshardPlan, owner: ImageOwner, crc?: Crc) {
+    this.#crc = crc;
     this.#owner = owner;
     this.#placement = new Placement(plan, owner.kind === 'store');
     this.#kv = new KvRepartition(this.#placement);
@@ -154,22 +166,27 @@ export class Repartition {
    * the next is requested.
    */
   *image(shard: number): Generator<void, Iterable<Uint8Array>> {
-    return this.#chunks(shard, this.#own === undefined ? [] : yield* this.#own.build(shard, this.#logTimeMs));
+    if (this.#own === undefined) return this.#chunks(shard, { chunks: [] });
+    return this.#chunks(shard, yield* this.#own.build(shard, this.#logTimeMs, this.#crc !== undefined));
   }
 
-  *#chunks(shard: number, own: readonly Uint8Array[]): Generator<Uint8Array> {
-    yield Uint8Array.of(
-      ...new Uint8Array(Float64Array.of(this.#logTimeMs, 0, this.#commands).buffer),
-      ...this.#identity,
-    );
+  *#chunks(shard: number, own: BuiltState): Generator<Uint8Array> {
+    const counters = new Uint8Array(Float64Array.of(this.#logTimeMs, 0, this.#commands).buffer);
+    yield Uint8Array.of(...this.#summed(counters), ...this.#identity);
     const sessions = new Float64Array(IMAGE_HEADER);
     sessions[0] = this.#sessionSerial;
-    yield new Uint8Array(sessions.buffer);
+    yield this.#summed(new Uint8Array(sessions.buffer));
     if (this.#kv.isUsed) {
       if (this.#owner.kind !== 'kv') yield sidecarPrefix();
-      yield* this.#kv.image(shard, this.#logTimeMs);
+      for (const chunk of this.#kv.image(shard, this.#logTimeMs)) yield this.#summed(chunk);
     }
-    yield* own;
+    if (own.hash !== undefined) this.checksum = crc32cPair(shard, own.hash, this.checksum);
+    for (const chunk of own.chunks) yield own.hash === undefined ? this.#summed(chunk) : chunk;
+  }
+
+  #summed(chunk: Uint8Array): Uint8Array {
+    if (this.#crc !== undefined) this.checksum = this.#crc(chunk, 0, chunk.length, this.checksum);
+    return chunk;
   }
 }
 

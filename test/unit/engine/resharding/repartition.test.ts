@@ -3,10 +3,12 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { keysOfShards, shardOf } from '../../../../src/api/routing.ts';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
+import { crc32c } from '../../../../src/base/crc32c.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
 import { type ImageOwner, keyedMachine } from '../../../../src/engine/resharding/keyed-machine.ts';
 import { Placement } from '../../../../src/engine/resharding/placement.ts';
 import { Repartition } from '../../../../src/engine/resharding/repartition.ts';
+import { defineMachine, type TypedMachine } from '../../../../src/machine/define-machine.ts';
 import { readInfo, readInspection } from '../../../../src/machine/kv/protocol/decode.ts';
 import { encodeInfo, encodeOnce, encodeUpgrade, item, leased } from '../../../../src/machine/kv/protocol/encode.ts';
 import { leaseKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
@@ -149,6 +151,46 @@ test('the state of a user machine whose module was not named is refused', () => 
   const unknown: ImageOwner = { kind: 'store' };
   const repartition = new Repartition({ from: 1, to: 2, routesByTag: true }, unknown);
   refuses(() => finish(repartition.read(0, imageOf(0, [bytes('{}')]).values())), /--machine/);
+});
+
+function checksumOf(owner: ImageOwner, chunks: Iterable<Uint8Array>, identity = ''): number {
+  const repartition = new Repartition({ from: 1, to: 2, routesByTag: true }, owner, crc32c);
+  finish(repartition.read(0, imageOf(0, chunks, identity).values()));
+  for (const shard of [0, 1]) copyChunks(finish(repartition.image(shard)));
+  return repartition.checksum;
+}
+
+test('the checksum follows the values of a plain state, but not their sharing or a query that read the time', () => {
+  const { definition, createMachine } = defineMachine({
+    init: () => new Map<string, unknown>(),
+    apply: () => 0,
+    query: () => 0,
+    exportByKey: (state) => state.entries(),
+    importByKey: (state, key, value) => void state.set(key, value),
+  });
+  const create = (groupId: number) => createMachine({ groupId, replicaIndex: 0 }) as TypedMachine;
+  const owner: ImageOwner = { kind: 'user', keyed: keyedMachine(create, 0, definition as never) };
+  const withPlans = (plans: object[], identity = head(0)): number => {
+    const state = new Map(plans.map((plan, i) => [`{tag}${i}`, plan]));
+    return checksumOf(owner, Object.assign(create(0), { state }).snapshot(), identity);
+  };
+  const plan = { price: 9 };
+  assert.is(withPlans([plan, { price: 9 }]), withPlans([plan, plan]));
+  assert.is(withPlans([plan], head(0, { readsTime: true })), withPlans([plan]));
+  assert.is.not(withPlans([plan, { price: 8 }]), withPlans([plan, plan]));
+});
+
+test('the checksum follows the keys of the store and the bytes of a raw machine', () => {
+  const withValue = (value: string): number => {
+    const [shard] = new ShardSet(1).shards;
+    shard.call('apply', kv.put('key', value));
+    return checksumOf({ kind: 'kv' }, shard.machine.snapshot());
+  };
+  const raw: ImageOwner = { kind: 'user', keyed: keyedMachine(() => new Times(), 0) };
+  const withTime = (time: number): number => checksumOf(raw, [bytes(JSON.stringify({ key: time }))]);
+  assert.equal([withValue('a'), withTime(1)], [withValue('a'), withTime(1)]);
+  assert.is.not(withValue('a'), withValue('b'));
+  assert.is.not(withTime(1), withTime(2));
 });
 
 test.run();
