@@ -1,18 +1,27 @@
 /** Writes a backup to a stream, or to a file that gets its final name only once it is complete and durable. */
+import { readdirSync, rmSync, statSync } from 'node:fs';
 import { type FileHandle, open, rm } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { SynodError } from '../../base/errors.ts';
 import { renameOver } from '../../platform/os.ts';
-import { syncDirectory, unwritable } from '../../storage/datadir/files.ts';
+import { mintId, syncDirectory, unwritable } from '../../storage/datadir/files.ts';
 import { cutShort, endOf, LINE_BYTES_MAX } from './format.ts';
+
+/** An unfinished file that has not been written for this long was left by a process that ended. */
+const ABANDONED_MS = 600_000;
 
 /**
  * Writes `parts` to a path or a stream, and leaves the stream open. Resolves with the number of bytes written. Rejects
  * with ERR_SYNOD_BACKUP if the backup's last line is missing.
  */
 export async function writeBackup(parts: AsyncIterable<Uint8Array>, target: string | Writable): Promise<number> {
+  if (target instanceof URL || target === undefined)
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `Invalid target for a backup: expected a path or a stream, got ${target}.`,
+    );
   let bytes = 0;
   async function* whole(): AsyncGenerator<Uint8Array> {
     let tail: Uint8Array = new Uint8Array(0);
@@ -29,7 +38,9 @@ export async function writeBackup(parts: AsyncIterable<Uint8Array>, target: stri
 }
 
 async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promise<void> {
-  const unfinished = `${path}.part`;
+  removeAbandoned(path);
+  // Backups to one path can overlap, and would mix their bytes in a common file.
+  const unfinished = `${path}.${mintId()}.part`;
   let file: FileHandle | undefined;
   try {
     file = await open(unfinished, 'w');
@@ -42,6 +53,19 @@ async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promis
     await file?.close();
     await rm(unfinished, { force: true });
     throw error instanceof SynodError ? error : unwritable(path, error);
+  }
+}
+
+/** Deletes the unfinished files that earlier backups to `path` have left. */
+function removeAbandoned(path: string): void {
+  const [folder, own] = [dirname(path), basename(path)];
+  try {
+    for (const name of readdirSync(folder)) {
+      if (!name.startsWith(own) || !/^(\.\d+)?\.part$/.test(name.slice(own.length))) continue;
+      if (Date.now() - statSync(join(folder, name)).mtimeMs > ABANDONED_MS) rmSync(join(folder, name));
+    }
+  } catch {
+    // reason: a folder that cannot be listed may still take the backup, and opening the file reports any other problem.
   }
 }
 

@@ -1,5 +1,5 @@
 /** A file has its name only when all of it is there. */
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, Writable } from 'node:stream';
@@ -30,9 +30,32 @@ test('a complete backup replaces the previous file, and a truncated one leaves i
   assert.equal([readdirSync(root), Buffer.compare(readFileSync(path), backup)], [['nightly'], 0]);
 });
 
+test('a backup that overlaps another one to the same path leaves a whole file', async ({ root }) => {
+  const [slow, fast] = [await backupOf(new KvShard({ a: '1' })), await backupOf(new KvShard({ a: 'x'.repeat(999) }))];
+  const path = join(root, 'nightly');
+  async function* interrupted(): AsyncGenerator<Uint8Array> {
+    yield slow.subarray(0, 100);
+    await writeBackup(inParts(fast), path);
+    yield slow.subarray(100, 300);
+    assert.is(Buffer.compare(readFileSync(path), fast), 0);
+    yield slow.subarray(300);
+  }
+  await writeBackup(interrupted(), path);
+  assert.equal([readdirSync(root), Buffer.compare(readFileSync(path), slow)], [['nightly'], 0]);
+});
+
+test('a backup deletes the old unfinished files of its path, and no others', async ({ root }) => {
+  const old = ['nightly.1.part', 'nightly.part', 'nightly.1', 'nightly2.1.part'];
+  for (const name of [...old, 'nightly.2.part']) writeFileSync(join(root, name), '');
+  for (const name of old) utimesSync(join(root, name), 1, 1);
+  await writeBackup(inParts(await backupOf(new KvShard())), join(root, 'nightly'));
+  assert.equal(readdirSync(root).sort(), ['nightly', 'nightly.1', 'nightly.2.part', 'nightly2.1.part']);
+});
+
 test('an unwritable path gives an error that names it', async ({ root }) => {
   const backup = await backupOf(new KvShard());
   assert.is(await codeOf(writeBackup(inParts(backup), join(root, 'nowhere', 'file'))), 'ERR_SYNOD_DIRECTORY');
+  assert.is(await codeOf(writeBackup(inParts(backup), new URL('file:///nightly') as never)), 'ERR_SYNOD_CONFIG');
   if (!existsSync('/dev/full')) return;
   const full = new Writable({ write: (_chunk, _encoding, done) => done(new Error('full')) });
   full.on('error', () => {});
