@@ -21,6 +21,7 @@ import {
   RESERVED_BYTES,
   RESERVED_LEASE,
 } from '../../machine/kv/protocol/layout.ts';
+import { ChunkStore } from './chunk-store.ts';
 import { type KvHead, nextChunk, openKvImage, wordsOf } from './kv-source.ts';
 import { type Placement, textOfKey, UNROUTED } from './placement.ts';
 import {
@@ -68,6 +69,7 @@ const numberAt = (words: Int32Array, at: number): number => fromWords(words[at],
 export class KvRepartition {
   readonly #placement: Placement;
   readonly #sources = new Map<number, KvSource>();
+  readonly #store = new ChunkStore();
   readonly #chunks: Int32Array[] = [];
   /**
    * `#routed` has one list of kv records per new shard. `#unrouted` holds the internal records whose new shard cannot
@@ -121,7 +123,8 @@ export class KvRepartition {
     this.#version = Math.max(this.#version, head.version);
     this.#revision = Math.max(this.#revision, head.revision);
     if (head.version > IMAGE_VERSION) this.#calendarMs = Math.max(this.#calendarMs, logTimeMs + head.calendarOffset);
-    for (let left = head.keys; left > 0; yield) left -= this.#distribute(shard, source, nextChunk(chunks));
+    for (let left = head.keys; left > 0; yield)
+      left -= this.#distribute(shard, source, this.#store.keep(nextChunk(chunks)));
   }
 
   /**
