@@ -13,6 +13,11 @@ import { GAUGE_UNIT_BYTES, HEAP_WEIGHT, type MemoryGauge } from '../../platform/
 const FULL_SHARE = 0.6;
 /** After a forced collection, the next one waits this many times as long as it took. */
 const PAUSE_FACTOR = 9;
+/**
+ * V8 frees dead ArrayBuffers in the background, and may count them until the next collection. After only one, the
+ * buffers of a loaded snapshot would keep refusing the commands that would cause another.
+ */
+const COLLECTIONS = 2;
 
 /** The worker's heap. Tests and simulations replace it. */
 export interface Heap {
@@ -50,9 +55,10 @@ export class HeapMeter {
   readonly #idleBytes: number;
   /** The most that the kv stores have used. A store written in TypeScript keeps that much in buffers. */
   #storeBytes = 0;
-  /** True if slots were applied since the last measurement, and since the last forced collection. */
+  /** True if slots were applied since the last measurement. */
   #isChanged = true;
-  #hasGarbage = true;
+  /** The forced collections that may still lower the measured size, until more slots are applied. */
+  #collectionsLeft = COLLECTIONS;
   #collectAtMs = 0;
 
   /** `status` is the status block of the worker's first group. */
@@ -65,7 +71,7 @@ export class HeapMeter {
 
   onApplied(): void {
     this.#isChanged = true;
-    this.#hasGarbage = true;
+    this.#collectionsLeft = COLLECTIONS;
   }
 
   /** Call it once per tick. `storeBytes` returns the size of the worker's kv stores, which are counted separately. */
@@ -74,13 +80,15 @@ export class HeapMeter {
       this.#storeBytes = Math.max(this.#storeBytes, storeBytes());
       this.#publish();
     }
-    if (!this.#hasGarbage || !(this.#gauge.isFull || this.#gauge.isSpent)) return;
+    if (this.#collectionsLeft === 0 || !(this.#gauge.isFull || this.#gauge.isSpent)) return;
     const beganMs = this.#heap.nowMs();
     if (beganMs < this.#collectAtMs) return;
     this.#heap.collect();
+    // The first collection usually follows a start, whose callers should not be refused until the second one is due.
+    if (this.#collectAtMs === 0 && this.#heap.bufferBytes() > this.#storeBytes) this.#heap.collect();
     const endMs = this.#heap.nowMs();
     this.#collectAtMs = endMs + PAUSE_FACTOR * (endMs - beganMs);
-    this.#hasGarbage = false;
+    this.#collectionsLeft -= 1;
     this.#publish();
   }
 

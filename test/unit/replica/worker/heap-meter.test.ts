@@ -53,15 +53,27 @@ test('garbage is collected instead of causing a refusal', () => {
 test('a full heap is collected after changes only, and for a tenth of the time at most', () => {
   const { now, gauge, apply, tick } = make(0);
   apply({ live: 61 });
-  now.ms += 1000;
-  tick();
-  assert.equal([gauge.isHeapFull, now.collections], [true, 1]);
+  for (let i = 0; i < 3; i++) {
+    now.ms += 1000;
+    tick();
+  }
+  assert.equal([gauge.isHeapFull, now.collections], [true, 2]);
   apply({});
   apply({ live: 5, garbage: 56 });
-  assert.equal([gauge.isFull, now.collections], [true, 2]);
+  assert.equal([gauge.isFull, now.collections], [true, 3]);
   now.ms += 90;
   tick();
-  assert.equal([gauge.isFull, now.collections], [false, 3]);
+  assert.equal([gauge.isFull, now.collections], [false, 4]);
+});
+
+test('dead buffers that a collection still counts stop counting without another command', () => {
+  const { now, gauge, apply, tick } = make(40);
+  apply({ live: 20, buffers: 10 });
+  assert.equal([gauge.isFull, now.collections], [true, 2], 'the first collection is repeated at once');
+  now.buffers = 0;
+  now.ms += 180;
+  tick();
+  assert.is(gauge.isFull, false);
 });
 
 test('a restarted worker replaces the figures of its predecessor', () => {
