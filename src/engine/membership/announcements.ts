@@ -12,7 +12,7 @@ import { isMemberSet, type MemberEntry, type MemberSet } from '../../paxos/membe
 import type { EpochStatus } from '../../replica/worker/protocol.ts';
 import type { Exclusion } from '../../storage/datadir/exclusion.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
-import { type AboutCluster, hasTrustedSet, isFromAbandoned, succeeds } from './description.ts';
+import { type AboutCluster, hasGrownFrom, hasTrustedSet, isFromAbandoned, succeeds } from './description.ts';
 
 const PROBE_MS = 200;
 /**
@@ -51,7 +51,7 @@ export interface AnnouncementPorts {
   onDescription(by: number, about: AboutCluster): void;
   /** Called when a probe of node `by` has finished. `text` is '' if the node did not answer. */
   onAnswer(by: number, text: string): void;
-  /** Called when node `by` reports that the cluster was resharded without this node's directory. */
+  /** Called when node `by` reports that the cluster was resharded or restored without this node's directory. */
   onSuperseded?(by: number): void;
   /** Called in every probe interval. */
   onRound?(): void;
@@ -111,9 +111,10 @@ export class Announcements {
   receive(by: number, text: string): AboutCluster | undefined {
     const about = parse(text);
     const known = this.#ports.set();
-    if (!this.#isClosed && succeeds(about, this.#ports.directory.clusterId)) this.#ports.onSuperseded?.(by);
-    if (this.#isClosed || about?.clusterId !== this.#ports.directory.clusterId || !isMemberSet(about.set))
-      return undefined;
+    const { clusterId } = this.#ports.directory;
+    const isReplaced = succeeds(about, clusterId) || (known.members.length === 1 && hasGrownFrom(about, clusterId));
+    if (!this.#isClosed && isReplaced) this.#ports.onSuperseded?.(by);
+    if (this.#isClosed || about?.clusterId !== clusterId || !isMemberSet(about.set)) return undefined;
     if (isFromAbandoned(about, this.#ports.exclusions())) return undefined;
     this.#ports.onDescription(by, about);
     this.#knownTo.set(by, fingerprint(Array.isArray(about.exclusions) ? about.exclusions : []));

@@ -166,6 +166,7 @@ export class MembershipChanges {
         if (!this.onAnnouncement(by, text)) this.#peers.onSilence(by);
       },
       onSuperseded: (by) => {
+        if (this.hasLedAlone) parts.onFork?.(by);
         this.stopLeading();
         host.warn(describeSuperseded(id, by));
       },

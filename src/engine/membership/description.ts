@@ -1,7 +1,9 @@
 /** The description of its cluster that a node sends, as JSON, in a probe and in the response to a probe. */
+
 import type { ErrorCode } from '../../base/errors.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import { type Exclusion, isAbandoned, type MemberDirectory } from '../../storage/datadir/exclusion.ts';
+import { clusterIdOf } from '../../storage/datadir/node-directory.ts';
 import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
 import type { SeenPeer } from '../../storage/datadir/stored-formats.ts';
 import type { ReportedProgress } from './progress.ts';
@@ -43,6 +45,16 @@ export interface ReshardReport {
 /** True if the sender's cluster has replaced the cluster `clusterId` by resharding. */
 export function succeeds(about: AboutCluster | undefined, clusterId: number): boolean {
   return Array.isArray(about?.ancestors) && about.ancestors.includes(clusterId);
+}
+
+/**
+ * True if the sender's cluster was restored or recovered with the name and the first members that `bootstrap` turns
+ * into `clusterId`, and has changed its members since. A founder that loses its disk may still have those settings.
+ */
+export function hasGrownFrom(about: AboutCluster | undefined, clusterId: number): boolean {
+  if (typeof about?.givenName !== 'string' || !Array.isArray(about.memberIds)) return false;
+  const isOther = about.clusterId !== clusterId;
+  return isOther && about.set?.epoch > 1 && clusterIdOf(about.givenName, about.memberIds) === clusterId;
 }
 
 /** True if the sender was added in a history that `synod accept` has abandoned, according to this node's exclusions. */

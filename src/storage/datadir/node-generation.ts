@@ -79,5 +79,5 @@ function lostBuild(directory: string): SynodError {
 
 /** Describes a directory that lacks a change of the shard count which node `by` has made. */
 export function describeSuperseded(nodeId: number, by: number): string {
-  return `The directory of node ${nodeId} is an old copy from before the cluster was resharded, as node ${by} reports. ${LOST_DISK}`;
+  return `The directory of node ${nodeId} is an old copy from before the cluster was resharded or restored, as node ${by} reports. ${LOST_DISK}`;
 }

@@ -62,7 +62,7 @@ export interface HandshakePorts {
   onFailed(failure: HandshakeFailure): void;
   /** Returns the description of the cluster that this node sends in response to a probe. */
   about?(): string;
-  /** Called when an authenticated node of this cluster sends its own description of the cluster along with a probe. */
+  /** Called when an authenticated node sends a description of its cluster, which may be another, along with a probe. */
   onAnnouncement?(nodeId: number, text: string): void;
   /** Called when an authenticated node of this cluster reports that it is running, although its transport is blocked. */
   onSignOfLife?(hello: Hello): void;
@@ -194,10 +194,10 @@ export class Handshake {
     const { stream } = this.line;
     const isKnown = this.line.isNode(nodeId);
     this.#fail(isKnown ? 'stopping' : 'certificate', `the certificate does not name node ${nodeId}`, false);
-    if (isKnown && clusterId === this.#ports.self.clusterId) {
-      if (lane === SIGN_OF_LIFE_LANE) this.#ports.onSignOfLife?.(hello);
-      this.#readAnnouncement(nodeId, linkNumber);
-    }
+    if (isKnown && clusterId === this.#ports.self.clusterId && lane === SIGN_OF_LIFE_LANE)
+      this.#ports.onSignOfLife?.(hello);
+    // The sender may have another cluster id because its cluster has replaced this node's, as by resharding.
+    if (isKnown) this.#readAnnouncement(nodeId, linkNumber);
     stream.write(this.#hello(2, nodeId, lane, linkNumber, 'stopping'));
     stream.end(isKnown ? (this.#ports.about?.() ?? '') : '');
     const timer = setTimeout(() => stream.destroy(), LINGER_MS);
