@@ -280,6 +280,7 @@ function readOrMakeCluster(config: StoredConfig): ClusterFile {
  * creates the cluster again.
  */
 function makeCluster(config: StoredConfig, path: string): ClusterFile {
+  checkIsNoMember(config.directory);
   const restored = readRestored(config.directory, config.shards);
   const cluster = {
     format: FORMAT,
@@ -298,6 +299,18 @@ function makeCluster(config: StoredConfig, path: string): ClusterFile {
   writeDurably(config.directory, path, cluster);
   forgetRestored(config.directory, false);
   return cluster;
+}
+
+/** Throws if the directory is that of a node or of one replica. A new cluster in it would hide that data. */
+function checkIsNoMember(directory: string): void {
+  const has = (name: string): boolean => existsSync(join(directory, name));
+  if (!has('log-0')) return;
+  if (has('node.json'))
+    throw mismatch(
+      `${directory} is the directory of a node. Open it with openNode, or restore a backup of it into another directory for openCluster.`,
+    );
+  if (has('identity.json'))
+    throw mismatch(`${directory} is one replica of an in-process cluster. Open the directory above it.`);
 }
 
 function makeReplica(directory: string, cluster: ClusterFile, replica: number): void {
