@@ -43,16 +43,20 @@ export function elsewhereIn(settings: readonly Member[], { id, host, port }: Mem
  * Returns a warning if the members' addresses in the local settings differ from `known`, the addresses that the cluster
  * stored at its last membership change.
  */
-export function movedWarning(settings: readonly Member[], known: readonly Member[]): string | undefined {
+export function movedWarning(
+  settings: readonly Member[],
+  known: readonly (Member & { votes?: boolean; isLearning?: boolean })[],
+): string | undefined {
   const moved = known.flatMap((member) => {
     const configured = elsewhereIn(settings, member);
-    return configured === undefined ? [] : [{ id: member.id, ...configured }];
+    return configured === undefined ? [] : [{ ...member, ...configured }];
   });
   const [first] = moved;
   if (first === undefined) return undefined;
+  const flag = first.votes === false && first.isLearning !== true ? ' --standby' : '';
   return (
     'members: the settings and the cluster have different addresses for node ' +
     `${moved.map(({ id }) => id).join(', ')}. Both addresses are tried. If the settings are right, update the ` +
-    `cluster with: synod member add ${formatMember(first)}`
+    `cluster with: synod member add ${formatMember(first)}${flag}`
   );
 }

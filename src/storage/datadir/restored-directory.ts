@@ -188,10 +188,16 @@ export function checkArrived(directory: string): void {
   const file = readNodeJson(path);
   const { shards, memberIds } = file;
   if (hasEverySnapshot(directory, shards)) return;
+  // A recovered directory has no backup, but keeps the data that it was made from.
+  const replaced = readdirSync(directory)
+    .sort()
+    .findLast((name) => name.startsWith('replaced-'));
   const remedy =
     hasSpareState(directory) && isUnused(directory, file)
       ? 'start this node with only itself in --members, and it uses its own restored state'
-      : 'restore the backup into new directories, and start them without it in --members';
+      : replaced !== undefined
+        ? `move ${join(directory, replaced)} to a new directory, and run synod recover on that`
+        : 'restore the backup into new directories, and start them without it in --members';
   throw mismatch(
     `${directory} has not received the restored state from node ${Math.min(...memberIds)} yet: run both nodes ` +
       `together first. If that node is gone, ${remedy}. Nothing was changed.`,

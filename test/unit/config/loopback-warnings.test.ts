@@ -45,6 +45,8 @@ test('members whose configured address differs are named, with the command that 
     { id: 7, host: 'c', port: 1 },
   ];
   assert.match(movedWarning(settings, known) ?? '', /different addresses for node 2, 3. .*member add 2@b:2$/);
+  const standby = { ...known[1], votes: false };
+  assert.match(movedWarning(settings, [standby]) ?? '', /member add 2@b:2 --standby$/, 'a standby is not promoted');
 });
 
 test.run();

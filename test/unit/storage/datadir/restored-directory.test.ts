@@ -85,4 +85,12 @@ test('accept refuses a node that does not have the restored state of every shard
   assert.ok(acceptDirectory(root)[0]?.wasInDoubt);
 });
 
+test('a recovered node that has met only empty members is pointed to the data that it was made from', ({ root }) => {
+  mkdirSync(join(root, 'replaced-1'));
+  const node = openNodeDirectory(asked(root, { id: 5 }));
+  for (const id of [4, 6]) node.notePeer(id, { incarnation: 1, boots: 1, mark: 1, beat: 0 });
+  node.release();
+  assert.throws(() => acceptDirectory(root), /replaced-1 to a new directory, and run synod recover on that/);
+});
+
 test.run();
