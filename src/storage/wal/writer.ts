@@ -263,7 +263,7 @@ export class WalWriter implements Wal {
     this.#staged = NONE;
     if (this.device.error() !== 0) return 0;
     let submissions = 0;
-    if (this.#opener.isSmall && this.#offset > GROW_OFFSET) this.#opener.grow();
+    if (this.#opener.isSmall && (this.#offset > GROW_OFFSET || this.#opener.isFull)) this.#opener.grow();
     const wantsNext = this.#offset > this.#aheadOffset || (this.#opener.isFull && !this.#opener.isSmall);
     if (wantsNext && this.#opener.openedSegment <= this.#segment) this.#opener.goOn(this.#numbers[SEGMENT_BASE]);
     while (this.#queue.canAccept) {

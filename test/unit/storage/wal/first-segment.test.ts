@@ -5,7 +5,7 @@ import { softwareChecksum } from '../../../../src/base/crc32c.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { SPACE_RETRY_TICKS } from '../../../../src/base/limits.ts';
 import { openWal } from '../../../../src/storage/wal/open.ts';
-import { FIRST_STEP_BYTES, GROW_OFFSET } from '../../../../src/storage/wal/segment-opener.ts';
+import { FIRST_STEP_BYTES, FIRST_VALUES_END, GROW_OFFSET } from '../../../../src/storage/wal/segment-opener.ts';
 import { appendPromise, appendVote, chunks, IDENTITY } from '../../../support/log-fixture.ts';
 import { TestDevice, TestMedium } from '../../../support/test-device.ts';
 
@@ -73,6 +73,17 @@ test('if it cannot grow, values are refused and promises are still written, unti
   for (let tick = 0; tick < SPACE_RETRY_TICKS; tick++) log.tick();
   flush();
   assert.ok(!log.isFull && appendVote(log, slot, VALUE) > 0);
+});
+
+test('if a large value finds the disk full while the segment is nearly empty, writes resume once there is space', () => {
+  const { log, device, flush } = make('full');
+  const large = new Uint8Array(FIRST_VALUES_END);
+  assert.equal([log.stage(large.length), log.isFull], [-1, true]);
+  device.growth = 'done';
+  for (let tick = 0; tick < SPACE_RETRY_TICKS; tick++) log.tick();
+  flush();
+  assert.not.ok(log.isFull);
+  assert.ok(appendVote(log, 0, large) > 0);
 });
 
 test.run();
