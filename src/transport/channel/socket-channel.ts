@@ -14,6 +14,7 @@ import { REASONS, type Reason, reasonOf } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { BURST_BYTES_TARGET, NOTE_BYTES_MAX, SEND_BYTES_MAX } from '../../base/limits.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
+import { refusalIn } from '../connection/hello.ts';
 import { describeError } from '../connection/peer-socket.ts';
 import {
   BURST_DATA,
@@ -297,7 +298,10 @@ export class SocketChannel implements Channel {
     while (!this.#isClosed && (at < chunk.length || reader.isComplete)) {
       if (!reader.isComplete) at = reader.take(chunk, at);
       if (reader.violation !== undefined) {
-        this.close(reader.violation, 'a burst on an established connection');
+        // The dialer does not wait for an answer to its last hello, so a rejection of that hello arrives here.
+        const refusal = refusalIn(reader.header.bytes);
+        if (refusal === undefined) this.close(reader.violation, 'a burst on an established connection');
+        else this.#end(refusal, 'said by the peer');
       } else if (reader.isComplete && !this.#use()) {
         this.isStalled = true;
         this.#rest = Buffer.from(chunk.subarray(at));

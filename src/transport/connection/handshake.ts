@@ -19,6 +19,7 @@ import {
   HELLO_BYTES,
   type Hello,
   helloViolation,
+  type ReportedStamp,
   reportedStamp,
   type Self,
 } from './hello.ts';
@@ -93,6 +94,8 @@ export class Handshake {
   #filled = 0;
   #step: number;
   #peer: Hello | undefined = undefined;
+  /** The peer's generation stamp as this node reported it in its last hello. */
+  #reported: ReportedStamp | undefined = undefined;
   #isOver = false;
 
   /**
@@ -165,7 +168,7 @@ export class Handshake {
     const isOther =
       dialled !== undefined &&
       (hello.nodeId !== dialled.nodeId || hello.lane !== dialled.lane || hello.linkNumber !== dialled.linkNumber);
-    const violation = helloViolation(self, hello, this.#ports.expect(hello.nodeId));
+    const violation = helloViolation(self, hello, this.#expect(hello));
     const isProven = this.line.isNode(hello.nodeId);
     // Do not yet reject a dialing node whose generation stamp (the version of its data directory) is outdated. It must
     // first receive this node's hello, which reports the newer stamp that this node has seen, so that it learns that
@@ -183,6 +186,18 @@ export class Handshake {
       if (dialled === undefined) this.#step = 3;
       else this.#finish(hello);
     }
+  }
+
+  /**
+   * Returns the values that `hello` is checked against. A hello that answers one of this node must have at least the
+   * counter that this node reported there. A higher counter that has arrived since, on the link's other socket, may
+   * simply have overtaken the hello.
+   */
+  #expect({ nodeId, step }: Hello): Expected | undefined {
+    const expected = this.#ports.expect(nodeId);
+    if (expected === undefined || step === 1) return expected;
+    const reported = this.#reported;
+    return { ...expected, beat: reported !== undefined && reported.mark === expected.mark ? reported.beat : 0 };
   }
 
   /**
@@ -225,8 +240,8 @@ export class Handshake {
     const peer = this.#peer as Hello;
     assert(peer !== undefined, 'the first hello must arrive before the third');
     const isSame = hello.nodeId === peer.nodeId && hello.lane === peer.lane && hello.linkNumber === peer.linkNumber;
-    const { self, expect } = this.#ports;
-    const violation = isSame ? helloViolation(self, hello, expect(hello.nodeId)) : 'malformed';
+    const { self } = this.#ports;
+    const violation = isSame ? helloViolation(self, hello, this.#expect(hello)) : 'malformed';
     if (violation !== undefined)
       this.#refuse(violation, isSame ? describeHello(hello, self, violation) : 'the third hello contradicts the first');
     else if (this.#acceptsMachine(hello)) this.#finish(hello);
@@ -278,6 +293,7 @@ export class Handshake {
   #hello(step: number, receiverId: number, lane: number, linkNumber: number, refusal: Reason | undefined): Uint8Array {
     const { self, expect } = this.#ports;
     const hello = { ...self, step, lane, linkNumber, receiverId, refusal, ...reportedStamp(expect(receiverId)) };
+    this.#reported = hello.reported;
     return this.#machines.encode(hello, this.#peer, encodeHello);
   }
 

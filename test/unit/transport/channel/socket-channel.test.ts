@@ -7,6 +7,7 @@ import { crc32c } from '../../../../src/base/crc32c.ts';
 import { SEND_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { makePortableBulk } from '../../../../src/platform/memory/bulk-copy.ts';
 import { SocketChannel } from '../../../../src/transport/channel/socket-channel.ts';
+import { encodeHello } from '../../../../src/transport/connection/hello.ts';
 import { STREAM_BULK, STREAM_CONTROL } from '../../../../src/transport/transport.ts';
 import { duplexPair, type PairEnd } from '../../../support/duplex-pair.ts';
 import { withSockets } from '../../../support/socket-ends.ts';
@@ -227,6 +228,15 @@ test('garbage ends the channel, and both ends know', async () => {
   await until(() => b.closed !== undefined);
   assert.is(b.closed?.reason, 'notSynod');
   await until(() => left.destroyed);
+});
+
+test('a rejection of the last hello ends the channel with the reason of the peer', async () => {
+  const [left, right] = duplexPair();
+  const b = open(right, 0);
+  const sender = { clusterId: 1, nodeId: 2, incarnation: 1, bootCounter: 1, shards: 1 };
+  left.write(encodeHello({ ...sender, step: 2, lane: 0, linkNumber: 3, receiverId: 1, refusal: 'runsElsewhere' }));
+  await until(() => b.closed !== undefined);
+  assert.equal(b.closed, { reason: 'runsElsewhere', detail: 'said by the peer' });
 });
 
 test('a burst of another link ends the channel', async () => {

@@ -118,6 +118,18 @@ test('a dialer whose disk was rolled back gets a response, learns of the rollbac
   assert.equal(both.dialling.failure?.hello?.reported, { start: 6, mark: 9, beat: 0, directory: 101 });
 });
 
+test('a peer that answers with a lower counter than the one reported to it is refused', async () => {
+  const claims = { ...STAMPED, starts: [{ start: 5, mark: 3, beat: 1 }] };
+  const expect = (nodeId: number): Expected => ({
+    ...(known(nodeId) as Expected),
+    mark: 3,
+    beat: nodeId === 1 ? 1 : 0,
+  });
+  const both = shake({ dialler: identity(1, claims), acceptor: identity(2, STAMPED), expect });
+  await settled(both);
+  assert.is(both.accepting.failure?.reason, 'oldBoot');
+});
+
 test('an unauthenticated peer cannot make a node believe that it was rolled back', async () => {
   const acceptor = identity(2, { ...STAMPED, bootCounter: 4 });
   const both = shake({ dialler: identity(1, STAMPED), acceptor, isNode: () => false });

@@ -11,6 +11,7 @@ import {
   helloViolation,
   type Identity,
   type KeyRule,
+  noteHello,
   reportedStamp,
 } from '../../../../src/transport/connection/hello.ts';
 
@@ -161,6 +162,15 @@ test('an older stamp than the one seen last is refused, and so is a copy beside 
   assert.is(helloViolation(SELF, doubtful, known), 'runsElsewhere');
   assert.is(helloViolation(SELF, doubtful, { ...known, isLinked: false }), undefined);
   assert.is(helloViolation(SELF, { ...doubtful, stamp: { mark: 8, beat: 0, isVerified: true } }, known), undefined);
+});
+
+test('an overtaken hello does not lower the counter that was seen, but a new start does', () => {
+  const hello = decodeHello(encodeHello(SHOWN)) as Hello;
+  const known = { ...EXPECTED, mark: 7, beat: 3 };
+  noteHello(known, hello);
+  assert.is(known.beat, 3);
+  noteHello(known, { ...hello, bootCounter: 13, stamp: { mark: 8, beat: 0, isVerified: true } });
+  assert.is(known.beat, 0);
 });
 
 test('an excluded directory is rejected, whatever it has seen of this node', () => {

@@ -342,6 +342,33 @@ test("a link waits until the peer's start stamp is stored", async () => {
   await until(() => net.log[0].includes('seen 1 51 3 11 5'));
 });
 
+for (const renewer of [0, 1]) {
+  test(`node ${renewer + 1} is not taken for an old copy if it renews its stamp between the hellos of its two streams`, async () => {
+    const net = new Net();
+    net.add(stamped(10));
+    net.add(stamped(11));
+    net.pass(50);
+    // The network delays the last hello that the renewer sends on the first stream.
+    const [slow, fast] = net.streams.map((near) => (renewer === 0 ? near : (near.other as PairEnd)));
+    const [slowAnswer, fastAnswer] = net.streams.map((near) => near.other as PairEnd);
+    slowAnswer.isHeld = true;
+    (renewer === 0 ? fastAnswer : net.streams[1]).isHeld = true;
+    await until(() => slowAnswer.writableLength > 0);
+    slow.isHeld = true;
+    if (renewer === 0) slowAnswer.letGo();
+    await until(() => slow.writableLength > 0);
+    net.managers[renewer].renewStamp({ starts: [{ start: 3, mark: 10 + renewer, beat: 1 }], isVerified: true });
+    for (const end of [fast, fast.other]) end?.letGo();
+    const newest = `seen ${renewer} ${50 + renewer} 3 ${10 + renewer} 1`;
+    await until(() => net.log[1 - renewer].includes(newest));
+    slow.letGo();
+    net.managers[0].admission.kept(1, 11);
+    net.managers[1].admission.kept(0, 10);
+    await until(() => net.isUp() || net.log[1 - renewer].length > 1);
+    assert.equal(net.log[1 - renewer], [newest, `up ${renewer}`]);
+  });
+}
+
 test('a node that learns of its own rollback stays disconnected until it restarts with a later stamp', async () => {
   const net = new Net();
   net.add(stamped(10));
