@@ -289,6 +289,8 @@ export class SocketChannel implements Channel {
       return false;
     }
     this.#consume(chunk);
+    // The rest is copied here and not in `#consume`, which runs again for every retry.
+    if (this.#rest !== undefined) this.#rest = Buffer.from(this.#rest);
     return !this.isStalled;
   };
 
@@ -304,7 +306,7 @@ export class SocketChannel implements Channel {
         else this.#end(refusal, 'said by the peer');
       } else if (reader.isComplete && !this.#use()) {
         this.isStalled = true;
-        this.#rest = Buffer.from(chunk.subarray(at));
+        this.#rest = chunk.subarray(at);
         this.#stream.pause();
         return;
       }
