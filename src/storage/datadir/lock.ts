@@ -153,7 +153,7 @@ function holdDirectory(directory: string, flags: number): HeldDirectory {
     writeFileSync(path, String(process.pid));
   } catch (cause) {
     if (!['EBUSY', 'EAGAIN'].includes((cause as NodeJS.ErrnoException).code ?? '')) throw unmakeable(path, cause);
-    throw heldBy(directory, `process ${readIfThere(path) ?? 'unknown'}`);
+    throw heldByProcess(directory, readIfThere(path) ?? 'unknown');
   }
   let isReleased = false;
   return {
@@ -175,6 +175,15 @@ function unmakeable(path: string, cause: unknown): SynodError {
     'ERR_SYNOD_DIRECTORY',
     `${path} cannot be created (${code ?? String(cause)}). Check the permissions of the directory.`,
     { cause },
+  );
+}
+
+function heldByProcess(directory: string, pid: string): SynodError {
+  if (pid !== String(process.pid)) return heldBy(directory, `process ${pid}`);
+  return new SynodError(
+    'ERR_SYNOD_DIRECTORY_LOCKED',
+    `${directory} is held by process ${pid}, which is this one. Open it once and share the handle, or close it first. ` +
+      'If a development server reloads modules, keep the handle in globalThis.',
   );
 }
 
@@ -210,7 +219,7 @@ function removeStale(directory: string, path: string, stale: string, watchMs?: n
   if (content === undefined) return;
   const [pid] = content.split(' ');
   const holder = stateOfHolder(content);
-  if (holder === 'alive') throw heldBy(directory, `process ${pid}`);
+  if (holder === 'alive') throw heldByProcess(directory, pid);
   if (holder === 'foreign' && hasHeartbeat(path, watchMs))
     throw heldBy(directory, `process ${pid || 'unknown'} of another container or another machine`);
   try {

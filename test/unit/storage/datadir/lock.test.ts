@@ -26,7 +26,7 @@ test.after.each(() => {
 
 test('a locked directory is rejected with the name of its holder, and is free after release', () => {
   const { release } = lockDirectory(root);
-  assert.throws(() => lockDirectory(root), new RegExp(`held by process ${process.pid}`));
+  assert.throws(() => lockDirectory(root), new RegExp(`held by process ${process.pid}, which is this one`));
   release();
   lockDirectory(root).release();
   assert.equal(readdirSync(root), []);
