@@ -99,7 +99,8 @@ export function jsonObject(): Range {
   const read = (value: unknown): unknown => {
     try {
       const copy: unknown = JSON.parse(typeof value === 'string' ? value : JSON.stringify(value));
-      const isExact = typeof value === 'string' || isDeepStrictEqual(copy, structuredClone(value));
+      // Both are cloned, because under Jest a clone has the prototypes of another realm.
+      const isExact = typeof value === 'string' || isDeepStrictEqual(structuredClone(copy), structuredClone(value));
       return isExact && typeof copy === 'object' && copy !== null && !Array.isArray(copy) ? copy : undefined;
     } catch {
       return undefined;

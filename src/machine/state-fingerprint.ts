@@ -3,6 +3,7 @@
  * on values and their order, but not on object identity, because a restored replica has copies of constants that other
  * replicas share by reference.
  */
+import { types } from 'node:util';
 import type { Fingerprint } from '../api/state-machine.ts';
 import { bytesOfView, OBJECT, type StateVisitor, walkState } from './state-walk.ts';
 
@@ -94,8 +95,8 @@ class Hasher implements StateVisitor {
       for (let i = 0; i < bytes.length; i++) hash = mix(hash, bytes[i]);
       this.hash = hash;
       this.bytes += bytes.length;
-    } else if (value instanceof Date) this.#number(value.getTime());
-    else if (value instanceof RegExp) this.#text(String(value));
+    } else if (types.isDate(value)) this.#number(value.getTime());
+    else if (types.isRegExp(value)) this.#text(String(value));
     else this.isDone = true;
   }
 

@@ -3,6 +3,8 @@
  * worker thread, and uses an explicit stack, so that deep nesting cannot overflow the call stack. The state must not
  * change until the traversal has ended.
  */
+import { types } from 'node:util';
+import { prototypeOf } from '../platform/realm.ts';
 
 export const ARRAY = 0;
 export const SET = 1;
@@ -51,7 +53,7 @@ class Frame {
 }
 
 function kindOf(value: object): number {
-  const prototype: unknown = Object.getPrototypeOf(value);
+  const prototype = prototypeOf(value);
   if (prototype === Object.prototype || prototype === null) return OBJECT;
   if (prototype === Array.prototype) return ARRAY;
   return prototype === Map.prototype ? MAP : prototype === Set.prototype ? SET : LEAF;
@@ -149,5 +151,5 @@ export function finishSteps<Result>(steps: Iterator<unknown, Result>): Result {
 /** Returns the bytes of a typed array, `DataView` or `ArrayBuffer`, or undefined for any other object. */
 export function bytesOfView(value: object): Uint8Array | undefined {
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
-  return value instanceof ArrayBuffer ? new Uint8Array(value) : undefined;
+  return types.isArrayBuffer(value) ? new Uint8Array(value) : undefined;
 }

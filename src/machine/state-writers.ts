@@ -10,7 +10,9 @@
  *   'x' source flags lastIndex a regular expression
  *   'h'                        a hole in an array
  */
+import { types } from 'node:util';
 import { SHORT_LENGTH } from '../base/utf8.ts';
+import { prototypeOf } from '../platform/realm.ts';
 import { bytesOfView, OBJECT, type StateVisitor } from './state-walk.ts';
 
 export const CHUNK_BYTES = 1 << 18;
@@ -210,7 +212,7 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
 
   leaf(value: object): void {
     if (this.#isRepeated(value)) return;
-    const prototype: unknown = Object.getPrototypeOf(value);
+    const prototype = prototypeOf(value);
     if (this.#isSharingView(value, prototype)) this.#sharingView(value as ArrayBufferView, prototype);
     else if (prototype === Date.prototype) this.#double('d', (value as Date).getTime());
     else if (prototype === Uint8Array.prototype) this.#content('y', value as Uint8Array);
@@ -227,7 +229,7 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
    */
   #isSharingView(value: object, prototype: unknown): boolean {
     const buffer = ArrayBuffer.isView(value) ? value.buffer : value;
-    if (!(buffer instanceof ArrayBuffer) || prototype === Buffer.prototype || viewTypeOf(prototype) < 0) return false;
+    if (!types.isArrayBuffer(buffer) || prototype === Buffer.prototype || viewTypeOf(prototype) < 0) return false;
     if (this.#buffers.size === this.#buffers.add(buffer).size) this.sharedBuffers.add(buffer);
     return buffer !== value && this.sharedBuffers.has(buffer);
   }

@@ -1,6 +1,7 @@
 /** Checks that a machine's `exportByKey` and `importByKey` carry its whole state, as resharding relies on. */
-import { inspect, isDeepStrictEqual } from 'node:util';
+import { inspect } from 'node:util';
 import type { MachineDefinition } from '../machine/define-machine.ts';
+import { isDeepEqual } from '../platform/realm.ts';
 
 type Definition = MachineDefinition<unknown, unknown, unknown, unknown>;
 
@@ -21,6 +22,6 @@ export function checkExport(definition: Definition, state: unknown, options?: un
       throw new Error(`exportByKey must yield routing keys, but it yielded ${inspect(key)}`);
     definition.importByKey(rebuilt, key, value, { ...context, shiftMs: 0 });
   }
-  if (isDeepStrictEqual(rebuilt, state)) return;
+  if (isDeepEqual(rebuilt, state)) return;
   throw new Error(`exportByKey and importByKey turn the state ${show(state)} into ${show(rebuilt)}`);
 }

@@ -3,7 +3,6 @@
  * and every other replica must give the same one, also after a restart.
  */
 
-import { isDeepStrictEqual } from 'node:util';
 import { json } from '../api/codecs.ts';
 import type { MachineIdentity } from '../api/machine-identity.ts';
 import type { Command, MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
@@ -13,6 +12,7 @@ import { KvSidecar } from '../machine/kv/sidecar.ts';
 import type { MachineFactory } from '../machine/load.ts';
 import { stateProblem } from '../machine/state-image.ts';
 import { finishSteps } from '../machine/state-walk.ts';
+import { isDeepEqual } from '../platform/realm.ts';
 import { checkExport } from './check-export.ts';
 
 type AnyMachine = Machine<unknown, unknown, unknown>;
@@ -143,7 +143,7 @@ export class WatchedMachines {
     for (const { image, kv, state } of others) {
       // Fall back to a deep comparison if the snapshot bytes differ. Equal states can serialize differently when they
       // share object references differently.
-      if (!first.image.equals(image) && !(first.kv.equals(kv) && isDeepStrictEqual(first.state, state)))
+      if (!first.image.equals(image) && !(first.kv.equals(kv) && isDeepEqual(first.state, state)))
         throw differs('the state at the end');
     }
     if (first.state !== undefined) checkExport((this.#module as AnyMachine).definition, first.state, options);
