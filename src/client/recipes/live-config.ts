@@ -63,11 +63,17 @@ export class LiveConfig<Value extends object>
   /** @internal Resolves once the stored settings are loaded. */
   async begin(): Promise<this> {
     await new Promise<void>((resolve, reject) => {
-      this.#follow(resolve).catch((error: unknown) => {
+      let isLoaded = false;
+      this.#follow(() => {
+        isLoaded = true;
+        resolve();
+      }).catch((error: unknown) => {
         reject(error);
         // The watch has failed permanently, and `value` keeps the last settings received. Emit the error only if there
         // is a listener, because an unhandled `error` event would throw.
         if (this.listenerCount('error') > 0) this.emit('error', error);
+        else if (isLoaded && !this.#controller.signal.aborted && (error as SynodError).code !== 'ERR_SYNOD_CLOSED')
+          this.#report(`${error} The settings are no longer updated; call liveConfig again.`);
       });
     });
     return this;

@@ -1,7 +1,9 @@
 /** Tests the liveConfig recipe. */
+import { once } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { text } from '../../../../src/api/codecs.ts';
+import { SynodError } from '../../../../src/base/errors.ts';
 import { liveConfig } from '../../../../src/client/recipes/live-config.ts';
 import { recipeStore } from '../../../../src/client/recipes/namespace.ts';
 import type { ByteHost } from '../../../../src/client/store/kv-calls.ts';
@@ -77,6 +79,22 @@ test('a recreated cluster without settings brings back the defaults, and its upd
   cluster = new KvCluster().upgrade().process();
   await until(() => config.value.limit === 0);
   assert.equal(await config.update(() => ({ limit: -1 })), { limit: -1 });
+});
+
+test('a refused token ends the updates with a warning', async () => {
+  const cluster = new KvCluster().process();
+  let isRefused = false;
+  const host: ByteHost = {
+    routing: cluster.routing,
+    propose: (...call) => cluster.propose(...call),
+    read: (...call) => (isRefused ? Promise.reject(new SynodError('ERR_SYNOD_ACCESS', 'No.')) : cluster.read(...call)),
+  };
+  await using config = await liveConfig(host, 'app', { defaults: { limit: 0 } });
+  const warned = once(process, 'warning');
+  isRefused = true;
+  await recipeStore(cluster, 'config', 'app').store.put('value', { limit: 0 });
+  assert.match((await warned)[0].message, /No\. The settings are no longer updated/);
+  assert.is(config.value.limit, 0);
 });
 
 test.run();
