@@ -59,6 +59,9 @@ function warnings(rows: readonly Row[]): string[] {
           `The machine rejected up to ${rounded(100 * Number(row['rejectedShare']), 2)} % of a round of ${row.case}; rejected calls are counted.`,
         ]
       : []),
+    ...(PEERS.some(({ key }) => has([row], `${key}Times`)) && (row['durability'] === 'memory' || row['replicas'] !== 3)
+      ? ['The peers ignore the settings for durability and replicas, so they did other work than Synod.']
+      : []),
     ...(row['disturbed'] === true
       ? [
           'DISTURBED: other programs or virtual machines used the processors during this run. Repeat it on an idle machine.',

@@ -23,6 +23,9 @@ const CONDITIONS = [
   'keys',
   'durability',
   'machine',
+  'command',
+  'peerInFlight',
+  'options',
 ];
 
 export function saveRun(file: string, rows: readonly Row[]): void {

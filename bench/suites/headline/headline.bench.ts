@@ -23,7 +23,7 @@ import { openFloor, openPeer } from './yardsticks.ts';
 /** A load runs this long before each of its rounds, so that the round does not begin with sleeping threads. */
 const SETTLE_MS = 100;
 /** For the estimate: the seconds to open a cluster, the length of a warm-up in `--seconds`, and a peer's start. */
-const [OPEN_SECONDS, WARM_UP_TIMES, PEER_START_SECONDS] = [2, 3, 0.8];
+const [OPEN_SECONDS, WARM_UP_TIMES, PEER_START_SECONDS] = [2, 5, 0.8];
 
 /** Anything that takes a turn in each round. */
 interface Contender {
@@ -210,6 +210,8 @@ function figuresOf(one: HeadlineCase, field: Field, settings: Settings): Figures
     ...titlesOf(one, settings),
     ...{ replicas: isInProcess ? settings.replicas : 3, shards: settings.shards, workers: settings.workers },
     ...{ payloadBytes: settings.payload, keys: settings.keys, durability: settings.durability },
+    ...{ peerInFlight: peerLoadOf(one, settings), command: settings.command },
+    options: JSON.stringify({ ...settings.options, ...settings.nodeOptions }),
     machine: one.setup.startsWith('machine') ? settings.machine.replace(/^kv$/, 'ledger') : 'kv',
     opsPerSecond: middle(valuesOf(own, 'perSecond')),
     spreadPercent: spreadPercent(valuesOf(own, 'perSecond')) ?? null,
