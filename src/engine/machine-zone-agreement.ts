@@ -36,14 +36,20 @@ export class ZoneAgreement {
   }
 
   /**
-   * True if this node's zone is open, and is shared by a majority or by a member whose zone is final or unknown.
-   * `others` has the announcement of each other member, or undefined if there has been none.
+   * True if this node's zone is open, and no member can end up in another one. `others` has the announcement of each
+   * other member, or undefined if there has been none.
+   *
+   * A majority with the same open zone is not enough, because one of them may be giving way to a third node. A node
+   * that has heard every member has the zone that sorts last. Waiting for that costs nothing, since neither a first
+   * start nor the installation of a machine proceeds without every member.
    */
   canSettle(others: readonly (AnnouncedMachine | undefined)[]): boolean {
     const own = this.#deployment.announced;
     if (own.isZoneOpen !== true) return false;
-    const alike = others.filter((peer) => peer !== undefined && isSameMachine(peer, own) && !differInZone(peer, own));
-    return 2 * (alike.length + 1) > others.length + 1 || alike.some((peer) => peer?.isZoneOpen !== true);
+    const heard = others.filter((peer) => peer !== undefined);
+    const peers = heard.filter((peer) => isSameMachine(peer, own));
+    if (peers.some((peer) => peer.isZoneOpen !== true && !differInZone(peer, own))) return true;
+    return heard.length === others.length && 2 * (peers.length + 1) > others.length + 1;
   }
 
   /** Makes this node's zone final. */

@@ -31,15 +31,40 @@ test('an open zone gives way to a final one, and to an open one that sorts later
   assert.equal(deployment.announced, machineIn('Asia/Tokyo'));
 });
 
-test('an open zone becomes final with a majority, or with one member whose zone is final', () => {
+test('an open zone becomes final once every member was heard, or with one member whose zone is final', () => {
   const { zone, deployment } = nodeIn('UTC', true);
   const open = machineIn('UTC', true);
-  assert.not(zone.canSettle([open, machineIn('Asia/Tokyo'), undefined]));
-  assert.ok(zone.canSettle([open, open, undefined]));
+  const kv = { kind: 'kv', version: 0 } as AnnouncedMachine;
+  assert.not(zone.canSettle([open, open, undefined]));
+  assert.not(zone.canSettle([kv, kv]));
+  assert.ok(zone.canSettle([open, kv]));
+  assert.ok(zone.canSettle([machineIn('Asia/Tokyo', true), machineIn('Asia/Tokyo', true)]));
   assert.ok(zone.canSettle([machineIn('UTC'), undefined, undefined]));
   zone.settle();
   assert.equal(deployment.announced, machineIn('UTC'));
   assert.not(zone.canSettle([open]));
+});
+
+test('new nodes end in one zone, in whichever order their first handshakes arrive', () => {
+  const ordersOf = (items: number[][]): number[][][] =>
+    items.length === 0
+      ? [[]]
+      : items.flatMap((item, i) => ordersOf(items.filter((_, j) => j !== i)).map((rest) => [item, ...rest]));
+  const pairs = [0, 1, 2].flatMap((to) => [1, 2].map((step) => [to, (to + step) % 3]));
+  for (const second of ['Asia/Tokyo', 'Europe/Paris']) {
+    for (const order of ordersOf(pairs)) {
+      const nodes = ['Asia/Tokyo', second, 'UTC'].map((name) => nodeIn(name, true));
+      const first = nodes.map(({ deployment }) => deployment.announced);
+      const heard = nodes.map((): AnnouncedMachine[] => []);
+      for (const [to, from] of order) {
+        const { zone } = nodes[to];
+        heard[to][from] = first[from];
+        zone.adopt(first[from]);
+        if (zone.canSettle([1, 2].map((step) => heard[to][(to + step) % 3]))) zone.settle();
+      }
+      for (const { deployment } of nodes) assert.equal(deployment.announced, machineIn('UTC'));
+    }
+  }
 });
 
 test('final zones that differ cause one warning', () => {
