@@ -133,7 +133,7 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
     'writeSlot(words, word + FRAME_COMMIT_WORD, chain.end);',
     ';',
     'forwarded commands pass between logs that differ (T20)',
-    ['sim/nodes/nodes.long.test'],
+    ['unit/replica/group/history-guard'],
   ),
   m(
     'paxos/leader-heartbeat',

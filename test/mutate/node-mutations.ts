@@ -26,7 +26,7 @@ export const NODE_MUTATIONS: readonly Mutation[] = [
     'this.lane.writer.noteUpgrade();',
     ';',
     "the leader overlooks a local client's kv upgrade",
-    ['integration/redis'],
+    ['unit/engine/calls/proposals'],
   ),
   m(
     'platform/memory/lane-reader',

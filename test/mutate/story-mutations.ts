@@ -1,7 +1,8 @@
-/** Faults that an outside review once found, and that the random stories of the node simulator must find again. */
+/**
+ * Faults that an outside review once found. Each has a direct test, because a seed of the node simulator plays another
+ * story after almost any change of the code.
+ */
 import { type Mutation, m } from './mutation.ts';
-
-const STORIES = ['sim/nodes/nodes.long.test'];
 
 export const STORY_MUTATIONS: readonly Mutation[] = [
   m(
@@ -9,69 +10,69 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
     '!this.history.admits(message, words, offset >> 2)',
     'false',
     'story: a rollback that is detected late leaves a silent fork (T20)',
-    STORIES,
+    ['unit/replica/group/driver'],
   ),
   m(
     'storage/datadir/excluded-members',
     '[...givenUp, ...awaited.map(',
     '[...givenUp, ...awaited.map((one) => (one.isVoter ? one : { ...one, incarnation: 1 })).map(',
     'story: a standby with abandoned writes is admitted again after `synod accept` (T16)',
-    STORIES,
+    ['unit/storage/datadir/excluded-members'],
   ),
   m(
     'paxos/replica-state',
     'commit < 0 || commit > this.commitWatermark',
     'false',
     'story: a sole voter on an old copy leads before it has caught up with its standbys (T21)',
-    STORIES,
+    ['unit/paxos/replica-state'],
   ),
   m(
     'engine/membership/peer-watch',
     'lastMs - firstMs >= ABSENT_MS',
     'true',
     'story: `synod accept` excludes a member that is running (T16)',
-    STORIES,
+    ['sim/nodes/forks.test'],
   ),
   m(
     'engine/machine-deployment',
     'beganAsKv: isAddedToKv(stored, machine), machineOptions: recorded',
     'beganAsKv: recorded?.beganAsKv, machineOptions: recorded',
     'story: an offline replay gives kv commands to a machine that is still being added',
-    STORIES,
+    ['unit/engine/backup/offline-replica'],
   ),
   m(
     'engine/backup/offline-replica',
     'check.next === slot + 1',
     'false',
     'story: an offline backup with changed code succeeds',
-    STORIES,
+    ['sim/nodes/divergence.test'],
   ),
   m(
     'replica/apply/machine-version',
     'ignoredVersion ? this.code.version',
     'false ? this.code.version',
     'story: a migration step runs twice after a failed migration',
-    STORIES,
+    ['unit/replica/apply/machine-version'],
   ),
   m(
     'machine/kv-port',
     'words[0] !== KV_OK || readInfo(bytes).version < version',
     'true',
     'story: a restored replica of a store-backed machine applies one more kv command',
-    STORIES,
+    ['unit/replica/apply/machine-version'],
   ),
   m(
     'machine/kv/bump-revisions',
     '[sidecarPrefix(), emptyImage(least)]',
     '[]',
     'story: fencing tokens repeat after a restore of a shard without kv state',
-    STORIES,
+    ['unit/machine/kv/bump-revisions'],
   ),
   m(
     'engine/availability',
     'slotsBehind > VOTING_LAG_SLOTS_MAX',
     'false',
     'story: a node that is too far behind to vote reports that it is ready',
-    STORIES,
+    ['unit/engine/node.test'],
   ),
 ];

@@ -1,4 +1,4 @@
-/** A fixed share of the random stories. The mutations of `story-mutations.ts` and `outdated-mutations.ts` must fail here. */
+/** A fixed share of the random stories. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { freePorts } from '../../support/node-process.ts';
@@ -10,7 +10,7 @@ import { FEATURES } from './story.ts';
 
 const test = suite('sim nodes');
 
-/** A search among random seeds has selected these, because each fails under a mutation. */
+/** Stories of one episode each, for features that the other seeds seldom reach. */
 const SELECTED: readonly [seeds: number[], only: string[]][] = [
   [[2, 9], ['offline backup']],
   [[2, 18], ['failing migration']],

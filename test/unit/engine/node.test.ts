@@ -3,6 +3,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
+import { VOTING_LAG_SLOTS_MAX } from '../../../src/base/limits.ts';
 import { describeLostMajority, listOf, shardsWithoutVote } from '../../../src/engine/availability.ts';
 import {
   CLIENT_CHANGE_COUNTER_WORD,
@@ -281,6 +282,12 @@ availabilityTest('voters, learners and removed nodes lack votes until they have 
   assert.equal(lacking(4), []);
   assert.equal(lacking(5), [0, 1, 2]);
   assert.equal(lacking(6), [0, 1, 2]);
+});
+
+availabilityTest('a voter lacks its vote in a shard in which it is too far behind', () => {
+  const lags = [0, VOTING_LAG_SLOTS_MAX, VOTING_LAG_SLOTS_MAX + 1];
+  const shards = lags.map((slotsBehind) => ({ role: 'follower' as const, slotsBehind }));
+  assert.equal(shardsWithoutVote({ id: 1, members }, shards, false), [2]);
 });
 
 availabilityTest('only links to voters make a majority', () => {

@@ -24,4 +24,17 @@ test('the highest ballot seen is kept', () => {
   assert.is(state.seenBallot, 9);
 });
 
+test('T21: a copy lags until every awaited standby has reported a watermark that the copy has reached', () => {
+  const state = makeState();
+  state.awaitedStandbys = 0b110;
+  assert.not(state.lagsNonVoters, 'a trusted replica waits for no standby');
+  state.onVotingEvent('copy');
+  state.reportedCommits[1] = 0;
+  assert.ok(state.lagsNonVoters, 'member 2 has not reported');
+  state.reportedCommits[2] = 1;
+  assert.ok(state.lagsNonVoters, 'member 2 is ahead');
+  state.reportedCommits[2] = 0;
+  assert.not(state.lagsNonVoters);
+});
+
 test.run();

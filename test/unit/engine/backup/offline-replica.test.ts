@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert';
 import { LOG_BLOCK_BYTES } from '../../../../src/base/limits.ts';
 import type { Slot } from '../../../../src/base/types.ts';
 import { OfflineReplica } from '../../../../src/engine/backup/offline-replica.ts';
+import { writeMachineFile } from '../../../../src/engine/machine-file.ts';
 import type { Applier } from '../../../../src/replica/apply/applier.ts';
 import { lockOfflineDirectory, type OfflineDirectory } from '../../../../src/storage/datadir/offline-directory.ts';
 import { KvShard } from '../../../support/backup-kit.ts';
@@ -67,6 +68,12 @@ test('replaying to the end gives every key, and replaying to an earlier slot giv
     statSync(join(home.directory, path)).mtimeMs,
   ]);
   assert.equal(after, before);
+});
+
+test('a machine that is not yet added to kv data receives none of the kv commands', async ({ home }) => {
+  writeMachineFile(home.directory, { kind: 'kv', version: 0 });
+  const member = await OfflineReplica.open(home, 'counter');
+  assert.is(countIn(member.reach().map(({ shard, held }) => replay(member, shard, held))), KEYS);
 });
 
 test('a damaged log is reported, and the records before the damage are still replayed', async ({ home }) => {

@@ -10,6 +10,8 @@ import {
   FETCH,
   HEARTBEAT,
   HEARTBEAT_REPLY,
+  HISTORY,
+  HISTORY_DIFFERS,
   LEARNED,
   PREPARE,
   READ_INDEX,
@@ -348,6 +350,19 @@ test('a recovered replica answers from its records, at once, and applies what wa
   assert.is(second.driver.applyChosen(10), 1);
   second.receive(HEARTBEAT, { from: 1, ballot: BALLOT });
   assert.equal(kinds(second.transport.take()), ['HEARTBEAT_REPLY']);
+});
+
+test('a member whose log differs gets no vote, but another member does (T20)', () => {
+  const kit = follower();
+  kit.receive(HISTORY, { from: 1, aux: HISTORY_DIFFERS });
+  for (const from of [1, 2]) {
+    kit.receive(ACCEPT, { from, ballot: makeBallot(1, from + 1), slot: 0 }, batchOf('a'));
+    kit.flush();
+  }
+  assert.equal(
+    kit.transport.take().map(({ kind, to }) => [kind, to]),
+    [['ACCEPTED', 2]],
+  );
 });
 
 test.run();

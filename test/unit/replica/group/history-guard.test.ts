@@ -47,7 +47,9 @@ class Member {
     const words = new Int32Array(32);
     const { end } = this.chain;
     words[0] = FRAME_HEADER_BYTES + (isOld ? 0 : this.#guard.trailerBytes(kind));
-    const fields = message(kind, { from: this.#self, commit: end, slot: end });
+    // The forwarder leaves the watermark to the guard.
+    const watermark = kind === M.FORWARD ? 0 : end;
+    const fields = message(kind, { from: this.#self, commit: watermark, slot: watermark });
     encodeFrame(words, 0, 0, fields.fill(this.#epoch, M.M_EPOCH, M.M_EPOCH + 1));
     if (!isOld) this.#guard.stamp(words, 0);
     assert.ok(isValidFrame(words, 0, words[0], this.#self, 1));

@@ -74,6 +74,17 @@ test('a standby does not count toward the majority, and is not excluded if it co
   assert.equal(absent(3), [30]);
 });
 
+test('the directory of an absent standby is refused like that of a voter', () => {
+  accept([1, 2, 3, 4], 4);
+  meet(2);
+  absent(3, 4);
+  meet(3, 4);
+  assert.equal(opened().refused, [
+    { id: 3, incarnation: 30 },
+    { id: 4, incarnation: 40 },
+  ]);
+});
+
 test('a second accept readmits no one, and a new directory at the path has no exclusions', () => {
   accept([1, 2, 3]);
   meet(2);

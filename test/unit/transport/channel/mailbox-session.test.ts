@@ -270,7 +270,22 @@ test('when the pair fails, both ends close it and reconnect on new links', () =>
   world.run();
   assert.is(world.dialer.adopted.length, 2);
   assert.is(world.acceptor.adopted.length, 2);
-  assert.is(world.openLinks(), 4, 'the acceptor dropped its old links with the new offer');
+  assert.is(world.openLinks(), 4);
+});
+
+test('S24: a new offer closes the old links of an acceptor that was not told of their failure', () => {
+  const world = start();
+  world.run();
+  const acceptorStates = () => [3, 4].map((link) => world.states.get(link));
+  world.acceptor.isDeaf = true;
+  world.failures.set(1, -104);
+  world.run();
+  assert.equal(acceptorStates(), [NATIVE_LINK_UP, NATIVE_LINK_UP]);
+  world.acceptor.isDeaf = false;
+  world.tick(UPGRADE_RETRY_MS_MIN);
+  world.run();
+  assert.equal(acceptorStates(), [NATIVE_LINK_CLOSED, NATIVE_LINK_CLOSED]);
+  assert.equal([world.acceptor.adopted.length, world.openLinks()], [2, 4]);
 });
 
 test('neither end switches unless the links of both have been proved', () => {
