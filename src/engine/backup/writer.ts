@@ -43,7 +43,8 @@ async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promis
   const unfinished = `${path}.${mintId()}.part`;
   let file: FileHandle | undefined;
   try {
-    file = await open(unfinished, 'w');
+    // A backup holds all the data, so it must not be more readable than the file that it replaces.
+    file = await open(unfinished, 'w', statSync(path, { throwIfNoEntry: false })?.mode);
     for await (const part of parts) await file.writeFile(part);
     await file.sync();
     await file.close();

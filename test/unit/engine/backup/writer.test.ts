@@ -1,5 +1,14 @@
 /** A file has its name only when all of it is there. */
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, Writable } from 'node:stream';
@@ -50,6 +59,14 @@ test('a backup deletes the old unfinished files of its path, and no others', asy
   for (const name of old) utimesSync(join(root, name), 1, 1);
   await writeBackup(inParts(await backupOf(new KvShard())), join(root, 'nightly'));
   assert.equal(readdirSync(root).sort(), ['nightly', 'nightly.1', 'nightly.2.part', 'nightly2.1.part']);
+});
+
+test('a backup that replaces a private file is private too', async ({ root }) => {
+  const path = join(root, 'nightly');
+  writeFileSync(path, '', { mode: 0o600 });
+  const { mode } = statSync(path);
+  await writeBackup(inParts(await backupOf(new KvShard())), path);
+  assert.is(statSync(path).mode, mode);
 });
 
 test('an unwritable path gives an error that names it', async ({ root }) => {
