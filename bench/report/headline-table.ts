@@ -39,7 +39,12 @@ function besideText({ floor, floorTimes, inProcessTimes }: Row): string {
 
 function legend(rows: readonly Row[]): string[] {
   const floors = Object.entries(FLOORS).filter(([name]) => rows.some(({ floor }) => floor === name));
-  const terms = [...PEERS.filter(({ key }) => has(rows, `${key}Times`)), ...floors.map(([, floor]) => floor)];
+  const terms: { title: string; meaning: string }[] = [
+    ...PEERS.filter(({ key }) => has(rows, `${key}Times`)),
+    ...floors.map(([, floor]) => floor),
+  ];
+  if (has(rows, 'inProcessTimes'))
+    terms.push({ title: 'one process', meaning: 'the same calls with all replicas in one process' });
   return [
     'A batch counts each of its entries. The median and the 99th percentile are the latency of a call at that full rate.',
     'The spread is how much the rate varied between rounds. Ratios compare rates, so above 1 × Synod is faster than:',
