@@ -422,7 +422,9 @@ more('commands to a large store-backed state are answered while its snapshot is 
   const keys = 1_000_000;
   {
     await using cluster = await open(machine);
-    await cluster.proposeMany(Array.from({ length: keys / 500 }, (_, i) => ['k', [500 * i, 500]] as const));
+    const fill = Array.from({ length: keys / 500 }, (_, i) => ['k', [500 * i, 500]] as const);
+    // On a busy host, a million puts take longer than the default timeout.
+    await cluster.proposeMany(fill, { timeout: 300_000 });
     const snapshot = () => cluster.status().shards[0].replicas[0].snapshot;
     const { taken } = snapshot();
     cluster.snapshot(0);
