@@ -111,6 +111,8 @@ static void on_tick(uv_timer_t *timer) {
   static int is_loaded = 0;
   if (is_loaded || raft_state(&replica->raft) != RAFT_LEADER || atomic_load(&started) < REPLICAS) return;
   is_loaded = 1;
+  // A leader steps down after this long without replies, which the load can delay.
+  raft_set_election_timeout(&replica->raft, 1000);
   from = uv_hrtime() + kWarmUp;
   end = from + (uint64_t)(seconds * (double)kSecond);
   for (int i = 0; i < in_flight / entries_per_call; i++) submit(&replica->raft, calloc(1, sizeof(struct call)));
@@ -129,8 +131,8 @@ static void *run(void *argument) {
   check(raft_bootstrap(&own->raft, &members), "bootstrap");
   raft_configuration_close(&members);
   raft_set_snapshot_threshold(&own->raft, 1u << 30);
-  // Replica 1 has the shortest election timeout, so that it becomes the leader.
-  raft_set_election_timeout(&own->raft, own->id == 1 ? 1000 : 6000);
+  // Replica 1 has the shortest election timeout, so that it becomes the leader at once.
+  raft_set_election_timeout(&own->raft, own->id == 1 ? 200 : 6000);
   raft_set_heartbeat_timeout(&own->raft, 100);
   check(raft_start(&own->raft), "start");
   uv_timer_init(&own->loop, &own->timer);
