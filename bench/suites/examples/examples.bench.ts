@@ -5,7 +5,7 @@
  *   ledger                machines.md: the plain-state ledger, with 4,096 callers of `propose`
  *   ledger-workers        machine-speed.md, step 1: the same with four workers per replica
  *   ledger-propose-many   step 2: the same with `proposeMany`, and one worker
- *   ledger-lanes          step 3: the raw ledger, through the example's own loop on one lane
+ *   ledger-lanes          step 3: the raw ledger, through the example's own loop on one lane per shard
  */
 import { join } from 'node:path';
 import { Histogram } from '../../../src/base/histogram.ts';
@@ -14,14 +14,14 @@ import type { BenchCase, Context } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
 import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
 import { median } from '../../harness/statistics.ts';
+import { warmUp } from '../../harness/thread-time.ts';
 import { type Call, PromiseLoad } from '../../loads/promise-load.ts';
 import { buildRaft, runRaft } from '../../peers/c-raft.ts';
 import { saveExample } from './manual-modules.ts';
 
+/** The calls with promises keep this many commands in flight. So does C raft, which is slower with more. */
 const IN_FLIGHT = 4096;
 const ROUNDS = 3;
-/** V8 needs several seconds to optimize the code of all threads. */
-const WARM_UP_MS = 5000;
 const SHARDS = 4;
 const ROUTING_KEYS = Array.from({ length: 64 }, (_, i) => `key-${i}`);
 /** The raw ledger has this many accounts, and account 0 is the cash. */
@@ -46,7 +46,7 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
   ledger: { ...LEDGER, load: singleTransfers },
   'ledger-workers': { ...LEDGER, options: { shards: SHARDS, workers: SHARDS }, load: singleTransfers },
   'ledger-propose-many': { ...LEDGER, load: batchedTransfers },
-  'ledger-lanes': { page: 'machine-speed.md', file: 'fast-ledger.ts', options: { shards: 1 }, load: laneTransfers },
+  'ledger-lanes': { ...LEDGER, page: 'machine-speed.md', file: 'fast-ledger.ts', load: laneTransfers },
 };
 
 export function examplesCases(): BenchCase[] {
@@ -70,7 +70,7 @@ async function measure({ page, file, options, load }: Example, { settings, scrat
   const round = await load(cluster, modules);
   const rounds = settings.smoke ? 1 : ROUNDS;
   const seconds = settings.seconds / rounds;
-  if (!settings.smoke) await round(WARM_UP_MS);
+  if (!settings.smoke) await warmUp(round, settings.seconds);
   const [rates, cpuUs, raftRates]: number[][] = [[], [], []];
   for (let i = 0; i < rounds; i++) {
     const [cpuBefore, start] = [process.cpuUsage(), performance.now()];
@@ -145,7 +145,10 @@ async function laneTransfers(cluster: Handle, modules: string): Promise<Round> {
   const count = 4 * ACCOUNTS;
   const list = new Int32Array(3 * count);
   for (let i = 0; i < count; i++) list.set([0, (i * 7919) % ACCOUNTS, 1], 3 * i);
-  const lane = cluster.lane('bank');
+  const keyOfShard = new Map(ROUTING_KEYS.map((key) => [cluster.shardOf(key), key]));
+  const lanes = [...keyOfShard.values()].map((key) => cluster.lane(key));
   // Only the transfers that were made are counted.
-  return (ms) => sampleRate(() => sendTransfers(lane, list), ms);
+  const send = async (): Promise<number> =>
+    (await Promise.all(lanes.map((lane) => sendTransfers(lane, list)))).reduce((sum, made) => sum + made);
+  return (ms) => sampleRate(send, ms);
 }
