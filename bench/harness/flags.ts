@@ -116,7 +116,7 @@ export const FLAGS: readonly Flag[] = [
   flag(
     'workers',
     1,
-    'workers per replica; the default run uses auto',
+    'workers per replica; headline uses auto if it runs alone',
     orWord('auto', orWord('per-group', integerIn(1, 64))),
   ),
   flag('payload', 64, 'bytes per command', multipleOf(8, integerIn(PAYLOAD_MIN, 64 * KIB))),
@@ -210,7 +210,7 @@ export function helpText(): string {
     'npm run bench                         the calls that users choose between, in about two minutes',
     'npm run bench -- SUITE … [flags]      other cases; --list shows them, and all runs every suite',
     `\nSuites: ${SUITES.join(' ')}\n`,
-    describeFlags(FLAGS),
+    describeFlags(FLAGS.map((one) => (one.default === '' ? { ...one, default: undefined } : one))),
   ].join('\n');
 }
 

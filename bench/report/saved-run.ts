@@ -78,6 +78,7 @@ export function verdict(saved: Row, now: Row): string {
   const noise = Math.max(NOISE_PERCENT_MIN, spreadOf(saved) + spreadOf(now));
   // The larger figure is divided by the smaller, so that the order of the two runs does not change the verdict.
   if (100 * (Math.max(speed, 1 / speed) - 1) <= noise) return `none (the noise is ${Math.round(noise)} %)`;
+  if (speed >= 3) return `${rounded(speed, 2)} times as fast`;
   return `${Math.round(100 * Math.abs(speed - 1))} % ${speed > 1 ? 'faster' : 'slower'}`;
 }
 

@@ -10,7 +10,8 @@ export function timeText(us: number): string {
   return us < 999_500 ? `${rounded(us / 1e3)} ms` : `${rounded(us / 1e6)} s`;
 }
 
-export const timesText = (ratio: number): string => `${ratio.toFixed(ratio < 10 ? 2 : 1)} ×`;
+export const timesText = (ratio: number): string =>
+  `${ratio < 0.01 ? rounded(ratio, 1) : ratio.toFixed(ratio < 10 ? 2 : 1)} ×`;
 
 /** Formats a figure of a row, which may be absent. */
 export const cell = (value: unknown, format: (value: number) => string): string =>
