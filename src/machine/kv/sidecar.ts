@@ -26,6 +26,7 @@ import type {
 import { type AdaptedMachine, adaptMachine, type OwnMachine } from '../adapt-machine.ts';
 import { emptyCommand } from '../command-batch.ts';
 import { KvPort } from '../kv-port.ts';
+import { refuseUnfinished } from '../migration-result.ts';
 import { applyRequest, holdsRequest } from '../request-records.ts';
 import { Timers } from '../timers.ts';
 import { createMachine as createKv } from './builtin.ts';
@@ -96,7 +97,7 @@ export class KvSidecar implements StateMachine {
   }
 
   migrate(fromVersion: number, toVersion: number, isUnused: boolean): void {
-    this.own.migrate?.(fromVersion, toVersion, isUnused);
+    refuseUnfinished('migrate', this.own.migrate?.(fromVersion, toVersion, isUnused));
   }
 
   *migrateInSteps(migration: Migration): Generator<void, Migrated> {

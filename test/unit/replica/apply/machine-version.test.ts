@@ -4,6 +4,8 @@ import * as assert from 'uvu/assert';
 import { defineMachine, type StoreMachineDefinition } from '../../../../src/machine/define-machine.ts';
 import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import type { StoreState } from '../../../../src/machine/store-transaction.ts';
+import type { MachineFailure } from '../../../../src/replica/apply/applier.ts';
 import { longCall } from '../../../../src/replica/apply/long-call.ts';
 import { AppliedMachine, START_MS } from '../../../support/applied-machine.ts';
 
@@ -203,6 +205,56 @@ test('a restored replica issues the same revisions while many keys expire', () =
   });
   assert.ok(steady < 6000, 'the command must come while keys are still expiring');
   assert.is(restored, steady);
+});
+
+const isRefusal = (name: string) => (error: MachineFailure) =>
+  error.details.startsWith(`${name} returned a`) && error.details.includes('Remove async and await');
+
+test('a migration that has not finished when it returns is refused, and cannot write later', async () => {
+  const writes: Promise<void>[] = [];
+  const write = async (state: StoreState): Promise<void> => state.put('price', await 500);
+  const late = (state: StoreState): Promise<void> => writes[writes.push(write(state)) - 1];
+  async function* paged() {}
+  for (const [name, rest] of [
+    ['migrate', { migrate: late }],
+    ['migrations[2]', { migrations: { 2: late } }],
+    ['migrations[2]', { migrations: { 2: () => Promise.reject(new Error('invalid price')) } }],
+    ['migrations[2]', { migrations: { 2: () => paged() } }],
+  ] as const) {
+    assert.throws(() => upgraded(shop(2, rest)).switchTo(2), isRefusal(name));
+    for (const { status } of await Promise.allSettled(writes.splice(0))) assert.is(status, 'rejected');
+  }
+});
+
+test('a step may return the promise of an async function that never awaits', () => {
+  const write = async (state: StoreState): Promise<string> => {
+    state.put('price', 500);
+    return '<pending>';
+  };
+  const replica = upgraded(shop(2, { migrations: { 2: (state) => write(state) } }));
+  replica.switchTo(2);
+  assert.equal(replica.read('a'), [500, 1000]);
+});
+
+test('a promise does not become the plain state', () => {
+  const migrations = { 1: () => Promise.resolve({}) };
+  const replica = new AppliedMachine(
+    defineMachine({ version: 1, init: () => ({}), apply: () => 0, query: () => 0, migrations }),
+  );
+  replica.propose('a', 0);
+  assert.throws(() => replica.switchTo(1), isRefusal('migrations[1]'));
+});
+
+test("a raw machine's async migrate is refused only if it awaits", () => {
+  const switchWith = (migrate: () => Promise<unknown>) => () => {
+    const createMachine = () => ({ apply() {}, query() {}, snapshot: () => [], restore() {}, migrate });
+    new AppliedMachine({ createMachine, definition: { version: 1 } }).switchTo(1);
+  };
+  assert.not.throws(switchWith(async () => 0));
+  assert.throws(
+    switchWith(async () => await 0),
+    isRefusal('migrate'),
+  );
 });
 
 test.run();
