@@ -255,7 +255,7 @@ export class NativeMachine implements StateMachine {
   migrate(fromVersion: number, toVersion: number, isUnused: boolean): void {
     const result = this.#addon.machineMigrate(this.#state, fromVersion, toVersion, isUnused);
     if (result !== 0) throw failure('migrate', result);
-    this.#addon.machineElapse(this.#state, 0, this.#numbers);
+    this.#refresh();
   }
 
   *restore(chunks: Iterable<Uint8Array>, version = 0): Generator<void> {
@@ -274,7 +274,12 @@ export class NativeMachine implements StateMachine {
       if (result === 0) break;
       yield;
     }
-    this.#addon.machineElapse(this.#state, 0, this.#numbers);
+    this.#refresh();
+  }
+
+  /** Reads the due time and the store's figures again. It must not call `elapse`, which the machine takes as an event. */
+  #refresh(): void {
+    this.#addon.machineElapse(this.#state, -1, this.#numbers);
   }
 
   #check(result: number): void {

@@ -94,6 +94,33 @@ if (binding === undefined || !hasCompiler) {
     assert.match(await open(first).then(String, String), /'tally' \(version 2\).*'tally' \(version 1\)/);
   });
 
+  test('a restore and a migration report the due time without calling elapse', async () => {
+    const source = join(directory, 'timed.c');
+    writeFileSync(
+      source,
+      `#define synod_machine_v1 untimed
+      #include "${EXAMPLE}"
+      #undef synod_machine_v1
+      static double due(void *machine) { return 1000 * (1 + ((tally *)machine)->votes[7]); }
+      static void elapse(void *machine, double log_time_ms) { (void)log_time_ms; ((tally *)machine)->votes[7] += 1; }
+      const synod_machine *synod_machine_v1(void) {
+        static const synod_machine machine = {
+            SYNOD_MACHINE_VERSION, open_tally, free, apply, query, freeze, read_chunk, thaw, NULL, restore, due, elapse};
+        return &machine;
+      }`,
+    );
+    const create = await loadMachine(build('timed.so', source));
+    const options = { groupId: 0, replicaIndex: 0, openNative: nativeOpener(binding, 0, 0) };
+    const [one, other] = [create(options), create(options)];
+    new MachineCalls(one).apply(word(7));
+    runSteps(other.restore(one.snapshot()) ?? []);
+    assert.is(other.dueMs?.(), 2000);
+    other.migrate?.(0, 1, false);
+    assert.is(other.dueMs?.(), 2000);
+    other.elapse?.(2000);
+    assert.is(other.dueMs?.(), 3000);
+  });
+
   test('images bring it back, and a library that is no machine says why', async () => {
     const path = build('tally-2.so', EXAMPLE);
     const options = { groupId: 0, replicaIndex: 0, openNative: nativeOpener(binding, 0, 0) };

@@ -156,7 +156,7 @@ test('an image is read in chunks, and is thawed if the reader stops early', () =
   assert.is(machine.snapshotBytesKept(), 77);
   runSteps(machine.restore([Uint8Array.of(4), new Uint8Array(16).fill(5).subarray(3)]));
   assert.equal(addon.restored, [undefined, 4, 5, -2, -1, -0]);
-  assert.is(machine.dueMs(), 10);
+  assert.equal([addon.elapsed, machine.dueMs()], [[-1], 9]);
 });
 
 test('the opener returns a machine, or the reason why it cannot', () => {
