@@ -7,7 +7,7 @@ import type { MachineIdentity } from '../../api/machine-identity.ts';
 import { BUILTIN_MACHINES, type StateMachine } from '../../api/state-machine.ts';
 import type { MachineDefinition } from '../../machine/define-machine.ts';
 import { definitionOf, describeMachine, loadMachine } from '../../machine/load.ts';
-import { stepsOf } from '../../replica/apply/image-chain.ts';
+import { checkedChunk, stepsOf } from '../../replica/apply/image-chain.ts';
 import { cannotReshard } from './refusals.ts';
 
 export type Entry = readonly [key: string, value: unknown];
@@ -93,7 +93,9 @@ export function keyedMachine(
     const common = {
       restore: (chunks: readonly Uint8Array[]) =>
         stepsOf(version > 0 ? machine.restore(chunks, version) : machine.restore(chunks)),
-      snapshot: () => machine.snapshot(),
+      *snapshot() {
+        for (const chunk of machine.snapshot()) yield checkedChunk(chunk);
+      },
       *hash() {
         const plain = definition && machine.plainState;
         return plain && (yield* plain.fingerprint()).hash;

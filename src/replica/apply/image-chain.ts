@@ -3,6 +3,7 @@
  * machine's restore. `Begun` is an iterator over one of those parts whose first chunk has already been read. The early
  * read is needed because `return` runs a generator's cleanup only if the generator has started.
  */
+import { inspect } from 'node:util';
 
 export interface Begun {
   readonly first: IteratorResult<Uint8Array>;
@@ -17,11 +18,23 @@ export function* chainParts(head: Uint8Array, parts: readonly Begun[]): Generato
   try {
     yield head;
     for (const { first, rest } of parts) {
-      for (let part = first; part.done !== true; part = rest.next()) yield part.value;
+      for (let part = first; part.done !== true; part = rest.next()) yield checkedChunk(part.value);
     }
   } finally {
     for (const { rest } of parts) rest.return?.();
   }
+}
+
+/** Throws unless a chunk consists of bytes. A snapshot would keep only the lowest byte of each wider element. */
+export function checkedChunk(chunk: Uint8Array): Uint8Array {
+  if (ArrayBuffer.isView(chunk) && chunk.BYTES_PER_ELEMENT === 1) return chunk;
+  const shown = inspect(chunk, {
+    depth: 0,
+    maxArrayLength: 0,
+    maxStringLength: 20,
+    breakLength: Number.POSITIVE_INFINITY,
+  });
+  throw new TypeError(`the machine's snapshot() must return a list of Uint8Array chunks, but one chunk is ${shown}`);
 }
 
 /**

@@ -38,6 +38,16 @@ test('abandoning an image releases all its parts', () => {
   assert.equal(ended, ['a', 'b']);
 });
 
+test('a chunk that does not consist of bytes fails the image', () => {
+  const imageOf = (chunk: unknown): Uint8Array[] => {
+    const rest = [chunk as Uint8Array].values();
+    return [...chainParts(HEAD, [{ first: rest.next(), rest }])];
+  };
+  for (const chunk of [Uint32Array.of(1000), Float64Array.of(0.5), new ArrayBuffer(4), 'text', 7])
+    assert.throws(() => imageOf(chunk), /must return a list of Uint8Array chunks/);
+  assert.is(imageOf(Buffer.from('text')).length, 2);
+});
+
 test('stepsOf steps through an iterable and ignores any other return value', () => {
   const kinds: [unknown, number][] = [
     [undefined, 0],
