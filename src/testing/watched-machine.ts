@@ -6,11 +6,11 @@
 import { json } from '../api/codecs.ts';
 import type { MachineIdentity } from '../api/machine-identity.ts';
 import type { Command, MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
-import { TYPED_REJECTED } from '../api/typed-protocol.ts';
+import { TYPED_REFUSED, TYPED_REJECTED } from '../api/typed-protocol.ts';
 import type { Machine, TypedMachine } from '../machine/define-machine.ts';
 import { KvSidecar } from '../machine/kv/sidecar.ts';
 import type { MachineFactory } from '../machine/load.ts';
-import { stateProblem } from '../machine/state-image.ts';
+import { decodeState, encodeState, stateProblem } from '../machine/state-image.ts';
 import { finishSteps } from '../machine/state-walk.ts';
 import { isDeepEqual } from '../platform/realm.ts';
 import { checkExport } from './check-export.ts';
@@ -126,9 +126,9 @@ export class WatchedMachines {
     );
   }
 
-  /** The number of commands that a store-backed machine rejected by throwing. */
+  /** The number of commands that have no handler, or that a store-backed machine rejected by throwing. */
   get rejected(): number {
-    return [...this.#replies.values()].filter(({ reply }) => reply[0] === TYPED_REJECTED).length;
+    return [...this.#replies.values()].filter(({ reply }) => [TYPED_REJECTED, TYPED_REFUSED].includes(reply[0])).length;
   }
 
   /** Throws if two replicas that applied the same commands have different states. */
@@ -147,6 +147,20 @@ export class WatchedMachines {
         throw differs('the state at the end');
     }
     if (first.state !== undefined) checkExport((this.#module as AnyMachine).definition, first.state, options);
+  }
+
+  /**
+   * Checks a plain state before the last timers fire, because they may remove the part that differs or is not exported.
+   * The export gets a copy, because the run continues.
+   */
+  checkBeforeTimers(options?: unknown): void {
+    const [{ own }, ...others] = this.#machines;
+    if (own.plainState === undefined) return;
+    if (others.some((other) => !isDeepEqual(own.state, other.own.state))) throw differs('the state');
+    const { definition } = this.#module as AnyMachine;
+    const { codec = json } = definition;
+    const { chunks } = finishSteps(encodeState(own.state, codec));
+    checkExport(definition, finishSteps(decodeState(chunks, codec)), options);
   }
 }
 

@@ -156,6 +156,52 @@ test('the check of exportByKey passes the options to init', async () => {
   assert.is((await simulate(machine, { seeds: 1, machineOptions: { limit: 3 }, command: () => 'a' })).seeds, 1);
 });
 
+test('a part of the state that timers remove must be exported, and be equal on all replicas', async () => {
+  const holding = (idOf: () => number, exportsHolds: boolean) =>
+    defineMachine({
+      init: () => new Map<string, number>(),
+      apply(holds, _command: null, { key, setTimer }) {
+        holds.set(key, idOf());
+        setTimer('end', 86_400_000);
+      },
+      onTimer: (holds, _timer, { key }) => holds.delete(key),
+      query: () => undefined,
+      exportByKey: (holds) => (exportsHolds ? holds.entries() : []),
+      importByKey: (holds, key, id) => void holds.set(key, id),
+    });
+  const outcome = (idOf: () => number, exportsHolds: boolean) =>
+    messageOf(simulate(holding(idOf, exportsHolds), { command: () => null, seeds: 1, faults: ['clock'] }));
+  let calls = 0;
+  assert.is(await outcome(() => 1, true), 'it passed');
+  assert.match(await outcome(() => 1, false), /exportByKey and importByKey turn the state/);
+  assert.match(await outcome(() => calls++, true), /the state differs between replicas/);
+});
+
+test('a timer that is always due again does not fail the run', async () => {
+  const machine = defineMachine({
+    init: () => ({ rounds: 0 }),
+    apply: (_state, _command: null, { setTimer }) => setTimer('round', 1),
+    onTimer(state, { name }, { setTimer }) {
+      state.rounds += 1;
+      setTimer(name, 1);
+    },
+    query: () => undefined,
+  });
+  assert.is(await messageOf(simulate(machine, { command: () => null, seeds: 2 })), 'it passed');
+});
+
+test('arguments that would test nothing are refused, and commands without a handler are counted', async () => {
+  const machine = defineMachine({ init: () => ({}), apply: { add: () => 0 }, query: () => 0 });
+  const options = { command: () => ({ type: 'other' as 'add' }), seeds: 1 };
+  const misspelled = { ...options, invariants: () => false };
+  assert.match(await messageOf(simulate(machine, misspelled)), /invariants is not an option.*Use invariant/);
+  assert.match(await messageOf(simulate(machine, { ...options, seeds: Number.NaN })), /Invalid seeds.*NaN/);
+  assert.match(await messageOf(simulate(machine, { ...options, seed: '3' as never })), /Invalid seed.*'3'/);
+  assert.match(await messageOf(simulate('./add.mjs' as unknown as typeof machine, options)), /Invalid machine/);
+  const { commands, rejected } = await simulate(machine, options);
+  assert.is(rejected, commands);
+});
+
 test('a failure shows commands that JSON cannot', async () => {
   const machine = defineMachine({
     codec: structured,
