@@ -17,6 +17,8 @@ export interface FlagSetting {
   parse?: (text: string) => FlagValue | undefined;
   /** The value to assume if the flag is given without one. Without this field, a value is required. */
   bare?: string;
+  /** True if the value is a list that must not be cut short. Of any other repeated flag, the last one counts. */
+  isList?: boolean;
 }
 
 /** An invalid command line. */
@@ -56,6 +58,7 @@ export function parseCall(
 ): Call {
   const values: FlagValues = {};
   const words: string[] = [];
+  const given = new Set<FlagSetting>();
   for (const setting of table) values[setting.name] = setting.default;
   const options = Object.fromEntries(
     table.map(({ name, parse, bare }) => {
@@ -72,6 +75,9 @@ export function parseCall(
     } else if (token.kind === 'option') {
       const setting = table.find(({ name }) => kebabCase(name) === token.name);
       if (setting === undefined) throw unknownFlag(token.rawName, table);
+      if (setting.isList === true && given.has(setting))
+        throw new FlagError(token.rawName, 'given more than once; separate its values with commas');
+      given.add(setting);
       values[setting.name] = parseValue(setting, token.value === undefined ? undefined : showNumber(token.value));
     }
   }

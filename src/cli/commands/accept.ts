@@ -12,6 +12,7 @@ import { describeFlags, type FlagSetting, parseCall } from '../args/flags.ts';
 const FLAGS: readonly FlagSetting[] = [
   {
     name: 'without',
+    isList: true,
     default: undefined,
     allowed: 'node ids, such as 4,5',
     doc: 'the members that are gone; by default, those that stay unreachable',

@@ -23,7 +23,10 @@ const HELP: CommandHelp = {
   examples: ['synod backup nightly.synod', "synod backup - | ssh store 'cat > nightly.synod'"],
   flags: [
     { name: 'directory', default: undefined, ...anyText('a path'), doc: 'the data directory of a stopped node' },
-    { name: 'until', default: undefined, ...anyText('shard:slot, comma-separated'), doc: 'stop before these slots' },
+    {
+      ...{ name: 'until', default: undefined, isList: true, ...anyText('shard:slot, comma-separated') },
+      doc: 'stop before these slots',
+    },
     MACHINE_FLAG,
     ...CLIENT_FLAGS,
   ],

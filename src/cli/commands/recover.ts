@@ -17,8 +17,8 @@ const HELP: CommandHelp = {
   usage: 'synod recover <directory> [--force-new-cluster] [flags]',
   summary: "Reports how current a stopped node's data is. With --force-new-cluster, turns the node into a new cluster.",
   details: [
-    'Use it only if a majority is permanently lost: writes that this node lacks are lost too. If several nodes ' +
-      'survive, pick the most current.',
+    'Use it only if a majority is permanently lost: writes that no given directory holds are lost too. If several nodes ' +
+      'survive, name the others in --with.',
     'It is rejected while a majority answers. The old data is kept in replaced-<time>. Revisions and fencing ' +
       'tokens keep increasing.',
   ],
@@ -38,8 +38,8 @@ const HELP: CommandHelp = {
       doc: 'the addresses of the old members',
     },
     {
-      ...{ name: 'with', default: undefined, ...anyText('paths, comma-separated') },
-      doc: 'directories of other stopped survivors; each shard comes from the one that knows most',
+      ...{ name: 'with', default: undefined, isList: true, ...anyText('paths, comma-separated') },
+      doc: 'directories of other stopped survivors; the writes of all are combined',
     },
     {
       ...{ name: 'minRevision', default: undefined, ...integerIn(0, 2 ** 52) },

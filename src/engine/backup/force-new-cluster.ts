@@ -11,7 +11,7 @@
 import { connect } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
-import type { Slot } from '../../base/types.ts';
+import type { GroupId, Slot } from '../../base/types.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { mintId, mismatch } from '../../storage/datadir/files.ts';
 import {
@@ -37,8 +37,8 @@ export interface RecoverOptions {
   /** If true, this is a dry run: the node's state is reported and nothing is changed. */
   isTrial?: boolean;
   /**
-   * The data directories of other surviving nodes, which must be stopped. Each shard is taken from the directory whose
-   * log of that shard is most complete.
+   * The data directories of other surviving nodes, which must be stopped. Each shard is taken from the directory that
+   * has the most chosen slots of it, followed by the later votes of all directories.
    */
   others?: readonly string[] | undefined;
   /**
@@ -60,7 +60,7 @@ export interface Recovery {
   machine: string;
   /** When the node last recorded activity, in milliseconds since 1970. */
   workedMs: number;
-  /** How far each shard's log reaches. If a shard is taken from another surviving node, `from` is that node's id. */
+  /** How far each shard's log reaches. If its chosen slots come from another directory, `from` is that node's id. */
   shards: (ShardReach & { from?: number })[];
   damages: readonly string[];
 }
@@ -86,7 +86,11 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
     const [{ machine }] = replicas;
     const damages = replicas.flatMap((replica) => replica.damages);
     const survivors = dataDirs.map(({ nodeId }) => nodeId);
-    const recovery = { directory, node, members, survivors, machine, workedMs, shards: furthest(replicas), damages };
+    const shards = Array.from({ length: dataDir.shards }, (_, shard) => {
+      const [first, ...others] = furthestFirst(replicas, shard);
+      return { ...first.reachOf(shard, others), ...(first === replicas[0] ? {} : { from: first.home.nodeId }) };
+    });
+    const recovery = { directory, node, members, survivors, machine, workedMs, shards, damages };
     if (recovery.shards.every(({ held }) => held === 0))
       throw mismatch(
         `${directory} holds no state, so the new cluster would be empty. Use the directory of another node.`,
@@ -99,19 +103,9 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
   }
 }
 
-/**
- * Picks the most complete replica of each shard. Replicas are compared by chosen slots first and by accepted slots
- * second, because a longer tail of accepted values may come from a deposed leader.
- */
-function furthest([own, ...others]: readonly OfflineReplica[]): Recovery['shards'] {
-  const shards: Recovery['shards'] = own.reach();
-  for (const other of others) {
-    for (const reach of other.reach()) {
-      const { chosen, held } = shards[reach.shard];
-      if ((reach.chosen - chosen || reach.held - held) > 0) shards[reach.shard] = { ...reach, from: other.home.nodeId };
-    }
-  }
-  return shards;
+/** Orders the replicas by their chosen slots of a shard. Among equals, the recovered node's own comes first. */
+function furthestFirst(replicas: readonly OfflineReplica[], shard: GroupId): OfflineReplica[] {
+  return replicas.toSorted((one, other) => other.chosenIn(shard) - one.chosenIn(shard));
 }
 
 async function begin(
@@ -124,11 +118,12 @@ async function begin(
   const dataDir = new NewDirectory(directory, clusterId, snapshotChecksum(loadNative('auto').binding), true);
   const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
   try {
-    for (const { shard, held, from } of shards) {
+    for (const { shard, held } of shards) {
       // Every shard gets a snapshot, even if this member's log of the shard is empty. The old cluster may have issued
       // revisions in that shard, and the snapshot makes new revisions start above those.
       const end = Math.max(1, held) as Slot;
-      const steps = (replicas.find(({ home: dataDir }) => dataDir.nodeId === from) ?? member).replay(shard, end);
+      const [first, ...others] = furthestFirst(replicas, shard);
+      const steps = first.replay(shard, end, others);
       let step = steps.next();
       while (step.done !== true) {
         onProgress?.({ done: shard, shards: shards.length, bytes: dataDir.bytes });

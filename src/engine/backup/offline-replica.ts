@@ -4,8 +4,8 @@
  *   log-<k>/              per shard: the chosen slots, the votes, and the positions of values ─┐
  *   snapshots/group-<g>/  the newest snapshot from which the log continues ────────────────────┴─▶ replay ─▶ image
  *
- * Votes beyond the chosen slots are applied too, because each may have been acknowledged. A new leader that heard from
- * no other member would do the same.
+ * Votes beyond the chosen slots are applied too, because each may have been acknowledged. If the copies of several
+ * members are given, each such slot gets the vote with the highest ballot, as it would from a new leader (I7).
  */
 import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
@@ -16,13 +16,14 @@ import { makeReplyMemory } from '../../machine/command-batch.ts';
 import { installEnvironment } from '../../machine/determinism.ts';
 import { loadHostedMachine, type MachineFactory } from '../../machine/load.ts';
 import { nativeOpener } from '../../machine/native-machine.ts';
+import { BALLOT_CHOSEN } from '../../paxos/ballot.ts';
 import { Configuration } from '../../paxos/configuration.ts';
 import { recoverCommit } from '../../paxos/recovery.ts';
 import { ReplicaState } from '../../paxos/replica-state.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
 import { Applier, MachineFailure } from '../../replica/apply/applier.ts';
 import { SessionTable } from '../../replica/apply/session-table.ts';
-import { type Checkpoint, recoverLoss, recoverRecord } from '../../replica/group/recovery.ts';
+import { type Checkpoint, recoverRecord } from '../../replica/group/recovery.ts';
 import { SlotIndex } from '../../replica/group/slot-index.ts';
 import { ReplayCheck } from '../../replica/worker/replay-check.ts';
 import type { OfflineDirectory } from '../../storage/datadir/offline-directory.ts';
@@ -71,10 +72,26 @@ export interface ShardReach {
   shard: GroupId;
   /** All slots below this one are known to be chosen. */
   chosen: Slot;
-  /** One past the last slot for which this member has a value. */
+  /** One past the last slot for which there is a value. */
   held: Slot;
-  /** The number of slots between `chosen` and `held` in which this member did not vote. */
+  /** The number of slots between `chosen` and `held` for which there is no value. */
   missing: number;
+}
+
+/** Returns the copy that has the vote with the highest ballot for `slot`, if any has one. */
+function bestHolder(copies: readonly ShardRecords[], slot: Slot): ShardRecords | undefined {
+  let best: ShardRecords | undefined;
+  let highest = -1;
+  for (const copy of copies) {
+    const { window } = copy.replica.state;
+    if (copy.index.get(slot) === 0 || !window.contains(slot)) continue;
+    const i = window.index(slot);
+    const ballot = window.learned[i] === 1 ? BALLOT_CHOSEN : window.voteBallot[i];
+    if (ballot <= highest) continue;
+    best = copy;
+    highest = ballot;
+  }
+  return best;
 }
 
 export class OfflineReplica {
@@ -125,12 +142,8 @@ export class OfflineReplica {
       this.#shards[group] = records;
       here.push(records);
     }
-    const { damage } = recoverWal(
-      log,
-      { clusterId, nodeId, logNumber },
-      this.#checksum(),
-      (record) => recoverRecord(this.#of(record.group), record),
-      () => here.forEach(recoverLoss),
+    const { damage } = recoverWal(log, { clusterId, nodeId, logNumber }, this.#checksum(), (record) =>
+      recoverRecord(this.#of(record.group), record),
     );
     if (damage !== undefined) this.damages.push(damageText(damage));
     for (const { groupId, replica } of here) {
@@ -173,32 +186,49 @@ export class OfflineReplica {
     return join(this.home.directory, 'snapshots', `group-${group}`);
   }
 
+  /** Returns the copies of a shard whose votes count. The votes of an earlier epoch are void (M1). */
+  #voting(group: GroupId, others: readonly OfflineReplica[]): ShardRecords[] {
+    const copies = [this, ...others].map((member) => member.#of(group));
+    const epoch = Math.max(...copies.map(({ replica }) => replica.state.configuration.epoch));
+    return copies.filter(({ replica }) => replica.state.configuration.epoch === epoch);
+  }
+
   /** Returns how far this member's log reaches in each shard. */
   reach(): ShardReach[] {
-    return this.#shards.map(({ groupId: shard, replica, index }) => {
-      const { commitWatermark: chosen, window } = replica.state;
-      const held = Math.max(chosen, window.nextSlot) as Slot;
-      let missing = 0;
-      for (let slot = chosen; slot < held; slot++) if (index.get(slot) === 0) missing += 1;
-      return { shard, chosen, held, missing };
-    });
+    return this.#shards.map(({ groupId }) => this.reachOf(groupId));
+  }
+
+  /** Returns the end of this member's chosen slots of a shard. */
+  chosenIn(group: GroupId): Slot {
+    return this.#of(group).replica.state.commitWatermark;
+  }
+
+  /** Returns how far a shard's log reaches if the votes of `others`, which have no more chosen slots, are added. */
+  reachOf(shard: GroupId, others: readonly OfflineReplica[] = []): ShardReach {
+    const chosen = this.chosenIn(shard);
+    const copies = this.#voting(shard, others);
+    const held = Math.max(chosen, ...copies.map(({ replica }) => replica.state.window.nextSlot)) as Slot;
+    let missing = 0;
+    for (let slot = chosen; slot < held; slot++) if (bestHolder(copies, slot) === undefined) missing += 1;
+    return { shard, chosen, held, missing };
   }
 
   /**
    * Rebuilds the state of a shard with all slots below `end` applied, yielding regularly. Throws ERR_SYNOD_LOG_DAMAGED
    * if the stored snapshots and log are not sufficient to reach that slot. Like a start, it throws
-   * ERR_SYNOD_REPLAY_DIFFERS if the machine's replies are not those that were acknowledged.
+   * ERR_SYNOD_REPLAY_DIFFERS if the machine's replies are not those that were acknowledged. `others` are as in `reachOf`.
    */
-  *replay(group: GroupId, end: Slot): Generator<void, Applier> {
+  *replay(group: GroupId, end: Slot, others: readonly OfflineReplica[] = []): Generator<void, Applier> {
     const shard = this.#of(group);
-    const chosen = shard.replica.state.commitWatermark;
+    const chosen = this.chosenIn(group);
+    const copies = this.#voting(group, others);
     const found = listSnapshots(this.#snapshots(group)).filter((slot) => slot <= end);
     for (const from of [...found.reverse(), 0 as Slot]) {
       if (!shard.index.holds(from, Math.min(end, chosen) as Slot)) continue;
       const applier = this.#makeApplier(group);
       if (from > 0 && !(yield* this.#restore(applier, group, from))) continue;
       try {
-        yield* this.#applyAll(applier, shard, from, end);
+        yield* this.#applyAll(applier, shard, copies, from, end);
       } catch (cause) {
         if (!(cause instanceof MachineFailure)) throw cause;
         throw new SynodError(
@@ -207,13 +237,16 @@ export class OfflineReplica {
           { cause },
         );
       } finally {
-        shard.log.close();
+        for (const { log } of [shard, ...copies]) log.close();
       }
       return applier;
     }
     const first = listSnapshots(this.#snapshots(group))[0];
     const advice = first === undefined ? 'its snapshots are missing' : `the oldest snapshot is at slot ${first}`;
-    throw new SynodError('ERR_SYNOD_LOG_DAMAGED', `Shard ${group} cannot be replayed to slot ${end}: ${advice}.`);
+    throw new SynodError(
+      'ERR_SYNOD_LOG_DAMAGED',
+      `Shard ${group} cannot be replayed to slot ${end} from ${this.home.directory}: ${advice}.`,
+    );
   }
 
   #makeApplier(groupId: GroupId): Applier {
@@ -242,15 +275,17 @@ export class OfflineReplica {
 
   *#applyAll(
     applier: Applier,
-    { groupId, index, log, checkpoints }: ShardRecords,
+    own: ShardRecords,
+    copies: readonly ShardRecords[],
     from: Slot,
     end: Slot,
   ): Generator<void> {
     const values = this.#values;
-    const check = new ReplayCheck(groupId, checkpoints, from, end, OTHER_CODE);
+    const chosen = own.replica.state.commitWatermark;
+    const check = new ReplayCheck(own.groupId, own.checkpoints, from, end, OTHER_CODE);
     for (let slot = from; slot < end; slot++) {
-      const position = index.get(slot);
-      const length = position === 0 ? 0 : values.load(log, position);
+      const holder = slot < chosen ? own : bestHolder(copies, slot);
+      const length = holder === undefined ? 0 : values.load(holder.log, holder.index.get(slot));
       applier.applyValue(values.bytes, values.words, values.offset, length, slot);
       if (check.next === slot + 1) yield* check.compare(applier);
       if (slot % SLOTS_PER_STEP === 0) yield;

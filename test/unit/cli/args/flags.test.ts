@@ -36,6 +36,12 @@ function refusal(...args: string[]): FlagError {
   throw new Error(`accepted: ${args.join(' ')}`);
 }
 
+test('a repeated list is refused, and the last of any other repeated flag counts', () => {
+  const table = [...TABLE, { name: 'with', default: undefined, isList: true, ...anyText('paths'), doc: 'others' }];
+  assert.is(parseFlags(table, ['--with', 'a,b', '--device', 'auto', '--device', 'fs'])['device'], 'fs');
+  assert.throws(() => parseFlags(table, ['--with', 'a', '--with=b']), /--with: given more than once/);
+});
+
 test('without flags every setting has its default', () => {
   assert.equal(parseFlags(TABLE, []), {
     inFlight: 8,

@@ -1,0 +1,137 @@
+/** A forced recovery from several directories keeps every vote that may have been acknowledged, as a new leader would. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { crc32c, softwareChecksum } from '../../../../src/base/crc32c.ts';
+import { forceNewCluster } from '../../../../src/engine/backup/force-new-cluster.ts';
+import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import {
+  M_BALLOT,
+  M_COMMIT,
+  M_EPOCH,
+  M_KIND,
+  M_SLOT,
+  M_VALUE_CRC,
+  M_VALUE_LENGTH,
+} from '../../../../src/paxos/message.ts';
+import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
+import { openSnapshotFile, snapshotFileName } from '../../../../src/storage/snapshot/file-store.ts';
+import { readSnapshot } from '../../../../src/storage/snapshot/format.ts';
+import { KIND_LEARNED, KIND_PROMISE, KIND_VOTE } from '../../../../src/storage/wal/format.ts';
+import { FsDevice } from '../../../../src/storage/wal/fs-device.ts';
+import { openWal } from '../../../../src/storage/wal/open.ts';
+import { FileSegmentReader } from '../../../../src/storage/wal/segment-reader.ts';
+import { HEADER_FIELDS } from '../../../../src/storage/wal/wal.ts';
+import { KvShard } from '../../../support/backup-kit.ts';
+import { BatchWriter } from '../../../support/batch-writer.ts';
+import { chunks } from '../../../support/log-fixture.ts';
+
+const KEYS = ['a', 'b', 'c', 'stale'];
+const SESSION = new SessionTable().open(1, 2, 0);
+const NODE_FILE = {
+  ...{ format: 1, clusterId: 4711, memberIds: [1, 2, 3, 4, 5], shards: 1, logs: 1, incarnation: 1, boots: 1 },
+  ...{ isSettled: true, isReplacement: false, isForgotten: false, peers: {} },
+};
+/** Nobody listens at port 1 of the loopback interface. */
+const GONE = Object.fromEntries([1, 2, 3, 4, 5].map((id) => [id, '127.0.0.1:1']));
+
+/** A WAL record. Slot 0 opens a session, and each later slot has one put of it. Ballot 0 means a fetched value. */
+interface Entry {
+  slot?: number;
+  key?: string;
+  ballot?: number;
+  commit?: number;
+  epoch?: number;
+}
+
+const OPEN: Entry = { slot: 0 };
+const A: Entry = { slot: 1, key: 'a', commit: 1 };
+const B: Entry = { slot: 2, key: 'b', commit: 1 };
+const C: Entry = { slot: 3, key: 'c', commit: 1 };
+
+const test = suite<{ root: string }>('engine/backup/combined-survivors');
+
+test.before.each((context) => {
+  context.root = mkdtempSync(join(tmpdir(), 'synod-survivors-'));
+});
+test.after.each(({ root }) => rmSync(root, { recursive: true }));
+
+function batchOf(slot: number, key: string | undefined): Uint8Array {
+  const batch = new BatchWriter().begin(slot);
+  if (key === undefined) batch.openSession(1, 2);
+  else batch.command(SESSION, slot, kv.put(key, key));
+  return batch.bytes.subarray(batch.offset, batch.offset + batch.length);
+}
+
+/** Creates the directory of one of five voters, with one shard. An entry without a slot is a promise. */
+function survivor(root: string, nodeId: number, entries: readonly Entry[]): string {
+  const directory = mkdtempSync(join(root, 'node-'));
+  const file = { ...NODE_FILE, nodeId };
+  writeFileSync(join(directory, 'node.json'), JSON.stringify(file));
+  const folder = join(directory, 'log-0');
+  mkdirSync(folder);
+  const device = new FsDevice(folder, chunks(), false);
+  const { log } = openWal({
+    ...{ device, reader: new FileSegmentReader(folder), chunks: chunks(), checksum: softwareChecksum },
+    ...{ identity: { clusterId: file.clusterId, nodeId, logNumber: 0 }, mayRejoin: false },
+    ...{ visitor: () => {}, onStateLost: () => {} },
+  });
+  for (const { slot, key, ballot = 1, commit = 0, epoch = 1 } of entries) {
+    const value = slot === undefined ? new Uint8Array(0) : batchOf(slot, key);
+    log.stagedBytes.set(value, log.stage(value.length));
+    const header = new Float64Array(HEADER_FIELDS);
+    header[M_KIND] = slot === undefined ? KIND_PROMISE : ballot === 0 ? KIND_LEARNED : KIND_VOTE;
+    header[M_EPOCH] = epoch;
+    header[M_BALLOT] = ballot;
+    header[M_SLOT] = slot ?? 0;
+    header[M_COMMIT] = commit;
+    header[M_VALUE_LENGTH] = value.length;
+    header[M_VALUE_CRC] = crc32c(value, 0, value.length, 0);
+    log.append(header);
+  }
+  log.submit(true);
+  device.close();
+  return directory;
+}
+
+/** Recovers from two logs, with each as the recovered node's own, and checks the keys of the new cluster. */
+async function expectKeys(root: string, logs: Entry[][], expected: string[], ids = [1, 2]): Promise<void> {
+  for (const order of [logs, logs.toReversed()]) {
+    const [own, ...others] = order.map((entries, i) => survivor(root, ids[i], entries));
+    const [{ held, missing }] = (await forceNewCluster(own, { machine: 'kv', addresses: GONE, others })).shards;
+    const { clusterId } = JSON.parse(readFileSync(join(own, 'restored.json'), 'utf8'));
+    const file = openSnapshotFile(join(own, 'snapshots', 'group-0', snapshotFileName(held)));
+    const state = new KvShard().restore(readSnapshot(file, { clusterId, group: 0, watermark: held }, crc32c));
+    file.close();
+    assert.equal([KEYS.filter((key) => state.get(key) === key), missing], [expected, 0]);
+  }
+}
+
+test('votes are kept although another survivor knows of more chosen slots', async ({ root }) => {
+  const knowsMore = [OPEN, A, { commit: 2 }];
+  await expectKeys(root, [knowsMore, [OPEN, A, B, C]], ['a', 'b', 'c']);
+});
+
+test('a gap in one log is filled from another', async ({ root }) => {
+  const hasGap = [OPEN, A, C];
+  await expectKeys(root, [hasGap, [OPEN, A, B]], ['a', 'b', 'c']);
+});
+
+test('a higher ballot, or a fetched value, outranks the longer log of a deposed leader', async ({ root }) => {
+  const deposed = [OPEN, { ...A, key: 'stale' }, B];
+  for (const ballot of [2, 0]) await expectKeys(root, [deposed, [OPEN, { ...A, ballot }]], ['a', 'b']);
+});
+
+test('the votes of an earlier epoch are void, whatever their ballot', async ({ root }) => {
+  const earlier = [OPEN, { ...A, key: 'stale', ballot: 9 }, { ...B, ballot: 9 }];
+  await expectKeys(root, [earlier, [OPEN, { ...A, epoch: 2 }]], ['a']);
+});
+
+test('of two copies of one node, the later one is used', async ({ root }) => {
+  const later = [OPEN, A, B, { commit: 3 }];
+  await expectKeys(root, [later, [OPEN, A]], ['a', 'b'], [1, 1]);
+});
+
+test.run();
