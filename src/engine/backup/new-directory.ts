@@ -74,8 +74,10 @@ export class NewDirectory {
     writeRestored(this.directory, dataDir);
   }
 
-  /** Deletes the staging folder, and the directory if this object created it. */
+  /** Puts back any old data that was moved. Deletes the staging folder, and the directory if this object created it. */
   abandon(): void {
+    // This comes first. Without the staging folder, `takeBackMove` would take the old snapshots for the new ones.
+    if (this.#replaces) takeBackMove(this.directory);
     rmSync(this.#stage, { recursive: true, force: true });
     if (!this.#wasThere) rmdirSync(this.directory);
   }

@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
@@ -78,6 +78,19 @@ test('an interrupted move of the old data is undone, and a completed one is not'
   rmSync(join(root, 'restored.json'));
   takeBackMove(root);
   assert.ok(existsSync(join(root, 'node.json')), 'all was moved, but the new state did not count yet');
+});
+
+test('a move of the old data that fails halfway is undone, and keeps the old snapshots', ({ root }) => {
+  const old = join(root, 'snapshots/group-0/old.snap');
+  const aside = join(root, 'replaced-2026');
+  for (const path of [aside, dirname(old)]) mkdirSync(path, { recursive: true });
+  for (const path of [old, join(root, 'node.json')]) writeFileSync(path, '');
+  const home = new NewDirectory(root, CLUSTER, crc32c, true);
+  fill(home);
+  renameSync(join(root, 'node.json'), join(aside, 'node.json'));
+  home.abandon();
+  takeBackMove(root);
+  assert.equal([readdirSync(root).sort(), existsSync(old)], [['node.json', 'snapshots'], true]);
 });
 
 test('a restored image keeps its keys, drops its sessions and raises its revisions', () => {
