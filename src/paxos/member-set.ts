@@ -82,7 +82,12 @@ export function nextMembers(
   });
   const added = placed.filter(({ id }) => !known.has(id)).map((member) => ({ ...member, isVoter: false }));
   if (placed.some(({ id, isVoter }) => isVoter && !known.has(id))) {
-    const members = sorted([...present.members, ...added]);
+    // The last step takes its addresses from this one, so a new address must be recorded now.
+    const kept = present.members.map((member) => {
+      const { host, port } = wanted.find(({ id }) => id === member.id) ?? member;
+      return { ...member, host, port };
+    });
+    const members = sorted([...kept, ...added]);
     return { epoch, members, removed: present.removed, wanted: wanted.map(({ id, isVoter }) => ({ id, isVoter })) };
   }
   const members = sorted(placed);

@@ -148,6 +148,7 @@ export class MembershipTracker {
     if (!wanted.some(({ isVoter }) => isVoter))
       return refuse('The new members include no voter. Name at least one voting member.');
     const isUnderWay = present.wanted !== undefined && hasSameVotingRights(present.wanted, wanted);
+    if (isUnderWay && !hasAddresses(present, wanted)) return busy(present);
     // A pending change whose new members are still catching up has not altered the voters yet, so a request for
     // different members may replace that change.
     const replacesPending = present.wanted !== undefined && !isUnderWay;
@@ -222,7 +223,9 @@ export class MembershipTracker {
     const request = this.#request;
     // The caller's membership change cannot be complete until the epoch that it requested has been reached.
     if (request === undefined || this.#newest.epoch < request.set.epoch) return;
-    const isOwn = hasSameVotingRights(this.#newest.wanted ?? this.#newest.members, request.wanted);
+    const isOwn =
+      hasSameVotingRights(this.#newest.wanted ?? this.#newest.members, request.wanted) &&
+      hasAddresses(this.#newest, request.wanted);
     if (isOwn && !this.isSettled) return;
     this.#request = undefined;
     if (isOwn) request.resolve();
@@ -241,6 +244,13 @@ function hasSameVotingRights(
       .sort()
       .join();
   return name(some) === name(others);
+}
+
+/** True if the set has each of the `wanted` members at its wanted address. */
+function hasAddresses({ members }: MemberSet, wanted: readonly WantedMember[]): boolean {
+  return wanted.every(({ id, host, port }) =>
+    members.some((member) => member.id === id && member.host === host && member.port === port),
+  );
 }
 
 function refuse(text: string): Promise<never> {

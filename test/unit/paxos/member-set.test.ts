@@ -49,6 +49,15 @@ test('removing or moving a member takes one step, and an unchanged set takes non
   assert.is(nextMembers(FIRST, wanted(1, 2, 3), PLACES), undefined);
 });
 
+test('a member can be moved by the change that adds a voter', () => {
+  const moved = wanted(1, 2, 3, 4).map((member) => (member.id === 2 ? { ...member, port: 9 } : member));
+  const last = goOn(nextMembers(FIRST, moved, PLACES) as MemberSet, PLACES);
+  assert.equal(
+    last?.members.map(({ port }) => port),
+    [1, 9, 3, 4],
+  );
+});
+
 test('requesting the current voters cancels a change that waits for its learner', () => {
   const waiting = nextMembers(FIRST, wanted(1, 2, 3, 4), PLACES) as MemberSet;
   const back = nextMembers(waiting, wanted(1, 2, 3), PLACES) as MemberSet;

@@ -65,6 +65,20 @@ test('one change at a time; the same one again only waits for it', async () => {
   await again;
 });
 
+test('a change of an address does not succeed through another change that has the same voters', async () => {
+  const { membership, wanted, learn } = make();
+  const moved = (port: number): WantedMember[] => [member(1), { ...member(2), port }, member(3)];
+  const overtaken = codeOf(membership.change(moved(8)));
+  for (const group of [0, 1]) learn(group, { ...firstMembers(moved(9)), epoch: 2 });
+  assert.is(await overtaken, 'ERR_SYNOD_MEMBERS_BUSY');
+  membership.change([...moved(9), member(4)]).catch(() => {});
+  learn(0, wanted.at(-1)?.set as MemberSet);
+  membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'nobody waits'));
+  const during = codeOf(membership.change([...moved(8), member(4)]));
+  membership.close(new SynodError('ERR_SYNOD_CLOSED', 'closed'));
+  assert.is(await during, 'ERR_SYNOD_MEMBERS_BUSY');
+});
+
 test('an abandoned change continues once every group has begun it, so that none stays an epoch behind', () => {
   const { membership, wanted, learn } = make();
   membership.change([member(1), member(2), member(3), member(4)]).catch(() => {});
