@@ -418,12 +418,12 @@ more('a large plain state is encoded in steps while commands go on, and the snap
 
 more('commands to a large store-backed state are answered while its snapshot is written', async () => {
   const machine = define(`state: 'store', query: (s, i) => s.get('account-' + i),
-    apply(s, [from, count]) { for (let i = from; i < from + count; i++) s.put('account-' + i, { balance: i }); }`);
-  const keys = 1_000_000;
+    apply(s, [from, count]) { for (let i = from; i < from + count; i++) s.put('account-' + i, { balance: i, note: 'x'.repeat(600) }); }`);
+  const keys = 100_000;
   {
     await using cluster = await open(machine);
     const fill = Array.from({ length: keys / 500 }, (_, i) => ['k', [500 * i, 500]] as const);
-    // On a busy host, a million puts take longer than the default timeout.
+    // On a busy host, these puts can take longer than the default timeout.
     await cluster.proposeMany(fill, { timeout: 300_000 });
     const snapshot = () => cluster.status().shards[0].replicas[0].snapshot;
     const { taken } = snapshot();
@@ -432,7 +432,7 @@ more('commands to a large store-backed state are answered while its snapshot is 
     while (snapshot().taken === taken) await cluster.propose('k', [keys - 100, 100]);
     assert.ok(snapshot().keptBytes > 0);
   }
-  assert.equal(await using(machine, (c) => c.read('k', keys - 1)), { balance: keys - 1 });
+  assert.equal(await using(machine, (c) => c.read('k', keys - 1)), { balance: keys - 1, note: 'x'.repeat(600) });
 });
 
 test.run();
