@@ -8,15 +8,18 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { assert } from '../../base/assert.ts';
 
-/** A full garbage collection is forced each time that this many bytes have been reported to `countShared`. */
+/** A full garbage collection is forced once this many bytes have been reported to `countShared`. */
 const COLLECT_BYTES = 1 << 26;
 /**
  * Full garbage collections are forced only up to this heap size, at which they take milliseconds. A program with a
  * larger heap triggers enough full collections itself.
  */
 const SMALL_HEAP_BYTES = 1 << 26;
+/** After a forced collection, the next one waits this many times as long as it took. */
+export const PAUSE_FACTOR = 9;
 
 let counted = 0;
+let isPaused = false;
 let collect: (() => void) | undefined;
 
 /**
@@ -25,13 +28,23 @@ let collect: (() => void) | undefined;
  */
 export function countShared(bytes: number): void {
   assert(bytes > 0, 'the memory size must be positive');
-  assert(counted < COLLECT_BYTES, 'the counted bytes must stay below the collection threshold');
   new ArrayBuffer(bytes);
   counted += bytes;
+  if (!isPaused) collectIfDue();
+}
+
+/** The pause lets the lanes of hundreds of shards close with a few collections instead of one for every few lanes. */
+function collectIfDue(): void {
+  isPaused = false;
   if (counted < COLLECT_BYTES) return;
   counted = 0;
   if (getHeapStatistics().used_heap_size > SMALL_HEAP_BYTES) return;
+  const beganMs = performance.now();
   collectGarbage();
+  const pauseMs = PAUSE_FACTOR * (performance.now() - beganMs);
+  // A simulated clock does not advance, and its timers may never fire.
+  isPaused = pauseMs > 0;
+  if (isPaused) setTimeout(collectIfDue, pauseMs).unref();
 }
 
 /**

@@ -5,14 +5,12 @@
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
 import { storeNumber } from '../../platform/memory/counters.ts';
-import { collectGarbage } from '../../platform/memory/gc-pressure.ts';
+import { collectGarbage, PAUSE_FACTOR } from '../../platform/memory/gc-pressure.ts';
 import { STATUS_HEAP_BYTES_WORD, STATUS_HEAP_FULL_WORD, STATUS_HEAP_SHARE_WORD } from '../../platform/memory/layout.ts';
 import { GAUGE_UNIT_BYTES, HEAP_WEIGHT, type MemoryGauge } from '../../platform/memory/memory-gauge.ts';
 
 /** A heap counts as full at this share of V8's limit. A growing Map and a snapshot need the rest. */
 const FULL_SHARE = 0.6;
-/** After a forced collection, the next one waits this many times as long as it took. */
-const PAUSE_FACTOR = 9;
 /**
  * V8 frees dead ArrayBuffers in the background, and may count them until the next collection. After only one, the
  * buffers of a loaded snapshot would keep refusing the commands that would cause another.

@@ -1,4 +1,5 @@
 /** Shared memory that nobody holds any more is found in a thread that makes no other garbage. */
+import { GCProfiler } from 'node:v8';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { countShared } from '../../../../src/platform/memory/gc-pressure.ts';
@@ -30,6 +31,14 @@ test('objects that survived for a while are found too', async () => {
   for (let n = 0; n < BUFFERS; n++) countShared(BYTES);
   const isFree = (): boolean => process.memoryUsage().arrayBuffers - before < (BUFFERS / 2) * BYTES;
   await until(isFree);
+});
+
+test('a burst of dropped buffers costs a few full collections, however long it is', () => {
+  const profiler = new GCProfiler();
+  profiler.start();
+  for (let n = 0; n < 10_000; n++) countShared(BYTES);
+  const full = profiler.stop().statistics.filter(({ gcType }) => gcType === 'MarkSweepCompact');
+  assert.ok(full.length < 10, `${full.length} full collections`);
 });
 
 test.run();
