@@ -2,7 +2,15 @@
 import { groupOfKey } from '../../../src/api/routing.ts';
 import { Histogram } from '../../../src/base/histogram.ts';
 import { EncodedCommands } from '../../../src/cli/load/command-table.ts';
-import { completedBy, drive, makeClients, pollAll, refusedBy, yieldLoop } from '../../../src/cli/load/drive.ts';
+import {
+  awaitAnswers,
+  completedBy,
+  drive,
+  makeClients,
+  pollAll,
+  refusedBy,
+  yieldLoop,
+} from '../../../src/cli/load/drive.ts';
 import type { Cluster, Store } from '../../../src/index.ts';
 import type { Settings } from '../../harness/flags.ts';
 import type { Context } from '../../harness/harness.ts';
@@ -138,6 +146,8 @@ export function lanes(handle: Handle, settings: Settings, latency = new Histogra
   const clients = makeClients(handle, tables, inFlight, latency);
   const succeeded = (): number => completedBy(clients) - refusedBy(clients);
   return async (ms) => {
+    // A new lane takes no commands at first, which may last longer than a short round.
+    await awaitAnswers(clients);
     latency.reset();
     const end = performance.now() + ms + REPLY_MS_MAX;
     const window = async (): Promise<number> => {
