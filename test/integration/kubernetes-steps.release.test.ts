@@ -77,7 +77,8 @@ test('the set starts, grows, replaces a volume and shrinks', async () => {
   await run(commandIn(grown, 'cert'));
   for (const ordinal of [0, 1, 2]) startPod(first, ordinal);
   await Promise.all([0, 1, 2].map(ready));
-  assert.match(await run(commandIn(first, 'status')), /^Serving/);
+  // A node's view of its peers lags behind their own readiness.
+  await until(async () => (await run(commandIn(first, 'status'))).startsWith('Serving'));
   await run('synod put key value');
 
   startPod(grown, 3);
