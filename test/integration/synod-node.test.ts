@@ -82,7 +82,7 @@ test('a node does not start on an empty directory without bootstrap', async () =
     directory: home,
   });
   assert.is(code, 1);
-  assert.match(stderr, /ERR_SYNOD_DIRECTORY_MISMATCH: .*set bootstrap: true/);
+  assert.match(stderr, /ERR_SYNOD_DIRECTORY_MISMATCH: .*set --bootstrap if .* --lost-replicas rejoin/);
 });
 
 more('a killed node loses no acknowledged write and rejoins, and its probes report its state', async () => {
@@ -112,7 +112,7 @@ more('a different shard count is rejected with a remedy, but the number of worke
   const args = ['node', '--config', 'synod.yaml', '--id', '1', '--directory', 'node-1', '--shards', '3'];
   const { code, stderr } = await runCli(args, { directory: home });
   assert.is(code, 1);
-  assert.match(stderr, /made with 2 shards, not 3: open it with shards 2\. .*reshard: true/);
+  assert.match(stderr, /made with 2 shards, not 3: open it with shards 2\. .*--shards 3 and --reshard/);
   assert.is(await end((await start(1, '--workers', '2')).child, 'SIGTERM'), 0);
 });
 

@@ -4,6 +4,7 @@
  *   flags, environment, file ─▶ openNode ─▶ print addresses ─▶ stop signal ─▶ close
  */
 
+import { SynodError } from '../../base/errors.ts';
 import { loadNodeConfig } from '../../config/load.ts';
 import { settingHelp } from '../../config/settings.ts';
 import type { Logger, NodeConfig } from '../../config/types.ts';
@@ -15,6 +16,7 @@ import { exampleLines, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../args/config-flags.ts';
 import { EXIT_INTERRUPTED, EXIT_OK } from '../args/exit-codes.ts';
 import { parseFlags } from '../args/flags.ts';
+import { withFlagNames } from '../output/flag-names.ts';
 import { stopListener } from '../stop-signals.ts';
 import { NodeThread } from './node-thread.ts';
 
@@ -33,7 +35,10 @@ export async function runNode(args: readonly string[]): Promise<number> {
     environment: process.env,
     file: configFileOf(values, process.env),
   });
-  const opening = open(config, stderrLogger(isJson));
+  const opening = open(config, stderrLogger(isJson)).catch((error: unknown) => {
+    if (error instanceof SynodError) error.message = withFlagNames(error.message);
+    throw error;
+  });
   // `openNode` does not resolve while the node waits to join or rejoin a cluster, or is being resharded. There is no
   // node to close yet, so a stop signal during that wait exits the process directly.
   const mayReshard = config.reshard || (config.directory !== undefined && isResharding(config.directory));
@@ -84,7 +89,8 @@ function openedLine({ node, listen, client, resp, monitor, device, durable }: Op
 function stderrLogger(isJson: boolean): Logger {
   const write =
     (level: string) =>
-    (fields: object, message: string): void => {
+    (fields: object, text: string): void => {
+      const message = withFlagNames(text);
       const known = Object.keys(fields).length === 0 ? '' : ` ${JSON.stringify(fields)}`;
       console.error(isJson ? JSON.stringify({ level, ...fields, message }) : `${level}: ${message}${known}`);
     };
