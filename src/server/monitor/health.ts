@@ -134,11 +134,19 @@ function majorityOf(nodes: readonly MemberOverview[]): number {
   return Math.floor(nodes.filter(({ isNonVoting }) => isNonVoting !== true).length / 2) + 1;
 }
 
+const DISK_REMEDIES: Readonly<Partial<Record<LogState, string>>> = {
+  full: 'disk space is freed',
+  failed: 'the disk works again and the process is restarted',
+};
+
 function withoutQuorum({ kind, nodes }: HealthInput, missing: number): string {
   const isFull = nodes.some(({ state, log }) => state !== 'down' && log === 'full');
   const advice = isFull ? ' Follow "A disk is full" in recovery.md.' : '';
   const more = missing === 1 ? `one more ${kind} is` : `${missing} more ${kind}s are`;
-  return `Writes are blocked until ${more} available. Stale reads still work, and no acknowledged write is lost.${advice}`;
+  const voters = nodes.filter(({ isNonVoting }) => isNonVoting !== true);
+  // Another member cannot help a sole voter, which would have to log the change first.
+  const remedy = voters.length === 1 && voters[0].state === 'up' ? DISK_REMEDIES[voters[0].log] : undefined;
+  return `Writes are blocked until ${remedy ?? `${more} available`}. Stale reads still work, and no acknowledged write is lost.${advice}`;
 }
 
 /** Says how many members may fail. Operators act on that promise, so it counts only voters about which there is no doubt. */

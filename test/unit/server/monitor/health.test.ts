@@ -188,4 +188,10 @@ test('full disks and stopped shards on a majority are not called serving', () =>
   assert.match(titleOf({ mismatch: 'history' }), /^Writes may be blocked, /);
 });
 
+test('a single node with a full or failed disk is not told to wait for another node', () => {
+  const textOf = (log: MemberOverview['log']) => assessHealth(cluster({ nodes: [member(1, { log })] })).text;
+  assert.match(textOf('full'), /^Writes are blocked until disk space is freed\./);
+  assert.match(textOf('failed'), /^Writes are blocked until the disk works again/);
+});
+
 test.run();
