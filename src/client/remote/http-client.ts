@@ -209,7 +209,9 @@ export class HttpClient {
       request.on('error', (error: NodeJS.ErrnoException) => {
         const isRefused = !isConnected || (isAlert(error.code) && !request.reusedSocket);
         if (isRefused) reject(handshakeFailure(base, error) ?? noNodeAt(base, error.code ?? error.message));
-        else reject(broken());
+        else if (isTls || request.reusedSocket) reject(broken());
+        // A TLS port closes a new connection at its first plain-text request.
+        else reject(broken('closed the connection before it answered (if the port uses TLS, write https://)'));
       });
       request.end(body);
     });

@@ -141,4 +141,13 @@ test('an unreadable certificate file is reported before anything is sent', async
   assert.is(await codeOf(client.get('/status')), 'ERR_SYNOD_CONFIG');
 });
 
+test('an http:// URL of a TLS port gets the advice to write https://', async () => {
+  const server = createTlsServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as { port: number };
+  const failure = await clientOf(`http://127.0.0.1:${port}`).get('/status').catch(String);
+  server.close();
+  assert.match(String(failure), 'if the port uses TLS, write https://');
+});
+
 test.run();
