@@ -10,11 +10,15 @@ const BYTES_FLAGS: readonly FlagSetting[] = [
   ...CLIENT_FLAGS,
 ];
 
+const RAW_REPLY =
+  'A pipe or file gets the exact bytes. The reply of a defineMachine machine begins with a status byte, 0 for success: tail -c +2 drops it.';
+
 const PROPOSE: CommandHelp = {
   usage: 'synod propose <key> [command] [flags]',
   summary: "Sends a command to the machine of the key's shard and prints the reply.",
   details: [
     'If the command is omitted or is -, it is read from the standard input.',
+    RAW_REPLY,
     'Exit code 0 means that the machine replied, even if its reply is a rejection.',
     'After exit code 4 the command may have been applied. Repeat it only if applying it twice is harmless.',
   ],
@@ -25,7 +29,7 @@ const PROPOSE: CommandHelp = {
 const READ: CommandHelp = {
   usage: 'synod read <key> [query] [flags]',
   summary: "Sends a query to the machine of the key's shard and prints the reply.",
-  details: ['If the query is omitted or is -, it is read from the standard input.'],
+  details: ['If the query is omitted or is -, it is read from the standard input.', RAW_REPLY],
   examples: ['synod read account-7 balance --consistency stale'],
   flags: [CONSISTENCY_FLAG, ...BYTES_FLAGS],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
