@@ -20,6 +20,7 @@ import { SynodError } from '../base/errors.ts';
 import { loadNative } from '../platform/addon/binding.ts';
 import { moduleUrl } from '../platform/module-url.ts';
 import { codecFormat } from './codec-format.ts';
+import { unlessDeadlocked } from './import-cycle.ts';
 import { type CodeFiles, changedFiles, codeChanged, type PinnedCode, readCode } from './pinned-code.ts';
 
 export type MachineFactory = MachineModule['createMachine'];
@@ -197,10 +198,11 @@ async function importCurrent(name: string): Promise<Imported> {
   const changed = before === undefined ? [] : changedFiles(before.files);
   if (before !== undefined && changed.length === 0) return { module: before.module, files };
   const url = before === undefined && !failed.has(files.url) ? files.url : withQuery(files.url, `synod=${++reloads}`);
-  const module = await importUrl(name, url).catch((error) => {
+  const importing = importUrl(name, url).catch((error) => {
     if (Object.keys(files.hashes).length > 0) failed.add(files.url);
     throw error;
   });
+  const module = await unlessDeadlocked(importing, name, url, files);
   // A CommonJS module is cached by its path, so it is not loaded again either.
   const stale =
     module.default === before?.module.default

@@ -12,6 +12,7 @@ import { awaitDirectory, compileEarly, openHandle, openWorkers } from '../engine
 import { reshardDirectory } from '../engine/resharding/reshard-directory.ts';
 import { hostingOf, workersAsked } from '../engine/workers/topology.ts';
 import { WorkerDataFactory } from '../engine/workers/worker-data.ts';
+import { refuseOpenInWorker } from '../machine/import-cycle.ts';
 import { definitionOf } from '../machine/load.ts';
 import { type OpenedDirectory, openDirectory } from '../storage/datadir/cluster-directory.ts';
 import { mintId } from '../storage/datadir/files.ts';
@@ -34,6 +35,7 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
  */
 export async function openCluster<M = unknown>(options: ClusterOptions = {}): Promise<Opened<Cluster, M>> {
   const config = pinDirectory(validateOptions(options));
+  refuseOpenInWorker(config.machine);
   if (config.compileEarly) compileEarly();
   await awaitDirectory(config);
   const cluster = await withStartProbes(config.monitorListen, async (probes) => {

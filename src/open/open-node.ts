@@ -31,6 +31,7 @@ import { SourceNode } from '../engine/resharding/source-node.ts';
 import { TransportSupervisor } from '../engine/workers/supervisor.ts';
 import { hostingOf, workersAsked } from '../engine/workers/topology.ts';
 import { WorkerDataFactory } from '../engine/workers/worker-data.ts';
+import { refuseOpenInWorker } from '../machine/import-cycle.ts';
 import { definitionOf } from '../machine/load.ts';
 import { firstMembers } from '../paxos/member-set.ts';
 import { moduleUrl } from '../platform/module-url.ts';
@@ -67,6 +68,7 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
  */
 export async function openNode<M = unknown>(options: NodeOptions): Promise<Opened<Node, M>> {
   const config = pinNodePaths(validateNodeOptions(options));
+  refuseOpenInWorker(config.machine);
   await awaitDirectory(config);
   const node = await withStartProbes(config.monitorListen, async (probes) => {
     const material = await loadNodeTls(config);

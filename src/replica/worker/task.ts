@@ -2,8 +2,9 @@
  * The task of a group worker. It opens its WALs, recovers its groups and runs the event loop until it is told to
  * stop. This is one long piscina task. If it throws, the supervisor starts a replacement.
  */
-import { receiveMessageOnPort } from 'node:worker_threads';
+import { isMainThread, receiveMessageOnPort } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
+import { markWorkerThread } from '../../machine/import-cycle.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { BindingScope } from '../../platform/addon/scoped-binding.ts';
 import { AllocationMeter } from '../../platform/allocation-meter.ts';
@@ -26,6 +27,8 @@ import { SharedLoop } from './shared-loop.ts';
 export async function run(data: WorkerData & { onProgress?: () => void }): Promise<void> {
   const words = new Int32Array(data.block);
   beginTask(words, data.ownerEpoch);
+  // Only a task that runs on the thread that opened the node gets `onProgress`.
+  if (!isMainThread && !('onProgress' in data)) markWorkerThread(data.machine);
   for (let index = 0; index < data.logs.length; index++) {
     Atomics.store(words, logErrorWordOf(index), 0);
     new Float64Array(data.block)[logEndIndexOf(index)] = 0;
