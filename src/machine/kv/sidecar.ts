@@ -13,6 +13,7 @@
  *   payload   mark │ kv command          snapshot with a kv machine:   mark │ kv chunks │ the user's chunks
  * @hot
  */
+import { types } from 'node:util';
 import type {
   Command,
   CommandBatch,
@@ -348,8 +349,12 @@ function* refuseEmpty(chunks: Iterable<Uint8Array>): Generator<Uint8Array> {
   if (bytes === 0) throw new Error("the machine's snapshot() returned no data");
 }
 
-function* stepsOf(steps: void | Iterable<unknown>): Generator<unknown> {
-  if (steps !== undefined) yield* steps;
+/** Runs the steps that a `restore` has returned. An arrow function may return any other value by accident. */
+function* stepsOf(returned: unknown): Generator<unknown> {
+  if (typeof returned !== 'object' || returned === null) return;
+  if (Symbol.iterator in returned) yield* returned as Iterable<unknown>;
+  else if (types.isPromise(returned) || Symbol.asyncIterator in returned)
+    throw new TypeError("The machine's restore is async, but a machine must be synchronous.");
 }
 
 function* withFirst(first: IteratorResult<Uint8Array, unknown>, rest: Iterator<Uint8Array>): Generator<Uint8Array> {

@@ -86,6 +86,13 @@ test('the sidecar does not call methods of a first-release machine that only sha
   }
 });
 
+test('restore may return any value, but must not be async', () => {
+  const run = (restore: () => unknown) => () =>
+    runSteps(new KvSidecar(Object.assign(new CounterMachine(), { restore })).restore([]));
+  for (const value of [1000, null, { count: 1 }]) assert.not.throws(run(() => value));
+  for (const restore of [async () => {}, async function* () {}]) assert.throws(run(restore), /restore is async/);
+});
+
 test('a machine with dueMs and elapse receives log time, with or without a declared contract', () => {
   for (const contract of [2, undefined]) {
     const times: number[] = [];
