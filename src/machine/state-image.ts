@@ -59,6 +59,9 @@ function* chooseImage(state: unknown, codec: Codec<unknown>): Generator<void, St
   return { chunks: [MARK, ...binary.chunks] };
 }
 
+/** A codec may reuse its buffer for the next reply, and `slice` of a `Buffer` would not copy it. */
+const encodeCopy = (state: unknown, codec: Codec<unknown>): Uint8Array => new Uint8Array(codec.encode(state));
+
 /** Encodes `state` with the codec and returns the chunks, or undefined if they do not decode to an equal state. */
 function* encodeExactly(
   state: unknown,
@@ -66,7 +69,7 @@ function* encodeExactly(
   hasAccessor: boolean,
 ): Generator<void, Uint8Array[] | undefined> {
   try {
-    const image = codec.encode(state).slice();
+    const image = encodeCopy(state, codec);
     yield;
     const restored = codec.decode(image.slice());
     yield;
@@ -97,7 +100,7 @@ function* encodeUnstorable(
   const loss = `the state contains ${what}, which the machine's codec does not restore. Use plain objects, arrays, Map, Set, Date, bigint and typed arrays. A machine that has no data yet can also have a codec that does`;
   if (hasAccessor) throw new Error(loss);
   try {
-    const image = codec.encode(state).slice();
+    const image = encodeCopy(state, codec);
     if (!isBuiltinCodec(codec)) codec.decode(image.slice());
     return { chunks: inChunks(image), loss };
   } catch (cause) {

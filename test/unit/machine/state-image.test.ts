@@ -46,6 +46,21 @@ test('an image in the format of the codec, as earlier releases wrote it, is rest
   fc.assert(fc.property(fc.json({ stringUnit: 'grapheme' }), check), RUNS);
 });
 
+test('an image is not changed by a codec that reuses its Buffer', () => {
+  class Account {
+    sum = 0;
+  }
+  const buffer = Buffer.alloc(64);
+  const codec: Codec<unknown> = {
+    encode: (value) => buffer.subarray(0, buffer.write(JSON.stringify(value))),
+    decode: (bytes) => Object.assign(new Account(), json.decode(bytes)),
+  };
+  const state = Object.assign(new Account(), { sum: 5 });
+  const image = imageOf(state, codec);
+  codec.encode({ sum: 7 });
+  deepStrictEqual(finishSteps(decodeState(image, codec)), state);
+});
+
 test('shared references, cycles and deep chains are restored', () => {
   const account = { since: new Date(1), pattern: /a/, self: {} };
   account.self = account;
