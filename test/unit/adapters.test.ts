@@ -6,8 +6,9 @@ import { openTestCluster } from 'synod/testing';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KeyvSynod } from '../../src/adapters/keyv.ts';
-import { expressSessionStore, fastifySessionStore } from '../../src/adapters/session.ts';
+import { expressSessionStore, fastifySessionStore, type StoredSession } from '../../src/adapters/session.ts';
 import { synodDriver } from '../../src/adapters/unstorage.ts';
+import { codeOf } from '../support/code-of.ts';
 import { KvCluster } from '../support/kv-cluster.ts';
 
 const test = suite('adapters');
@@ -54,6 +55,45 @@ test('session.save() keeps a session that touch has extended beyond its stored d
   assert.is(await kv(host).count(''), 0);
   await save(session);
   assert.is(await kv(host).count(''), 0);
+});
+
+test('an outdated date from express-session neither shortens nor ends a session', async () => {
+  const host = new KvCluster().process();
+  const store = expressSessionStore(expressSession, host);
+  for (const method of [store.set, store.touch])
+    for (const leftMs of [60_000, -1000]) {
+      await kv(host).put('session/id', '{}', { ttlMs: 3_000_000 });
+      await promisify(method)('id', { cookie: { originalMaxAge: 3_600_000, expires: new Date(Date.now() + leftMs) } });
+      assert.ok(((await kv(host).ttl('session/id')) as number) > 3_000_000, `${method.name} ${leftMs}`);
+    }
+});
+
+const ofGeneration = (generation: string, n = 0) => ({ cookie: {}, __fastifySessionMetadata: { generation }, n });
+
+test('compareAndSet replaces only a session of the expected generation', async () => {
+  const store = fastifySessionStore(new KvCluster().process());
+  const replace = (expected: string, session: StoredSession) =>
+    codeOf(promisify(store.compareAndSet)('id', expected, session));
+  assert.is(await replace('id', ofGeneration('id')), 'ENOENT');
+  await promisify(store.set)('id', {});
+  assert.is(await replace('id', ofGeneration('second')), 'none');
+  assert.is(await replace('id', ofGeneration('id')), 'ENOENT');
+  const racing = ['third', 'fourth'].map((next) => replace('second', ofGeneration(next)));
+  assert.equal(await Promise.all(racing), ['none', 'ENOENT']);
+  assert.is(await replace('third', { ...ofGeneration('third'), cookie: { expires: new Date(0) } }), 'none');
+  assert.is(await promisify(store.get)('id'), null);
+});
+
+test('parallel saves of one session take few commands, keep the last, and do not undo a logout', async () => {
+  const cluster = new KvCluster().upgrade();
+  const store = fastifySessionStore(cluster.process());
+  const save = (n: number) => codeOf(promisify(store.compareAndSet)('id', 'id', ofGeneration('id', n)));
+  await promisify(store.set)('id', ofGeneration('id'));
+  const before = cluster.commands;
+  assert.equal(new Set(await Promise.all(Array.from({ length: 100 }, (_, n) => save(n)))), new Set(['none']));
+  assert.equal([cluster.commands - before, (await promisify(store.get)('id')).n], [101, 99]);
+  const [first, second] = await Promise.all([save(1), save(2), promisify(store.destroy)('id')]);
+  assert.equal([first, second, await promisify(store.get)('id')], ['ENOENT', 'ENOENT', null]);
 });
 
 test('a session that is destroyed right after its first write stays destroyed', async () => {
