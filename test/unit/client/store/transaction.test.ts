@@ -111,6 +111,29 @@ test('retries end at the timeout or the signal', async () => {
   assert.is(await codeOf(all({ signal: AbortSignal.abort() })), 'ERR_SYNOD_ABORTED');
 });
 
+test('the pause after a conflict grows with the number of rivals, and an abort ends it', async () => {
+  const calls = KvCalls.of(new KvCluster().process());
+  const { setTimeout: realTimeout } = globalThis;
+  /** Returns the longest pause of `rivals` calls that conflict 16 times each. Only pauses of `holdMs` or more take time. */
+  const longestPause = async (rivals: number, holdMs = Number.POSITIVE_INFINITY): Promise<number> => {
+    const stop = new AbortController();
+    let longest = 0;
+    const recording = (end: () => void, ms: number) => {
+      longest = Math.max(longest, ms);
+      if (ms >= holdMs) queueMicrotask(() => stop.abort());
+      return realTimeout(end, ms >= holdMs ? 2 ** 30 : 0);
+    };
+    const conflicting = (left = 16) =>
+      retryOnConflict(calls, { signal: stop.signal }, async () => left-- === 0 || CONFLICT);
+    Object.assign(globalThis, { setTimeout: recording });
+    await Promise.allSettled(Array.from({ length: rivals }, () => conflicting()));
+    Object.assign(globalThis, { setTimeout: realTimeout });
+    return longest;
+  };
+  assert.ok((await longestPause(200, 500)) >= 500);
+  assert.ok((await longestPause(4)) <= 64);
+});
+
 test('the validation of a read does not grow with the absent keys that were read before', async () => {
   const host = new KvCluster().process();
   const store = kv(host);
