@@ -311,7 +311,7 @@ export interface Watch<Event = Change> extends AsyncIterable<Event>, AsyncDispos
   /**
    * The position after the last delivered event. It also advances when only unwatched keys change. Pass it as `after`
    * to resume, in any process. A cursor that was taken between `reset` and `ready` makes a watch with `initial` reload
-   * all keys.
+   * all keys. So does one that was taken before the watch had a position, and without `initial` it resumes at revision 1.
    */
   readonly cursor: string;
 }

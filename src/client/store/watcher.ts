@@ -259,6 +259,8 @@ export class Watcher implements Watch<Event> {
       if (!Number.isSafeInteger(revision) || revision < 0) throw invalidStart(after ?? from);
       if (shards.length > 1 && revision !== 0) throw severalShards();
       for (const shard of shards) shard.place = { after: revision, skip: 0 };
+      // A cursor that is read right after the call of `watch` must not lead back before this revision.
+      this.#placed = shards;
     } else if (initial) this.#mustList = true;
     else await this.#joinNow(shards);
     return this.#isRerouted ? this.#withShards((found) => this.#place(found)) : shards;

@@ -45,6 +45,17 @@ test('a cursor that is taken before the first next() resumes at the start of the
   assert.equal(keysOf(await take(store.watch('p/', { after: changes.cursor }), 1)), ['put p/new']);
 });
 
+test('a cursor that is taken in the tick of the call misses nothing, and keeps a given revision', async () => {
+  const store = kv(new KvCluster().process());
+  const after = await store.put('old', 'x');
+  const cursors = [{}, { initial: true as const }, { after }, { from: after + 1 }].map(
+    (options) => store.watch('', { ...options, signal: AbortSignal.abort() }).cursor,
+  );
+  await store.put('new', 'x');
+  const firsts = await Promise.all(cursors.map((cursor) => take(store.watch('', { after: cursor }), 1)));
+  assert.equal(keysOf(firsts.flat()), ['put old', 'put old', 'put new', 'put new']);
+});
+
 test('a watch of an empty range of byte keys has a position after its listing', async () => {
   const store = kv(new KvCluster().process(), { keys: 'bytes' });
   const revision = await store.put(Uint8Array.of(5), Uint8Array.of(1));
