@@ -28,7 +28,8 @@ let collect: (() => void) | undefined;
  */
 export function countShared(bytes: number): void {
   assert(bytes > 0, 'the memory size must be positive');
-  new ArrayBuffer(bytes);
+  // Once a collection is due, more pressure would only make V8 run its own during the pause.
+  if (counted < COLLECT_BYTES) new ArrayBuffer(bytes);
   counted += bytes;
   if (!isPaused) collectIfDue();
 }

@@ -8,6 +8,7 @@ import type { BulkCopy } from '../../../../src/platform/memory/bulk-copy.ts';
 import { Doorbell, Sleeper } from '../../../../src/platform/memory/doorbell.ts';
 import { countShared } from '../../../../src/platform/memory/gc-pressure.ts';
 import { DOORBELL_ASLEEP, DOORBELL_AWAKE } from '../../../../src/platform/memory/layout.ts';
+import { until } from '../../../support/until.ts';
 
 /**
  * Sizes around the threshold for copying through the addon, and around those at which its checksum changes strategy.
@@ -99,7 +100,7 @@ function testCopies(binding: NativeBinding): void {
 function testRelease(binding: NativeBinding): void {
   const test = suite('platform/addon/memory release');
 
-  test('memory that only the copier references can be garbage collected', () => {
+  test('memory that only the copier references can be garbage collected', async () => {
     const bulk = makeNativeBulk(binding);
     const target = shared(BYTES);
     const before = process.memoryUsage().arrayBuffers;
@@ -107,7 +108,7 @@ function testRelease(binding: NativeBinding): void {
       bulk.copy(shared(1 << 20), 0, target, 0, BYTES);
       countShared(1 << 20);
     }
-    assert.ok(process.memoryUsage().arrayBuffers - before < 200 << 20);
+    await until(() => process.memoryUsage().arrayBuffers - before < 200 << 20);
   });
 
   test('a released id is reused exactly once', () => {

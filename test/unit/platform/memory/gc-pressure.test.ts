@@ -10,7 +10,7 @@ const BUFFERS = 400;
 
 const test = suite('platform/memory/gc-pressure');
 
-test('shared buffers that come and go do not add up', () => {
+test('shared buffers that come and go do not add up', async () => {
   const before = process.memoryUsage().arrayBuffers;
   let seen = 0;
   for (let n = 0; n < BUFFERS; n++) {
@@ -18,7 +18,7 @@ test('shared buffers that come and go do not add up', () => {
     countShared(BYTES);
   }
   assert.is(seen, BUFFERS * BYTES);
-  assert.ok(process.memoryUsage().arrayBuffers - before < (BUFFERS / 2) * BYTES);
+  await until(() => process.memoryUsage().arrayBuffers - before < (BUFFERS / 2) * BYTES);
 });
 
 test('objects that survived for a while are found too', async () => {
