@@ -22,7 +22,7 @@ test('an entry point re-exports its bundle until tsc rewrites it', () => {
     assert.equal([status, stderr], [0, '']);
   };
   const loads = (): string =>
-    spawnSync(process.execPath, ['-p', `import(${JSON.stringify(index)}).then(({ a }) => console.log(a)), 0`], {
+    spawnSync(process.execPath, ['-e', `import(${JSON.stringify(index)}).then(({ a }) => console.log(a))`], {
       encoding: 'utf8',
     }).stdout.trim();
   const compile = (value: string): void => {

@@ -50,7 +50,8 @@ test('a missing TextEncoder or numeric timers produce a message that names the s
 });
 
 test('the package reports a browser environment before anything else fails', () => {
-  const program = `delete globalThis.TextEncoder; import('${INDEX}').catch((error) => console.log(error.message));`;
+  // Jest takes TextEncoder only from the program. Node's own modules need it, so it goes after they are loaded.
+  const program = `require('node:http').WebSocket; delete globalThis.TextEncoder; import('${INDEX}').catch((error) => console.log(error.message));`;
   assert.match(
     spawnSync(process.execPath, ['-e', program], { encoding: 'utf8' }).stdout,
     /^Synod needs a Node.js environment/,
