@@ -59,6 +59,13 @@ test("the README's example and a Redis script run from the packed tarball", () =
   }
 });
 
+test('typesVersions has the types of every subpath, for compilers that ignore exports', () => {
+  const { exports, typesVersions } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const subpaths = Object.entries<{ types?: string }>(exports).filter(([path, { types }]) => path !== '.' && types);
+  const expected = Object.fromEntries(subpaths.map(([path, { types }]) => [path.slice('./'.length), [types]]));
+  assert.equal(typesVersions, { '*': expected });
+});
+
 /** The first JavaScript block of the README. */
 function example(): string {
   const block = /```js\n([\s\S]*?)```/.exec(readFileSync(join(root, 'README.md'), 'utf8'))?.[1];
