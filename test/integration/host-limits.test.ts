@@ -1,13 +1,15 @@
-/** Synod within the limits of its host: address space, the heap, and a directory that another process still holds. */
+/** Synod within the limits of its host: address space, the heap, open files, and a directory that another process still holds. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, openCluster } from '../../src/index.ts';
+import { freePorts } from '../support/node-process.ts';
 
 const urlOf = (entry: string): string => JSON.stringify(new URL(`../../src/${entry}.js`, import.meta.url).href);
 const test = suite('host limits');
@@ -127,6 +129,51 @@ onLinux('a plain state is refused before it fills the heap, and a command that f
   );
   assert.match(lines[0], /^ERR_SYNOD_STATE_FULL .*heap/);
   assert.equal(lines.slice(1), ['true 0', '0']);
+});
+
+onLinux('clients cannot take the file descriptors that the log needs', async () => {
+  const members = `1@127.0.0.1:${(await freePorts(1))[0]}`;
+  const options = {
+    id: 1,
+    members,
+    directory: 'data',
+    bootstrap: true,
+    shards: 1,
+    client: { listen: 0 },
+    resp: { listen: 0 },
+  };
+  const source = `import { once } from 'node:events';
+    import { openNode } from ${urlOf('index')};
+    const node = await openNode(${JSON.stringify(options)});
+    await node.ready();
+    console.log(node.clientUrl, node.respUrl);
+    await once(process.stdin.resume(), 'end');
+    for (let i = 0; i < 20; i++) await kv(node).put('a', 'x'.repeat(500_000));
+    process.exit(0);`;
+  const command = ['-c', 'ulimit -n 200; exec "$0" "$1"', process.execPath, program(source)];
+  const child = spawn('sh', command, { cwd: root, env: { ...process.env, NODE_NO_WARNINGS: '1' } });
+  const exit = once(child, 'exit');
+  const [http, redis] = `${await once(child.stdout, 'data')}`.trim().split(' ');
+  /** Opens connections that stay open, until one gets another answer than `served`. Returns that answer. */
+  const flood = async (url: string, request: string, served: RegExp): Promise<string> => {
+    for (;;) {
+      const socket = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => {});
+      socket.write(request);
+      const answer = `${await new Promise((resolve) => socket.once('data', resolve).once('close', () => resolve('closed')))}`;
+      if (!served.test(answer)) return answer;
+    }
+  };
+  try {
+    assert.match(await flood(redis, 'PING\r\n', /PONG/), 'max number of clients');
+    assert.is((await fetch(`${http}/readyz`)).status, 200);
+    assert.match(await flood(http, 'GET /watch HTTP/1.1\r\nhost: localhost\r\n\r\n', /200 OK/), '503');
+    const upload = 'PUT /kv/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\nexpect: 100-continue\r\n\r\n';
+    assert.is(await flood(http, upload, /100 Continue/), 'closed');
+    child.stdin.end();
+    assert.equal(await exit, [0, null]);
+  } finally {
+    child.kill('SIGKILL');
+  }
 });
 
 test('a start waits for the process that it replaces', async () => {

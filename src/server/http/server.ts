@@ -16,6 +16,7 @@ import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
 import type { Authorizer, RequiredRole } from '../auth.ts';
 import { CertifiedSockets } from '../certified-sockets.ts';
 import { HttpError } from '../http-error.ts';
+import { OpenFiles } from '../open-files.ts';
 import { AccessDenied, AccessRejections } from '../rejections.ts';
 import type { ClientTarget } from '../target.ts';
 import type { UpgradeTarget } from '../upgrade-target.ts';
@@ -107,6 +108,7 @@ export class HttpServer {
   readonly #upgrade: UpgradeTarget | undefined;
   #access: Authorizer | undefined;
   readonly #connections = new Connections();
+  readonly #files = new OpenFiles();
   /** The open long-running requests, such as watches, each with the client role that it requires. */
   readonly #streams = new Map<HttpExchange, RequiredRole>();
   readonly #overloads = new LogThrottle(() => performance.now());
@@ -140,7 +142,7 @@ export class HttpServer {
     // instead, and a certificate that fails verification is ignored.
     this.#server = makeServer(options.tls, options.access === undefined);
     this.#certified = options.tls && new CertifiedSockets(this.#server as TlsServer);
-    this.#server.on('connection', (socket: Socket) => this.#connections.add(socket));
+    this.#server.on('connection', (socket: Socket) => this.#accept(socket));
     this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => this.#serve(request, response));
     if (this.#upgrade !== undefined) this.#serveUpgrades(this.#upgrade);
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, { remoteAddress }: Socket) =>
@@ -236,6 +238,14 @@ export class HttpServer {
     });
   }
 
+  #accept(socket: Socket): void {
+    if (this.#files.admits(socket)) this.#connections.add(socket);
+    else {
+      this.#warnOfOverload(this.#files.shortage);
+      socket.destroy();
+    }
+  }
+
   #serveUpgrades(upgrade: UpgradeTarget): void {
     this.#server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
       const status = upgrade.accept(request, head, () => this.#checkHost(request.headers.host ?? ''));
@@ -289,6 +299,12 @@ export class HttpServer {
   async #runStream(exchange: HttpExchange, role: RequiredRole, run: RouteEntry['run']): Promise<void> {
     const { streamsMax = STREAMS_MAX } = this.#options;
     if (this.#streams.size >= streamsMax) throw this.#overloaded(`client.streamsMax (${streamsMax}) streams are open`);
+    const { socket } = exchange.request;
+    if (!this.#files.admitsLasting(socket)) {
+      // Only a new connection can get a lower descriptor.
+      this.#responses.get(socket)?.setHeader('connection', 'close');
+      throw this.#overloaded(this.#files.shortage);
+    }
     const onClose = (): void => exchange.endStream(new SynodError('ERR_SYNOD_ABORTED', 'The reader disconnected.'));
     exchange.signal.addEventListener('abort', onClose);
     this.#streams.set(exchange, role);
@@ -300,8 +316,12 @@ export class HttpServer {
     }
   }
 
-  #overloaded(limit: string): SynodError {
+  #warnOfOverload(limit: string): void {
     if (this.#overloads.shouldLog(limit)) this.#options.warn?.(`client endpoint: rejecting requests because ${limit}`);
+  }
+
+  #overloaded(limit: string): SynodError {
+    this.#warnOfOverload(limit);
     return new SynodError(
       'ERR_SYNOD_FULL',
       `The request was rejected because ${limit}. Try again or use another node.`,

@@ -60,6 +60,7 @@ export class RedisListener {
     this.#server.maxConnections = resp.limits.connectionsMax + SPARE_SOCKETS;
     this.#server.on('error', () => {});
     this.#server.on('connection', (socket: Socket) => {
+      if (!resp.files.admits(socket)) socket.destroy();
       this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)));
     });
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: Socket) => {
@@ -102,7 +103,7 @@ export class RedisListener {
     // Allow a half-open socket, so that a client that has closed its sending side still gets its replies.
     socket.allowHalfOpen = true;
     if (this.#resp.isClosing) socket.destroy();
-    else if (this.#resp.hasCapacity()) this.#serve(socket);
+    else if (this.#resp.hasCapacity(socket)) this.#serve(socket);
     else socket.resume().end('-ERR max number of clients reached\r\n', () => socket.destroy());
   }
 

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net';
 import type { Sample } from '../../api/prometheus.ts';
 import type { NodeHello } from '../../api/resp-runs.ts';
 import type { Authorizer } from '../auth.ts';
+import { OpenFiles } from '../open-files.ts';
 import { AccessRejections } from '../rejections.ts';
 import type { Connection } from './connection.ts';
 import {
@@ -46,6 +47,7 @@ export class RespServer implements RespContext {
   readonly keyOfCommand: RespContext['keyOfCommand'];
   access: Authorizer | undefined;
   readonly budget: ReplyBudget;
+  readonly files = new OpenFiles();
   requests = 0;
   readonly #warn: (text: string) => void;
   readonly #warnings = new Set<string>();
@@ -77,9 +79,11 @@ export class RespServer implements RespContext {
     return this.#closing !== undefined;
   }
 
-  /** Returns false, and counts the refusal, if the connection limit has been reached. */
-  hasCapacity(): boolean {
-    if (this.#connections.size < this.limits.connectionsMax) return true;
+  /** Returns false, and counts the refusal, if the limit of connections or of open files has been reached. */
+  hasCapacity(socket: Socket): boolean {
+    if (!this.files.admitsLasting(socket))
+      this.warnOnce(`Client connections are refused because ${this.files.shortage}.`);
+    else if (this.#connections.size < this.limits.connectionsMax) return true;
     this.countDisconnect('limit');
     return false;
   }

@@ -35,7 +35,7 @@ function acceptUpgrade(server: RespServer, request: IncomingMessage, head: Buffe
       throw new AccessDenied(403, 'host', 'A web page may not open this protocol. Remove the Origin header.');
     server.access?.admit(request, 'read');
     if (server.isClosing) throw new SynodError('ERR_SYNOD_UNREACHABLE', 'The node is shutting down. Try another node.');
-    if (!server.hasCapacity()) throw tooManyConnections(server.limits.connectionsMax);
+    if (!server.hasCapacity(socket)) throw tooManyConnections(server, socket);
   } catch (error) {
     if (error instanceof AccessDenied)
       server.rejections.add(error.reason, socket.remoteAddress, 'GET /routing', error.message);
@@ -47,8 +47,10 @@ function acceptUpgrade(server: RespServer, request: IncomingMessage, head: Buffe
   return 101;
 }
 
-function tooManyConnections(max: number): SynodError {
-  const message = `The node already has ${max} client connections. Try another node, or raise resp.connectionsMax.`;
+function tooManyConnections({ files, limits }: RespServer, socket: Socket): SynodError {
+  const message = files.admitsLasting(socket)
+    ? `The node already has ${limits.connectionsMax} client connections. Try another node, or raise resp.connectionsMax.`
+    : `The connection was refused because ${files.shortage}. Try another node, or raise that limit.`;
   return new SynodError('ERR_SYNOD_FULL', message);
 }
 

@@ -158,7 +158,7 @@ test('a slow node behind one address gets each write once', async () => {
   await kv(client).put('n', '0');
   let [copies, upgrades] = [0, 0];
   const hasCapacity = resp.hasCapacity.bind(resp);
-  resp.hasCapacity = () => ++upgrades > 0 && hasCapacity();
+  resp.hasCapacity = (socket) => ++upgrades > 0 && hasCapacity(socket);
   target.propose = async (key, command) => {
     copies += 1;
     await until(() => upgrades >= 3);
