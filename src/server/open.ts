@@ -37,13 +37,11 @@ export async function openNodeEndpoint(
   const keyOfCommand = config.machine === 'kv' ? keyOfKvCommand : undefined;
   const file = client.access === undefined ? undefined : await AccessFile.read(client.access, config.cluster);
   const options = { target, payloadBytesMax, timeoutMs, insecure, keyOfCommand, warn, access: file?.access };
-  const limits = {
-    connectionsMax: config.resp.connectionsMax,
-    serverBytesMax: replyBudgetBytes(config.memoryBytesMax),
-  };
+  const replyBytesMax = replyBudgetBytes(config.memoryBytesMax);
+  const limits = { connectionsMax: config.resp.connectionsMax, serverBytesMax: replyBytesMax };
+  const http = { ...options, streamsMax, replyBytesMax };
   const resp = new RespServer({ ...options, limits });
-  const endpoint =
-    listen && (await HttpServer.open({ ...options, listen, tls: tlsAt(listen), upgrade: upgradeTo(resp), streamsMax }));
+  const endpoint = listen && (await HttpServer.open({ ...http, listen, tls: tlsAt(listen), upgrade: upgradeTo(resp) }));
   const redis =
     respListen &&
     (await RedisListener.open(resp, respListen, tlsAt(respListen)).catch(async (error: unknown) => {

@@ -10,6 +10,7 @@ import { tooLarge } from '../../api/command-size.ts';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
 import { HttpError } from '../http-error.ts';
+import { SMALL_BODY_BYTES, type TransferBudget } from './transfer-budget.ts';
 
 /** HTTP statuses by error code. Other errors get 503 if they are retryable, and otherwise 500. */
 const STATUS_OF: Partial<Record<ErrorCode, number>> = {
@@ -84,9 +85,12 @@ export class HttpExchange {
   readonly path: string;
   readonly parameters: URLSearchParams;
   readonly #response: ServerResponse;
+  readonly #budget: TransferBudget | undefined;
+  #freeBody: (() => void) | undefined;
   #stream: AbortController | undefined;
 
-  constructor(request: IncomingMessage, response: ServerResponse) {
+  constructor(request: IncomingMessage, response: ServerResponse, budget?: TransferBudget) {
+    this.#budget = budget;
     this.request = request;
     this.#response = response;
     const [, authority, target = ''] = /^(?:https?:\/\/([^/?]*))?(.*)$/is.exec(request.url ?? '/') ?? [];
@@ -125,23 +129,57 @@ export class HttpExchange {
   body(payloadBytesMax: number, headroom = 0): Promise<Uint8Array> {
     const { request } = this;
     const bytesMax = payloadBytesMax + headroom;
-    if (Number(request.headers['content-length'] ?? 0) > bytesMax)
-      return Promise.reject(tooLarge(undefined, payloadBytesMax));
+    const declared = Number(request.headers['content-length'] ?? bytesMax);
+    if (declared > bytesMax) return Promise.reject(tooLarge(undefined, payloadBytesMax));
     return new Promise((resolve, reject) => {
       const chunks: Uint8Array[] = [];
       let length = 0;
       request.on('data', (chunk: Uint8Array) => {
         length += chunk.length;
-        if (length <= bytesMax) chunks.push(chunk);
-        else reject(tooLarge(undefined, payloadBytesMax));
+        if (length > bytesMax) return reject(tooLarge(undefined, payloadBytesMax));
+        chunks.push(chunk);
+        if (length > SMALL_BODY_BYTES && this.#freeBody === undefined) this.#awaitRoom(declared);
       });
       request.on('end', () => {
-        const body = Buffer.concat(chunks, Math.min(length, bytesMax));
+        const body = Buffer.concat(chunks.splice(0), Math.min(length, bytesMax));
         void endOfTurn().then(() => resolve(body));
       });
       request.on('error', reject);
       request.on('close', () => request.readableEnded || reject(new HttpError(400, 'The request body ended early.')));
     });
+  }
+
+  #awaitRoom(bytes: number): void {
+    if (this.#budget === undefined) return;
+    this.request.pause();
+    this.#freeBody = this.#budget.claimRequest(bytes, () => this.request.resume());
+  }
+
+  /** Call it when the request's handler has ended, and so no longer holds the body. */
+  release(): void {
+    this.#freeBody?.();
+    this.#freeBody = () => {};
+  }
+
+  /**
+   * Like `answer` with status 200, for the result of a read.
+   *
+   * @throws {SynodError} `ERR_SYNOD_FULL` if the result is large, and clients have left too much unread.
+   */
+  answerRead(type: string, content: Uint8Array, headers?: Record<string, string>): void {
+    if (content.length > SMALL_BODY_BYTES && this.#budget !== undefined && !this.signal.aborted) {
+      const { signal } = this;
+      const free = this.#budget.claimResponse(content.length);
+      const onEnd = (): void => {
+        signal.removeEventListener('abort', onEnd);
+        this.#response.off('close', onEnd);
+        free();
+      };
+      // A pipelined response that has not had its turn emits no event when the connection closes.
+      signal.addEventListener('abort', onEnd);
+      this.#response.on('close', onEnd);
+    }
+    this.answer(200, type, content, headers);
   }
 
   text(name: string): string {

@@ -62,7 +62,8 @@ async function get(exchange: HttpExchange, { target, timeoutMs }: RouteContext, 
   if (entry === undefined) throw notFound();
   if (match !== undefined && !matches(match, entry.revision)) throw preconditionFailed();
   const isUnchanged = noneMatch !== undefined && matches(noneMatch, entry.revision);
-  exchange.answer(isUnchanged ? 304 : 200, BINARY, isUnchanged ? '' : entry.value, etagOf(entry.revision));
+  if (isUnchanged) exchange.answer(304, BINARY, '', etagOf(entry.revision));
+  else exchange.answerRead(BINARY, entry.value, etagOf(entry.revision));
 }
 
 async function put(exchange: HttpExchange, context: RouteContext, key: string): Promise<void> {

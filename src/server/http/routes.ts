@@ -166,7 +166,7 @@ async function read(exchange: HttpExchange, context: RouteContext): Promise<void
   checkKey(context, key, query);
   checkShards(exchange, context);
   const options = { consistency, timeout, signal: exchange.signal } as ReadOptions;
-  exchange.answer(200, BINARY, await KvCalls.of(context.target).readFor(key, query, options).catch(asTimeout));
+  exchange.answerRead(BINARY, await KvCalls.of(context.target).readFor(key, query, options).catch(asTimeout));
 }
 
 /**

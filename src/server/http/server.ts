@@ -27,6 +27,7 @@ import { KV_PATH } from './kv-routes.ts';
 import { checkParameterNames } from './parameter-names.ts';
 import { ROUTES, type RouteEntry, type Routes, routeOf } from './routes.ts';
 import { HttpSessions } from './sessions.ts';
+import { TransferBudget } from './transfer-budget.ts';
 import { UpgradableRequest } from './upgradable-request.ts';
 
 export interface ClientEndpointOptions {
@@ -62,11 +63,13 @@ export interface ClientEndpointOptions {
   upgrade?: UpgradeTarget | undefined;
   /** The maximum number of open requests that wait for changes (`/watch` event streams and `/news` long polls). */
   streamsMax?: number | undefined;
+  /** The size of the reply budget, from which the limits on large bodies follow. Default: no limit. */
+  replyBytesMax?: number | undefined;
 }
 
 /**
- * The maximum number of requests in progress, not counting streams and health probes. Each may hold a body of up to
- * `payloadBytesMax`.
+ * The maximum number of requests in progress, not counting streams and health probes. Their large bodies are
+ * limited separately (transfer-budget.ts).
  */
 const CALLS_MAX = 1024;
 const STREAMS_MAX = 1024;
@@ -109,6 +112,7 @@ export class HttpServer {
   #access: Authorizer | undefined;
   readonly #connections = new Connections();
   readonly #files = new OpenFiles();
+  readonly #budget: TransferBudget;
   /** The open long-running requests, such as watches, each with the client role that it requires. */
   readonly #streams = new Map<HttpExchange, RequiredRole>();
   readonly #overloads = new LogThrottle(() => performance.now());
@@ -136,6 +140,7 @@ export class HttpServer {
     this.#options = options;
     this.#routes = options.routes ?? ROUTES;
     this.#upgrade = options.upgrade;
+    this.#budget = new TransferBudget(options.replyBytesMax ?? Number.POSITIVE_INFINITY);
     this.#rejections = this.#upgrade?.rejections ?? new AccessRejections(options.warn ?? (() => {}));
     this.#access = options.access;
     // A client certificate is mandatory only if there are no access rules. With access rules, a client may use a token
@@ -261,7 +266,7 @@ export class HttpServer {
     this.#responses.set(socket, response);
     socket.setTimeout(0);
     response.once('prefinish', () => socket.setTimeout(REQUEST_MS_MAX));
-    const exchange = new HttpExchange(request, response);
+    const exchange = new HttpExchange(request, response, this.#budget);
     const path = this.#nameOf(exchange.path);
     this.#connections.beginRequest(socket);
     response.on('close', () => {
@@ -293,6 +298,8 @@ export class HttpServer {
       if (error instanceof AccessDenied)
         this.#rejections.add(error.reason, request.socket.remoteAddress, `${request.method} ${path}`, error.message);
       exchange.fail(error);
+    } finally {
+      exchange.release();
     }
   }
 
