@@ -29,9 +29,17 @@ let collect: (() => void) | undefined;
 export function countShared(bytes: number): void {
   assert(bytes > 0, 'the memory size must be positive');
   // Once a collection is due, more pressure would only make V8 run its own during the pause.
-  if (counted < COLLECT_BYTES) new ArrayBuffer(bytes);
+  if (counted < COLLECT_BYTES) addPressure(bytes);
   counted += bytes;
   if (!isPaused) collectIfDue();
+}
+
+function addPressure(bytes: number): void {
+  try {
+    new ArrayBuffer(bytes);
+  } catch {
+    // The address space is nearly exhausted. V8 has collected garbage before it gave up, which was the aim.
+  }
 }
 
 /** The pause lets the lanes of hundreds of shards close with a few collections instead of one for every few lanes. */

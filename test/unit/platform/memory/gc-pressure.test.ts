@@ -41,4 +41,24 @@ test('a burst of dropped buffers costs a few full collections, however long it i
   assert.ok(full.length < 10, `${full.length} full collections`);
 });
 
+test('a size that cannot be allocated is no error', async () => {
+  // Pressure is added only while no collection is due.
+  await until(() => {
+    let isTried = false;
+    const Real = ArrayBuffer;
+    globalThis.ArrayBuffer = new Proxy(Real, {
+      construct() {
+        isTried = true;
+        throw new RangeError('Array buffer allocation failed');
+      },
+    });
+    try {
+      countShared(1);
+    } finally {
+      globalThis.ArrayBuffer = Real;
+    }
+    return isTried;
+  });
+});
+
 test.run();
