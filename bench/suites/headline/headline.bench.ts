@@ -23,7 +23,7 @@ import { openFloor, openPeer } from './yardsticks.ts';
 /** A load runs this long before each of its rounds, so that the round does not begin with sleeping threads. */
 const SETTLE_MS = 100;
 /** For the estimate: the seconds to open a cluster, the length of a warm-up in `--seconds`, and a peer's start. */
-const [OPEN_SECONDS, WARM_UP_TIMES, PEER_START_SECONDS] = [2, 5, 1.5];
+const [OPEN_SECONDS, WARM_UP_TIMES, PEER_START_SECONDS] = [2, 5, 1];
 
 /** Anything that takes a turn in each round. */
 interface Contender {
