@@ -8,7 +8,6 @@ import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/e
 import { type FlagSetting, type FlagValues, numberIn, parseCall } from '../args/flags.ts';
 import { sentenceOf } from '../output/node-view.ts';
 import { Progress } from '../output/progress.ts';
-import { explainReadiness } from '../output/readiness.ts';
 import { statusTable } from '../output/status-table.ts';
 
 const POLL_MS = 100;
@@ -52,7 +51,7 @@ export async function runStatus(args: readonly string[]): Promise<number> {
   const client = clientOf(values);
   const isJson = values['json'] === true;
   const wait = values['wait'] as number | undefined;
-  if (wait !== undefined) await waitUntilReady(clientsOfEach(values), wait * MS_PER_S, isJson);
+  if (wait !== undefined) await waitUntilReady(clientsOfEach(values), wait * MS_PER_S);
   if (values['ready'] === true) return await printReadiness(client, isJson);
   if (values['metrics'] === true) {
     process.stdout.write(await client.get('/metrics'));
@@ -71,7 +70,7 @@ async function printReadiness(client: HttpClient, isJson: boolean): Promise<numb
   const failure = await whyNotReady(client);
   if (failure?.code === 'ERR_SYNOD_UNREACHABLE') throw failure;
   if (isJson) console.log(JSON.stringify({ ready: failure === undefined }));
-  else console.log(failure === undefined ? 'ready' : explainReadiness(failure).message);
+  else console.log(failure === undefined ? 'ready' : failure.message);
   return failure === undefined ? EXIT_OK : EXIT_NO;
 }
 
@@ -82,15 +81,15 @@ function clientsOfEach(values: FlagValues): HttpClient[] {
 }
 
 /** Polls until all nodes are ready at once. After `waitMs`, it throws the error of the first one that is not. */
-async function waitUntilReady(clients: readonly HttpClient[], waitMs: number, isJson: boolean): Promise<void> {
+async function waitUntilReady(clients: readonly HttpClient[], waitMs: number): Promise<void> {
   const progress = new Progress();
   const deadline = performance.now() + waitMs;
   try {
     for (;;) {
       const failure = (await Promise.all(clients.map(whyNotReady))).find(Boolean);
       if (failure === undefined) return;
-      if (performance.now() > deadline) throw isJson ? failure : explainReadiness(failure);
-      progress.update(() => explainReadiness(failure).message);
+      if (performance.now() > deadline) throw failure;
+      progress.update(() => failure.message);
       await new Promise((resolve) => {
         setTimeout(resolve, POLL_MS);
       });
