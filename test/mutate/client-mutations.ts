@@ -21,8 +21,8 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'server/http/exchange',
-    'if (length <= bytesMax)',
-    'if (true)',
+    'if (length > bytesMax)',
+    'if (false)',
     'a body without a declared length grows without bound',
     ['server/http/server'],
   ),
