@@ -175,8 +175,11 @@ test('leadership follows transferLeadership and canLead, and votes carry their p
     const led = new Promise<number>((resolve) =>
       cluster.on('leader', ({ replica }) => replica === 2 && resolve(replica)),
     );
-    cluster.transferLeadership(0, 2);
-    assert.is(await led, 2);
+    // On a busy host, a transfer can be abandoned, or an election can already have chosen replica 2.
+    const transfer = (): void => void cluster.transferLeadership(0, cluster.status().shards[0].leader === 2 ? 0 : 2);
+    const repeated = setInterval(transfer, 2000);
+    transfer();
+    assert.is(await led.finally(() => clearInterval(repeated)), 2);
     assert.is(wordOf(await cluster.propose('a', one)), 2);
     // In an in-process cluster, a replica's node id is its index plus 1.
     banned = 3;
