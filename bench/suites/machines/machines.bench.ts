@@ -126,13 +126,15 @@ function laneWindow(cluster: Opened): Window {
 
 /**
  * Runs the given loads in alternating rounds, and returns the median commands per second of each. Rounds numbered below
- * 1 are the warm-up and are not counted.
+ * 1 are the warm-up and are not counted. Each round reverses the order, because a load pays for collecting the garbage of
+ * the one before it.
  */
 async function inTurns(windows: readonly Window[], { settings }: Context): Promise<number[]> {
   const rounds = settings.smoke ? 1 : ROUNDS;
   const rates = windows.map((): number[] => []);
+  const order = [...windows.entries()];
   for (let round = settings.smoke ? 1 : -2; round <= rounds; round++) {
-    for (const [i, window] of windows.entries()) {
+    for (const [i, window] of order.reverse()) {
       const ms = (1000 * settings.seconds) / ROUNDS;
       // The load starts and stops within its window, so a round is a single sample.
       const rate = await sampleRate(() => window(ms), 0);
