@@ -40,7 +40,7 @@ export interface Schema<Value, Input = unknown> {
   };
 }
 
-export interface Issue {
+interface Issue {
   message: string;
   path?: readonly (PropertyKey | { key: PropertyKey })[];
 }
@@ -103,13 +103,16 @@ function readJson(value: Uint8Array): unknown {
   }
 }
 
-function validate(schema: Schema<unknown>, value: unknown): Validation {
+/** Throws ERR_SYNOD_VALUE if the schema returns a promise. Zod also does that if a transform or refinement throws. */
+export function validate(schema: Schema<unknown>, value: unknown): Validation {
   const result = schema['~standard'].validate(value) as Validation | PromiseLike<Validation>;
   if (!('then' in result)) return result;
   // The schema returned a promise, which this function will not await. Attach a handler so that a failure of that
   // promise does not become an unhandled rejection.
   result.then(undefined, () => {});
-  throw noValue('The schema validates asynchronously. A codec needs a synchronous schema.');
+  throw noValue(
+    'The schema is asynchronous, or one of its transforms or refinements threw. Use a synchronous schema that reports issues.',
+  );
 }
 
 export function describeIssues(issues: readonly Issue[]): string {

@@ -20,6 +20,22 @@ test('a promise is refused also if it is no instance of the global Promise', () 
   assert.throws(() => typedProtocol({ codec: json, command }, false).encodeCommand('key', 1), /asynchronous/);
 });
 
+test('a command schema that throws or rejects fails only its call', async () => {
+  const encode = (validate: () => unknown) => () =>
+    typedProtocol({ command: { '~standard': { validate } } }).encodeCommand('key', 1);
+  const unhandled: unknown[] = [];
+  const note = (error: unknown): number => unhandled.push(error);
+  process.on('unhandledRejection', note);
+  const throwing = encode(() => new URL('none'));
+  // This is what Zod returns if a refinement throws.
+  const rejecting = encode(async () => new URL('none'));
+  assert.throws(throwing, (error: Error) => noValue(error) && error.cause instanceof TypeError);
+  assert.throws(rejecting, noValue);
+  await new Promise(setImmediate);
+  process.off('unhandledRejection', note);
+  assert.equal(unhandled, []);
+});
+
 test('each codec round-trips its values and rejects values of other types', () => {
   for (const one of ['Zoë', '\ufeffa', '']) assert.is(text.decode(text.encode(one)), one);
   assert.equal(bytes.decode(bytes.encode(Uint8Array.of(255, 0))), Uint8Array.of(255, 0));
