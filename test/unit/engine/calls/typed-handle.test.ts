@@ -46,6 +46,12 @@ test('typed calls take and return values, and other members pass through to the 
   assert.is((typed as unknown as { inBytes: Handle }).inBytes, handle);
 });
 
+test('every call rejects a value that cannot be encoded, instead of throwing', async () => {
+  const typed = typedHandle(new Handle(), { init() {}, apply() {}, query() {} });
+  for (const call of ['propose', 'tryPropose', 'read'] as const)
+    assert.is(await codeOf(typed[call]('a', 5n as never) as Promise<unknown>), 'ERR_SYNOD_VALUE');
+});
+
 test('a machine without a typed definition keeps its plain handle', () => {
   const handle = new Handle();
   assert.is(typedHandle(handle, undefined), handle);
