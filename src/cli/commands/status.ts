@@ -8,6 +8,7 @@ import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/e
 import { type FlagSetting, type FlagValues, numberIn, parseCall } from '../args/flags.ts';
 import { sentenceOf } from '../output/node-view.ts';
 import { Progress } from '../output/progress.ts';
+import { explainReadiness } from '../output/readiness.ts';
 import { statusTable } from '../output/status-table.ts';
 
 const POLL_MS = 100;
@@ -51,7 +52,9 @@ export async function runStatus(args: readonly string[]): Promise<number> {
   const client = clientOf(values);
   const isJson = values['json'] === true;
   const wait = values['wait'] as number | undefined;
-  if (wait !== undefined) await waitUntilReady(clientsOfEach(values), wait * MS_PER_S);
+  // With these flags, a script may be reading the JSON of `/readyz` in the message.
+  const isRaw = isJson || values['ready'] === true;
+  if (wait !== undefined) await waitUntilReady(clientsOfEach(values), wait * MS_PER_S, isRaw);
   if (values['ready'] === true) return await printReadiness(client, isJson);
   if (values['metrics'] === true) {
     process.stdout.write(await client.get('/metrics'));
@@ -81,15 +84,15 @@ function clientsOfEach(values: FlagValues): HttpClient[] {
 }
 
 /** Polls until all nodes are ready at once. After `waitMs`, it throws the error of the first one that is not. */
-async function waitUntilReady(clients: readonly HttpClient[], waitMs: number): Promise<void> {
+async function waitUntilReady(clients: readonly HttpClient[], waitMs: number, isRaw: boolean): Promise<void> {
   const progress = new Progress();
   const deadline = performance.now() + waitMs;
   try {
     for (;;) {
       const failure = (await Promise.all(clients.map(whyNotReady))).find(Boolean);
       if (failure === undefined) return;
-      if (performance.now() > deadline) throw failure;
-      progress.update(() => failure.message);
+      if (performance.now() > deadline) throw isRaw ? failure : explainReadiness(failure);
+      progress.update(() => explainReadiness(failure).message);
       await new Promise((resolve) => {
         setTimeout(resolve, POLL_MS);
       });

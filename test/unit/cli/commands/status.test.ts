@@ -79,4 +79,20 @@ test('a node that has no report from its peer promises no spare node', async () 
   );
 });
 
+test('--wait says in words what it waited for, and --ready and --json keep the JSON', async () => {
+  target.state = UNREADY;
+  assert.match((await run('--wait', '0')).stderr, /is not ready: it is waiting for a leader in shard 0\. /);
+  assert.match((await run('--ready')).stdout, '"withoutLeader":[0]');
+  assert.match((await run('--wait', '0', '--ready')).stderr, '"withoutLeader":[0]');
+  assert.match(JSON.parse((await run('--wait', '0', '--json')).stderr).error.message, '"withoutLeader":[0]');
+});
+
+test('--wait says that a node with a closed port may be resharding', async () => {
+  const { url } = endpoint;
+  await endpoint.close();
+  const { code, stderr } = await runCli(['status', '--wait', '0', '--url', url]);
+  assert.is(code, 3);
+  assert.match(stderr, /ERR_SYNOD_UNREACHABLE: No node answers at .* may still be starting or resharding/);
+});
+
 test.run();
