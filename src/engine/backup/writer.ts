@@ -1,9 +1,10 @@
 /** Writes a backup to a stream, or to a file that gets its final name only once it is complete and durable. */
-import { readdirSync, rmSync, statSync } from 'node:fs';
+import { lstatSync, readdirSync, readlinkSync, realpathSync, rmSync, statSync } from 'node:fs';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { inspect } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
 import { renameOver } from '../../platform/os.ts';
 import { mintId, syncDirectory, unwritable } from '../../storage/datadir/files.ts';
@@ -17,10 +18,10 @@ const ABANDONED_MS = 600_000;
  * with ERR_SYNOD_BACKUP if the backup's last line is missing.
  */
 export async function writeBackup(parts: AsyncIterable<Uint8Array>, target: string | Writable): Promise<number> {
-  if (target instanceof URL || target === undefined)
+  if (!isTarget(target))
     throw new SynodError(
       'ERR_SYNOD_CONFIG',
-      `Invalid target for a backup: expected a path or a stream, got ${target}.`,
+      `Invalid target for a backup: expected a path or a stream, got ${inspect(target, { depth: -1 })}.`,
     );
   let bytes = 0;
   async function* whole(): AsyncGenerator<Uint8Array> {
@@ -32,9 +33,42 @@ export async function writeBackup(parts: AsyncIterable<Uint8Array>, target: stri
     }
     if (endOf(tail, bytes) === undefined) throw cutShort('The backup');
   }
-  if (typeof target === 'string') await writeFile(whole(), resolve(target));
+  if (typeof target === 'string') await writeFile(whole(), findFile(resolve(target)));
   else await pipeline(whole, target, { end: false }).catch(refuseUnread);
   return bytes;
+}
+
+/** True for a path, and for the kinds of destination that `pipeline` writes to. */
+function isTarget(target: unknown): boolean {
+  if (typeof target === 'string') return target !== '' && !target.includes('\0');
+  return typeof target === 'function' || ['write', 'getWriter', 'writable'].some((name) => name in Object(target));
+}
+
+/**
+ * Returns the path of the file that `path` leads to, which need not exist. Renaming a backup over a link, a pipe or a
+ * device would replace it.
+ */
+function findFile(path: string): string {
+  try {
+    if (statSync(path, { throwIfNoEntry: false })?.isFile() === false)
+      throw new SynodError(
+        'ERR_SYNOD_DIRECTORY',
+        `${path} is not a regular file. Name a file, or write the backup to a stream (synod backup -).`,
+      );
+    let file = path;
+    // `statSync` has thrown if the links form a loop.
+    while (lstatSync(file, { throwIfNoEntry: false })?.isSymbolicLink() === true)
+      file = resolve(realpathSync(dirname(file)), readlinkSync(file));
+    return file;
+  } catch (error) {
+    throw describeFailure(path, error);
+  }
+}
+
+function describeFailure(path: string, cause: unknown): SynodError {
+  if (cause instanceof SynodError) return cause;
+  if ((cause as NodeJS.ErrnoException).code !== 'ENAMETOOLONG') return unwritable(path, cause);
+  return new SynodError('ERR_SYNOD_DIRECTORY', `${path}: the name is too long. Choose a shorter one.`, { cause });
 }
 
 async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promise<void> {
@@ -52,8 +86,8 @@ async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promis
     syncDirectory(dirname(path));
   } catch (error) {
     await file?.close();
-    await rm(unfinished, { force: true });
-    throw error instanceof SynodError ? error : unwritable(path, error);
+    if (file !== undefined) await rm(unfinished, { force: true });
+    throw describeFailure(path, error);
   }
 }
 

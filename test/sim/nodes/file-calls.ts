@@ -74,6 +74,11 @@ export class FileCalls {
     return statsOf(this.#disk.get(path), options);
   }
 
+  /** The simulated disk has no symbolic links. */
+  lstatSync(path: string, options: Options = {}): object | undefined {
+    return this.statSync(path, options);
+  }
+
   fstatSync(descriptor: number, options: Options = {}): object {
     return statsOf(this.#opened(descriptor).entry, options);
   }
@@ -227,7 +232,7 @@ export class FileCalls {
 
 function statsOf(entry: Entry, { bigint }: Options): object {
   const file = entry instanceof SimFile ? entry : undefined;
-  const kind = { isFile: () => file !== undefined, isDirectory: () => file === undefined };
+  const kind = { isFile: () => file !== undefined, isDirectory: () => file === undefined, isSymbolicLink: () => false };
   if (bigint === true) return { ...kind, ino: BigInt(file?.inode ?? 0), birthtimeNs: 1n };
   return { ...kind, size: file?.contents.size ?? 0, mtimeMs: file?.modifiedMs ?? 0 };
 }

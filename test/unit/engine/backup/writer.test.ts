@@ -1,11 +1,14 @@
 /** A file has its name only when all of it is there. */
+import { execFileSync } from 'node:child_process';
 import {
   existsSync,
+  lstatSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
@@ -88,6 +91,33 @@ test('the writer waits for a slow stream, and fails if the stream is closed', as
   assert.is(Buffer.compare(Buffer.concat(read), backup), 0);
   stream.destroy();
   assert.is(await codeOf(writeBackup(inParts(backup), stream)), 'ERR_SYNOD_ABORTED');
+});
+
+test('a backup follows a symbolic link, and does not replace a pipe', async ({ root }) => {
+  if (process.platform === 'win32') return;
+  const backup = await backupOf(new KvShard());
+  const [link, pipe, loop] = ['latest', 'pipe', 'loop'].map((name) => join(root, name));
+  symlinkSync('nightly', link);
+  for (const state of ['the file is missing', 'the file exists']) {
+    await writeBackup(inParts(backup), link);
+    assert.ok(lstatSync(link).isSymbolicLink(), state);
+    assert.is(Buffer.compare(readFileSync(join(root, 'nightly')), backup), 0, state);
+  }
+  execFileSync('mkfifo', [pipe]);
+  symlinkSync('loop', loop);
+  for (const path of [pipe, loop]) assert.is(await codeOf(writeBackup(inParts(backup), path)), 'ERR_SYNOD_DIRECTORY');
+  assert.ok(statSync(pipe).isFIFO());
+});
+
+test('an invalid target and a name that is too long give typed errors', async ({ root }) => {
+  const backup = await backupOf(new KvShard());
+  for (const target of [null, 7, {}, '', 'a\0b'])
+    assert.is(await codeOf(writeBackup(inParts(backup), target as never)), 'ERR_SYNOD_CONFIG');
+  if (process.platform === 'win32') return;
+  for (const length of [254, 300]) {
+    const failure = await writeBackup(inParts(backup), join(root, 'x'.repeat(length))).catch((error) => error);
+    assert.match(`${failure.code} ${failure.message}`, /^ERR_SYNOD_DIRECTORY .*the name is too long/);
+  }
 });
 
 test.run();
