@@ -279,7 +279,9 @@ export class HttpServer {
   async #answer(exchange: HttpExchange, path: string): Promise<void> {
     const { request } = exchange;
     try {
-      this.#checkHost(exchange.authority);
+      // A load balancer's HTTP/1.0 probe has no Host header. A browser always sends one, so this admits no web page.
+      const isProbe = exchange.authority === '' && this.#routes.get(exchange.path)?.role === 'anybody';
+      if (!isProbe) this.#checkHost(exchange.authority);
       const { run, role, isStream } = routeOf(exchange, this.#routes);
       this.#access?.admit(request, role);
       if (this.#routes === ROUTES) checkParameterNames(exchange, path);

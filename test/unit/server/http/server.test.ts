@@ -282,4 +282,17 @@ async function firstLine(socket: Socket): Promise<string> {
   return chunk.toString().split('\r\n')[0] as string;
 }
 
+test('only the health routes accept an HTTP/1.0 request without a Host header', async () => {
+  for (const [head, status] of [
+    ['/healthz HTTP/1.0', / 200 /],
+    ['/readyz HTTP/1.0', / (200|503) /],
+    ['/status HTTP/1.0', / 403 /],
+    ['/readyz HTTP/1.0\r\nhost: other.example.org', / 403 /],
+  ] as const) {
+    const socket = await dial();
+    socket.write(`GET ${head}\r\n\r\n`);
+    assert.match(await firstLine(socket), status, head);
+  }
+});
+
 test.run();
