@@ -1,6 +1,7 @@
 /** The limit of the process's virtual address space (`ulimit -v`), and reservations within it. */
 import { readFileSync } from 'node:fs';
 import { SynodError } from '../base/errors.ts';
+import { readSoftLimit } from './process-limits.ts';
 
 /** Under a limit, a thread reserves this much for compiled code. V8's default is up to 512 MiB. */
 export const CODE_RANGE_MB = 128;
@@ -13,16 +14,7 @@ const STATE_FACTOR = 1.5;
 
 /** Returns the limit in bytes, or Infinity if there is none or the system does not report it. */
 export function addressSpaceLimit(): number {
-  try {
-    return parseAddressSpace(readFileSync('/proc/self/limits', 'latin1'));
-  } catch {
-    return Number.POSITIVE_INFINITY;
-  }
-}
-
-/** Reads the soft limit from the text of /proc/PID/limits. */
-export function parseAddressSpace(limits: string): number {
-  return Number(/^Max address space +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
+  return readSoftLimit('address space');
 }
 
 /** Returns the address space that the process has not reserved yet, or Infinity if it is unlimited or unknown. */

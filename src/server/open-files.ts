@@ -3,8 +3,8 @@
  * system gives each new socket the lowest free descriptor, so its number shows that all lower ones are in use, whether
  * by Synod or by the application.
  */
-import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
+import { readSoftLimit } from '../platform/process-limits.ts';
 
 /** No client connection may have a descriptor beyond this share of the limit. */
 const CLIENTS_SHARE = 7 / 8;
@@ -12,7 +12,7 @@ const CLIENTS_SHARE = 7 / 8;
 const LASTING_SHARE = 13 / 16;
 
 export class OpenFiles {
-  readonly #limit = readLimit();
+  readonly #limit = readSoftLimit('open files');
 
   /** The cause of a refusal, for error messages and the log. */
   get shortage(): string {
@@ -27,16 +27,6 @@ export class OpenFiles {
   /** True if a connection may stay open indefinitely. */
   admitsLasting(socket: Socket): boolean {
     return descriptorOf(socket) < LASTING_SHARE * this.#limit;
-  }
-}
-
-/** Returns the soft limit, or Infinity if there is none or the system does not report it. */
-function readLimit(): number {
-  try {
-    const limits = readFileSync('/proc/self/limits', 'latin1');
-    return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
-  } catch {
-    return Number.POSITIVE_INFINITY;
   }
 }
 

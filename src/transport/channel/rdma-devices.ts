@@ -1,6 +1,7 @@
 /** Asks the kernel about RDMA, without loading libfabric. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { release } from 'node:os';
+import { readSoftLimit } from '../../platform/process-limits.ts';
 
 /**
  * Returns true if the kernel lists an RDMA device, and is recent enough to use it safely. Before Linux 5.13, starting a
@@ -18,10 +19,6 @@ export function hasRdmaDevice(devices = '/sys/class/infiniband', kernel = releas
 
 /** Returns the process's locked-memory limit in bytes, or undefined if it has none or the system does not say. */
 export function lockedMemoryLimit(): number | undefined {
-  try {
-    const bytes = /^Max locked memory +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
-    return bytes === undefined ? undefined : Number(bytes);
-  } catch {
-    return undefined;
-  }
+  const bytes = readSoftLimit('locked memory');
+  return Number.isFinite(bytes) ? bytes : undefined;
 }

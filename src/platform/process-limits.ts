@@ -1,0 +1,18 @@
+/** The resource limits of this process (`ulimit`), which only Linux reports. */
+import { readFileSync } from 'node:fs';
+
+type Resource = 'address space' | 'locked memory' | 'open files';
+
+/** Returns the soft limit in bytes or files, or Infinity if there is none or the system does not report it. */
+export function readSoftLimit(resource: Resource): number {
+  try {
+    return parseSoftLimit(readFileSync('/proc/self/limits', 'latin1'), resource);
+  } catch {
+    return Number.POSITIVE_INFINITY;
+  }
+}
+
+/** Reads a soft limit from the text of /proc/PID/limits. */
+export function parseSoftLimit(limits: string, resource: Resource): number {
+  return Number(new RegExp(`^Max ${resource} +(\\d+)`, 'm').exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
+}
