@@ -7,7 +7,8 @@ import type { MachineIdentity } from '../../api/machine-identity.ts';
 import { BUILTIN_MACHINES, type StateMachine } from '../../api/state-machine.ts';
 import type { MachineDefinition } from '../../machine/define-machine.ts';
 import { definitionOf, describeMachine, loadMachine } from '../../machine/load.ts';
-import { checkedChunk, stepsOf } from '../../replica/apply/image-chain.ts';
+import { stepsOf } from '../../machine/restore-steps.ts';
+import { checkedChunk } from '../../replica/apply/image-chain.ts';
 import { cannotReshard } from './refusals.ts';
 
 export type Entry = readonly [key: string, value: unknown];

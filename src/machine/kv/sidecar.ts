@@ -13,7 +13,6 @@
  *   payload   mark │ kv command          snapshot with a kv machine:   mark │ kv chunks │ the user's chunks
  * @hot
  */
-import { types } from 'node:util';
 import type {
   Command,
   CommandBatch,
@@ -29,6 +28,7 @@ import { emptyCommand } from '../command-batch.ts';
 import { KvPort } from '../kv-port.ts';
 import { refuseUnfinished } from '../migration-result.ts';
 import { applyRequest, holdsRequest } from '../request-records.ts';
+import { stepsOf } from '../restore-steps.ts';
 import { Timers } from '../timers.ts';
 import { createMachine as createKv } from './builtin.ts';
 import { kvImageChunks } from './image-chunks.ts';
@@ -347,14 +347,6 @@ function* refuseEmpty(chunks: Iterable<Uint8Array>): Generator<Uint8Array> {
     yield chunk;
   }
   if (bytes === 0) throw new Error("the machine's snapshot() returned no data");
-}
-
-/** Runs the steps that a `restore` has returned. An arrow function may return any other value by accident. */
-function* stepsOf(returned: unknown): Generator<unknown> {
-  if (typeof returned !== 'object' || returned === null) return;
-  if (Symbol.iterator in returned) yield* returned as Iterable<unknown>;
-  else if (types.isPromise(returned) || Symbol.asyncIterator in returned)
-    throw new TypeError("The machine's restore is async, but a machine must be synchronous.");
 }
 
 function* withFirst(first: IteratorResult<Uint8Array, unknown>, rest: Iterator<Uint8Array>): Generator<Uint8Array> {

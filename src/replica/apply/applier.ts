@@ -23,6 +23,7 @@ import {
   ReplyRun,
 } from '../../machine/command-batch.ts';
 import { NativeMachine } from '../../machine/native-machine.ts';
+import { stepsOf } from '../../machine/restore-steps.ts';
 import {
   BATCH_HEADER_BYTES,
   BATCH_LOG_TIME_WORD,
@@ -50,7 +51,7 @@ import {
 } from '../../platform/memory/layout.ts';
 import { readStamp, stampAllowsRequests } from './calendar-stamp.ts';
 import { DigestHistory } from './digest-history.ts';
-import { chainParts, stepsOf } from './image-chain.ts';
+import { chainParts } from './image-chain.ts';
 import { longCall } from './long-call.ts';
 import { IMAGE_HEAD_BYTES, MachineVersion } from './machine-version.ts';
 import { NativeBatch } from './native-batch.ts';

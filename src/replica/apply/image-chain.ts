@@ -1,7 +1,7 @@
 /**
- * Helpers that join a header, the session table and the machine's state into one snapshot, and that step through a
- * machine's restore. `Begun` is an iterator over one of those parts whose first chunk has already been read. The early
- * read is needed because `return` runs a generator's cleanup only if the generator has started.
+ * Helpers that join a header, the session table and the machine's state into one snapshot. `Begun` is an iterator over
+ * one of those parts whose first chunk has already been read. The early read is needed because `return` runs a
+ * generator's cleanup only if the generator has started.
  */
 import { inspect } from 'node:util';
 
@@ -35,13 +35,4 @@ export function checkedChunk(chunk: Uint8Array): Uint8Array {
     breakLength: Number.POSITIVE_INFINITY,
   });
   throw new TypeError(`the machine's snapshot() must return a list of Uint8Array chunks, but one chunk is ${shown}`);
-}
-
-/**
- * Runs a state machine's `restore` to completion, one step at a time, given the value that `restore` returned. If that
- * value is not iterable, `restore` was an ordinary function and has already finished.
- */
-export function* stepsOf(returned: unknown): Generator<void> {
-  const isIterable = typeof returned === 'object' && returned !== null && Symbol.iterator in returned;
-  if (isIterable) for (const _step of returned as Iterable<unknown>) yield;
 }

@@ -193,4 +193,8 @@ test('the checksum follows the keys of the store and the bytes of a raw machine'
   assert.is.not(withTime(1), withTime(2));
 });
 
+test('a machine whose restore is async is refused', () => {
+  refuses(() => moveTimes({ restore: async () => {} }), /restore is async/);
+});
+
 test.run();

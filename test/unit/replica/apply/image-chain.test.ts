@@ -1,7 +1,7 @@
 /** Joining several parts into one image. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type Begun, chainParts, stepsOf } from '../../../../src/replica/apply/image-chain.ts';
+import { type Begun, chainParts } from '../../../../src/replica/apply/image-chain.ts';
 
 const HEAD = Uint8Array.of(1);
 
@@ -46,17 +46,6 @@ test('a chunk that does not consist of bytes fails the image', () => {
   for (const chunk of [Uint32Array.of(1000), Float64Array.of(0.5), new ArrayBuffer(4), 'text', 7])
     assert.throws(() => imageOf(chunk), /must return a list of Uint8Array chunks/);
   assert.is(imageOf(Buffer.from('text')).length, 2);
-});
-
-test('stepsOf steps through an iterable and ignores any other return value', () => {
-  const kinds: [unknown, number][] = [
-    [undefined, 0],
-    [null, 0],
-    [true, 0],
-    [Promise.resolve(), 0],
-    [[1, 2, 3], 3],
-  ];
-  for (const [returned, steps] of kinds) assert.is([...stepsOf(returned)].length, steps);
 });
 
 test.run();
