@@ -34,7 +34,7 @@ const NODE_FILE = {
   ...{ format: 1, clusterId: 4711, memberIds: [1, 2, 3, 4, 5], shards: 1, logs: 1, incarnation: 1, boots: 1 },
   ...{ isSettled: true, isReplacement: false, isForgotten: false, peers: {} },
 };
-/** Nobody listens at port 1 of the loopback interface. */
+/** No server listens at port 1 of the loopback interface. */
 const GONE = Object.fromEntries([1, 2, 3, 4, 5].map((id) => [id, '127.0.0.1:1']));
 
 /** A WAL record. Slot 0 opens a session, and each later slot has one put of it. Ballot 0 means a fetched value. */

@@ -23,7 +23,7 @@ test.before.each((context) => {
 });
 test.after.each(({ directory }) => rmSync(directory, { recursive: true }));
 
-/** Nobody listens at port 1 of the loopback interface. */
+/** No server listens at port 1 of the loopback interface. */
 const GONE = { 2: '127.0.0.1:1', 3: '[::1]:1' };
 
 test('nothing is changed while a majority is alive', async ({ directory }) => {

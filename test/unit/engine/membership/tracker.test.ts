@@ -58,7 +58,7 @@ test('one change at a time; the same one again only waits for it', async () => {
   for (const group of [0, 1]) learn(group, step);
   const last = wanted.at(-1)?.set as MemberSet;
   assert.equal([last.epoch, last.wanted, last.members.every(({ isVoter }) => isVoter)], [3, undefined, true]);
-  membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'nobody waits'));
+  membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'The test has ended.'));
   assert.is(await codeOf(first), 'ERR_SYNOD_TIMEOUT');
   const again = membership.change(target);
   for (const group of [0, 1]) learn(group, last);
@@ -73,7 +73,7 @@ test('a change of an address does not succeed through another change that has th
   assert.is(await overtaken, 'ERR_SYNOD_MEMBERS_BUSY');
   membership.change([...moved(9), member(4)]).catch(() => {});
   learn(0, wanted.at(-1)?.set as MemberSet);
-  membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'nobody waits'));
+  membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'The test has ended.'));
   const during = codeOf(membership.change([...moved(8), member(4)]));
   membership.close(new SynodError('ERR_SYNOD_CLOSED', 'closed'));
   assert.is(await during, 'ERR_SYNOD_MEMBERS_BUSY');
@@ -83,7 +83,7 @@ test('an abandoned change continues once every group has begun it, so that none 
   const { membership, wanted, learn } = make();
   membership.change([member(1), member(2), member(3), member(4)]).catch(() => {});
   learn(0, wanted[0]?.set as MemberSet);
-  membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'nobody waits'));
+  membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'The test has ended.'));
   const back = membership.change([member(1), member(2), member(3)]);
   assert.equal([...new Set(wanted.map(({ set }) => set.epoch))], [2]);
   learn(1, wanted[0]?.set as MemberSet);
@@ -115,7 +115,7 @@ test('the same call again waits until every group has arrived', async () => {
   const first = membership.change(target);
   const set = wanted[0]?.set as MemberSet;
   learn(0, set);
-  membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'nobody waits'));
+  membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'The test has ended.'));
   assert.is(await codeOf(first), 'ERR_SYNOD_TIMEOUT');
   const again = membership.change(target);
   learn(1, set);
@@ -125,7 +125,7 @@ test('the same call again waits until every group has arrived', async () => {
 test('requesting the current members does not succeed while an abandoned change may still begin', async () => {
   const { membership } = make();
   const change = membership.change([member(1), member(2)]);
-  membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'nobody waits'));
+  membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'The test has ended.'));
   assert.is(await codeOf(change), 'ERR_SYNOD_TIMEOUT');
   assert.is(await codeOf(membership.change([member(1), member(2), member(3)])), 'ERR_SYNOD_MEMBERS_BUSY');
 });
