@@ -156,6 +156,8 @@ export class Watcher implements Watch<Event> {
   #hasStarted = false;
   #isOver = false;
   #unsubscribe: (() => void) | undefined;
+  /** @internal If true, values are not copied. All watches of a change share its bytes, which must not be modified. */
+  sharesValues = false;
 
   constructor(store: StoreContext, keys: Keys<AnyKey>, options: WatchOptions) {
     this.#store = store;
@@ -430,7 +432,8 @@ export class Watcher implements Watch<Event> {
     const key = this.#store.keys.decode(name);
     if (kind !== CHANGE_PUT) return { type: 'delete', key, revision, isExpired: kind === CHANGE_EXPIRY };
     // All watches of the key share `value`, and a codec such as `bytes` hands its input to the application.
-    const own = textFormOf(this.#store.codecOf(key)) === undefined ? new Uint8Array(value) : value;
+    const own =
+      !this.sharesValues && textFormOf(this.#store.codecOf(key)) === undefined ? new Uint8Array(value) : value;
     return { type: 'put', key, value: decodeValue(this.#store, key, own), revision };
   }
 

@@ -28,6 +28,8 @@ const CHECK_MS = 1000;
  * take longer than a normal election, so an election alone does not end the stream.
  */
 const LEADERLESS_CHECKS_MAX = 3;
+/** An event with a value of at least this size is encoded once for all streams. */
+const SHARED_BYTES_MIN = 4096;
 
 export async function respondWithRevisions(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   const keys = keysOfShards(knownRouting(target));
@@ -108,16 +110,25 @@ class EventStream {
    * Sends one event once its `id` has resolved. Events are written in call order. Resolves when the socket can take
    * more data or the stream has ended.
    */
-  send(id: Promise<string>, fields: string): Promise<void> {
+  send(id: Promise<string>, fields: string | Buffer): Promise<void> {
     const { streamSignal: signal } = this.#exchange;
     this.#last = Promise.all([id, this.#last]).then(
       async ([text]) => {
-        if (signal.aborted || this.open().write(`id: ${text}\n${fields}\n`)) return;
+        if (signal.aborted || this.#write(text, fields)) return;
         await once(this.open(), 'drain', { signal }).catch(() => {});
       },
       (error) => this.#exchange.endStream(error),
     );
     return this.#last;
+  }
+
+  /** Returns false if the socket's buffer is full. Bytes are written separately, so that they are not copied. */
+  #write(id: string, fields: string | Buffer): boolean {
+    const response = this.open();
+    if (typeof fields === 'string') return response.write(`id: ${id}\n${fields}\n`);
+    response.write(`id: ${id}\n`);
+    response.write(fields);
+    return response.write('\n');
   }
 
   end(): void {
@@ -135,6 +146,7 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
   const after = id === '' ? undefined : await resolveId(target, id, initial);
   const options = { signal, after, ...(initial ? { initial } : {}) };
   const changes = storeOf(target).watch(parameters.get('prefix') ?? '', options) as unknown as Watcher;
+  changes.sharesValues = true;
   const ids = new EventIds(changes, CursorRecords.of(target), payloadBytesMax);
   const iterator = changes[Symbol.asyncIterator]();
   const leaders = checkLeaders(exchange, target, () => changes.cursor);
@@ -158,10 +170,9 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
     stream.open();
     hasStarted = true;
     for (let result = await next; result.done !== true; result = await next) {
-      const { type, value, ...rest } = result.value as { type: string; value?: Uint8Array };
-      const data = JSON.stringify(value === undefined ? rest : { ...rest, ...encodeValue(value) });
-      if (type === 'reset') ids.reset();
-      await stream.send(ids.next(), `event: ${type}\ndata: ${data}\n`);
+      const event = result.value as WatchEvent;
+      if (event.type === 'reset') ids.reset();
+      await stream.send(ids.next(), fieldsOf(event));
       next = iterator.next();
     }
     signal.throwIfAborted();
@@ -219,6 +230,24 @@ function checkLeaders(exchange: HttpExchange, target: ClientTarget, cursor: () =
     if (checks < LEADERLESS_CHECKS_MAX) return;
     exchange.endStream(new SynodError('ERR_SYNOD_NO_LEADER', 'This node has no leader. Reconnect to another node.'));
   }, CHECK_MS);
+}
+
+type WatchEvent = { type: string; value?: Uint8Array };
+
+/** The encoded events of large values. The streams that receive one change get the same `value` object. */
+const sharedFields = new WeakMap<Uint8Array, Buffer>();
+
+function fieldsOf(event: WatchEvent): string | Buffer {
+  const { value } = event;
+  if (value === undefined || value.length < SHARED_BYTES_MIN) return encodeEvent(event);
+  const fields = sharedFields.get(value) ?? Buffer.from(encodeEvent(event));
+  sharedFields.set(value, fields);
+  return fields;
+}
+
+function encodeEvent({ type, value, ...rest }: WatchEvent): string {
+  const data = JSON.stringify(value === undefined ? rest : { ...rest, ...encodeValue(value) });
+  return `event: ${type}\ndata: ${data}\n`;
 }
 
 /** Encodes a value for JSON: as text if it is valid UTF-8, and otherwise in base64. */

@@ -1,4 +1,5 @@
 /** Event streams: resuming, their budget, revoked access and nodes without a leader. */
+import { ServerResponse } from 'node:http';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
@@ -64,6 +65,26 @@ test('a stream ends when its node has no leader', async () => {
   const stream = await fetch(`${served.url}/watch`);
   Object.assign(served.target, { status: () => ({ shards: [{ shard: 1, leader: -1 }] }) });
   assert.match(await stream.text(), /ERR_SYNOD_NO_LEADER/);
+});
+
+test('streams share the encoded event of a large value, and equal values keep their own keys', async () => {
+  const streams = await Promise.all([1, 2, 3].map(() => fetch(`${served.url}/watch`)));
+  const body = 'x'.repeat(10_000);
+  const { write } = ServerResponse.prototype;
+  const large: unknown[] = [];
+  ServerResponse.prototype.write = function (this: ServerResponse, ...args: [string]) {
+    if (args[0].length > body.length) large.push(args[0]);
+    return Reflect.apply(write, this, args);
+  };
+  try {
+    for (const key of ['{a}1', '{a}2']) await fetch(`${served.url}/kv/${key}`, { method: 'PUT', body });
+    const event = (n: number) => `id: .+\nevent: put\ndata: {"key":"{a}${n}","revision":\\d+,"value":"${body}"}\n\n`;
+    for (const stream of streams) await readUntil(stream, new RegExp(event(1) + event(2)));
+  } finally {
+    ServerResponse.prototype.write = write;
+  }
+  assert.ok(large.every(Buffer.isBuffer));
+  assert.ok(new Set(large).size < large.length);
 });
 
 test.run();
