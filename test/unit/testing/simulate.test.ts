@@ -213,4 +213,15 @@ test('a failure shows commands that JSON cannot', async () => {
   assert.match(String(await run.catch((error) => error)), /returned false.\nafter\n {2}5n\n.*seed: 1/);
 });
 
+test('a command that is too large for the simulation gets a typed error with its size', async () => {
+  const sizes = defineMachine<string, null, number, { sum: number }>({
+    init: () => ({ sum: 0 }),
+    apply: (state, text) => (state.sum += text.length),
+    query: ({ sum }) => sum,
+  });
+  const { code, message } = await simulate(sizes, { command: () => 'x'.repeat(300_000) }).catch((error) => error);
+  assert.is(code, 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
+  assert.match(message, /has 3000\d\d bytes, but simulate carries at most 262128\./);
+});
+
 test.run();
