@@ -79,8 +79,9 @@ export async function restore(file: string, directory: string, options: RestoreO
   const reader = new BackupReader(file);
   try {
     const shards = options.shards === undefined ? reader.head.shards : config.shards;
-    const machine = reader.head.machine || (options.machine === undefined ? '' : config.machine);
-    const owner = shards === reader.head.shards ? undefined : await ownerOf(machine, config.machineOptions);
+    const named = options.machine === undefined ? undefined : config.machine;
+    const owner =
+      shards === reader.head.shards ? undefined : await ownerOf(reader.head.machine, named, config.machineOptions);
     return await restoreAll(reader, directory, shards, owner, options);
   } finally {
     reader.close();
@@ -110,11 +111,12 @@ function checkOptions(options: RestoreOptions): Config {
 }
 
 /**
- * Returns what resharding needs to know about the state machine that wrote the backup. `machine` is '' if it was a user
- * machine and the caller did not name its module.
+ * Returns what resharding needs to know about the state machine that wrote the backup. `inHead` is '' if it was a user
+ * machine, and `named` is the caller's `machine` option.
  */
-async function ownerOf(machine: string, machineOptions: unknown): Promise<ImageOwner> {
-  return machine === '' ? { kind: 'store' } : loadImageOwner(machine, machineOptions);
+async function ownerOf(inHead: string, named: string | undefined, machineOptions: unknown): Promise<ImageOwner> {
+  if (inHead !== '') return { ...(await loadImageOwner(inHead, machineOptions)), isNamedByBackup: true };
+  return named === undefined ? { kind: 'store' } : loadImageOwner(named, machineOptions);
 }
 
 /**

@@ -42,6 +42,8 @@ export interface ImageOwner {
   identity?: MachineIdentity;
   /** Exports and imports the machine's state by key. It is set only if `kind` is 'user'. */
   keyed?: KeyedMachine;
+  /** True if a backup's first line names the machine. A shard may have switched to another after that was written. */
+  isNamedByBackup?: boolean;
 }
 
 type Definition = MachineDefinition<unknown, unknown, unknown, unknown>;

@@ -121,11 +121,13 @@ export class Repartition {
    * or was written by an earlier release.
    */
   #checkMachine(stored: ReturnType<typeof machineOfImage>): void {
-    const { identity: code, kind } = this.#owner;
+    const { identity: code, kind, isNamedByBackup = false } = this.#owner;
     const version = stored?.version ?? 0;
     if (kind === 'kv' && stored !== undefined) {
       throw cannotReshard(
-        `${machineLabel(stored)} was installed during this backup. Restore it with its own shard count first, or take a new backup.`,
+        isNamedByBackup
+          ? `${machineLabel(stored)} was installed during this backup. Restore it with its own shard count first, or take a new backup.`
+          : `the data belongs to ${machineLabel(stored)}, but the machine option (--machine) is 'kv'. Name the module of the machine that wrote it.`,
       );
     }
     // The code's version must equal the data's version only for a machine that exports its own state with

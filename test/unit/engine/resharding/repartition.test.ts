@@ -197,4 +197,11 @@ test('a machine whose restore is async is refused', () => {
   refuses(() => moveTimes({ restore: async () => {} }), /restore is async/);
 });
 
+test("a user machine's data is blamed on a switch only if the backup itself names the kv machine", () => {
+  const read = (owner: ImageOwner) => () =>
+    finish(new Repartition({ from: 1, to: 2, routesByTag: true }, owner).read(0, imageOf(0, [], head(0)).values()));
+  refuses(read({ kind: 'kv' }), /belongs to the user machine 'times'.* is 'kv'/);
+  refuses(read({ kind: 'kv', isNamedByBackup: true }), /was installed during this backup/);
+});
+
 test.run();
