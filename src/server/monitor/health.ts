@@ -12,7 +12,7 @@ export interface HealthInput {
   /** The number of shards without a leader. */
   leaderless: number;
   shards: number;
-  /** True while the cluster is starting, which ends when all shards have had a leader or a time limit has passed. */
+  /** True while the cluster is starting, which ends when it has served all shards or a time limit has passed. */
   isStarting: boolean;
   /** True if the reporting node is no longer a member. */
   isRemoved?: boolean;
@@ -59,6 +59,9 @@ export function assessHealth(cluster: HealthInput): Verdict {
       `${shards - leaderless} of ${shards} shards have a leader. Commands for the others wait.`,
     );
   }
+  // The members' reports may be a second older than the first elections.
+  if (cluster.isStarting && voting < needed && faults.length === 0 && nodes.every(({ state }) => state !== 'down'))
+    return say('wait', 'Starting', `Every shard has a leader, but too few ${kind}s have reported that they vote.`);
   const advice = nodes.flatMap((node) => (node.state === 'down' ? [] : replicaProblems(node, '')))[0]?.why;
   if (voting < needed) {
     // The shards that have not stopped may still have their majority.

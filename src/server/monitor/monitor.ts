@@ -68,7 +68,8 @@ export class Monitor {
   readonly #events: HappenedEvent[] = [];
   readonly #listeners = new Set<Listener>();
   #seen: { at: number; observation: Observation; overview: Overview } | undefined;
-  #hadLeaders = false;
+  /** True once all shards have had a leader while a majority was known to vote. */
+  #hasServed = false;
   /** Since when the state is near its memory limit. */
   #memorySince: number | undefined;
   #startedAt: number | undefined;
@@ -95,7 +96,7 @@ export class Monitor {
 
   /** Ends the start, for a monitor that does not look regularly and so may have missed the first leaders. */
   markServed(): void {
-    this.#hadLeaders = true;
+    this.#hasServed = true;
   }
 
   look(now: number): Overview {
@@ -120,13 +121,13 @@ export class Monitor {
     }));
     if (before !== undefined) this.#note(changesBetween(before.overview, { at, leaders, nodes }));
     const leaderless = countOf(leaders, '-');
-    this.#hadLeaders ||= leaderless === 0;
     this.#startedAt ??= at;
     const startMs = nodes.some(({ state }) => state === 'down') ? DEGRADED_START_MS_MAX : START_MS_MAX;
-    const isStarting = !this.#hadLeaders && at - this.#startedAt < startMs;
+    const isStarting = !this.#hasServed && at - this.#startedAt < startMs;
     const own = { isStarting, isRemoved, isExcluded: observation.isExcluded === true };
     const { memory } = observation;
     const health = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, at });
+    this.#hasServed ||= leaderless === 0 && health.voting >= health.needed;
     const verdict = withMemory(health, memory, this.#memorySince ?? at);
     this.#memorySince = verdict === health ? undefined : (this.#memorySince ?? at);
     const isSame = before?.overview.title === verdict.title;

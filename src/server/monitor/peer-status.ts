@@ -180,7 +180,8 @@ export class PeerStatusExchange {
       certificateEnd: certificateEnd(),
       unlinked: unlinkedIds(known),
     });
-    this.#cachedReport = { atMs, bytes };
+    // A new node gains its vote within milliseconds. An outdated report would show a serving cluster without a majority.
+    if (votes && state === 'up') this.#cachedReport = { atMs, bytes };
     return bytes;
   }
 }

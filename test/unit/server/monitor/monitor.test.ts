@@ -129,4 +129,14 @@ test('a removed node says so, and exports no figures about the cluster', () => {
   assert.not(overviewSamples(overview).some(({ name }) => name.startsWith('synod_cluster')));
 });
 
+test('reports that predate the first elections count as starting, and a later lack of votes as an outage', () => {
+  const nodes = observation().nodes.map((node, index) => ({ ...node, votes: index === 0 }));
+  const { see } = watching();
+  const titles = [see(0, { nodes }), see(500, { nodes }), see(1000), see(2000, { nodes })].map(({ title }) => title);
+  assert.equal(titles, ['Starting', 'Starting', 'Serving', 'Not serving']);
+  const stuck = watching();
+  stuck.see(0, { nodes });
+  assert.is(stuck.see(60_000, { nodes }).title, 'Not serving');
+});
+
 test.run();

@@ -146,4 +146,19 @@ test('a report tells of a stopped shard, of a missing vote and of another epoch'
     assert.is(report, '{"votes":true,"isUnsettled":true}');
 });
 
+test('a node reports its first vote at once, although it has just sent a report', () => {
+  const status = { ...statusOf(2, 0, []), withoutVote: [0] };
+  const votes: boolean[] = [];
+  const exchange = new PeerStatusExchange({
+    ...{ members: 2, self: 1, free: () => 0, certificateEnd: () => null, monitorPort: () => 0, now: () => 0 },
+    ...{ status: () => status, urlOf: () => '' },
+    send: (_member, bytes) => votes.push(JSON.parse(Buffer.from(bytes).toString()).votes),
+  });
+  for (const withoutVote of [[0], []]) {
+    status.withoutVote = withoutVote;
+    exchange.take(0, Buffer.from('{"ask":true}'));
+  }
+  assert.equal(votes, [false, true]);
+});
+
 test.run();
