@@ -176,7 +176,10 @@ test('leadership follows transferLeadership and canLead, and votes carry their p
       cluster.on('leader', ({ replica }) => replica === 2 && resolve(replica)),
     );
     // On a busy host, a transfer can be abandoned, or an election can already have chosen replica 2.
-    const transfer = (): void => void cluster.transferLeadership(0, cluster.status().shards[0].leader === 2 ? 0 : 2);
+    const transfer = (): void => {
+      const { leader } = cluster.status().shards[0];
+      if (leader >= 0) cluster.transferLeadership(0, leader === 2 ? 0 : 2);
+    };
     const repeated = setInterval(transfer, 2000);
     transfer();
     assert.is(await led.finally(() => clearInterval(repeated)), 2);
