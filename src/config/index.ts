@@ -5,7 +5,7 @@ export { withClusterLimit } from './command-limit.ts';
 export { type ConfigSources, type LoadedConfig, loadConfig, loadNodeConfig } from './load.ts';
 export { elsewhereIn, hiddenWarning, movedWarning } from './loopback-warnings.ts';
 export { type MemoryPlan, planMemory, replyBudgetBytes } from './memory-budget.ts';
-export { pinDirectory, pinNodePaths } from './pin-paths.ts';
+export { disposableWarning, pinDirectory, pinNodePaths } from './pin-paths.ts';
 export { SETTINGS, type Setting } from './settings.ts';
 export type {
   ClientEndpointConfig,

@@ -3,7 +3,7 @@
  * process may change its working directory meanwhile, or a deployment may switch a link such as `current`.
  */
 import { realpathSync } from 'node:fs';
-import { basename, dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve, sep } from 'node:path';
 import type { CommonConfig, NodeConfig, TlsFiles } from './types.ts';
 
 /** Makes the data directory's path absolute, and resolves its links. */
@@ -20,6 +20,24 @@ export function pinNodePaths(config: Readonly<NodeConfig>): Readonly<NodeConfig>
     tls: tls && absoluteFiles(tls),
     client: Object.freeze({ ...client, access: client.access && resolve(client.access) }),
   });
+}
+
+/** The folders that a tool deletes as a whole, and the step in which it does. */
+const DELETED_BY = new Map([
+  ['.next', 'the next build'],
+  ['.output', 'the next build'],
+  ['node_modules', 'reinstalling the packages'],
+]);
+
+/** Returns a warning if the pinned data directory is inside a folder that a build tool or package manager deletes. */
+export function disposableWarning({ directory, durability }: CommonConfig): string | undefined {
+  if (directory === undefined || durability === 'memory') return undefined;
+  const folder = directory.split(sep).find((name) => DELETED_BY.has(name));
+  if (folder === undefined) return undefined;
+  return (
+    `The data directory ${directory} is inside ${folder}, so ${DELETED_BY.get(folder)} may delete the data. ` +
+    `Stop the process, move the data out of ${folder}, and set directory to its absolute path.`
+  );
 }
 
 function absoluteFiles({ ca, cert, key, revoked }: TlsFiles): TlsFiles {

@@ -4,7 +4,7 @@
  */
 import type { ShardStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
-import { type ClusterOptions, type Config, pinDirectory, validateOptions } from '../config/index.ts';
+import { type ClusterOptions, type Config, disposableWarning, pinDirectory, validateOptions } from '../config/index.ts';
 import { type Opened, typedHandle } from '../engine/calls/typed-handle.ts';
 import { Cluster } from '../engine/cluster.ts';
 import { type MachineDeployment, prepareMachine } from '../engine/machine-deployment.ts';
@@ -43,6 +43,8 @@ export async function openCluster<M = unknown>(options: ClusterOptions = {}): Pr
     probes.show('opening the data directory');
     return startCluster(config, await prepareMachine(config, false), Cluster, undefined, probes);
   });
+  const disposable = disposableWarning(config);
+  if (disposable !== undefined) cluster.warn(disposable);
   return typedHandle(cluster, await definitionOf(config.machine)) as Opened<Cluster, M>;
 }
 

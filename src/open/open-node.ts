@@ -5,6 +5,7 @@
 
 import { MEMBERS_MAX } from '../base/limits.ts';
 import {
+  disposableWarning,
   elsewhereIn,
   formatAddress,
   hiddenWarning,
@@ -122,6 +123,8 @@ async function startNode(given: NodeConfig, material: TlsCertificates | undefine
       void hiddenWarning(config).then((text) => text !== undefined && node.warn(text));
       const moved = movedWarning(config.members, node.status().members);
       if (moved !== undefined) node.warn(moved);
+      const disposable = disposableWarning(config);
+      if (disposable !== undefined) node.warn(disposable);
       await probes.close();
       await startNodeMonitor(node, config);
     },
