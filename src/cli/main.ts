@@ -32,6 +32,9 @@ try {
   process.exitCode = exitCodeOf(error);
 }
 
+// A supervisor such as pm2 listens on the IPC channel inside this process, which would keep it alive after the command.
+process.channel?.unref();
+
 // At exit, Node.js waits for V8's background compiler jobs, and deadlocks if one of them waits for a garbage collection
 // (nodejs/node#54918). A collection now leaves them room to allocate.
 collectGarbage();

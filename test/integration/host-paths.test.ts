@@ -1,12 +1,15 @@
 /** What the host process does to an engine's directory and address: switched links, permissions and node:cluster. */
-import { spawnSync } from 'node:child_process';
+import { fork, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, openCluster, openNode } from '../../src/index.ts';
 import { freePorts } from '../support/node-process.ts';
+import { processWarningsOf } from '../support/process-warnings.ts';
 
 const test = suite('integration/host-paths');
 
@@ -36,6 +39,17 @@ for (const [kind, open] of Object.entries(openers))
       }
       assert.not(existsSync(join(home, 'second/data')));
       assert.not(existsSync(join(home, 'first/data/lock')));
+    } finally {
+      rmSync(home, { recursive: true });
+    }
+  });
+
+for (const [kind, open] of Object.entries(openers))
+  test(`a ${kind} opens inside a build folder, and warns of it`, async () => {
+    const home = mkdtempSync(join(tmpdir(), 'synod-host-paths-'));
+    try {
+      const shown = await processWarningsOf(async () => (await open(join(home, '.next/standalone/data'))).close());
+      assert.is(shown.filter((text) => text.includes('is inside .next')).length, 1, shown.join('\n'));
     } finally {
       rmSync(home, { recursive: true });
     }
@@ -77,6 +91,21 @@ test('a worker of node:cluster binds the address of a node itself, and not throu
       }`,
   );
   assert.is(output, 'listening');
+});
+
+test('importing Synod does not open stdin, which would keep the process alive under pm2', () => {
+  const output = outputOf(
+    (src) => `Object.defineProperty(process, 'stdin', { get: () => console.log('opened') });
+      await import('${src}index.js');`,
+  );
+  assert.is(output, '');
+});
+
+test('the command exits although its supervisor listens on the IPC channel inside the process', async () => {
+  const main = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url));
+  const execArgv = ['--import', `data:text/javascript,process.on('message', () => {})`];
+  const child = fork(main, ['--version'], { execArgv, silent: true, timeout: 60_000, killSignal: 'SIGKILL' });
+  assert.equal(await once(child, 'exit'), [0, null]);
 });
 
 test.run();

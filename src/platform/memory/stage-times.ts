@@ -4,10 +4,12 @@
  *
  *   Float64 layout   COUNT │ STAGE_ROWS rows of milliseconds per stage (circular) │ per stage: buckets, sum
  */
-import { hrtime } from 'node:process';
 import { assert } from '../../base/assert.ts';
 import type { StageHistogram } from '../../base/histogram.ts';
 import { STAGE_ROWS, STAGES, WORKER_STAGES_WORD, WORKER_STIRS_WORD } from './layout.ts';
+
+// An import of `node:process` would open stdin, and pm2 then no longer lets an idle process exit.
+const { hrtime } = process;
 
 /** The placeholder for the duration of a stage that was not timed. */
 export const UNKNOWN_MS = -1;
