@@ -167,6 +167,20 @@ test('the endpoint applies the command schema once, for typed clients, sessions 
   assert.is(await typeOnly.read('t', null), 400);
   // @ts-expect-error reason: a command of this machine is a number
   assert.is(await codeOf(typeOnly.propose('t', 'text')), 'ERR_SYNOD_VALUE');
+  assert.is(await codeOf(typeOnly.propose('t', 1, 'order-81' as never)), 'ERR_SYNOD_CONFIG');
+  for (const client of [typeOnly, loaded]) assert.is((await kv(client).get('{t}sum'))?.value, '400');
+});
+
+test('a client of a machine is told that the cluster runs only kv', async () => {
+  members = members.slice(0, 1);
+  await start(0, 'kv', { bootstrap: true, client: { listen: '127.0.0.1:0' } });
+  const options = { url: nodes[0].clientUrl as string, timeout: 0 };
+  type Counter = Machine<number, null, number>;
+  await using loaded = openClient({ ...options, machine: (await import(define(COUNTER))).default as Counter });
+  await using typeOnly = openClient<Counter>(options);
+  assert.is(await codeOf(loaded.propose('k', 1)), 'ERR_SYNOD_UPGRADING');
+  assert.is(await codeOf(loaded.read('k', null)), 'ERR_SYNOD_UPGRADING');
+  assert.match(await typeOnly.propose('k', 1).then(String, String), /runs no defineMachine machine/);
 });
 
 more('nodes compare their plain states', async () => {
