@@ -47,6 +47,13 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
 function stoppedSource(member: OfflineReplica, until: ReadonlyMap<number, Slot>): BackupSource {
   const { machine, home: dataDir } = member;
   const { clusterId, shards, routesByTag } = dataDir;
+  const unknown = [...until.keys()].find((shard) => shard >= shards);
+  if (unknown !== undefined) {
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `${dataDir.directory} has no shard ${unknown}: its last shard is ${shards - 1}. Name each limit as shard:slot.`,
+    );
+  }
   const reach = member.reach();
   const crc = snapshotChecksum(undefined);
   return {

@@ -48,4 +48,11 @@ test('the backup fails for an unknown machine, a running node, or a slot beyond 
   held.release();
 });
 
+test('a limit for a shard that does not exist is refused, not ignored', async ({ directory }) => {
+  const until = new Map([[2, 1 as Slot]]);
+  const error = await collect(backupStopped(directory, { machine: 'kv', until })).catch((cause) => cause);
+  assert.is(error.code, 'ERR_SYNOD_CONFIG');
+  assert.match(error.message, 'has no shard 2: its last shard is 1');
+});
+
 test.run();
