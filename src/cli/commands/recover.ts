@@ -92,8 +92,9 @@ function dryRunLines(recovery: Recovery): string[] {
 }
 
 function describeRecovery(recovery: Recovery): string[] {
-  const { directory, machine } = recovery;
-  return [...known(recovery), '', `${directory} is a new cluster now. ${startOf(directory, machine)}`];
+  const { directory, machine, node } = recovery;
+  // Any id would start the directory, but the node's certificate fits only its own.
+  return [...known(recovery), '', `${directory} is a new cluster now. ${startOf(directory, machine, node)}`];
 }
 
 function known({ directory, node, members, survivors, workedMs, shards, damages }: Recovery): string[] {

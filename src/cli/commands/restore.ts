@@ -93,7 +93,7 @@ export async function withShardProgress<Result>(
  * Returns instructions for starting a node in `directory`. `machine` is the state machine's name or path, or '' if it
  * is user-defined and its path is unknown.
  */
-export function startOf(directory: string, machine: string): string {
+export function startOf(directory: string, machine: string, id = 1): string {
   const flag = machine === 'kv' ? '' : ` --machine ${machine || '<its module>'}`;
-  return `Start it with\n  synod node --id 1 --members 1@host:port --directory ${directory}${flag}`;
+  return `Start it with\n  synod node --id ${id} --members ${id}@host:port --directory ${directory}${flag}`;
 }

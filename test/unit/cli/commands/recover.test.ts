@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { describeLoss } from '../../../../src/cli/commands/recover.ts';
+import { freePorts } from '../../../support/node-process.ts';
 import { runCli } from '../../../support/run-cli.ts';
 import { unpackFixture } from '../../../support/stored-directory.ts';
 
@@ -25,6 +26,19 @@ test('recover reports what is stored and what is lost, and creates a cluster onl
     assert.is((await run()).code, 2);
     assert.is((await run('data', '--members', 'nobody')).code, 2);
     assert.match((await run('--help')).stdout, /^synod recover <directory>/);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test('the start command that recover prints keeps the id of the survivor', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-cli-recover-'));
+  try {
+    unpackFixture('three-nodes-b7a1e9ed.br', directory);
+    const members = (await freePorts(3)).map((port, index) => `${index + 1}@127.0.0.1:${port}`).join();
+    const done = await runCli(['recover', '2', '--force-new-cluster', '--members', members], { directory });
+    assert.is(done.code, 0, done.stderr);
+    assert.match(done.stdout, 'synod node --id 2 --members 2@host:port ');
   } finally {
     rmSync(directory, { recursive: true });
   }
