@@ -36,7 +36,7 @@ const CONDITIONS: readonly Condition[] = [
     advice: DIVERGENCE_ADVICE,
   },
   {
-    holds: ({ mismatch }) => mismatch === 'state',
+    holds: ({ fault, mismatch }) => mismatch === 'state' && fault !== 'diverged',
     verbs: ['reports that the states have diverged', 'report that the states have diverged'],
     advice: DIVERGENCE_ADVICE,
   },

@@ -188,6 +188,11 @@ test('full disks and stopped shards on a majority are not called serving', () =>
   assert.match(titleOf({ mismatch: 'history' }), /^Writes may be blocked, /);
 });
 
+test('a node that has diverged is named once, even if it also reports the mismatch', () => {
+  const { title } = assessHealth(cluster({}, { fault: 'diverged', mismatch: 'state' }));
+  assert.match(title, /node 1 has diverged$/);
+});
+
 test('a single node with a full or failed disk is not told to wait for another node', () => {
   const textOf = (log: MemberOverview['log']) => assessHealth(cluster({ nodes: [member(1, { log })] })).text;
   assert.match(textOf('full'), /^Writes are blocked until disk space is freed\./);
