@@ -33,8 +33,9 @@ export function openWorkers(
   release: (ends: number[][]) => void,
 ): EngineParts & { sharedThread: TaskThread | undefined } {
   const { config, topology, directories, memory, leading } = factory;
-  // The group workers, and the threads for the transport and for snapshots.
-  checkRoomForThreads(topology.hosted.length * topology.workers + 2);
+  // The group workers, unless this thread runs the only one, and the threads for the transport and for snapshots.
+  const isOwnWorker = hostThread.onOpen !== undefined && sharesThread(config, topology);
+  checkRoomForThreads((isOwnWorker ? 0 : topology.hosted.length * topology.workers) + 2);
   const load = loadNative(config.native);
   const { binding } = load;
   config.logger?.info({}, describeNative(load));

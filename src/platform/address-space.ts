@@ -5,8 +5,12 @@ import { readSoftLimit } from './process-limits.ts';
 
 /** Under a limit, a thread reserves this much for compiled code. V8's default is up to 512 MiB. */
 export const CODE_RANGE_MB = 128;
-/** A thread's code range, its arena of `malloc`, its stack and its first heap. */
-const THREAD_BYTES = 2 * CODE_RANGE_MB * 2 ** 20;
+/** From V8 14 (Node.js 26) on, each thread reserves this much for tables of its own. */
+const TABLES_MB = Number.parseInt(process.versions.v8, 10) >= 14 ? 256 : 0;
+/** A thread's code range and tables, its arena of `malloc`, its stack and its first heap. */
+const THREAD_BYTES = (2 * CODE_RANGE_MB + TABLES_MB) * 2 ** 20;
+/** The state leaves this much for threads that start later, and for the heaps to grow. */
+const LATER_BYTES = 512 * 2 ** 20;
 /** Neither lanes nor the state may take this last part. V8 aborts the process if a heap or a new thread finds no room. */
 const SPARE_BYTES = 192 * 2 ** 20;
 /** The address space that one byte of state needs, with its copies for snapshots. */
@@ -32,9 +36,14 @@ export function checkRoomForThreads(count: number, limit = addressSpaceLimit()):
   if (freeAddressSpace(limit) < count * THREAD_BYTES) throw cannotReserve(limit);
 }
 
+/** True if buffers of this size leave the heaps room to grow. */
+export function hasRoomForBuffers(bytes: number, limit: number): boolean {
+  return freeAddressSpace(limit) >= bytes + SPARE_BYTES;
+}
+
 /** Throws unless buffers of this size fit. */
 export function checkRoomForBuffers(bytes: number, limit: number): void {
-  if (freeAddressSpace(limit) < bytes + SPARE_BYTES) throw cannotReserve(limit);
+  if (!hasRoomForBuffers(bytes, limit)) throw cannotReserve(limit);
 }
 
 /**
@@ -49,7 +58,7 @@ export function roomForState(
   return (grownBytes) => {
     const free = measureFree(limit);
     const usable = Math.min(freeAtFirst, free + STATE_FACTOR * grownBytes);
-    return Math.max(usable / 4, (usable - 2 * THREAD_BYTES) / STATE_FACTOR) - Math.max(0, SPARE_BYTES - free);
+    return Math.max(usable / 4, (usable - LATER_BYTES) / STATE_FACTOR) - Math.max(0, SPARE_BYTES - free);
   };
 }
 

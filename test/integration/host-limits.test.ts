@@ -84,7 +84,7 @@ onLinux(
   },
 );
 
-onLinux('a snapshot is written after lanes have taken all the address space that they may', () => {
+onLinux('snapshots and closing need no more address space than lanes leave', () => {
   const lines = run(
     `ulimit -v ${4 * 2 ** 20}; exec timeout 120 "$0" "$1"`,
     `import { readdirSync } from 'node:fs';
@@ -96,9 +96,46 @@ onLinux('a snapshot is written after lanes have taken all the address space that
      globalThis.ballast = new ArrayBuffer(Math.max(0, freeAddressSpace() - 192 * 2 ** 20));
      cluster.snapshot(0);
      while (!readdirSync('data', { recursive: true }).some((name) => name.endsWith('.snap'))) await setTimeout(10);
-     await cluster.close();`,
+     const [Real, sizes] = [ArrayBuffer, []];
+     globalThis.ArrayBuffer = new Proxy(Real, { construct: (_, [size]) => (sizes.push(size), new Real(size)) });
+     await cluster.close();
+     console.log(sizes.some((size) => size >= 2 ** 26));`,
   );
-  assert.equal(lines, ['ERR_SYNOD_CONFIG']);
+  assert.equal(lines, ['ERR_SYNOD_CONFIG', 'false']);
+});
+
+onLinux('a dead thread is replaced only once there is address space for it', () => {
+  writeFileSync(join(root, 'task.mjs'), 'export default (dies) => (dies ? process.exit(1) : "ok");');
+  const lines = run(
+    `ulimit -v ${4 * 2 ** 20}; exec timeout 120 "$0" --expose-gc "$1"`,
+    `import { setTimeout } from 'node:timers/promises';
+     import { freeAddressSpace } from ${urlOf('platform/address-space')};
+     import { makeThreadPool } from ${urlOf('platform/thread-pool')};
+     const pool = makeThreadPool({ filename: ${JSON.stringify(join(root, 'task.mjs'))}, minThreads: 1, maxThreads: 1 });
+     await pool.run(true).catch(() => console.log(pool.threads.length));
+     globalThis.ballast = new ArrayBuffer(freeAddressSpace() - 100 * 2 ** 20);
+     console.log(await pool.run(false).catch((error) => error.code));
+     globalThis.ballast = undefined;
+     for (; freeAddressSpace() < 2 ** 30; await setTimeout(10)) gc();
+     console.log(await pool.run(false));
+     await pool.close();`,
+  );
+  assert.equal(lines, ['0', 'ERR_SYNOD_CONFIG', 'ok']);
+});
+
+onLinux('the address space that is required for a thread is enough for it', () => {
+  const lines = run(
+    `ulimit -v ${4 * 2 ** 20}; exec timeout 120 "$0" "$1"`,
+    `import { once } from 'node:events';
+     import { Worker } from 'node:worker_threads';
+     import { CODE_RANGE_MB, checkRoomForThreads } from ${urlOf('platform/address-space')};
+     const fits = () => { try { checkRoomForThreads(1); return true; } catch { return false; } };
+     globalThis.ballast = [];
+     while (fits()) ballast.push(new ArrayBuffer(2 ** 25 + 2 ** 20));
+     await once(new Worker('', { eval: true, resourceLimits: { codeRangeSizeMb: CODE_RANGE_MB } }), 'exit');
+     console.log('ok');`,
+  );
+  assert.equal(lines, ['ok']);
 });
 
 onLinux('a plain state is refused before it fills the heap, and a command that frees it gets through', () => {

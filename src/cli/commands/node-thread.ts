@@ -10,6 +10,7 @@ import type { NodeTaskData, NodeTaskMessage, OpenedNode } from '../../engine/wor
 import { SupervisedTask, WORKER_SILENT_BEATS } from '../../engine/workers/supervised-task.ts';
 import type { NodeResources } from '../../engine/workers/thread-sharing.ts';
 import { linuxPart, loadNative } from '../../platform/addon/binding.ts';
+import { checkRoomForThreads } from '../../platform/address-space.ts';
 import { AtomicsWaker } from '../../platform/memory/doorbell.ts';
 import { WORKER_WORDS } from '../../platform/memory/layout.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
@@ -24,6 +25,7 @@ export class NodeThread {
   #onClosed: ((failure?: string) => void) | undefined;
 
   constructor(config: NodeConfig, logger: Logger) {
+    checkRoomForThreads(1);
     this.#config = config;
     this.#logger = logger;
     const block = new SharedArrayBuffer(WORKER_WORDS * 4);

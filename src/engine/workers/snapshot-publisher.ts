@@ -2,6 +2,7 @@
  * Syncs, verifies and renames snapshot files, one at a time. This is slow, so it runs on a separate thread, where it
  * delays no command.
  */
+import { explainAllocation } from '../../platform/address-space.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
 import { endThreads } from '../../platform/thread-end.ts';
 import { makeThreadPool, type ThreadPool } from '../../platform/thread-pool.ts';
@@ -50,6 +51,7 @@ export class SnapshotPublisher {
       return '';
     } catch (error) {
       if (this.#failure !== earlier) return `${THREAD_FAILED}: ${String(this.#failure?.error)}`;
+      if (isOutOfMemory(error)) return `${THREAD_FAILED}: ${String(error)}`;
       return error instanceof Error ? error.message : String(error);
     }
   }
@@ -63,4 +65,10 @@ export class SnapshotPublisher {
     await endThreads(() => this.#pool.close());
     await this.#failure?.ended;
   }
+}
+
+/** Such a failure must not be taken for damage to the snapshot. */
+function isOutOfMemory(error: unknown): boolean {
+  const { code } = (explainAllocation(error) ?? {}) as NodeJS.ErrnoException;
+  return code === 'ERR_SYNOD_CONFIG' || code === 'ERR_WORKER_OUT_OF_MEMORY';
 }

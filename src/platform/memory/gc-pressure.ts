@@ -7,6 +7,7 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { assert } from '../../base/assert.ts';
+import { addressSpaceLimit, hasRoomForBuffers } from '../address-space.ts';
 
 /** A full garbage collection is forced once this many bytes have been reported to `countShared`. */
 const COLLECT_BYTES = 1 << 26;
@@ -17,6 +18,8 @@ const COLLECT_BYTES = 1 << 26;
 const SMALL_HEAP_BYTES = 1 << 26;
 /** After a forced collection, the next one waits this many times as long as it took. */
 export const PAUSE_FACTOR = 9;
+
+const ADDRESS_SPACE = addressSpaceLimit();
 
 let counted = 0;
 let isPaused = false;
@@ -35,6 +38,8 @@ export function countShared(bytes: number): void {
 }
 
 function addPressure(bytes: number): void {
+  // The buffer holds address space until it is collected, and a thread whose heap finds none meanwhile dies.
+  if (!hasRoomForBuffers(bytes, ADDRESS_SPACE)) return;
   try {
     new ArrayBuffer(bytes);
   } catch {
