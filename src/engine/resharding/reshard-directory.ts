@@ -13,7 +13,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { Config } from '../../config/index.ts';
 import { storedShards } from '../../config/validate.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
-import { collectGarbage } from '../../platform/memory/gc-pressure.ts';
+import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import { readStoredCluster, type StoredCluster } from '../../storage/datadir/cluster-directory.ts';
 import { type HeldDirectory, lockDirectory } from '../../storage/datadir/lock.ts';
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
@@ -55,7 +55,7 @@ export async function reshardDirectory(
     if (from === undefined || (from === config.shards && !needsLogs)) return;
     await reshard({ ...config, directory }, from, start, held, show);
     // This thread's copy of the state must be gone before the workers load theirs.
-    collectGarbage();
+    freeDeadBuffers();
   } finally {
     held.release();
   }

@@ -13,7 +13,7 @@ import type { Slot } from '../../base/types.ts';
 import type { Member, NodeConfig } from '../../config/index.ts';
 import { storedShards } from '../../config/validate.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
-import { collectGarbage } from '../../platform/memory/gc-pressure.ts';
+import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import { readReplica } from '../../storage/datadir/convert-replica.ts';
 import { mintId, mismatch, prepareDirectory } from '../../storage/datadir/files.ts';
 import { type HeldDirectory, lockDirectory } from '../../storage/datadir/lock.ts';
@@ -96,7 +96,7 @@ export async function reshardNode(config: NodeConfig, ports: ReshardPorts): Prom
     for (let isDone = from === undefined; !isDone; ) {
       isDone = await change(from as number).attempt();
       // This thread's copy of the state must be gone before the workers load theirs.
-      collectGarbage();
+      freeDeadBuffers();
     }
     return true;
   } finally {

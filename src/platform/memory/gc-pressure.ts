@@ -70,6 +70,12 @@ export function collectGarbage(): void {
   collect?.();
 }
 
+/** Returns once dead ArrayBuffers are freed. V8 does that in the background, and the next collection waits for it. */
+export function freeDeadBuffers(): void {
+  collectGarbage();
+  collectGarbage();
+}
+
 /**
  * Obtains V8's `gc` function by setting `--expose-gc` briefly and creating a new context. All threads share the flag,
  * so another thread may clear it too early. This function then returns undefined, and the next `collectGarbage` tries

@@ -2,7 +2,7 @@
 import { GCProfiler } from 'node:v8';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { countShared } from '../../../../src/platform/memory/gc-pressure.ts';
+import { countShared, freeDeadBuffers } from '../../../../src/platform/memory/gc-pressure.ts';
 import { until } from '../../../support/until.ts';
 
 const BYTES = 1 << 20;
@@ -59,6 +59,15 @@ test('a size that cannot be allocated is no error', async () => {
     }
     return isTried;
   });
+});
+
+test('dead buffers are freed before freeDeadBuffers returns', () => {
+  const held = Array.from({ length: 4 }, () => new Uint8Array(40 * BYTES).fill(1));
+  freeDeadBuffers();
+  const before = process.memoryUsage().arrayBuffers;
+  held.length = 0;
+  freeDeadBuffers();
+  assert.ok(before - process.memoryUsage().arrayBuffers > 150 * BYTES);
 });
 
 test.run();
