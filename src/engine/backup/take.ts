@@ -1,7 +1,7 @@
 /**
  * Takes a backup that contains every command acknowledged before the call. Each shard is captured at its own slot.
  *
- *   all shards: read barrier ─▶ request a snapshot        then, shard by shard: wait for it ─▶ its line and bytes
+ *   all shards: read barrier        then, shard by shard: request a snapshot ahead ─▶ wait for it ─▶ its line and bytes
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
@@ -12,6 +12,11 @@ import { BACKUP_FORMAT, type BackupHead, lineOf } from './format.ts';
 
 /** The number of shards for which a backup waits at the same time until they have applied all acknowledged writes. */
 const SETTLED_AT_ONCE = 16;
+/**
+ * The number of snapshots that are requested ahead. A worker polls every shard that waits for its turn, so requesting
+ * all at once would take time in proportion to the square of their number.
+ */
+const REQUESTED_AHEAD = 64;
 const POLL_MS = 10;
 /** A snapshot request is repeated at this interval, because the request is lost if the worker restarts. */
 const ASK_MS = 5000;
@@ -64,7 +69,7 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
     slots.push(...(await Promise.all(some.map((shard) => source.settle(shard, timeout)))));
     refuseAborted(signal);
   }
-  for (let shard = 0; shard < shards; shard++) source.requestSnapshot(shard);
+  for (let shard = 0; shard < Math.min(shards, REQUESTED_AHEAD); shard++) source.requestSnapshot(shard);
   const id = mintId();
   const madeAt = new Date().toISOString();
   const routesByTag = await source.routesByTag;
@@ -79,6 +84,7 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
   for (const [shard, slot] of slots.entries()) {
     const image = await nextImage(source, shard, slot, signal);
     try {
+      if (shard + REQUESTED_AHEAD < shards) source.requestSnapshot(shard + REQUESTED_AHEAD);
       yield pass(lineOf({ shard, slot: image.slot, bytes: image.bytes }), shard);
       for await (const part of image.parts()) {
         refuseAborted(signal);

@@ -1,0 +1,29 @@
+/** A backup of many shards keeps few snapshot requests pending. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { Slot } from '../../../../src/base/types.ts';
+import { type BackupSource, takeBackup } from '../../../../src/engine/backup/take.ts';
+
+const test = suite('engine/backup/take: requests ahead');
+
+test('each snapshot is requested once before it is read, and few are pending at a time', async () => {
+  const pending = new Set<number>();
+  let [requests, most] = [0, 0];
+  const source: BackupSource = {
+    ...{ clusterId: 1, shards: 500, machine: 'kv', routesByTag: true },
+    settle: async () => 1 as Slot,
+    requestSnapshot(shard) {
+      requests += 1;
+      most = Math.max(most, pending.add(shard).size);
+    },
+    async image(shard, slot) {
+      assert.ok(pending.delete(shard));
+      return { slot, bytes: 0, async *parts() {}, close: async () => {} };
+    },
+    failure: () => undefined,
+  };
+  for await (const _part of takeBackup(source));
+  assert.equal([requests, most], [500, 64]);
+});
+
+test.run();
