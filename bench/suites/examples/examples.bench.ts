@@ -7,9 +7,9 @@
  *   ledger-propose-many   step 2: the same with `proposeMany`, and one worker
  *   ledger-lanes          step 3: the raw ledger, through the example's own loop on one lane per shard
  */
-import { join } from 'node:path';
 import { Histogram } from '../../../src/base/histogram.ts';
 import { type ClusterOptions, type Lane, type Machine, openCluster, type SynodError } from '../../../src/index.ts';
+import { compare } from '../../harness/compare.ts';
 import type { BenchCase, Context } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
 import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
@@ -69,25 +69,21 @@ async function measure({ page, file, options, load }: Example, { settings, scrat
   });
   const round = await load(cluster, modules);
   const rounds = settings.smoke ? 1 : ROUNDS;
-  const seconds = settings.seconds / rounds;
   if (!settings.smoke) await warmUp(round, settings.seconds);
-  const [rates, cpuUs, raftRates]: number[][] = [[], [], []];
-  for (let i = 0; i < rounds; i++) {
+  const cpuUs: number[] = [];
+  const own: Round = async (ms) => {
     const [cpuBefore, start] = [process.cpuUsage(), performance.now()];
-    const rate = await round(1000 * seconds);
+    const rate = await round(ms);
     const { user, system } = process.cpuUsage(cpuBefore);
-    rates.push(rate);
     cpuUs.push((user + system) / ((rate * (performance.now() - start)) / 1000));
-    if ('missing' in raft) continue;
-    const peerLoad = { payloadBytes: 2 * TRANSFER_BYTES, inFlight: IN_FLIGHT, seconds };
-    raftRates.push((await runRaft(raft.program, join(modules, `raft-${i}`), peerLoad)).opsPerSecond);
-  }
-  const opsPerSecond = median(rates);
-  const beside =
-    'missing' in raft
-      ? { cRaftMissing: raft.missing }
-      : { cRaftPerSecond: median(raftRates), timesCRaft: opsPerSecond / median(raftRates) };
-  return { ...options, opsPerSecond, cpuUsPerCommand: median(cpuUs), ...beside };
+    return rate;
+  };
+  const ms = (1000 * settings.seconds) / rounds;
+  const peerLoad = { payloadBytes: 2 * TRANSFER_BYTES, inFlight: IN_FLIGHT, seconds: ms / 1000 };
+  const cRaft =
+    'missing' in raft ? raft.missing : async () => (await runRaft(raft.program, scratch(), peerLoad)).opsPerSecond;
+  const figures = await compare(own, { cRaft }, { rounds, ms, unit: 'PerSecond' });
+  return { ...options, ...figures, cpuUsPerCommand: median(cpuUs) };
 }
 
 /** Keeps `IN_FLIGHT` commands in flight, through calls that each send `commandsPerCall`. */
