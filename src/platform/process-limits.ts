@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 
 type Resource = 'address space' | 'locked memory' | 'open files';
 
-/** Returns the soft limit in bytes or files, or Infinity if there is none or the system does not report it. */
+/** Returns what `ulimit -S` shows, in bytes or files. The result is Infinity if the resource is unlimited or unreported. */
 export function readSoftLimit(resource: Resource): number {
   try {
     return parseSoftLimit(readFileSync('/proc/self/limits', 'latin1'), resource);

@@ -4,7 +4,7 @@ import { parseSoftLimit } from '../../../src/platform/process-limits.ts';
 
 const test = suite('platform/process-limits');
 
-test('reads the soft limit of the given resource, or Infinity if there is none', () => {
+test('parses the current limit of a resource, and gives Infinity for an unlimited or missing one', () => {
   const limits = 'Max open files  1024  4096  files\nMax locked memory  unlimited  8  bytes\n';
   const resources = ['open files', 'locked memory', 'address space'] as const;
   assert.equal(
