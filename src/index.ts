@@ -61,19 +61,19 @@ export {
   SETTINGS,
 } from './config/index.ts';
 export type { TlsFiles } from './config/types.ts';
+export { Lane } from './coordinator/calls/lane.ts';
+export type { OnCompleted } from './coordinator/calls/lane-client.ts';
+export { Session } from './coordinator/calls/session.ts';
+export type { CallTrace } from './coordinator/calls/tracing.ts';
+export type { ChangeOptions, MembersWanted } from './coordinator/membership/changes.ts';
+export type { Inspection } from './coordinator/workers/inspections.ts';
 export { type Restored, type RestoreOptions, restore } from './engine/backup/restore.ts';
 export type { BackupOptions, BackupProgress } from './engine/backup/take.ts';
-export { Lane } from './engine/calls/lane.ts';
-export type { OnCompleted } from './engine/calls/lane-client.ts';
-export { Session } from './engine/calls/session.ts';
-export { openPort, type ThreadHandle } from './engine/calls/thread-handle.ts';
-export type { CallTrace } from './engine/calls/tracing.ts';
-export type { Opened } from './engine/calls/typed-handle.ts';
 export { Cluster } from './engine/cluster.ts';
 export { Engine } from './engine/engine.ts';
-export type { ChangeOptions, MembersWanted } from './engine/membership/changes.ts';
 export { Node } from './engine/node.ts';
-export type { Inspection } from './engine/workers/inspections.ts';
+export { openPort, type ThreadHandle } from './engine/thread-handle.ts';
+export type { Opened } from './engine/typed-handle.ts';
 export {
   type ApplyContext,
   defineMachine,

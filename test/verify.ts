@@ -41,14 +41,14 @@ const CHECKS: Readonly<Record<string, Check>> = {
   copies: { summary: 'explores the model of copied directories', command: ['model/copies/main.js'] },
   powercuts: { summary: 'cuts the power under several logs', command: ['faults/power-cuts/main.js'], contracts: true },
   fuzz: { summary: 'feeds seeded random frames to the peer protocol', command: ['faults/fuzz/main.js'] },
-  kill9: { summary: 'kills a loaded process again and again', command: ['integration/kill9-main.js'] },
+  kill9: { summary: 'kills a loaded process again and again', command: ['integration/durability/kill9-main.js'] },
   upgrade: {
     summary: 'upgrades an earlier build node by node under load',
-    command: ['integration/rolling-upgrade-main.js'],
+    command: ['integration/compatibility/rolling-upgrade-main.js'],
   },
   events: {
     summary: 'resumes an EventSource over 16,384 shards; needs nginx and 8 GiB',
-    command: ['integration/remote-events.test.js'],
+    command: ['integration/client/remote-events.test.js'],
     env: { SYNOD_TEST_SHARDS: '16384', MALLOC_MMAP_MAX_: '1000000' },
   },
   installed: { summary: 'installs the package as users do', command: ['platforms/installed/main.js'] },

@@ -1,16 +1,16 @@
 /**
  * The entry point of the thread on which `synod node` runs a whole node: client endpoint, group worker and transport
- * (engine/workers/thread-sharing). This is one long piscina task. If the thread dies or stalls, the command starts a
+ * (coordinator/workers/thread-sharing). This is one long piscina task. If the thread dies or stalls, the command starts a
  * replacement.
  */
 import { SynodError } from '../src/base/errors.ts';
 import { IDLE_MS } from '../src/base/limits.ts';
-import { describeOpened, type NodeTaskData, type NodeTaskMessage } from '../src/engine/workers/node-task.ts';
-import { hostThread } from '../src/engine/workers/thread-sharing.ts';
+import { hostThread } from '../src/coordinator/workers/thread-sharing.ts';
+import { describeOpened, type NodeTaskData, type NodeTaskMessage } from '../src/engine/node-task.ts';
 import { openNode } from '../src/open/open-node.ts';
 import { loadNative } from '../src/platform/addon/binding.ts';
-import { WORKER_HEARTBEAT_WORD } from '../src/platform/memory/layout.ts';
-import { beginTask, noteLoaded } from '../src/platform/memory/task-startup.ts';
+import { WORKER_HEARTBEAT_WORD } from '../src/rings/layout.ts';
+import { beginTask, noteLoaded } from '../src/rings/task-startup.ts';
 
 export async function run({ block, ownerEpoch, control, config }: NodeTaskData): Promise<void> {
   const words = new Int32Array(block);

@@ -10,13 +10,8 @@ import { BATCH_COMMANDS_MAX } from '../../src/base/limits.ts';
 import type { EncodedCommands } from '../../src/cli/load/command-table.ts';
 import { emptyCommand, emptyReply, GatheredCommands, ReplyRun } from '../../src/machine/command-batch.ts';
 import { KV_OK } from '../../src/machine/kv/protocol/single-key.ts';
-import {
-  COMMAND_HEADER_BYTES,
-  RECORD_ALIGNMENT,
-  REPLY_HEADER_BYTES,
-  TYPE_COMMAND,
-} from '../../src/platform/memory/layout.ts';
-import { createRing, RingConsumer, RingProducer } from '../../src/platform/memory/ring.ts';
+import { COMMAND_HEADER_BYTES, RECORD_ALIGNMENT, REPLY_HEADER_BYTES, TYPE_COMMAND } from '../../src/rings/layout.ts';
+import { createRing, RingConsumer, RingProducer } from '../../src/rings/ring.ts';
 
 const RING_BYTES_MIN = 1 << 16;
 /** The number of commands, one full batch, that are written to the ring buffers before they are read and applied. */

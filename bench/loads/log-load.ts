@@ -10,7 +10,7 @@ import { crc32c } from '../../src/base/crc32c.ts';
 import { Histogram } from '../../src/base/histogram.ts';
 import { PARK_US_MAX } from '../../src/base/limits.ts';
 import { M_BALLOT, M_EPOCH, M_KIND, M_SEQUENCE, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH } from '../../src/paxos/message.ts';
-import type { Sleeper } from '../../src/platform/memory/doorbell.ts';
+import type { Sleeper } from '../../src/rings/doorbell.ts';
 import { KIND_VOTE } from '../../src/storage/wal/format.ts';
 import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../src/storage/wal/wal.ts';
 import type { LogTarget } from './log-target.ts';

@@ -8,10 +8,10 @@ import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { loadNative } from '../../src/platform/addon/binding.ts';
 import { NativeWaker } from '../../src/platform/addon/memory.ts';
 import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
-import { AtomicsWaker, Sleeper } from '../../src/platform/memory/doorbell.ts';
-import { WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../src/platform/memory/layout.ts';
 import { makeVolatileControl } from '../../src/platform/memory/volatile-memory.ts';
 import { openWorkerLog } from '../../src/replica/worker/open-wal.ts';
+import { AtomicsWaker, Sleeper } from '../../src/rings/doorbell.ts';
+import { WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../src/rings/layout.ts';
 import { openDevice } from '../../src/storage/wal/open-device.ts';
 import type { Wal } from '../../src/storage/wal/wal.ts';
 

@@ -1,5 +1,5 @@
 // Wakes threads that sleep in Node's event loop instead of in `parkOn`. Such a thread registers a JavaScript function
-// for its doorbell, and marks the doorbell (DOORBELL_LOOP_OFFSET in platform/memory/layout) so that ringers look it up.
+// for its doorbell, and marks the doorbell (DOORBELL_LOOP_OFFSET in rings/layout) so that ringers look it up.
 #pragma once
 #include <atomic>
 #include <map>

@@ -14,7 +14,7 @@
 namespace synod {
 
 // The current byte offsets and the limits for reading queries and writing their replies. The field order matches
-// QUERY_* in src/platform/memory/layout.
+// QUERY_* in src/rings/layout.
 struct QueryPlaces {
   int32_t query;
   int32_t queriesEnd;

@@ -6,7 +6,7 @@ import { PAYLOAD_BYTES_MAX, PAYLOAD_BYTES_SMALL } from '../base/limits.ts';
 import type { CommonConfig } from './types.ts';
 
 /**
- * The size of the header before each command in a request buffer. It duplicates the constant in platform/memory/layout,
+ * The size of the header before each command in a request buffer. It duplicates the constant in rings/layout,
  * which `config` may not import.
  */
 const COMMAND_HEADER_BYTES = 16;

@@ -4,11 +4,11 @@ import { renderMetrics, samplesOf } from '../api/prometheus.ts';
 import type { ClusterStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
 import type { Config } from '../config/index.ts';
-import { closed } from './calls/errors.ts';
-import { checkBytes } from './calls/validate.ts';
+import { closed } from '../coordinator/calls/errors.ts';
+import { checkBytes } from '../coordinator/calls/validate.ts';
+import { describeCluster } from '../coordinator/status.ts';
+import type { Inspection } from '../coordinator/workers/inspections.ts';
 import { Engine, type EngineParts } from './engine.ts';
-import { describeCluster } from './status.ts';
-import type { Inspection } from './workers/inspections.ts';
 
 export class Cluster extends Engine {
   readonly #config: Config;

@@ -7,22 +7,22 @@ import { setFlagsFromString } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
 import type { GroupId } from '../base/types.ts';
 import type { CommonConfig } from '../config/index.ts';
+import { SnapshotPublisher } from '../coordinator/workers/snapshot-publisher.ts';
+import { Supervisor, type WorkerSlot } from '../coordinator/workers/supervisor.ts';
+import { CallingThread, PoolThread, type TaskThread } from '../coordinator/workers/task-thread.ts';
+import { hostThread, sharesThread } from '../coordinator/workers/thread-sharing.ts';
+import { logsOfWorker, routingOf } from '../coordinator/workers/topology.ts';
+import type { WorkerDataFactory } from '../coordinator/workers/worker-data.ts';
 import { describeNative, linuxPart, loadNative, type NativeBinding } from '../platform/addon/binding.ts';
 import { NativeWaker } from '../platform/addon/memory.ts';
 import { addressSpaceLimit, checkRoomForThreads, explainAllocation } from '../platform/address-space.ts';
-import { AtomicsWaker, type Waker } from '../platform/memory/doorbell.ts';
-import { LocalWaker } from '../platform/memory/local-waker.ts';
 import { moduleUrl } from '../platform/module-url.ts';
+import { AtomicsWaker, type Waker } from '../rings/doorbell.ts';
+import { LocalWaker } from '../rings/local-waker.ts';
 import { awaitRelease } from '../storage/datadir/lock.ts';
 import { snapshotChecksum } from '../storage/snapshot/format.ts';
 import { fileSnapshotReader, memorySnapshotReader, type SnapshotReader } from '../storage/snapshot/reader.ts';
 import type { Engine, EngineParts } from './engine.ts';
-import { SnapshotPublisher } from './workers/snapshot-publisher.ts';
-import { Supervisor, type WorkerSlot } from './workers/supervisor.ts';
-import { CallingThread, PoolThread, type TaskThread } from './workers/task-thread.ts';
-import { hostThread, sharesThread } from './workers/thread-sharing.ts';
-import { logsOfWorker, routingOf } from './workers/topology.ts';
-import type { WorkerDataFactory } from './workers/worker-data.ts';
 
 /**
  * Builds the `EngineParts` from which a cluster or node creates its workers. When the engine closes, it calls `release`

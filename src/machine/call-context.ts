@@ -15,7 +15,7 @@ import { encodeUtf8 } from '../base/utf8.ts';
 import { emptyCommand } from './command-batch.ts';
 import { CommandRandom, deterministicSources, WideRandom } from './determinism.ts';
 import type { AnyDefinition, ApplyContext, QueryContext } from './machine-definition.ts';
-import { isJsonCodec } from './state-image.ts';
+import { isJsonCodec } from './plain-state/state-image.ts';
 import {
   type StoredTimer,
   TIMER_NAME_BYTES_MAX,

@@ -23,7 +23,7 @@ import {
   REPLY_STATUS_WORD,
   REPLY_TOO_LARGE,
   TYPE_COMMAND,
-} from '../platform/memory/layout.ts';
+} from '../rings/layout.ts';
 
 export class GatheredCommands implements CommandBatch {
   bytes: Uint8Array = new Uint8Array(0);

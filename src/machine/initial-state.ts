@@ -7,8 +7,8 @@ import { json } from '../api/codecs.ts';
 import type { CallContext } from './call-context.ts';
 import type { AnyDefinition } from './machine-definition.ts';
 import { SEE_SAFE_CODE } from './mistakes.ts';
-import { decodeState, encodeState } from './state-image.ts';
-import { finishSteps } from './state-walk.ts';
+import { decodeState, encodeState } from './plain-state/state-image.ts';
+import { finishSteps } from './plain-state/state-walk.ts';
 
 /** Whether a definition's results of `init` share an object, by version. It spares further shards the second call. */
 const sharing = new WeakMap<AnyDefinition, Map<number, boolean>>();

@@ -16,7 +16,7 @@ import {
   REPLY_OK,
   REPLY_SIZE_WORD,
   REPLY_STATUS_WORD,
-} from '../platform/memory/layout.ts';
+} from '../rings/layout.ts';
 import { GatheredCommands, ReplyRun } from './command-batch.ts';
 
 /** The maximum size of one snapshot chunk. It must equal SYNOD_CHUNK_BYTES_MAX in the C header. */
@@ -101,7 +101,7 @@ export class NativeMachine implements StateMachine {
 
   /**
    * Allows application threads to read this machine's state directly, without a round trip to the worker. They see the
-   * state as of the last call of `publish`. See engine/calls/local-reads.
+   * state as of the last call of `publish`. See coordinator/calls/local-reads.
    */
   share(windowId: Int32Array): void {
     this.#addon.machineShare(this.#state, windowId);

@@ -5,13 +5,13 @@
 import type { ShardStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
 import { type ClusterOptions, type Config, disposableWarning, pinDirectory, validateOptions } from '../config/index.ts';
-import { type Opened, typedHandle } from '../engine/calls/typed-handle.ts';
+import { type MachineDeployment, prepareMachine } from '../coordinator/rollout/machine-deployment.ts';
+import { hostingOf, workersAsked } from '../coordinator/workers/topology.ts';
+import { WorkerDataFactory } from '../coordinator/workers/worker-data.ts';
 import { Cluster } from '../engine/cluster.ts';
-import { type MachineDeployment, prepareMachine } from '../engine/machine-deployment.ts';
 import { awaitDirectory, compileEarly, openHandle, openWorkers } from '../engine/open.ts';
 import { reshardDirectory } from '../engine/resharding/reshard-directory.ts';
-import { hostingOf, workersAsked } from '../engine/workers/topology.ts';
-import { WorkerDataFactory } from '../engine/workers/worker-data.ts';
+import { type Opened, typedHandle } from '../engine/typed-handle.ts';
 import { refuseOpenInWorker } from '../machine/import-cycle.ts';
 import { definitionOf } from '../machine/load.ts';
 import { type OpenedDirectory, openDirectory } from '../storage/datadir/cluster-directory.ts';

@@ -16,22 +16,22 @@ import {
   validateNodeOptions,
   withClusterLimit,
 } from '../config/index.ts';
-import { type Opened, typedHandle } from '../engine/calls/typed-handle.ts';
-import { StampExchange } from '../engine/identity/stamp-exchange.ts';
-import { type MachineDeployment, prepareMachine } from '../engine/machine-deployment.ts';
-import { initialEpochStatus } from '../engine/membership/announcements.ts';
-import { aboutCluster, MembershipChanges, othersOf } from '../engine/membership/changes.ts';
-import type { ReshardReport } from '../engine/membership/description.ts';
-import { FeatureNegotiation } from '../engine/membership/feature-negotiation.ts';
-import { joinCluster, storedExclusions } from '../engine/membership/join.ts';
-import { MemberTable } from '../engine/membership/member-table.ts';
+import { StampExchange } from '../coordinator/identity/stamp-exchange.ts';
+import { initialEpochStatus } from '../coordinator/membership/announcements.ts';
+import { aboutCluster, MembershipChanges, othersOf } from '../coordinator/membership/changes.ts';
+import type { ReshardReport } from '../coordinator/membership/description.ts';
+import { FeatureNegotiation } from '../coordinator/membership/feature-negotiation.ts';
+import { joinCluster, storedExclusions } from '../coordinator/membership/join.ts';
+import { MemberTable } from '../coordinator/membership/member-table.ts';
+import { type MachineDeployment, prepareMachine } from '../coordinator/rollout/machine-deployment.ts';
+import { TransportSupervisor } from '../coordinator/workers/supervisor.ts';
+import { hostingOf, workersAsked } from '../coordinator/workers/topology.ts';
+import { WorkerDataFactory } from '../coordinator/workers/worker-data.ts';
 import { Node, type NodeParts } from '../engine/node.ts';
 import { awaitDirectory, compileEarly, openHandle, openWorkers } from '../engine/open.ts';
 import { reshardNode, type StartSource } from '../engine/resharding/reshard-node.ts';
 import { SourceNode } from '../engine/resharding/source-node.ts';
-import { TransportSupervisor } from '../engine/workers/supervisor.ts';
-import { hostingOf, workersAsked } from '../engine/workers/topology.ts';
-import { WorkerDataFactory } from '../engine/workers/worker-data.ts';
+import { type Opened, typedHandle } from '../engine/typed-handle.ts';
 import { refuseOpenInWorker } from '../machine/import-cycle.ts';
 import { definitionOf } from '../machine/load.ts';
 import { firstMembers } from '../paxos/member-set.ts';

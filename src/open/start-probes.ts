@@ -5,8 +5,8 @@
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Address } from '../config/index.ts';
+import { PoolThread } from '../coordinator/workers/task-thread.ts';
 import type { Engine } from '../engine/engine.ts';
-import { PoolThread } from '../engine/workers/task-thread.ts';
 import { addressSpaceLimit } from '../platform/address-space.ts';
 import { moduleUrl } from '../platform/module-url.ts';
 

@@ -20,7 +20,7 @@ import { nextVotingState, type VotingEvent, type VotingState } from './voting-st
  */
 export type SameValue = (slot: Slot) => boolean;
 
-/** The roles. Their numbers equal ROLE_* in platform/memory/layout. */
+/** The roles. Their numbers equal ROLE_* in rings/layout. */
 export const FOLLOWER = 1;
 export const CANDIDATE = 2;
 export const LEADER = 3;

@@ -2,8 +2,8 @@
 
 import { type ByteHost, KvCalls, keysOfShards } from '../client/store/kv-calls.ts';
 import type { ClusterOptions } from '../config/index.ts';
-import type { Opened } from '../engine/calls/typed-handle.ts';
 import type { Cluster } from '../engine/cluster.ts';
+import type { Opened } from '../engine/typed-handle.ts';
 import { encodeAtomic, item } from '../machine/kv/protocol/encode.ts';
 import { DUE_RANGE } from '../machine/kv/protocol/reserved-keys.ts';
 import { KV_OK } from '../machine/kv/protocol/single-key.ts';

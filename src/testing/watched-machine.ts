@@ -10,8 +10,8 @@ import { TYPED_REFUSED, TYPED_REJECTED } from '../api/typed-protocol.ts';
 import type { Machine, TypedMachine } from '../machine/define-machine.ts';
 import { KvSidecar } from '../machine/kv/sidecar.ts';
 import type { MachineFactory } from '../machine/load.ts';
-import { decodeState, encodeState, stateProblem } from '../machine/state-image.ts';
-import { finishSteps } from '../machine/state-walk.ts';
+import { decodeState, encodeState, stateProblem } from '../machine/plain-state/state-image.ts';
+import { finishSteps } from '../machine/plain-state/state-walk.ts';
 import { isDeepEqual } from '../platform/realm.ts';
 import { checkExport } from './check-export.ts';
 

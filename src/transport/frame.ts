@@ -29,7 +29,7 @@ import {
   M_VALUE_CRC,
   M_VALUE_LENGTH,
 } from '../paxos/message.ts';
-import { RECORD_TYPE_SHIFT, TYPE_FRAME } from '../platform/memory/layout.ts';
+import { RECORD_TYPE_SHIFT, TYPE_FRAME } from '../rings/layout.ts';
 
 export const FRAME_TYPE_WORD = 1;
 export const FRAME_GROUP_WORD = 2;

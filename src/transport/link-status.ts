@@ -1,6 +1,6 @@
 /**
  * The link status block is shared memory in which the transport worker publishes the state of its links, one cache line
- * per member. The layout is LINK_* in platform/memory/layout.
+ * per member. The layout is LINK_* in rings/layout.
  *
  *   transport worker ─ LinkStatusWriter ─▶ line per member ─ readLinkStatus ─▶ application thread
  *                                                          └ state word ─▶ the group workers' RingTransport
@@ -10,7 +10,7 @@ import { REASONS, type Reason, reasonOf } from '../api/link-reasons.ts';
 import type { ChannelKind, LinkSnapshot } from '../api/status.ts';
 import { assert } from '../base/assert.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
-import { loadNumber, storeNumber } from '../platform/memory/counters.ts';
+import { loadNumber, storeNumber } from '../rings/counters.ts';
 import {
   LINE_BYTES,
   LINE_WORDS,
@@ -40,7 +40,7 @@ import {
   LINK_RTT_WORD,
   LINK_STATE_WORD,
   LINK_UP,
-} from '../platform/memory/layout.ts';
+} from '../rings/layout.ts';
 
 /** The index of the status entry that counts connections from peers that did not authenticate as a member. */
 export const STRANGERS_LINE = MEMBERS_MAX;

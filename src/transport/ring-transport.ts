@@ -16,9 +16,9 @@
 import { assert } from '../base/assert.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import type { MemberIndex } from '../base/types.ts';
-import { Doorbell, type Waker } from '../platform/memory/doorbell.ts';
-import { LINE_WORDS, LINK_STATE_WORD, LINK_UP, TYPE_FRAME, WORKER_DOORBELL_WORD } from '../platform/memory/layout.ts';
-import { RingConsumer, RingProducer } from '../platform/memory/ring.ts';
+import { Doorbell, type Waker } from '../rings/doorbell.ts';
+import { LINE_WORDS, LINK_STATE_WORD, LINK_UP, TYPE_FRAME, WORKER_DOORBELL_WORD } from '../rings/layout.ts';
+import { RingConsumer, RingProducer } from '../rings/ring.ts';
 import type { FrameHandler, Transport, WakeKind } from './transport.ts';
 
 const FRAME_ALIGNMENT = 64;

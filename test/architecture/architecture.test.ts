@@ -47,7 +47,7 @@ function none(violations: readonly string[]): void {
 }
 
 /** The source folders whose functions have numbered `requires` and `ensures` contracts. */
-const CONTRACT_AREAS = ['src/paxos/', 'src/replica/', 'src/engine/calls/'];
+const CONTRACT_AREAS = ['src/paxos/', 'src/replica/', 'src/coordinator/calls/'];
 
 /** Returns the top-level names that Git tracks. Untracked files, such as a CPU profile, are ignored. */
 function trackedNames(): string[] {

@@ -9,7 +9,8 @@ const RULE_DEFINITION = /^\| `?([A-Z]\d+)\b|(?:\b(?:ensures|requires) +|'|^ *(?:
 /** The JavaScript engine and the levels of CPU caches look like rule numbers. */
 const NOT_RULES = ['V8', 'L1', 'L2', 'L3'];
 
-const AREAS = 'src|test|bench|native|workers|base|api|config|paxos|platform|storage|transport|machine|replica|engine';
+const AREAS =
+  'src|test|bench|native|workers|base|api|config|paxos|platform|storage|transport|machine|replica|engine|rings|coordinator';
 /** A file name with a source extension, or a path that starts with a top-level folder or an area. */
 const PATH = new RegExp(
   `(?<![\\w/.<>*$}-])(?:[\\w/-]+(?:\\.\\w+)*\\.(?:ts|md|cc)\\b|(?:${AREAS}|client|server|cli)/[\\w/.-]*\\w)`,

@@ -95,7 +95,7 @@ test('clocks, promises, randomness and shared memory are reported in the core', 
 test('allocating syntax is reported in hot files', () => {
   separates(
     rules.hotViolations,
-    'src/platform/memory/ring.ts',
+    'src/rings/ring.ts',
     [
       'const a = 12n;',
       'call(...rest);',
@@ -113,7 +113,7 @@ test('allocating syntax is reported in hot files', () => {
     ],
   );
   const after = `${HOT}class A {\n  constructor(a: B) {\n    f(a);\n  }\n  g() {\n    h(...x);\n  }\n}`;
-  assert.is(rules.hotViolations(parse('src/platform/memory/ring.ts', after)).length, 1);
+  assert.is(rules.hotViolations(parse('src/rings/ring.ts', after)).length, 1);
 });
 
 test('a template literal in an assertion message is reported', () => {
@@ -128,7 +128,7 @@ test('a template literal in an assertion message is reported', () => {
 test('index casts and the word "commit" in rings are reported', () => {
   separates(
     rules.sourceViolations,
-    'src/platform/memory/ring.ts',
+    'src/rings/ring.ts',
     ['ring.commit();', 'const a = words[at] as number;', 'const b = this.numbers[NEXT]! - 1;'],
     [
       "values['timeout'] as number;",
@@ -138,7 +138,7 @@ test('index casts and the word "commit" in rings are reported', () => {
       "f('commit(');",
     ],
   );
-  assert.equal(rules.sourceViolations(parse('src/platform/memory/status-block.ts', 'this.commit();')), []);
+  assert.equal(rules.sourceViolations(parse('src/rings/status-block.ts', 'this.commit();')), []);
 });
 
 test('a retired noun is reported in the name of a type or function', () => {

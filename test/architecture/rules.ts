@@ -55,7 +55,7 @@ export const textViolations = (file: SourceFile): string[] => banned(file, file.
 
 export function sourceViolations(file: SourceFile): string[] {
   const bans = [...SOURCE_BANS, RETIRED_NOUN];
-  if (/^src\/(?:platform\/memory\/(?:.*ring|lane-)|replica\/requests\/)/.test(file.path)) bans.push(...RING_BANS);
+  if (/^src\/(?:rings\/(?:.*ring|lane-)|replica\/requests\/)/.test(file.path)) bans.push(...RING_BANS);
   return banned(file, file.codeLines, bans);
 }
 

@@ -71,18 +71,18 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     ['config/config-file'],
   ),
   m(
-    'engine/workers/topology',
+    'coordinator/workers/topology',
     'return workerOfLog(logOfGroup(groupId, logs), workers);',
     'return groupId % workers;',
     'a group is routed to a worker that does not host its log (S15)',
-    ['engine/workers/topology', 'open-cluster'],
+    ['coordinator/workers/topology', 'open-cluster'],
   ),
   m(
-    'platform/memory/layout',
+    'rings/layout',
     'WORKER_WORDS + (index - 1) * LINE_WORDS',
     'WORKER_DURABLE_WORD',
     'two logs of a worker share one durability counter',
-    ['platform/memory/layout', 'open-cluster'],
+    ['rings/layout', 'open-cluster'],
   ),
   m(
     'replica/apply/session-table',
@@ -99,17 +99,17 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     ['unit/replica/apply/session-table'],
   ),
   m(
-    'engine/calls/handle',
+    'engine/handle',
     'one.lane.isReads ? failure : publishedBefore(failure)',
     'failure',
     'a command that may still be applied elsewhere is reported as retryable (S18)',
     ['unit/engine/node'],
   ),
   m(
-    'engine/calls/router',
+    'coordinator/calls/router',
     'if (this.#isFatal(view, member, status))\n                view.failure = error;\n            this.#host.onGroupError(group, member, error);',
     'this.#host.onGroupError(group, member, error);\n            if (this.#isFatal(view, member, status))\n                view.failure = error;',
     'an error is reported before the shard is marked as failed',
-    ['unit/engine/calls/handle'],
+    ['unit/engine/handle'],
   ),
 ];

@@ -143,17 +143,17 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
     ['unit/paxos/leader-heartbeat', ...HOST],
   ),
   m(
-    'engine/calls/router',
+    'coordinator/calls/router',
     'logState !== LOG_FULL)\n            return undefined;',
     'logState !== LOG_FULL || true)\n            return undefined;',
     'commands wait on a full disk instead of failing with an error',
-    ['unit/engine/calls/router'],
+    ['unit/coordinator/calls/router'],
   ),
   m(
-    'engine/workers/supervised-task',
+    'coordinator/workers/supervised-task',
     "if (message.kind === 'progress' || message.kind === 'starting')\n                    timer.refresh();",
     '',
     'a long recovery times out although it reports progress',
-    ['unit/engine/workers/supervisor'],
+    ['unit/coordinator/workers/supervisor'],
   ),
 ];

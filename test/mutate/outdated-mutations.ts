@@ -12,14 +12,14 @@ const DIVERGENCE = ['sim/nodes/divergence.test'];
 
 export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   m(
-    'engine/membership/announcements',
+    'coordinator/membership/announcements',
     'isHeld: isUnverified ? voters <= 2 :',
     'isHeld: isUnverified ? false :',
     'outdated: an old copy of the first node serves without waiting for its peers (T19)',
     SIM,
   ),
   m(
-    'engine/identity/stamp-exchange',
+    'coordinator/identity/stamp-exchange',
     '?.merge(reported);',
     '?.merge([]);',
     'outdated: only the node that ran `synod accept` knows which members it excluded (T16)',
@@ -33,14 +33,14 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     SIM,
   ),
   m(
-    'engine/membership/announcements',
+    'coordinator/membership/announcements',
     'unlinked.includes(member) ||',
     '(unlinked.includes(member) && member.id > id) ||',
     'outdated: only the node with the lower id probes its peer (T19)',
     SIM,
   ),
   m(
-    'engine/membership/changes',
+    'coordinator/membership/changes',
     'this.#adoptAnnounced(about.set);',
     'if (directory.isUnverified) this.#adoptAnnounced(about.set);',
     'outdated: a member that missed a change never adopts a later member set (T19)',
@@ -54,7 +54,7 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     SIM,
   ),
   m(
-    'engine/membership/tracker',
+    'coordinator/membership/tracker',
     'present.wanted !== undefined && !isUnderWay;',
     'present.wanted !== undefined && !isUnderWay && wanted.every(({ id }) => present.members.some((one) => one.id === id && one.isVoter));',
     'outdated: a pending change cannot be abandoned if there is a standby',
@@ -75,14 +75,14 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     FORKS,
   ),
   m(
-    'engine/membership/peer-watch',
+    'coordinator/membership/peer-watch',
     'lastMs - firstMs >= ABSENT_MS',
     'true',
     'outdated: accept excludes a member that connects a moment after the majority (T16)',
     FORKS,
   ),
   m(
-    'engine/membership/peer-watch',
+    'coordinator/membership/peer-watch',
     ' || this.#mayMajorityBeOld()',
     '',
     'outdated: a majority on old copies serves without a standby that knows more (T21)',

@@ -85,7 +85,7 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
   ),
   m(NODE, 'if (later !== undefined)', 'if (false)', 'resharding: an old copy with the request waits forever (R7)', SIM),
   m(
-    'engine/membership/announcements',
+    'coordinator/membership/announcements',
     'this.#ports.onSuperseded?.(by)',
     'void 0',
     'resharding: an old volume serves the old shards (R7)',

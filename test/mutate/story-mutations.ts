@@ -27,14 +27,14 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
     ['unit/paxos/replica-state'],
   ),
   m(
-    'engine/membership/peer-watch',
+    'coordinator/membership/peer-watch',
     'lastMs - firstMs >= ABSENT_MS',
     'true',
     'story: `synod accept` excludes a member that is running (T16)',
     ['sim/nodes/forks.test'],
   ),
   m(
-    'engine/machine-deployment',
+    'coordinator/rollout/machine-deployment',
     'beganAsKv: isAddedToKv(stored, machine), machineOptions: recorded',
     'beganAsKv: recorded?.beganAsKv, machineOptions: recorded',
     'story: an offline replay gives kv commands to a machine that is still being added',
@@ -69,7 +69,7 @@ export const STORY_MUTATIONS: readonly Mutation[] = [
     ['unit/machine/kv/bump-revisions'],
   ),
   m(
-    'engine/availability',
+    'coordinator/availability',
     'slotsBehind > VOTING_LAG_SLOTS_MAX',
     'false',
     'story: a node that is too far behind to vote reports that it is ready',

@@ -83,7 +83,7 @@ export const TRANSPORT_MUTATIONS: readonly Mutation[] = [
     ['transport/link/stream-sender'],
   ),
   m(
-    'platform/memory/ring-range',
+    'rings/ring-range',
     'this.cursor = (this.cursor + size) | 0;\n        return size;',
     'this.cursor = (this.cursor + size) | 0;\n        Atomics.store(this.words, RING_HEAD_WORD, this.cursor);\n        return size;',
     'ring bytes are freed when they are read, before they have been sent',

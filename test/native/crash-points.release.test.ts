@@ -15,8 +15,8 @@ import { type Checksum, NativeChecksum, softwareChecksum } from '../../src/base/
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
-import { WORKER_WORDS } from '../../src/platform/memory/layout.ts';
 import { fsyncStrategyFor } from '../../src/platform/os.ts';
+import { WORKER_WORDS } from '../../src/rings/layout.ts';
 import { ENTRY_HEADER_BYTES } from '../../src/storage/wal/format.ts';
 import { FsDevice } from '../../src/storage/wal/fs-device.ts';
 import { NativeDevice } from '../../src/storage/wal/native-device.ts';

@@ -14,7 +14,7 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../src/base/errors.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
-import { WORKER_WORDS } from '../../src/platform/memory/layout.ts';
+import { WORKER_WORDS } from '../../src/rings/layout.ts';
 import { NativeDevice } from '../../src/storage/wal/native-device.ts';
 import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
 import { effort } from '../support/effort.ts';

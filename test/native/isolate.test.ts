@@ -14,7 +14,7 @@ import * as assert from 'uvu/assert';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '../../src/base/limits.ts';
 import { loadNative } from '../../src/platform/addon/binding.ts';
 import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
-import { WORKER_DURABLE_WORD, WORKER_WORDS } from '../../src/platform/memory/layout.ts';
+import { WORKER_DURABLE_WORD, WORKER_WORDS } from '../../src/rings/layout.ts';
 import { NativeDevice } from '../../src/storage/wal/native-device.ts';
 import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
 import { until } from '../support/until.ts';

@@ -1,6 +1,6 @@
 /**
  * Creates pairs of native links with both ends in one process, over shared memory or libfabric's tcp provider. The shm
- * provider passes pointers within a process, so test/integration/links tests it between processes.
+ * provider passes pointers within a process, so test/integration/nodes/links tests it between processes.
  */
 import { constants } from 'node:os';
 import type { FabricStatus, NativeBinding, SharedMailbox } from '../../src/platform/addon/binding.ts';

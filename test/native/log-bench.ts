@@ -7,12 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
-import {
-  DOORBELL_ASLEEP,
-  DOORBELL_AWAKE,
-  WORKER_DOORBELL_WORD,
-  WORKER_WORDS,
-} from '../../src/platform/memory/layout.ts';
+import { DOORBELL_ASLEEP, DOORBELL_AWAKE, WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../src/rings/layout.ts';
 import { NativeDevice, type NativeMode } from '../../src/storage/wal/native-device.ts';
 import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
 import { probeTemporary } from '../support/probe-path.ts';

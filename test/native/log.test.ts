@@ -15,7 +15,7 @@ import {
   DOORBELL_AWAKE,
   WORKER_DOORBELL_WORD,
   WORKER_LOG_ERROR_WORD,
-} from '../../src/platform/memory/layout.ts';
+} from '../../src/rings/layout.ts';
 import { NativeDevice } from '../../src/storage/wal/native-device.ts';
 import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
 import { type DoubleBinding, loadDouble } from './double.ts';

@@ -19,7 +19,7 @@ import {
   MESSAGE_FIELDS,
   MESSAGE_KINDS,
 } from '../../src/paxos/message.ts';
-import { RECORD_SIZE_WORD } from '../../src/platform/memory/layout.ts';
+import { RECORD_SIZE_WORD } from '../../src/rings/layout.ts';
 import { ENTRY_CRC_WORD, ENTRY_HEADER_BYTES, KIND_PROMISE, KIND_VOTE_AGAIN } from '../../src/storage/wal/format.ts';
 import {
   emptyRecord,

@@ -7,9 +7,9 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { fromWords } from '../../src/base/bits.ts';
-import { LaneReader } from '../../src/platform/memory/lane-reader.ts';
-import { createLane, LaneWriter } from '../../src/platform/memory/lane-writer.ts';
-import { LANE_DATA_BYTES, LANE_TAIL_WORD, LANE_WRITES, TYPE_COMMAND } from '../../src/platform/memory/layout.ts';
+import { LaneReader } from '../../src/rings/lane-reader.ts';
+import { createLane, LaneWriter } from '../../src/rings/lane-writer.ts';
+import { LANE_DATA_BYTES, LANE_TAIL_WORD, LANE_WRITES, TYPE_COMMAND } from '../../src/rings/layout.ts';
 
 const test = suite('property/lane');
 

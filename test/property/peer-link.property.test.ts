@@ -8,15 +8,15 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../src/base/crc32c.ts';
 import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
-import { AtomicsWaker, Doorbell } from '../../src/platform/memory/doorbell.ts';
+import { AtomicsWaker, Doorbell } from '../../src/rings/doorbell.ts';
 import {
   RING_HEAD_WORD,
   RING_TAIL_WORD,
   TYPE_FRAME,
   WORKER_DOORBELL_WORD,
   WORKER_WORDS,
-} from '../../src/platform/memory/layout.ts';
-import { createRing, RingConsumer, RingProducer } from '../../src/platform/memory/ring.ts';
+} from '../../src/rings/layout.ts';
+import { createRing, RingConsumer, RingProducer } from '../../src/rings/ring.ts';
 import { FRAME_VALUE_CRC_WORD } from '../../src/transport/frame.ts';
 import { PeerLink } from '../../src/transport/link/peer-link.ts';
 import { createLinkStatus, LinkStatusWriter, readLinkStatus } from '../../src/transport/link-status.ts';

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SESSION_INFLIGHT_MAX } from '../../src/base/limits.ts';
-import { REPLY_EVICTED, REPLY_HEADER_BYTES } from '../../src/platform/memory/layout.ts';
 import { ReplyStore } from '../../src/replica/apply/reply-store.ts';
+import { REPLY_EVICTED, REPLY_HEADER_BYTES } from '../../src/rings/layout.ts';
 import { effort } from '../support/effort.ts';
 
 const SOURCE_BYTES = 1 << 16;

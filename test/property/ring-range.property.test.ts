@@ -5,9 +5,9 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RING_HEAD_WORD, RING_TAIL_WORD, TYPE_FRAME } from '../../src/platform/memory/layout.ts';
-import { createRing, RingProducer } from '../../src/platform/memory/ring.ts';
-import { RangeConsumer } from '../../src/platform/memory/ring-range.ts';
+import { RING_HEAD_WORD, RING_TAIL_WORD, TYPE_FRAME } from '../../src/rings/layout.ts';
+import { createRing, RingProducer } from '../../src/rings/ring.ts';
+import { RangeConsumer } from '../../src/rings/ring-range.ts';
 
 const test = suite('property/ring-range');
 const CAPACITY = 1024;

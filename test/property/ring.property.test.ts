@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RING_HEAD_WORD, RING_TAIL_WORD, TYPE_COMMAND } from '../../src/platform/memory/layout.ts';
-import { createRing, type RecordAlignment, RingConsumer, RingProducer } from '../../src/platform/memory/ring.ts';
+import { RING_HEAD_WORD, RING_TAIL_WORD, TYPE_COMMAND } from '../../src/rings/layout.ts';
+import { createRing, type RecordAlignment, RingConsumer, RingProducer } from '../../src/rings/ring.ts';
 import { command } from '../support/commands.ts';
 
 const test = suite('property/ring');

@@ -2,7 +2,7 @@
  * Counters for the simulator's fault classes. A new class needs a field here, a rate in faults.ts, and code that
  * injects it.
  */
-import { LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../src/platform/memory/layout.ts';
+import { LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../src/rings/layout.ts';
 
 /** The counters that record how members reacted, rather than injected faults. */
 const OUTCOMES: ReadonlySet<string> = new Set([

@@ -5,7 +5,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';
-import { RECORD_SIZE_WORD } from '../../src/platform/memory/layout.ts';
+import { RECORD_SIZE_WORD } from '../../src/rings/layout.ts';
 import { FaultCounts } from './fault-counts.ts';
 import { LinkCuts } from './fault-links.ts';
 import { NO_FAULTS } from './faults.ts';

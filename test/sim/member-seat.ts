@@ -4,7 +4,7 @@
  */
 
 import type { MemberIndex } from '../../src/base/types.ts';
-import { MemberTable } from '../../src/engine/membership/member-table.ts';
+import { MemberTable } from '../../src/coordinator/membership/member-table.ts';
 import { firstMembers, type MemberSet } from '../../src/paxos/member-set.ts';
 
 const HOSTING = { logs: 1, workers: 1 };

@@ -2,7 +2,7 @@
  * A simulated client of one group. It uses the production lanes (request queues): one for the writes of its session,
  * and one for each read consistency. It writes and reads at random, and adds each completed operation to the history.
  * Faults can resend its requests, delay them, or route them to a member that is not the leader. An impatient
- * client gives up on slow commands, and drops them when a worker asks for a review, as engine/calls/proposals does.
+ * client gives up on slow commands, and drops them when a worker asks for a review, as coordinator/calls/proposals does.
  *
  *   single process   the lanes follow the leader, and the client survives the crash of any member
  *   nodes            the lanes stay with the client's node, which forwards them. The client dies with that node, which
@@ -12,11 +12,11 @@
 import { fromWords } from '../../src/base/bits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
-import { LaneClient } from '../../src/engine/calls/lane-client.ts';
-import { AtomicsWaker, Doorbell } from '../../src/platform/memory/doorbell.ts';
-import { createLane } from '../../src/platform/memory/lane-writer.ts';
-import { LANE_WRITES, REPLY_OK } from '../../src/platform/memory/layout.ts';
-import { createRing } from '../../src/platform/memory/ring.ts';
+import { LaneClient } from '../../src/coordinator/calls/lane-client.ts';
+import { AtomicsWaker, Doorbell } from '../../src/rings/doorbell.ts';
+import { createLane } from '../../src/rings/lane-writer.ts';
+import { LANE_WRITES, REPLY_OK } from '../../src/rings/layout.ts';
+import { createRing } from '../../src/rings/ring.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { History } from './history.ts';
 import { COMMAND_BYTES, LARGE_BYTES, POISON } from './sim-machine.ts';

@@ -10,7 +10,7 @@
 import { ACCEPTOR_WINDOW_SLOTS } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { MemberIndex } from '../../src/base/types.ts';
-import { RECORD_SIZE_WORD } from '../../src/platform/memory/layout.ts';
+import { RECORD_SIZE_WORD } from '../../src/rings/layout.ts';
 import type { FrameHandler, Transport } from '../../src/transport/transport.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import { LinkCuts } from './fault-links.ts';

@@ -7,7 +7,7 @@
  */
 import { fromWords } from '../../src/base/bits.ts';
 import type { Prng } from '../../src/base/prng.ts';
-import type { LaneClient } from '../../src/engine/calls/lane-client.ts';
+import type { LaneClient } from '../../src/coordinator/calls/lane-client.ts';
 import {
   LANE_READS,
   LANE_READS_LEASE,
@@ -15,7 +15,7 @@ import {
   LANE_READS_STALE,
   REPLY_NO_SPACE,
   REPLY_OK,
-} from '../../src/platform/memory/layout.ts';
+} from '../../src/rings/layout.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { History } from './history.ts';
 import { QUERY_BYTES } from './sim-machine.ts';

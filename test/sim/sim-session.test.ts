@@ -1,8 +1,8 @@
 /** Tests the checks on a resumed session, and how resuming decides the outcome of unanswered writes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { LaneClient } from '../../src/engine/calls/lane-client.ts';
-import { REPLY_SESSION_EXPIRED, REPLY_SESSIONS_FULL } from '../../src/platform/memory/layout.ts';
+import type { LaneClient } from '../../src/coordinator/calls/lane-client.ts';
+import { REPLY_SESSION_EXPIRED, REPLY_SESSIONS_FULL } from '../../src/rings/layout.ts';
 import { History } from './history.ts';
 import { SimSession } from './sim-session.ts';
 

@@ -4,8 +4,8 @@
  *
  *   client dies, writes unanswered ─▶ outcome unknown ─▶ session resumed ─▶ each write was applied, or never will be
  */
-import type { LaneClient } from '../../src/engine/calls/lane-client.ts';
-import { REPLY_SESSION_EXPIRED } from '../../src/platform/memory/layout.ts';
+import type { LaneClient } from '../../src/coordinator/calls/lane-client.ts';
+import { REPLY_SESSION_EXPIRED } from '../../src/rings/layout.ts';
 import type { History } from './history.ts';
 import type { RegisterOperation } from './linearizability.ts';
 

@@ -3,10 +3,10 @@ import type { MachineModule } from '../../src/api/state-machine.ts';
 import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../src/api/typed-protocol.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
 import { KvSidecar } from '../../src/machine/kv/sidecar.ts';
-import { RECORD_HEADER_BYTES, RECORD_TYPE_SHIFT, TYPE_SWITCH } from '../../src/platform/memory/layout.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { ALLOWS_REQUESTS, stampBatch } from '../../src/replica/apply/calendar-stamp.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
+import { RECORD_HEADER_BYTES, RECORD_TYPE_SHIFT, TYPE_SWITCH } from '../../src/rings/layout.ts';
 import { BatchWriter } from './batch-writer.ts';
 import { runSteps } from './run-steps.ts';
 

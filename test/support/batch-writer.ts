@@ -11,7 +11,7 @@ import {
   TYPE_COMMAND,
   TYPE_OPEN_SESSION,
   TYPE_PADDING,
-} from '../../src/platform/memory/layout.ts';
+} from '../../src/rings/layout.ts';
 
 /** Values start at a non-zero offset, as they do in the log. */
 const START = 24;

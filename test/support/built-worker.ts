@@ -1,12 +1,12 @@
 /** Runs the worker of a single-replica cluster on this thread. */
 import { MessageChannel } from 'node:worker_threads';
 import * as assert from 'uvu/assert';
-import { createLane, LaneWriter } from '../../src/platform/memory/lane-writer.ts';
-import { LANE_WRITES, ROLE_LEADER } from '../../src/platform/memory/layout.ts';
-import { createRing, RingConsumer } from '../../src/platform/memory/ring.ts';
-import { createStatusBlock, StatusReader } from '../../src/platform/memory/status-block.ts';
 import { type BuiltWorker, buildWorker } from '../../src/replica/worker/build.ts';
 import type { WorkerData, WorkerMessage } from '../../src/replica/worker/protocol.ts';
+import { createLane, LaneWriter } from '../../src/rings/lane-writer.ts';
+import { LANE_WRITES, ROLE_LEADER } from '../../src/rings/layout.ts';
+import { createRing, RingConsumer } from '../../src/rings/ring.ts';
+import { createStatusBlock, StatusReader } from '../../src/rings/status-block.ts';
 import { makeHostedLog, makeWorkerData } from './worker-data.ts';
 
 /** The id of the group that the worker hosts. */

@@ -18,7 +18,7 @@ import {
   SUBMISSIONS_IN_FLIGHT_MAX,
 } from '../../src/base/limits.ts';
 import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
-import { WORKER_WORDS } from '../../src/platform/memory/layout.ts';
+import { WORKER_WORDS } from '../../src/rings/layout.ts';
 import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
 import type { WalDevice } from '../../src/storage/wal/wal.ts';
 

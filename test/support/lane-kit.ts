@@ -5,7 +5,7 @@
 
 import type { Command, Reply, StateMachine } from '../../src/api/state-machine.ts';
 import { fromWords } from '../../src/base/bits.ts';
-import type { LaneWriter } from '../../src/platform/memory/lane-writer.ts';
+import type { LaneWriter } from '../../src/rings/lane-writer.ts';
 import {
   COMMAND_NUMBER_HIGH_MASK,
   RECORD_TYPE_SHIFT,
@@ -19,8 +19,8 @@ import {
   RUN_HEADER_BYTES,
   TYPE_COMMAND,
   TYPE_ROUTE,
-} from '../../src/platform/memory/layout.ts';
-import type { RingConsumer } from '../../src/platform/memory/ring.ts';
+} from '../../src/rings/layout.ts';
+import type { RingConsumer } from '../../src/rings/ring.ts';
 
 /** Publishes one record with `value` in its first word. */
 export function put(writer: LaneWriter, value: number, type = TYPE_COMMAND, bytes = 8): void {

@@ -1,5 +1,5 @@
 /**
- * The conformance suite for links between three node processes, over any transport. test/integration/links runs it over
+ * The conformance suite for links between three node processes, over any transport. test/integration/nodes/links runs it over
  * shared memory and libfabric's software providers, and test/platforms/guest over kernel verbs.
  */
 import { type ChildProcess, fork } from 'node:child_process';

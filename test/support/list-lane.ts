@@ -8,7 +8,7 @@ import {
   TYPE_COMMAND,
   TYPE_REPLIES,
   TYPE_ROUTE,
-} from '../../src/platform/memory/layout.ts';
+} from '../../src/rings/layout.ts';
 import type { InThreadCluster, TestLane } from './in-thread-cluster.ts';
 
 /** Appends each command's first word to a list, and answers with the list's length. */

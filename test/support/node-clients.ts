@@ -1,5 +1,5 @@
 /** Clients for in-thread nodes. Each has a lane at one member, and records its replies. */
-import { REPLY_SESSION_OPENED } from '../../src/platform/memory/layout.ts';
+import { REPLY_SESSION_OPENED } from '../../src/rings/layout.ts';
 import type { InThreadCluster, TestLane } from './in-thread-cluster.ts';
 import { type Completion, put, takeCompletions } from './lane-kit.ts';
 

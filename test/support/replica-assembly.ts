@@ -5,7 +5,6 @@ import { crc32c } from '../../src/base/crc32c.ts';
 import type { GroupId } from '../../src/base/types.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
 import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
-import { createStatusBlock } from '../../src/platform/memory/status-block.ts';
 import type { SessionTable } from '../../src/replica/apply/session-table.ts';
 import type { GroupDriver } from '../../src/replica/group/driver.ts';
 import type { Forwarding } from '../../src/replica/requests/forwarding.ts';
@@ -13,6 +12,7 @@ import { GroupBuilder, type SimulationPorts, type WorkerClock } from '../../src/
 import type { GroupRunner } from '../../src/replica/worker/group-runner.ts';
 import type { GroupData, LogData, Tuning, WorkerData } from '../../src/replica/worker/protocol.ts';
 import { StartProgress } from '../../src/replica/worker/status-reporter.ts';
+import { createStatusBlock } from '../../src/rings/status-block.ts';
 import type { Wal } from '../../src/storage/wal/wal.ts';
 import type { Transport } from '../../src/transport/transport.ts';
 import { makeHostedLog, makeWorkerData } from './worker-data.ts';

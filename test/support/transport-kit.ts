@@ -5,9 +5,9 @@
 import { MessageChannel } from 'node:worker_threads';
 import type { LinkSnapshot } from '../../src/api/status.ts';
 import { ACCEPT, HEARTBEAT } from '../../src/paxos/message.ts';
-import { AtomicsWaker } from '../../src/platform/memory/doorbell.ts';
-import { TYPE_FRAME, WORKER_WORDS } from '../../src/platform/memory/layout.ts';
-import { createRing } from '../../src/platform/memory/ring.ts';
+import { AtomicsWaker } from '../../src/rings/doorbell.ts';
+import { TYPE_FRAME, WORKER_WORDS } from '../../src/rings/layout.ts';
+import { createRing } from '../../src/rings/ring.ts';
 import {
   FRAME_GROUP_WORD,
   FRAME_HEADER_BYTES,

@@ -2,9 +2,9 @@
 import type { MessagePort } from 'node:worker_threads';
 import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
-import { DOORBELL_WORDS, SNAPSHOT_TURN_BYTES, WORKER_WORDS } from '../../src/platform/memory/layout.ts';
-import { createStatusBlock } from '../../src/platform/memory/status-block.ts';
 import type { GroupData, HostedLog, WorkerData } from '../../src/replica/worker/protocol.ts';
+import { DOORBELL_WORDS, SNAPSHOT_TURN_BYTES, WORKER_WORDS } from '../../src/rings/layout.ts';
+import { createStatusBlock } from '../../src/rings/status-block.ts';
 import { TIMING } from './core.ts';
 
 /** Describes an in-memory log and the groups that share it. */

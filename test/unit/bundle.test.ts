@@ -6,9 +6,9 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ENTRIES, MACHINES } from '../../native/entries.ts';
+import { ENTRIES, MACHINES } from '../../native/bundler/entries.ts';
 
-const PROGRAMS = fileURLToPath(new URL('../../native/', import.meta.url));
+const PROGRAMS = fileURLToPath(new URL('../../native/bundler/', import.meta.url));
 const MODULES = fileURLToPath(new URL('../../../node_modules', import.meta.url));
 
 const test = suite('bundle');
@@ -18,7 +18,9 @@ test('an entry point re-exports its bundle until tsc rewrites it', () => {
   const dist = join(root, 'dist');
   const index = join(dist, 'src/index.js');
   const bundle = (): void => {
-    const { status, stderr } = spawnSync(process.execPath, [join(dist, 'native/bundle.js')], { encoding: 'utf8' });
+    const { status, stderr } = spawnSync(process.execPath, [join(dist, 'native/bundler/bundle.js')], {
+      encoding: 'utf8',
+    });
     assert.equal([status, stderr], [0, '']);
   };
   const loads = (): string =>
@@ -38,8 +40,7 @@ test('an entry point re-exports its bundle until tsc rewrites it', () => {
   try {
     writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
     symlinkSync(MODULES, join(root, 'node_modules'));
-    for (const name of ['bundle.js', 'constants.js', 'entries.js', 'traced.js', 'lua-package.js'])
-      cpSync(join(PROGRAMS, name), join(dist, 'native', name));
+    cpSync(PROGRAMS, join(dist, 'native/bundler'), { recursive: true });
     compile('1');
     for (let run = 0; run < 2; run++) {
       bundle();

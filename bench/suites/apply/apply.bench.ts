@@ -11,6 +11,8 @@ import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import { KV_PUT, kv, kvCommandBytes } from '../../../src/machine/kv/protocol/single-key.ts';
 import { nativeOpener } from '../../../src/machine/native-machine.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
+import { Applier } from '../../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../../src/replica/apply/session-table.ts';
 import {
   BATCH_HEADER_BYTES,
   BATCH_MAGIC,
@@ -21,9 +23,7 @@ import {
   RECORD_TYPE_SHIFT,
   RECORD_TYPE_WORD,
   TYPE_COMMAND,
-} from '../../../src/platform/memory/layout.ts';
-import { Applier } from '../../../src/replica/apply/applier.ts';
-import { SessionTable } from '../../../src/replica/apply/session-table.ts';
+} from '../../../src/rings/layout.ts';
 import type { Settings } from '../../harness/flags.ts';
 import { type BenchCase, type Subject, windowed } from '../../harness/harness.ts';
 

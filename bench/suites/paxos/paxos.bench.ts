@@ -9,7 +9,7 @@
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { CONTRACTS } from '../../../src/base/assert.ts';
-import { COMMAND_HEADER_BYTES } from '../../../src/platform/memory/layout.ts';
+import { COMMAND_HEADER_BYTES } from '../../../src/rings/layout.ts';
 import { type BenchCase, type Context, type Subject, windowed } from '../../harness/harness.ts';
 import type { Figures, Row } from '../../harness/row.ts';
 import { CoreCluster } from './core-cluster.ts';

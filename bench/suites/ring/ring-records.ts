@@ -3,8 +3,8 @@
  * of moving the data.
  * @hot
  */
-import { RECORD_HEADER_BYTES } from '../../../src/platform/memory/layout.ts';
-import type { RecordHandler } from '../../../src/platform/memory/ring.ts';
+import { RECORD_HEADER_BYTES } from '../../../src/rings/layout.ts';
+import type { RecordHandler } from '../../../src/rings/ring.ts';
 
 /**
  * Fills the payload of the ring buffer record that was reserved at byte `offset`. `size` includes the record's header.

@@ -3,7 +3,7 @@
  * waking a thread is measured separately by the limits suite.
  */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
-import { RingConsumer } from '../../../src/platform/memory/ring.ts';
+import { RingConsumer } from '../../../src/rings/ring.ts';
 import { RecordReader } from './ring-records.ts';
 
 /**

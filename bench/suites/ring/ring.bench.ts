@@ -8,10 +8,10 @@
 import { once } from 'node:events';
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { LaneReader } from '../../../src/platform/memory/lane-reader.ts';
-import { createLane, LaneWriter } from '../../../src/platform/memory/lane-writer.ts';
-import { LANE_WRITES, RECORD_HEADER_BYTES, TYPE_COMMAND } from '../../../src/platform/memory/layout.ts';
-import { createRing, RingConsumer, RingProducer } from '../../../src/platform/memory/ring.ts';
+import { LaneReader } from '../../../src/rings/lane-reader.ts';
+import { createLane, LaneWriter } from '../../../src/rings/lane-writer.ts';
+import { LANE_WRITES, RECORD_HEADER_BYTES, TYPE_COMMAND } from '../../../src/rings/layout.ts';
+import { createRing, RingConsumer, RingProducer } from '../../../src/rings/ring.ts';
 import { type BenchCase, type Context, type Subject, windowed } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
 import { RecordReader, writeRecord } from './ring-records.ts';

@@ -6,9 +6,9 @@
 import { MessageChannel } from 'node:worker_threads';
 import { PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../../../src/base/limits.ts';
 import { ACCEPT, HEARTBEAT } from '../../../src/paxos/message.ts';
-import { AtomicsWaker } from '../../../src/platform/memory/doorbell.ts';
-import { TYPE_FRAME, WORKER_STOP_WORD, WORKER_WORDS } from '../../../src/platform/memory/layout.ts';
-import { createRing } from '../../../src/platform/memory/ring.ts';
+import { AtomicsWaker } from '../../../src/rings/doorbell.ts';
+import { TYPE_FRAME, WORKER_STOP_WORD, WORKER_WORDS } from '../../../src/rings/layout.ts';
+import { createRing } from '../../../src/rings/ring.ts';
 import {
   FRAME_HEADER_BYTES,
   FRAME_TYPE_WORD,

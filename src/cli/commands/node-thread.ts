@@ -6,14 +6,14 @@ import { rmSync } from 'node:fs';
 import { SynodError } from '../../base/errors.ts';
 import { TIMER_MS_MAX } from '../../base/limits.ts';
 import type { Logger, NodeConfig } from '../../config/index.ts';
-import type { NodeTaskData, NodeTaskMessage, OpenedNode } from '../../engine/workers/node-task.ts';
-import { SupervisedTask, WORKER_SILENT_BEATS } from '../../engine/workers/supervised-task.ts';
-import type { NodeResources } from '../../engine/workers/thread-sharing.ts';
+import { SupervisedTask, WORKER_SILENT_BEATS } from '../../coordinator/workers/supervised-task.ts';
+import type { NodeResources } from '../../coordinator/workers/thread-sharing.ts';
+import type { NodeTaskData, NodeTaskMessage, OpenedNode } from '../../engine/node-task.ts';
 import { linuxPart, loadNative } from '../../platform/addon/binding.ts';
 import { checkRoomForThreads } from '../../platform/address-space.ts';
-import { AtomicsWaker } from '../../platform/memory/doorbell.ts';
-import { WORKER_WORDS } from '../../platform/memory/layout.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
+import { AtomicsWaker } from '../../rings/doorbell.ts';
+import { WORKER_WORDS } from '../../rings/layout.ts';
 import { LOCK_HEARTBEAT_MS, LockHeartbeat } from '../../storage/datadir/lock-heartbeat.ts';
 
 export class NodeThread {

@@ -5,7 +5,7 @@
 
 import type { Member } from '../../config/index.ts';
 import { formatAddress, SETTINGS } from '../../config/index.ts';
-import { listOf } from '../../engine/availability.ts';
+import { listOf } from '../../coordinator/availability.ts';
 import { forceNewCluster, type Recovery } from '../../engine/backup/force-new-cluster.ts';
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';

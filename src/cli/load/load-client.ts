@@ -11,7 +11,7 @@ import { assert } from '../../base/assert.ts';
 import type { Histogram } from '../../base/histogram.ts';
 import type { IssuedLedger } from './issued-ledger.ts';
 
-/** Receives the reply to request `number`. `status` is one of REPLY_* in platform/memory/layout. */
+/** Receives the reply to request `number`. `status` is one of REPLY_* in rings/layout. */
 export type OnCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number) => void;
 
 /**

@@ -12,6 +12,7 @@ import { connect } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
+import { timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { mintId, mismatch } from '../../storage/datadir/files.ts';
 import {
@@ -21,7 +22,6 @@ import {
 } from '../../storage/datadir/offline-directory.ts';
 import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
-import { timeZoneOf } from '../machine-deployment.ts';
 import { NewDirectory, rewriteImageForRestore, takeBackMove } from './new-directory.ts';
 import { enterEnvironment, OfflineReplica, type ShardReach } from './offline-replica.ts';
 import type { BackupProgress } from './take.ts';

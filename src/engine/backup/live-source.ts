@@ -6,7 +6,7 @@
 import { keysOfShards, type Routing } from '../../api/routing.ts';
 import type { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
-import { SNAPSHOT_FAILURES } from '../../platform/memory/layout.ts';
+import { SNAPSHOT_FAILURES } from '../../rings/layout.ts';
 import type { OpenImage, SnapshotReader } from '../../storage/snapshot/reader.ts';
 import { awaitApplied, type BarrierPort, snapshotFailure } from '../capture/barrier.ts';
 import { machineInHead } from './format.ts';

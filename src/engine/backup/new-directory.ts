@@ -11,6 +11,7 @@ import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync } fro
 import { join, resolve } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
+import { isKvHead } from '../../coordinator/rollout/detect-machine.ts';
 import { bumpRevisions } from '../../machine/kv/bump-revisions.ts';
 import { machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
@@ -18,7 +19,6 @@ import { mismatch, prepareDirectory, syncDirectory } from '../../storage/datadir
 import { isRestored, type RestoredDirectory, writeRestored } from '../../storage/datadir/restored-directory.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
 import { writeSnapshotFile } from '../capture/snapshot-file.ts';
-import { isKvHead } from './detect-machine.ts';
 
 const STAGE = 'restore.tmp';
 const SNAPSHOTS = 'snapshots';

@@ -12,6 +12,7 @@ import { assert } from '../../base/assert.ts';
 import { NativeChecksum, softwareChecksum } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
+import { hostingOptionsOf, timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
 import { makeReplyMemory } from '../../machine/command-batch.ts';
 import { installEnvironment } from '../../machine/determinism.ts';
 import { loadHostedMachine, type MachineFactory } from '../../machine/load.ts';
@@ -31,7 +32,6 @@ import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage
 import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { damageText, recoverWal } from '../../storage/wal/recovery.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
-import { hostingOptionsOf, timeZoneOf } from '../machine-deployment.ts';
 import { machineInHead } from './format.ts';
 import { ValueReader } from './value-reader.ts';
 

@@ -5,11 +5,11 @@
 
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
+import { timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
 import { lockOfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { type Crc, snapshotBytes, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
 import { encodeImage } from '../capture/snapshot-file.ts';
-import { timeZoneOf } from '../machine-deployment.ts';
 import { enterEnvironment, OfflineReplica } from './offline-replica.ts';
 import { type BackupProgress, type BackupSource, takeBackup } from './take.ts';
 

@@ -2,7 +2,7 @@
 import type { ProposeOptions, SessionOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
-import type { StatusReader } from '../../platform/memory/status-block.ts';
+import type { StatusReader } from '../../rings/status-block.ts';
 
 /**
  * A dummy query that is safe to send to any state machine. It is sent as a linearizable read to wait for earlier

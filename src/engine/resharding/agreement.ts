@@ -22,7 +22,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Slot } from '../../base/types.ts';
-import { type AboutCluster, type ReshardReport, succeeds } from '../membership/description.ts';
+import { type AboutCluster, type ReshardReport, succeeds } from '../../coordinator/membership/description.ts';
 
 /** A member's answer to a probe. `about` is undefined if it did not answer as a member of this or a later generation. */
 export interface Answer {

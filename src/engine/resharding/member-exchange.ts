@@ -3,9 +3,9 @@
  * the node's workers and transport are stopped during most steps.
  */
 import { elsewhereIn, type NodeConfig } from '../../config/index.ts';
+import { type AboutCluster, type ReshardReport, succeeds } from '../../coordinator/membership/description.ts';
 import { createProber, serveProbes } from '../../transport/connection/probe.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
-import { type AboutCluster, type ReshardReport, succeeds } from '../membership/description.ts';
 import type { Answer } from './agreement.ts';
 
 const ANSWER_MS = 1000;

@@ -12,6 +12,8 @@ import { machineLabel } from '../../api/machine-identity.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Config } from '../../config/index.ts';
 import { storedShards } from '../../config/validate.ts';
+import { type MachineDeployment, prepareMachine } from '../../coordinator/rollout/machine-deployment.ts';
+import { workersAsked } from '../../coordinator/workers/topology.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import { readStoredCluster, type StoredCluster } from '../../storage/datadir/cluster-directory.ts';
@@ -19,8 +21,6 @@ import { type HeldDirectory, lockDirectory } from '../../storage/datadir/lock.ts
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { Cluster } from '../cluster.ts';
-import { type MachineDeployment, prepareMachine } from '../machine-deployment.ts';
-import { workersAsked } from '../workers/topology.ts';
 import { loadImageOwner } from './keyed-machine.ts';
 import { changeGeneration } from './next-generation.ts';
 import { ReshardProgress } from './progress.ts';

@@ -12,6 +12,11 @@ import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import type { Member, NodeConfig } from '../../config/index.ts';
 import { storedShards } from '../../config/validate.ts';
+import { listOf } from '../../coordinator/availability.ts';
+import { type AboutCluster, type ReshardReport, succeeds } from '../../coordinator/membership/description.ts';
+import { findCluster } from '../../coordinator/membership/join.ts';
+import { type MachineDeployment, prepareMachine } from '../../coordinator/rollout/machine-deployment.ts';
+import { workersAsked } from '../../coordinator/workers/topology.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import { readReplica } from '../../storage/datadir/convert-replica.ts';
@@ -29,11 +34,6 @@ import {
 import { type NodeFile, type PreparedGeneration, readNodeFile } from '../../storage/datadir/stored-formats.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
-import { listOf } from '../availability.ts';
-import { type MachineDeployment, prepareMachine } from '../machine-deployment.ts';
-import { type AboutCluster, type ReshardReport, succeeds } from '../membership/description.ts';
-import { findCluster } from '../membership/join.ts';
-import { workersAsked } from '../workers/topology.ts';
 import {
   type Answer,
   asksAlike,

@@ -5,8 +5,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { keysOfShards, type Routing } from '../../api/routing.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
-import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../platform/memory/layout.ts';
-import type { StatusReader } from '../../platform/memory/status-block.ts';
+import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../rings/layout.ts';
+import type { StatusReader } from '../../rings/status-block.ts';
 import { awaitApplied, type BarrierPort, snapshotFailure } from '../capture/barrier.ts';
 import { Cluster } from '../cluster.ts';
 

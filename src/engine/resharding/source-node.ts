@@ -6,10 +6,10 @@ import { keysOfShards } from '../../api/routing.ts';
 import type { NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
-import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../platform/memory/layout.ts';
-import { listOf } from '../availability.ts';
+import { listOf } from '../../coordinator/availability.ts';
+import type { AboutCluster } from '../../coordinator/membership/description.ts';
+import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../rings/layout.ts';
 import { awaitApplied, type BarrierPort, snapshotFailure } from '../capture/barrier.ts';
-import type { AboutCluster } from '../membership/description.ts';
 import { Node } from '../node.ts';
 
 const SHARDS_AT_ONCE = 16;

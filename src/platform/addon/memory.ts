@@ -7,8 +7,8 @@
  * @hot
  */
 import { assert } from '../../base/assert.ts';
+import type { Waker } from '../../rings/doorbell.ts';
 import { type BulkCopy, equalBytes } from '../memory/bulk-copy.ts';
-import type { Waker } from '../memory/doorbell.ts';
 import type { NativeBinding } from './binding.ts';
 
 /**

@@ -48,7 +48,7 @@ import {
   TYPE_PADDING,
   TYPE_RESUME_SESSION,
   TYPE_SWITCH,
-} from '../../platform/memory/layout.ts';
+} from '../../rings/layout.ts';
 import { readStamp, stampAllowsRequests } from './calendar-stamp.ts';
 import { DigestHistory } from './digest-history.ts';
 import { chainParts } from './image-chain.ts';

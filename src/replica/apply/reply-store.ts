@@ -17,7 +17,7 @@ import {
   REPLY_HEADER_BYTES,
   REPLY_SIZE_WORD,
   REPLY_STATUS_WORD,
-} from '../../platform/memory/layout.ts';
+} from '../../rings/layout.ts';
 
 /**
  * The initial size of a reply ring in bytes. It is small because a group may have thousands of sessions, most of which

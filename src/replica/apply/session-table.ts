@@ -9,7 +9,7 @@
 import { assert, CONTRACTS, ensures, requires } from '../../base/assert.ts';
 import { doubled } from '../../base/bits.ts';
 import { SESSION_EXPIRY_MS, SESSIONS_MAX } from '../../base/limits.ts';
-import { SESSION_INDEX_BITS } from '../../platform/memory/layout.ts';
+import { SESSION_INDEX_BITS } from '../../rings/layout.ts';
 import { RecentIds } from './recent-ids.ts';
 import { ReplyStore } from './reply-store.ts';
 

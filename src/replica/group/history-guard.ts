@@ -49,7 +49,7 @@ import {
   TRANSFER,
 } from '../../paxos/message.ts';
 import type { Replica } from '../../paxos/replica.ts';
-import { RECORD_SIZE_WORD } from '../../platform/memory/layout.ts';
+import { RECORD_SIZE_WORD } from '../../rings/layout.ts';
 import {
   encodeFrame,
   FRAME_AUX_WORD,

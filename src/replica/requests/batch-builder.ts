@@ -1,5 +1,5 @@
 /**
- * Gathers runs of command records from a group's lanes into one staged value; see "Batch" in platform/memory/layout.
+ * Gathers runs of command records from a group's lanes into one staged value; see "Batch" in rings/layout.
  * Each run is copied once. A padding record before it makes source and destination congruent modulo 64, because
  * `memcpy` can be much slower otherwise.
  *
@@ -26,7 +26,7 @@ import {
   TYPE_COMMAND,
   TYPE_OPEN_SESSION,
   TYPE_PADDING,
-} from '../../platform/memory/layout.ts';
+} from '../../rings/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 
 /**

@@ -26,7 +26,7 @@ import {
   TYPE_COMMAND,
   TYPE_OPEN_SESSION,
   TYPE_RESUME_SESSION,
-} from '../../platform/memory/layout.ts';
+} from '../../rings/layout.ts';
 import type { RunSource } from './batch-builder.ts';
 
 /** In the queue, the commands of each FORWARD frame are preceded by two words: their size, and their kind of run. */

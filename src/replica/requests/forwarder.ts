@@ -5,7 +5,7 @@
  *   lane ─▶ run of records ─▶ FORWARD ─▶ leader's queue ─▶ batch ─▶ chosen ─▶ applied here ─▶ LaneServer completes
  *
  * If the leader changes or a command is not applied in time, the lane is sent again from its oldest command. Its client
- * first takes back the commands whose callers are gone (engine/calls/lane-client). The timeout adapts to the network:
+ * first takes back the commands whose callers are gone (coordinator/calls/lane-client). The timeout adapts to the network:
  * a command needs four one-way trips, and that time is measured on lanes that were idle.
  * @hot
  */

@@ -15,7 +15,7 @@ import {
   RECORD_TYPE_SHIFT,
   RECORD_TYPE_WORD,
   TYPE_COMMAND,
-} from '../../platform/memory/layout.ts';
+} from '../../rings/layout.ts';
 
 /** Returns the length of the batch at `offset` up to the end of its first such upgrade, or 0 if it has none. */
 export function lengthThroughUpgrade(bytes: Uint8Array, words: Int32Array, offset: number, length: number): number {

@@ -10,8 +10,8 @@
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
 import type { MemberIndex, Slot } from '../../base/types.ts';
-import type { Doorbell } from '../../platform/memory/doorbell.ts';
-import { LaneReader } from '../../platform/memory/lane-reader.ts';
+import type { Doorbell } from '../../rings/doorbell.ts';
+import { LaneReader } from '../../rings/lane-reader.ts';
 import {
   COMMAND_NUMBER_HIGH_MASK,
   LANE_ATTEMPT_WORD,
@@ -34,8 +34,8 @@ import {
   RUN_WATERMARK_WORD,
   TYPE_REPLIES,
   TYPE_ROUTE,
-} from '../../platform/memory/layout.ts';
-import { RingProducer } from '../../platform/memory/ring.ts';
+} from '../../rings/layout.ts';
+import { RingProducer } from '../../rings/ring.ts';
 import type { ReplyOwner, ReplyStore } from '../apply/reply-store.ts';
 import type { SessionTable } from '../apply/session-table.ts';
 import { ReplyOverflow } from './reply-overflow.ts';

@@ -1,11 +1,11 @@
 /**
  * Publishes a group's leader lease in the shared memory of each client lane that makes lease reads (rule W5 in
- * platform/memory/lane-lease). The lease is updated after every step of the Paxos core, before the step's messages are
+ * rings/lane-lease). The lease is updated after every step of the Paxos core, before the step's messages are
  * sent. Otherwise a follower could learn of a commit and acknowledge it, or win an election, while this node's threads
  * still read with the old lease expiry and read index.
  * @hot
  */
-import { clearLease, LEASE_END, LEASE_INDEX, publishLease } from '../../platform/memory/lane-lease.ts';
+import { clearLease, LEASE_END, LEASE_INDEX, publishLease } from '../../rings/lane-lease.ts';
 import type { GroupDriver } from '../group/driver.ts';
 
 export class LeasePublisher {

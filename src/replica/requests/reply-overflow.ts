@@ -7,7 +7,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { align } from '../../base/bits.ts';
-import { RECORD_ALIGNMENT, REPLY_SIZE_WORD } from '../../platform/memory/layout.ts';
+import { RECORD_ALIGNMENT, REPLY_SIZE_WORD } from '../../rings/layout.ts';
 import type { ReplyStore } from '../apply/reply-store.ts';
 
 /**

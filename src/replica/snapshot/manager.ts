@@ -34,7 +34,7 @@ import {
   SNAPSHOT_PUBLISHED_COUNT,
   SNAPSHOT_SENT_BYTES,
   SNAPSHOT_WATERMARK,
-} from '../../platform/memory/layout.ts';
+} from '../../rings/layout.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
 import type { SnapshotStore } from '../../storage/snapshot/store.ts';
 import type { Transport } from '../../transport/transport.ts';
@@ -116,7 +116,7 @@ export class SnapshotManager {
   readonly receiver: SnapshotReceiver;
   readonly sender: SnapshotSender;
   /**
-   * The snapshot statistics for the status report, indexed by the SNAPSHOT_* constants of platform/memory/layout.ts.
+   * The snapshot statistics for the status report, indexed by the SNAPSHOT_* constants of rings/layout.ts.
    */
   readonly figures = new Float64Array(SNAPSHOT_FIGURES);
   readonly #options: GroupSnapshotsOptions;

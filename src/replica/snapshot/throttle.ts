@@ -3,7 +3,7 @@
  * among the workers of a process, which share its CPUs and disk. It also limits the rate at which a worker sends
  * snapshots to peers, and tells all workers when a WAL grows faster than its snapshots can be written.
  *
- * The shared words are described in platform/memory/layout.ts.
+ * The shared words are described in rings/layout.ts.
  */
 import { assert } from '../../base/assert.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../base/limits.ts';
@@ -13,7 +13,7 @@ import {
   SNAPSHOT_TURN_BEHIND_WORD,
   SNAPSHOT_TURN_BYTES,
   SNAPSHOT_TURN_HOLDER_WORD,
-} from '../../platform/memory/layout.ts';
+} from '../../rings/layout.ts';
 
 /**
  * The rate limit for sending snapshots is a token bucket. It holds at most the bytes that the rate allows in this many

@@ -15,7 +15,7 @@ import { assert } from '../../base/assert.ts';
 import { AWAKE_AT_START, QUIESCE_FACTOR } from '../../base/limits.ts';
 import type { GroupId } from '../../base/types.ts';
 import type { Replica } from '../../paxos/replica.ts';
-import type { WakeupBitmap } from '../../platform/memory/wakeup-bitmap.ts';
+import type { WakeupBitmap } from '../../rings/wakeup-bitmap.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupRunner } from './group-runner.ts';
 

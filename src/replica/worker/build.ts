@@ -11,9 +11,9 @@ import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts'
 import { makeNativeBulk, NativeWaker } from '../../platform/addon/memory.ts';
 import { SpinningWaker } from '../../platform/addon/spinning-waker.ts';
 import { makePortableBulk } from '../../platform/memory/bulk-copy.ts';
-import { AtomicsWaker, Doorbell, Sleeper, type Waker } from '../../platform/memory/doorbell.ts';
-import { CLIENT_CHANGE_COUNTER_WORD, logEndIndexOf, WORKER_DOORBELL_WORD } from '../../platform/memory/layout.ts';
-import { LocalWaker } from '../../platform/memory/local-waker.ts';
+import { AtomicsWaker, Doorbell, Sleeper, type Waker } from '../../rings/doorbell.ts';
+import { CLIENT_CHANGE_COUNTER_WORD, logEndIndexOf, WORKER_DOORBELL_WORD } from '../../rings/layout.ts';
+import { LocalWaker } from '../../rings/local-waker.ts';
 import { LockHeartbeat, type LockOwner } from '../../storage/datadir/lock-heartbeat.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { RingTransport } from '../../transport/ring-transport.ts';

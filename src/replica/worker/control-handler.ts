@@ -4,7 +4,7 @@
 
 import { REPLICA_IS_RESTORING } from '../../base/errors.ts';
 import type { AllocationMeter } from '../../platform/allocation-meter.ts';
-import { REPLY_QUERY_FAILED } from '../../platform/memory/layout.ts';
+import { REPLY_QUERY_FAILED } from '../../rings/layout.ts';
 import { DivergenceError } from '../group/divergence-guard.ts';
 import type { BuiltWorker } from './build.ts';
 import { makeTap } from './group-builder.ts';

@@ -10,13 +10,8 @@
  */
 
 import { IDLE_MS, PARK_US_MAX } from '../../base/limits.ts';
-import type { Sleeper } from '../../platform/memory/doorbell.ts';
-import {
-  WORKER_CLOCK_WORD,
-  WORKER_CONTROL_WORD,
-  WORKER_HEARTBEAT_WORD,
-  WORKER_STOP_WORD,
-} from '../../platform/memory/layout.ts';
+import type { Sleeper } from '../../rings/doorbell.ts';
+import { WORKER_CLOCK_WORD, WORKER_CONTROL_WORD, WORKER_HEARTBEAT_WORD, WORKER_STOP_WORD } from '../../rings/layout.ts';
 import type { Scheduler } from './scheduler.ts';
 
 /**

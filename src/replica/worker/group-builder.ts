@@ -18,7 +18,7 @@ import type { ReplicaState, Timing } from '../../paxos/replica-state.ts';
 import type { MachineBinding } from '../../platform/addon/binding.ts';
 import { measureVolume, type VolumeSpace } from '../../platform/free-space.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
-import { AtomicsWaker, Doorbell } from '../../platform/memory/doorbell.ts';
+import { AtomicsWaker, Doorbell } from '../../rings/doorbell.ts';
 import {
   DOUBT_NONE,
   DOUBT_UNCONFIRMED,
@@ -31,10 +31,10 @@ import {
   ROLE_JOINING,
   ROLE_REJOINING,
   ROLE_REMOVED,
-} from '../../platform/memory/layout.ts';
-import { MemoryGauge } from '../../platform/memory/memory-gauge.ts';
-import { StageTimes } from '../../platform/memory/stage-times.ts';
-import { StatusReader, StatusWriter, windowIdOf } from '../../platform/memory/status-block.ts';
+} from '../../rings/layout.ts';
+import { MemoryGauge } from '../../rings/memory-gauge.ts';
+import { StageTimes } from '../../rings/stage-times.ts';
+import { StatusReader, StatusWriter, windowIdOf } from '../../rings/status-block.ts';
 import { FileSnapshotStore } from '../../storage/snapshot/file-store.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
 import { MemorySnapshotStore, volatileInterval } from '../../storage/snapshot/memory-store.ts';

@@ -4,10 +4,10 @@
  */
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
-import { storeNumber } from '../../platform/memory/counters.ts';
 import { collectGarbage, PAUSE_FACTOR } from '../../platform/memory/gc-pressure.ts';
-import { STATUS_HEAP_BYTES_WORD, STATUS_HEAP_FULL_WORD, STATUS_HEAP_SHARE_WORD } from '../../platform/memory/layout.ts';
-import { GAUGE_UNIT_BYTES, HEAP_WEIGHT, type MemoryGauge } from '../../platform/memory/memory-gauge.ts';
+import { storeNumber } from '../../rings/counters.ts';
+import { STATUS_HEAP_BYTES_WORD, STATUS_HEAP_FULL_WORD, STATUS_HEAP_SHARE_WORD } from '../../rings/layout.ts';
+import { GAUGE_UNIT_BYTES, HEAP_WEIGHT, type MemoryGauge } from '../../rings/memory-gauge.ts';
 
 /** A heap counts as full at this share of V8's limit. A growing Map and a snapshot need the rest. */
 const FULL_SHARE = 0.6;

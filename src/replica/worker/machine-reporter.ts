@@ -2,7 +2,7 @@
  * Reports to the application thread about a group's state machine: its active version, snapshots that could not capture
  * all of its state, and hashes of its state. It also requests the snapshots that spare changed code a replay.
  */
-import { VERSION_ADVICE } from '../../machine/state-image.ts';
+import { VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
 import type { StateHash } from '../apply/state-scanner.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { IdleSnapshots } from '../snapshot/idle-snapshots.ts';

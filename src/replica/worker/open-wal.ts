@@ -11,7 +11,7 @@ import type { GroupId } from '../../base/types.ts';
 import { recoverUnverified } from '../../paxos/recovery.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
 import { measureVolume } from '../../platform/free-space.ts';
-import { WakeupBitmap } from '../../platform/memory/wakeup-bitmap.ts';
+import { WakeupBitmap } from '../../rings/wakeup-bitmap.ts';
 import { KIND_FLOOR } from '../../storage/wal/format.ts';
 import { MemoryChunks } from '../../storage/wal/memory-chunks.ts';
 import { MemoryWal, recoverVolatileLog } from '../../storage/wal/memory-wal.ts';

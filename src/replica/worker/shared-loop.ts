@@ -11,8 +11,8 @@
 import { SynodError } from '../../base/errors.ts';
 import { IDLE_MS } from '../../base/limits.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
-import { WORKER_DOORBELL_WORD, WORKER_OWNER_WORD, WORKER_STOP_WORD } from '../../platform/memory/layout.ts';
-import { listenLocally } from '../../platform/memory/local-waker.ts';
+import { WORKER_DOORBELL_WORD, WORKER_OWNER_WORD, WORKER_STOP_WORD } from '../../rings/layout.ts';
+import { listenLocally } from '../../rings/local-waker.ts';
 import type { AgentPorts, WorkerLoop } from './event-loop.ts';
 
 export type SharedLoopPorts = Pick<AgentPorts, 'block' | 'sleeper' | 'tickMs'>;

@@ -10,8 +10,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { Sequence, Slot } from '../../base/types.ts';
-import { STAGES } from '../../platform/memory/layout.ts';
-import { processMs, type StageTimes, UNKNOWN_MS } from '../../platform/memory/stage-times.ts';
+import { STAGES } from '../../rings/layout.ts';
+import { processMs, type StageTimes, UNKNOWN_MS } from '../../rings/stage-times.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { DriverClock } from '../group/ports.ts';
 

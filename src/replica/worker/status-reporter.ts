@@ -7,8 +7,8 @@
 import { assert } from '../../base/assert.ts';
 import type { MemberIndex, Slot } from '../../base/types.ts';
 import { CANDIDATE, LEADER } from '../../paxos/replica-state.ts';
-import { DOUBT_DISPUTED, DOUBT_NONE, LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../platform/memory/layout.ts';
-import type { StatusWriter } from '../../platform/memory/status-block.ts';
+import { DOUBT_DISPUTED, DOUBT_NONE, LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../rings/layout.ts';
+import type { StatusWriter } from '../../rings/status-block.ts';
 import { canRestartInProcess } from '../../storage/wal/device-errors.ts';
 import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import type { WorkerMessage } from './protocol.ts';

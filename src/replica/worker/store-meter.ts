@@ -6,7 +6,7 @@
  */
 import type { StateMachine } from '../../api/state-machine.ts';
 import type { Slot } from '../../base/types.ts';
-import { storeNumber } from '../../platform/memory/counters.ts';
+import { storeNumber } from '../../rings/counters.ts';
 import {
   REUSES_ALWAYS,
   REUSES_FOR_KEYS,
@@ -17,8 +17,8 @@ import {
   STATUS_SHRUNK_WORD,
   STATUS_STORE_BYTES_WORD,
   STATUS_STORE_SHARE_WORD,
-} from '../../platform/memory/layout.ts';
-import { GAUGE_UNIT_BYTES, type MemoryGauge } from '../../platform/memory/memory-gauge.ts';
+} from '../../rings/layout.ts';
+import { GAUGE_UNIT_BYTES, type MemoryGauge } from '../../rings/memory-gauge.ts';
 
 /** Freeing less than this is not worth a snapshot. */
 const SHRUNK_BYTES_MIN = 1 << 22;

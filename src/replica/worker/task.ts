@@ -8,14 +8,9 @@ import { markWorkerThread } from '../../machine/import-cycle.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { BindingScope } from '../../platform/addon/scoped-binding.ts';
 import { AllocationMeter } from '../../platform/allocation-meter.ts';
-import {
-  logEndIndexOf,
-  logErrorWordOf,
-  WORKER_LONG_CALL_WORD,
-  WORKER_READY_WORD,
-} from '../../platform/memory/layout.ts';
-import { beginTask, noteLoaded } from '../../platform/memory/task-startup.ts';
 import { postOutput } from '../../platform/thread-output.ts';
+import { logEndIndexOf, logErrorWordOf, WORKER_LONG_CALL_WORD, WORKER_READY_WORD } from '../../rings/layout.ts';
+import { beginTask, noteLoaded } from '../../rings/task-startup.ts';
 import { longCall } from '../apply/long-call.ts';
 import { type BuiltWorker, buildWorker } from './build.ts';
 import { ControlHandler } from './control-handler.ts';

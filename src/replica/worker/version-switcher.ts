@@ -1,6 +1,6 @@
 /**
  * The leader's part of a version switch. No shard changes its rules before every member has announced the new ones
- * (engine/machine-rollout), and the leader enforces this for commands from every lane and every node: it proposes
+ * (coordinator/rollout/machine-rollout), and the leader enforces this for commands from every lane and every node: it proposes
  * the switch record itself, ahead of any further command.
  */
 import { align, highWord } from '../../base/bits.ts';
@@ -11,7 +11,7 @@ import {
   RECORD_HEADER_BYTES,
   RECORD_TYPE_SHIFT,
   TYPE_SWITCH,
-} from '../../platform/memory/layout.ts';
+} from '../../rings/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { Agreement, MachineSetup } from './protocol.ts';

@@ -15,7 +15,7 @@
 import { assert } from '../../base/assert.ts';
 import { HEARTBEAT_TICKS, SLOW_LOG_PAUSE_TICKS, SLOW_LOG_TICKS } from '../../base/limits.ts';
 import type { MemberIndex } from '../../base/types.ts';
-import { LOG_FAILED, LOG_FULL, LOG_HEALTHY, LOG_SLOW } from '../../platform/memory/layout.ts';
+import { LOG_FAILED, LOG_FULL, LOG_HEALTHY, LOG_SLOW } from '../../rings/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupRunner } from './group-runner.ts';
 

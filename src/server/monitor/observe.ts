@@ -9,7 +9,7 @@ import { REASONS, type Reason } from '../../api/link-reasons.ts';
 import type { Fault, LogState, Overview } from '../../api/overview.ts';
 import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../../api/status.ts';
 import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
-import { GROUP_ERROR_FORKED, GROUP_ERROR_NONDETERMINISTIC } from '../../platform/memory/layout.ts';
+import { GROUP_ERROR_FORKED, GROUP_ERROR_NONDETERMINISTIC } from '../../rings/layout.ts';
 import { faultOf } from './faults.ts';
 import type { Observation } from './monitor.ts';
 

@@ -6,7 +6,7 @@
  *   mark, beat    absent for a peer that had no generation stamps: 0
  *
  * A missing `payloadBytesMax` is filled in with the settings (config/command-limit), and a missing `machine.json` is
- * inferred from the data (engine/backup/detect-machine).
+ * inferred from the data (coordinator/rollout/detect-machine).
  */
 
 import { existsSync } from 'node:fs';

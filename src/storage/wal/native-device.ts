@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.ts';
 import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
-import { durableWordOf, logErrorWordOf, WORKER_DOORBELL_WORD } from '../../platform/memory/layout.ts';
+import { durableWordOf, logErrorWordOf, WORKER_DOORBELL_WORD } from '../../rings/layout.ts';
 import { deviceError } from './device-errors.ts';
 import { READ_PENDING, type WalDevice } from './wal.ts';
 

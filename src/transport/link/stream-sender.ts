@@ -11,7 +11,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { BURST_BYTES_TARGET, FRAME_ALIGNMENT } from '../../base/limits.ts';
-import { RangeConsumer } from '../../platform/memory/ring-range.ts';
+import { RangeConsumer } from '../../rings/ring-range.ts';
 import type { Channel } from '../channel/channel.ts';
 
 interface Flight {

@@ -9,8 +9,8 @@
  *   every HOUSEKEEPING_MS, or less often while all links are up ─▶ reconnect, ping, check deadlines, heartbeat
  */
 import { HOUSEKEEPING_MS, HOUSEKEEPING_MS_MAX } from '../../base/limits.ts';
-import type { Sleeper } from '../../platform/memory/doorbell.ts';
-import { WORKER_HEARTBEAT_WORD, WORKER_STOP_WORD } from '../../platform/memory/layout.ts';
+import type { Sleeper } from '../../rings/doorbell.ts';
+import { WORKER_HEARTBEAT_WORD, WORKER_STOP_WORD } from '../../rings/layout.ts';
 
 /**
  * Delivery to a full inbound ring is retried after this many milliseconds, because the ring's consumer does not signal

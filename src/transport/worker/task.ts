@@ -6,8 +6,8 @@
 import { setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net';
 import { receiveMessageOnPort } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
-import { WORKER_READY_WORD } from '../../platform/memory/layout.ts';
-import { beginTask, noteLoaded } from '../../platform/memory/task-startup.ts';
+import { WORKER_READY_WORD } from '../../rings/layout.ts';
+import { beginTask, noteLoaded } from '../../rings/task-startup.ts';
 import type { TransportControl, TransportData, TransportMessage } from '../link/worker-protocol.ts';
 import { buildTransport } from './build.ts';
 import type { StandIn } from './stand-in.ts';

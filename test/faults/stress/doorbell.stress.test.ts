@@ -9,8 +9,8 @@ import { isMainThread, parentPort, workerData } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../src/base/prng.ts';
-import { AtomicsWaker, Doorbell, Sleeper, type Waker } from '../../../src/platform/memory/doorbell.ts';
-import { LINE_BYTES, LINE_WORDS } from '../../../src/platform/memory/layout.ts';
+import { AtomicsWaker, Doorbell, Sleeper, type Waker } from '../../../src/rings/doorbell.ts';
+import { LINE_BYTES, LINE_WORDS } from '../../../src/rings/layout.ts';
 import { Patience, runThreads } from './threads.ts';
 
 const BELL_WORD = 0;

@@ -11,15 +11,9 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { fromWords, highWord, lowWord } from '../../../src/base/bits.ts';
 import { Prng } from '../../../src/base/prng.ts';
-import { LaneReader } from '../../../src/platform/memory/lane-reader.ts';
-import { createLane, LaneWriter } from '../../../src/platform/memory/lane-writer.ts';
-import {
-  LANE_TAIL_WORD,
-  LANE_WRITES,
-  LINE_BYTES,
-  LINE_WORDS,
-  TYPE_COMMAND,
-} from '../../../src/platform/memory/layout.ts';
+import { LaneReader } from '../../../src/rings/lane-reader.ts';
+import { createLane, LaneWriter } from '../../../src/rings/lane-writer.ts';
+import { LANE_TAIL_WORD, LANE_WRITES, LINE_BYTES, LINE_WORDS, TYPE_COMMAND } from '../../../src/rings/layout.ts';
 import { effort } from '../../support/effort.ts';
 import { Patience, runThreads } from './threads.ts';
 

@@ -7,8 +7,8 @@ import { isMainThread, parentPort, workerData } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../src/base/prng.ts';
-import { RING_HEAD_WORD, RING_TAIL_WORD, TYPE_COMMAND } from '../../../src/platform/memory/layout.ts';
-import { createRing, type RecordAlignment, RingConsumer, RingProducer } from '../../../src/platform/memory/ring.ts';
+import { RING_HEAD_WORD, RING_TAIL_WORD, TYPE_COMMAND } from '../../../src/rings/layout.ts';
+import { createRing, type RecordAlignment, RingConsumer, RingProducer } from '../../../src/rings/ring.ts';
 import { effort } from '../../support/effort.ts';
 import { Patience, runThreads } from './threads.ts';
 

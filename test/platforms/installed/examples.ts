@@ -9,7 +9,7 @@ import { installNode, ROOT, run, Steps, withFolder } from './kit.ts';
 const RELEASES = ['24', '26'];
 const SUITES = {
   'the TypeScript examples, uncompiled': ['integration/examples/examples.test'],
-  'the JavaScript examples': ['integration/manual.test'],
+  'the JavaScript examples': ['integration/examples/manual.test'],
   "a machine's globals": ['unit/machine/determinism.test', 'unit/machine/mistakes.test'],
 };
 

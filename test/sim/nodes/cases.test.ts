@@ -7,7 +7,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv } from '../../../src/client/store/open.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
-import { detectMachine } from '../../../src/engine/backup/detect-machine.ts';
+import { detectMachine } from '../../../src/coordinator/rollout/detect-machine.ts';
 import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts';
 import { restore } from '../../../src/engine/backup/restore.ts';
 import type { Node } from '../../../src/engine/node.ts';

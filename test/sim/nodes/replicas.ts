@@ -12,10 +12,10 @@ import { align } from '../../../src/base/bits.ts';
 import type { Prng } from '../../../src/base/prng.ts';
 import { makeReplyMemory } from '../../../src/machine/command-batch.ts';
 import type { MachineFactory } from '../../../src/machine/load.ts';
-import { RECORD_ALIGNMENT } from '../../../src/platform/memory/layout.ts';
 import { Applier } from '../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';
 import { GroupDriver } from '../../../src/replica/group/driver.ts';
+import { RECORD_ALIGNMENT } from '../../../src/rings/layout.ts';
 import { suspects } from './bad-deployment.ts';
 import type { Operator } from './operator.ts';
 

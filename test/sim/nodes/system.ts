@@ -17,7 +17,7 @@ import type { Prng } from '../../../src/base/prng.ts';
 import { installEnvironment } from '../../../src/machine/determinism.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { collectGarbage } from '../../../src/platform/memory/gc-pressure.ts';
-import { RING_DATA_BYTES } from '../../../src/platform/memory/layout.ts';
+import { RING_DATA_BYTES } from '../../../src/rings/layout.ts';
 import { ROOT } from './disk.ts';
 import { FIRST_DESCRIPTOR, FileCalls } from './file-calls.ts';
 import { Network, SimServer, simulateListener } from './network.ts';

@@ -3,13 +3,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { REASONS, type Reason, reasonOf } from '../../../src/api/link-reasons.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
-import { laneKindOf } from '../../../src/engine/calls/validate.ts';
-import {
-  LANE_READS,
-  LANE_READS_LEASE,
-  LANE_READS_SESSION,
-  LANE_READS_STALE,
-} from '../../../src/platform/memory/layout.ts';
+import { laneKindOf } from '../../../src/coordinator/calls/validate.ts';
+import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../../../src/rings/layout.ts';
 
 const test = suite('api/options');
 

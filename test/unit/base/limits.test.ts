@@ -6,7 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isPowerOfTwo } from '../../../src/base/bits.ts';
 import * as limits from '../../../src/base/limits.ts';
-import { BATCH_HEADER_BYTES, COMMAND_HEADER_BYTES, SESSION_INDEX_BITS } from '../../../src/platform/memory/layout.ts';
+import { BATCH_HEADER_BYTES, COMMAND_HEADER_BYTES, SESSION_INDEX_BITS } from '../../../src/rings/layout.ts';
 import { ENTRY_HEADER_BYTES, SUBMISSION_HEADER_BYTES } from '../../../src/storage/wal/format.ts';
 
 const test = suite('base/limits');

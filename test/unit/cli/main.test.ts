@@ -77,7 +77,7 @@ test('an unknown command, flag or value ends with exit code 2 and one line that 
 
 test.run();
 
-// Tests the command line of `synod node`. integration/synod-node.test.ts tests running nodes.
+// Tests the command line of `synod node`. integration/cli/synod-node.test.ts tests running nodes.
 const nodeTest = suite('cli/commands/node');
 
 nodeTest('the help lists every setting with its flag and variable', async () => {

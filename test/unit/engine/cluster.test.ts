@@ -1,7 +1,7 @@
 /** Tests the methods that `Cluster` adds to the engine, which address individual replicas. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { REPLY_OK, REPLY_QUERY_FAILED } from '../../../src/platform/memory/layout.ts';
+import { REPLY_OK, REPLY_QUERY_FAILED } from '../../../src/rings/layout.ts';
 import { codeOf, codeThrown } from '../../support/error-codes.ts';
 import { FakeCluster } from './fake-cluster.ts';
 

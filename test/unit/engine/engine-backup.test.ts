@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Slot } from '../../../src/base/types.ts';
-import { SNAPSHOT_FAILURES, SNAPSHOT_FIGURES } from '../../../src/platform/memory/layout.ts';
+import { SNAPSHOT_FAILURES, SNAPSHOT_FIGURES } from '../../../src/rings/layout.ts';
 import { collect } from '../../support/backup-kit.ts';
 import { codeOf } from '../../support/error-codes.ts';
 import { FakeCluster } from './fake-cluster.ts';

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LANES_PER_GROUP_MAX } from '../../../src/base/limits.ts';
-import { GROUP_ERROR_LOG } from '../../../src/platform/memory/layout.ts';
+import { GROUP_ERROR_LOG } from '../../../src/rings/layout.ts';
 import { codeOf, codeThrown } from '../../support/error-codes.ts';
 import { FakeCluster } from './fake-cluster.ts';
 

@@ -5,22 +5,22 @@
 
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { type ClusterOptions, validateOptions } from '../../../src/config/index.ts';
+import { LocalLinks } from '../../../src/coordinator/workers/local-links.ts';
+import type { Supervisor, WorkerSlot } from '../../../src/coordinator/workers/supervisor.ts';
 import { Cluster } from '../../../src/engine/cluster.ts';
-import { LocalLinks } from '../../../src/engine/workers/local-links.ts';
-import type { Supervisor, WorkerSlot } from '../../../src/engine/workers/supervisor.ts';
-import { AtomicsWaker, Doorbell } from '../../../src/platform/memory/doorbell.ts';
+import type { ControlMessage } from '../../../src/replica/worker/protocol.ts';
+import { AtomicsWaker, Doorbell } from '../../../src/rings/doorbell.ts';
 import {
   CLIENT_CHANGE_COUNTER_WORD,
   DOORBELL_WORDS,
   WORKER_OWNER_WORD,
   WORKER_READY_WORD,
   WORKER_WORDS,
-} from '../../../src/platform/memory/layout.ts';
-import { StageTimes } from '../../../src/platform/memory/stage-times.ts';
-import type { ControlMessage } from '../../../src/replica/worker/protocol.ts';
+} from '../../../src/rings/layout.ts';
+import { StageTimes } from '../../../src/rings/stage-times.ts';
 import type { OpenImage } from '../../../src/storage/snapshot/reader.ts';
 import { until } from '../../support/until.ts';
-import { FakeGroup } from './calls/fake-group.ts';
+import { FakeGroup } from '../coordinator/calls/fake-group.ts';
 
 const REPLICAS = 3;
 /** The number of idle iterations after which the groups yield the CPU. */

@@ -1,16 +1,16 @@
 /** A production Node with a fake supervisor and transport, which only record the messages that they get. */
 import { type NodeOptions, validateNodeOptions } from '../../../src/config/index.ts';
-import { MachineDeployment } from '../../../src/engine/machine-deployment.ts';
-import type { MembershipChanges } from '../../../src/engine/membership/changes.ts';
-import { FeatureNegotiation } from '../../../src/engine/membership/feature-negotiation.ts';
+import type { MembershipChanges } from '../../../src/coordinator/membership/changes.ts';
+import { FeatureNegotiation } from '../../../src/coordinator/membership/feature-negotiation.ts';
+import { MachineDeployment } from '../../../src/coordinator/rollout/machine-deployment.ts';
+import { SharedMemory } from '../../../src/coordinator/workers/shared-memory.ts';
+import type { Supervisor, TransportSupervisor, WorkerSlot } from '../../../src/coordinator/workers/supervisor.ts';
 import { Node } from '../../../src/engine/node.ts';
-import { SharedMemory } from '../../../src/engine/workers/shared-memory.ts';
-import type { Supervisor, TransportSupervisor, WorkerSlot } from '../../../src/engine/workers/supervisor.ts';
-import type { Doorbell } from '../../../src/platform/memory/doorbell.ts';
-import { CLIENT_CHANGE_COUNTER_WORD } from '../../../src/platform/memory/layout.ts';
-import { StageTimes } from '../../../src/platform/memory/stage-times.ts';
-import { StatusWriter } from '../../../src/platform/memory/status-block.ts';
 import type { ControlMessage } from '../../../src/replica/worker/protocol.ts';
+import type { Doorbell } from '../../../src/rings/doorbell.ts';
+import { CLIENT_CHANGE_COUNTER_WORD } from '../../../src/rings/layout.ts';
+import { StageTimes } from '../../../src/rings/stage-times.ts';
+import { StatusWriter } from '../../../src/rings/status-block.ts';
 import type { TransportControl } from '../../../src/transport/link/worker-protocol.ts';
 
 const KV = {

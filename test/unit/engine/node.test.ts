@@ -4,7 +4,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
 import { VOTING_LAG_SLOTS_MAX } from '../../../src/base/limits.ts';
-import { describeLostMajority, listOf, shardsWithoutVote } from '../../../src/engine/availability.ts';
+import { describeLostMajority, listOf, shardsWithoutVote } from '../../../src/coordinator/availability.ts';
+import { SessionTable } from '../../../src/replica/apply/session-table.ts';
+import { LaneServer } from '../../../src/replica/requests/lane-server.ts';
+import type { ControlMessage } from '../../../src/replica/worker/protocol.ts';
 import {
   CLIENT_CHANGE_COUNTER_WORD,
   GROUP_ERROR_LOG,
@@ -12,10 +15,7 @@ import {
   ROLE_FOLLOWER,
   ROLE_LEADER,
   ROLE_REMOVED,
-} from '../../../src/platform/memory/layout.ts';
-import { SessionTable } from '../../../src/replica/apply/session-table.ts';
-import { LaneServer } from '../../../src/replica/requests/lane-server.ts';
-import type { ControlMessage } from '../../../src/replica/worker/protocol.ts';
+} from '../../../src/rings/layout.ts';
 import { LinkStatusWriter } from '../../../src/transport/link-status.ts';
 import { FakeNode } from './fake-node.ts';
 
@@ -266,7 +266,7 @@ test('S18: a command published before the local log failed has an unknown outcom
 
 test.run();
 
-const availabilityTest = suite('engine/availability');
+const availabilityTest = suite('coordinator/availability');
 
 const members = [
   ...[1, 2, 3].map((id) => ({ id, votes: true })),

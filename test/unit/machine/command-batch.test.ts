@@ -4,14 +4,9 @@ import * as assert from 'uvu/assert';
 import type { CommandBatch, Replies, StateMachine } from '../../../src/api/state-machine.ts';
 import { BATCH_COMMANDS_MAX, REPLY_BYTES_MAX } from '../../../src/base/limits.ts';
 import { GatheredCommands, mixReply, ReplyRun } from '../../../src/machine/command-batch.ts';
-import {
-  BATCH_HEADER_BYTES,
-  REPLY_HEADER_BYTES,
-  REPLY_OK,
-  REPLY_TOO_LARGE,
-} from '../../../src/platform/memory/layout.ts';
 import { Applier, MachineFailure } from '../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';
+import { BATCH_HEADER_BYTES, REPLY_HEADER_BYTES, REPLY_OK, REPLY_TOO_LARGE } from '../../../src/rings/layout.ts';
 import { BatchWriter } from '../../support/batch-writer.ts';
 
 const test = suite('machine/command-batch');

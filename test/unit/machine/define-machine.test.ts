@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json, type Schema, text } from '../../../src/api/codecs.ts';
 import { TYPED_OK, TYPED_REFUSED, typedProtocol } from '../../../src/api/typed-protocol.ts';
-import type { TypedCalls } from '../../../src/engine/calls/typed-handle.ts';
+import type { TypedCalls } from '../../../src/engine/typed-handle.ts';
 import { type ApplyContext, defineMachine, type Machine } from '../../../src/machine/define-machine.ts';
 import { AppliedMachine } from '../../support/applied-machine.ts';
 import { codeOf } from '../../support/code-of.ts';

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { GatheredCommands, ReplyRun } from '../../../src/machine/command-batch.ts';
 import { NativeMachine, nativeOpener } from '../../../src/machine/native-machine.ts';
 import type { MachineBinding, NativeMachineState } from '../../../src/platform/addon/binding.ts';
-import { REPLY_HEADER_BYTES, REPLY_OK } from '../../../src/platform/memory/layout.ts';
+import { REPLY_HEADER_BYTES, REPLY_OK } from '../../../src/rings/layout.ts';
 import { MachineCalls } from '../../support/machine-calls.ts';
 import { runSteps } from '../../support/run-steps.ts';
 

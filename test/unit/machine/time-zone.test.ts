@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { validateOptions } from '../../../src/config/index.ts';
-import { type MachineDeployment, prepareMachine } from '../../../src/engine/machine-deployment.ts';
+import { type MachineDeployment, prepareMachine } from '../../../src/coordinator/rollout/machine-deployment.ts';
 import { installEnvironment } from '../../../src/machine/determinism.ts';
 import { processTimeZone } from '../../../src/machine/time-zone.ts';
 import { MachineModules } from '../../support/machine-modules.ts';

@@ -12,7 +12,7 @@ import {
   STOP_SIGN,
   VOTE_VALUE,
 } from '../../../src/paxos/message.ts';
-import { TYPE_COMMAND } from '../../../src/platform/memory/layout.ts';
+import { TYPE_COMMAND } from '../../../src/rings/layout.ts';
 import {
   FRAME_AUX_WORD,
   FRAME_BALLOT_WORD,

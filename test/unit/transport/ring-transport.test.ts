@@ -1,8 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Sleeper, type Waker } from '../../../src/platform/memory/doorbell.ts';
-import { WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../../src/platform/memory/layout.ts';
-import { createRing } from '../../../src/platform/memory/ring.ts';
+import { Sleeper, type Waker } from '../../../src/rings/doorbell.ts';
+import { WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../../src/rings/layout.ts';
+import { createRing } from '../../../src/rings/ring.ts';
 import { createLinkStatus, LinkStatusWriter } from '../../../src/transport/link-status.ts';
 import { type MemoryLink, RingTransport } from '../../../src/transport/ring-transport.ts';
 

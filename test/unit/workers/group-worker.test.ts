@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { MessageChannel, threadId } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { WorkerMessage } from '../../../src/replica/worker/protocol.ts';
 import {
   WORKER_LOG_ERROR_WORD,
   WORKER_OWNER_WORD,
@@ -10,8 +11,7 @@ import {
   WORKER_STOP_WORD,
   WORKER_THREAD_ID_WORD,
   WORKER_WORDS,
-} from '../../../src/platform/memory/layout.ts';
-import type { WorkerMessage } from '../../../src/replica/worker/protocol.ts';
+} from '../../../src/rings/layout.ts';
 import { run } from '../../../workers/group-worker.ts';
 import { makeWorkerData } from '../../support/worker-data.ts';
 

@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { AboutCluster, ReshardReport } from '../../../../src/engine/membership/description.ts';
+import type { AboutCluster, ReshardReport } from '../../../../src/coordinator/membership/description.ts';
 import {
   type Answer,
   asksAlike,

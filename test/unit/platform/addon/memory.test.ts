@@ -5,9 +5,9 @@ import { crc32c } from '../../../../src/base/crc32c.ts';
 import { loadNative, type NativeBinding } from '../../../../src/platform/addon/binding.ts';
 import { makeNativeBulk, NativeWaker } from '../../../../src/platform/addon/memory.ts';
 import type { BulkCopy } from '../../../../src/platform/memory/bulk-copy.ts';
-import { Doorbell, Sleeper } from '../../../../src/platform/memory/doorbell.ts';
 import { countShared } from '../../../../src/platform/memory/gc-pressure.ts';
-import { DOORBELL_ASLEEP, DOORBELL_AWAKE } from '../../../../src/platform/memory/layout.ts';
+import { Doorbell, Sleeper } from '../../../../src/rings/doorbell.ts';
+import { DOORBELL_ASLEEP, DOORBELL_AWAKE } from '../../../../src/rings/layout.ts';
 import { until } from '../../../support/until.ts';
 
 /**

@@ -4,6 +4,8 @@ import * as assert from 'uvu/assert';
 import type { Command, Reply, StateMachine } from '../../../../src/api/state-machine.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { PREFETCH_COMMANDS_MAX, REPLY_BYTES_MAX } from '../../../../src/base/limits.ts';
+import { Applier, MachineFailure } from '../../../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
 import {
   REPLY_HEADER_BYTES,
   REPLY_OK,
@@ -11,9 +13,7 @@ import {
   REPLY_STATUS_WORD,
   REPLY_TOO_LARGE,
   TYPE_FRAME,
-} from '../../../../src/platform/memory/layout.ts';
-import { Applier, MachineFailure } from '../../../../src/replica/apply/applier.ts';
-import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
+} from '../../../../src/rings/layout.ts';
 import { BatchWriter } from '../../../support/batch-writer.ts';
 
 interface Applied {

@@ -5,6 +5,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SESSION_INFLIGHT_MAX, SESSION_REPLY_BYTES_MAX } from '../../../../src/base/limits.ts';
+import { ReplyStore } from '../../../../src/replica/apply/reply-store.ts';
 import {
   REPLY_EVICTED,
   REPLY_HEADER_BYTES,
@@ -12,8 +13,7 @@ import {
   REPLY_SIZE_WORD,
   REPLY_STATUS_WORD,
   REPLY_TOO_LARGE,
-} from '../../../../src/platform/memory/layout.ts';
-import { ReplyStore } from '../../../../src/replica/apply/reply-store.ts';
+} from '../../../../src/rings/layout.ts';
 
 const LARGE = 1 << 20;
 const source = new Int32Array(LARGE);

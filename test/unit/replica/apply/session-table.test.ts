@@ -2,8 +2,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SESSION_EXPIRY_MS, SESSIONS_MAX } from '../../../../src/base/limits.ts';
-import { REPLY_OK, SESSION_INDEX_BITS } from '../../../../src/platform/memory/layout.ts';
 import { DUPLICATE, FRESH, GAP, SessionTable } from '../../../../src/replica/apply/session-table.ts';
+import { REPLY_OK, SESSION_INDEX_BITS } from '../../../../src/rings/layout.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 
 const at = (ms: number): Float64Array => Float64Array.of(ms);

@@ -5,8 +5,10 @@ import * as assert from 'uvu/assert';
 import { align, fromWords } from '../../../../src/base/bits.ts';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import type { BulkCopy } from '../../../../src/platform/memory/bulk-copy.ts';
-import { LaneReader } from '../../../../src/platform/memory/lane-reader.ts';
-import { createLane, LaneWriter } from '../../../../src/platform/memory/lane-writer.ts';
+import { makeVolatileControl } from '../../../../src/platform/memory/volatile-memory.ts';
+import { BatchBuilder } from '../../../../src/replica/requests/batch-builder.ts';
+import { LaneReader } from '../../../../src/rings/lane-reader.ts';
+import { createLane, LaneWriter } from '../../../../src/rings/lane-writer.ts';
 import {
   BATCH_HEADER_BYTES,
   BATCH_LOG_TIME_WORD,
@@ -15,9 +17,7 @@ import {
   LANE_WRITES,
   RECORD_TYPE_SHIFT,
   TYPE_COMMAND,
-} from '../../../../src/platform/memory/layout.ts';
-import { makeVolatileControl } from '../../../../src/platform/memory/volatile-memory.ts';
-import { BatchBuilder } from '../../../../src/replica/requests/batch-builder.ts';
+} from '../../../../src/rings/layout.ts';
 import { MemoryChunks } from '../../../../src/storage/wal/memory-chunks.ts';
 import { MemoryWal } from '../../../../src/storage/wal/memory-wal.ts';
 import { MemoryDevice } from '../../../../src/storage/wal/open-device.ts';

@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { FORWARD_QUEUE_BYTES, FORWARD_QUEUE_BYTES_MIN, FORWARD_RUN_BYTES_MAX } from '../../../../src/base/limits.ts';
+import { ForwardQueue } from '../../../../src/replica/requests/forward-queue.ts';
 import {
   COMMAND_HEADER_BYTES,
   RECORD_TYPE_SHIFT,
@@ -11,8 +12,7 @@ import {
   TYPE_OPEN_SESSION,
   TYPE_PADDING,
   TYPE_QUERY,
-} from '../../../../src/platform/memory/layout.ts';
-import { ForwardQueue } from '../../../../src/replica/requests/forward-queue.ts';
+} from '../../../../src/rings/layout.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 
 interface Sent {

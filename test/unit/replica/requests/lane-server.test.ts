@@ -1,7 +1,9 @@
 /** A worker's end of a lane: routes, session ids, completions. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { createLane, LaneWriter } from '../../../../src/platform/memory/lane-writer.ts';
+import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
+import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
+import { createLane, LaneWriter } from '../../../../src/rings/lane-writer.ts';
 import {
   LANE_READS,
   LANE_ROUTE_CHANGE_WORD,
@@ -18,10 +20,8 @@ import {
   TYPE_CLOSE_SESSION,
   TYPE_COMMAND,
   TYPE_REPLIES,
-} from '../../../../src/platform/memory/layout.ts';
-import { createRing, RingConsumer } from '../../../../src/platform/memory/ring.ts';
-import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
-import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
+} from '../../../../src/rings/layout.ts';
+import { createRing, RingConsumer } from '../../../../src/rings/ring.ts';
 import { put, takeCompletions } from '../../../support/lane-kit.ts';
 
 const SELF = 2;

@@ -2,10 +2,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ACCEPTED, HEARTBEAT_REPLY, REPLY_STAMP } from '../../../../src/paxos/message.ts';
-import { loadLease, publishLease } from '../../../../src/platform/memory/lane-lease.ts';
-import { createLane } from '../../../../src/platform/memory/lane-writer.ts';
-import { LANE_READS_LEASE } from '../../../../src/platform/memory/layout.ts';
 import { LeasePublisher } from '../../../../src/replica/requests/lease-publisher.ts';
+import { loadLease, publishLease } from '../../../../src/rings/lane-lease.ts';
+import { createLane } from '../../../../src/rings/lane-writer.ts';
+import { LANE_READS_LEASE } from '../../../../src/rings/layout.ts';
 import { LEASE } from '../../../support/core.ts';
 import { batchOf, DriverKit } from '../../../support/driver-kit.ts';
 

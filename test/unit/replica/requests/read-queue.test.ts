@@ -3,7 +3,12 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Command, Reply } from '../../../../src/api/state-machine.ts';
 import { fromWords } from '../../../../src/base/bits.ts';
-import { createLane, LaneWriter } from '../../../../src/platform/memory/lane-writer.ts';
+import { Applier } from '../../../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
+import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
+import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
+import { ReadQueue } from '../../../../src/replica/requests/read-queue.ts';
+import { createLane, LaneWriter } from '../../../../src/rings/lane-writer.ts';
 import {
   LANE_READS,
   LANE_READS_LEASE,
@@ -15,13 +20,8 @@ import {
   REPLY_TOO_LARGE,
   RUN_WATERMARK_WORD,
   TYPE_QUERY,
-} from '../../../../src/platform/memory/layout.ts';
-import { createRing, RingConsumer } from '../../../../src/platform/memory/ring.ts';
-import { Applier } from '../../../../src/replica/apply/applier.ts';
-import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
-import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
-import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
-import { ReadQueue } from '../../../../src/replica/requests/read-queue.ts';
+} from '../../../../src/rings/layout.ts';
+import { createRing, RingConsumer } from '../../../../src/rings/ring.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 import { ListMachine, put, takeCompletions } from '../../../support/lane-kit.ts';
 

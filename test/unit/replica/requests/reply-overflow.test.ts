@@ -2,11 +2,11 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { REPLY_HEADER_BYTES, REPLY_OK } from '../../../../src/platform/memory/layout.ts';
 import { ReplyStore } from '../../../../src/replica/apply/reply-store.ts';
 import { ReplyOverflow } from '../../../../src/replica/requests/reply-overflow.ts';
+import { REPLY_HEADER_BYTES, REPLY_OK } from '../../../../src/rings/layout.ts';
 import { until } from '../../../support/until.ts';
-import { FakeGroup } from '../../engine/calls/fake-group.ts';
+import { FakeGroup } from '../../coordinator/calls/fake-group.ts';
 import { FakeCluster } from '../../engine/fake-cluster.ts';
 
 const LENGTH = 60_000;

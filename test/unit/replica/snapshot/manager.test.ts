@@ -6,16 +6,16 @@ import { SynodError } from '../../../../src/base/errors.ts';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { FETCH, SNAPSHOT_FETCH, SNAPSHOT_OFFER, SNAPSHOT_PART } from '../../../../src/paxos/message.ts';
+import { recoverRecord } from '../../../../src/replica/group/recovery.ts';
+import { type GroupSnapshotsOptions, SnapshotManager } from '../../../../src/replica/snapshot/manager.ts';
+import { FETCH_DOUBTED } from '../../../../src/replica/snapshot/sender.ts';
+import { SnapshotThrottle } from '../../../../src/replica/snapshot/throttle.ts';
 import {
   SNAPSHOT_BYTES,
   SNAPSHOT_DISK_BYTES,
   SNAPSHOT_PUBLISHED_COUNT,
   SNAPSHOT_WATERMARK,
-} from '../../../../src/platform/memory/layout.ts';
-import { recoverRecord } from '../../../../src/replica/group/recovery.ts';
-import { type GroupSnapshotsOptions, SnapshotManager } from '../../../../src/replica/snapshot/manager.ts';
-import { FETCH_DOUBTED } from '../../../../src/replica/snapshot/sender.ts';
-import { SnapshotThrottle } from '../../../../src/replica/snapshot/throttle.ts';
+} from '../../../../src/rings/layout.ts';
 import { SNAPSHOT_FAILED } from '../../../../src/storage/snapshot/store.ts';
 import { BatchWriter } from '../../../support/batch-writer.ts';
 import { batchOf, DriverKit } from '../../../support/driver-kit.ts';

@@ -1,8 +1,8 @@
 /** Tests the snapshot permit and the send rate that a worker's groups share. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { SNAPSHOT_TURN_BYTES } from '../../../../src/platform/memory/layout.ts';
 import { SnapshotThrottle } from '../../../../src/replica/snapshot/throttle.ts';
+import { SNAPSHOT_TURN_BYTES } from '../../../../src/rings/layout.ts';
 
 const test = suite('replica/snapshot/throttle');
 

@@ -2,10 +2,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { AWAKE_AT_START, QUIESCE_FACTOR } from '../../../../src/base/limits.ts';
-import { WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
-import { GroupDoorbell, WakeupBitmap } from '../../../../src/platform/memory/wakeup-bitmap.ts';
 import { ActiveGroups } from '../../../../src/replica/worker/active-groups.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
+import { WORKER_WORDS } from '../../../../src/rings/layout.ts';
+import { GroupDoorbell, WakeupBitmap } from '../../../../src/rings/wakeup-bitmap.ts';
 
 function make() {
   const block = new SharedArrayBuffer(WORKER_WORDS * 4);

@@ -1,9 +1,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
-import { REPLY_OK, ROLE_FOLLOWER } from '../../../../src/platform/memory/layout.ts';
 import { buildWorker, VerificationMonitor, type WatchedLog } from '../../../../src/replica/worker/build.ts';
 import type { WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
+import { REPLY_OK, ROLE_FOLLOWER } from '../../../../src/rings/layout.ts';
 import { birth, built, lead, settle } from '../../../support/built-worker.ts';
 import { hasCode } from '../../../support/device-suite.ts';
 import { put, takeCompletions } from '../../../support/lane-kit.ts';

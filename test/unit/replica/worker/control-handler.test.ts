@@ -3,9 +3,6 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Command, Reply } from '../../../../src/api/state-machine.ts';
 import type { AllocationMeter } from '../../../../src/platform/allocation-meter.ts';
-import { createLane } from '../../../../src/platform/memory/lane-writer.ts';
-import { LANE_WRITES, REPLY_OK, REPLY_QUERY_FAILED } from '../../../../src/platform/memory/layout.ts';
-import { createRing } from '../../../../src/platform/memory/ring.ts';
 import { Applier } from '../../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
 import { DivergenceError } from '../../../../src/replica/group/divergence-guard.ts';
@@ -13,6 +10,9 @@ import type { LaneServer } from '../../../../src/replica/requests/lane-server.ts
 import type { BuiltWorker } from '../../../../src/replica/worker/build.ts';
 import { ControlHandler } from '../../../../src/replica/worker/control-handler.ts';
 import type { ControlMessage, WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
+import { createLane } from '../../../../src/rings/lane-writer.ts';
+import { LANE_WRITES, REPLY_OK, REPLY_QUERY_FAILED } from '../../../../src/rings/layout.ts';
+import { createRing } from '../../../../src/rings/ring.ts';
 import { ListMachine } from '../../../support/lane-kit.ts';
 
 /** Answers a query with its bytes, twice. */

@@ -2,16 +2,16 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { IDLE_MS, PARK_US_MAX } from '../../../../src/base/limits.ts';
-import type { Sleeper } from '../../../../src/platform/memory/doorbell.ts';
+import { CLOCK_INDEX, WorkerLoop } from '../../../../src/replica/worker/event-loop.ts';
+import type { GroupScheduler } from '../../../../src/replica/worker/scheduler.ts';
+import type { Sleeper } from '../../../../src/rings/doorbell.ts';
 import {
   WORKER_CLOCK_WORD,
   WORKER_CONTROL_WORD,
   WORKER_HEARTBEAT_WORD,
   WORKER_STOP_WORD,
   WORKER_WORDS,
-} from '../../../../src/platform/memory/layout.ts';
-import { CLOCK_INDEX, WorkerLoop } from '../../../../src/replica/worker/event-loop.ts';
-import type { GroupScheduler } from '../../../../src/replica/worker/scheduler.ts';
+} from '../../../../src/rings/layout.ts';
 
 const TICK_MS = 10;
 

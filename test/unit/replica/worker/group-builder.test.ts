@@ -1,5 +1,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { MachineFailure } from '../../../../src/replica/apply/applier.ts';
+import { DivergenceError } from '../../../../src/replica/group/divergence-guard.ts';
+import { buildWorker } from '../../../../src/replica/worker/build.ts';
+import type { HostedLog } from '../../../../src/replica/worker/protocol.ts';
+import { LogFailure } from '../../../../src/replica/worker/scheduler.ts';
 import {
   DOORBELL_ASLEEP,
   DOORBELL_AWAKE,
@@ -9,13 +14,8 @@ import {
   GROUP_ERROR_NONDETERMINISTIC,
   ROLE_STOPPED,
   WORKER_WORDS,
-} from '../../../../src/platform/memory/layout.ts';
-import { createRing, RingConsumer } from '../../../../src/platform/memory/ring.ts';
-import { MachineFailure } from '../../../../src/replica/apply/applier.ts';
-import { DivergenceError } from '../../../../src/replica/group/divergence-guard.ts';
-import { buildWorker } from '../../../../src/replica/worker/build.ts';
-import type { HostedLog } from '../../../../src/replica/worker/protocol.ts';
-import { LogFailure } from '../../../../src/replica/worker/scheduler.ts';
+} from '../../../../src/rings/layout.ts';
+import { createRing, RingConsumer } from '../../../../src/rings/ring.ts';
 import { birth, built, GROUP, lead, settle } from '../../../support/built-worker.ts';
 
 const test = suite('replica/worker/group-builder');

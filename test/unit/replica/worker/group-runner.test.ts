@@ -2,7 +2,11 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
-import { createLane, LaneWriter } from '../../../../src/platform/memory/lane-writer.ts';
+import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
+import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
+import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
+import { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
+import { createLane, LaneWriter } from '../../../../src/rings/lane-writer.ts';
 import {
   LANE_WRITES,
   REPLY_OK,
@@ -10,12 +14,8 @@ import {
   REPLY_SESSION_OPENED,
   TYPE_COMMAND,
   TYPE_QUERY,
-} from '../../../../src/platform/memory/layout.ts';
-import { createRing, RingConsumer } from '../../../../src/platform/memory/ring.ts';
-import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
-import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
-import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
-import { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
+} from '../../../../src/rings/layout.ts';
+import { createRing, RingConsumer } from '../../../../src/rings/ring.ts';
 import { InThreadCluster, portableBulk, type TestLane } from '../../../support/in-thread-cluster.ts';
 import { ListMachine, put, takeCompletions } from '../../../support/lane-kit.ts';
 

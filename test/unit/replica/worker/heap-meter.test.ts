@@ -1,8 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { MemoryGauge } from '../../../../src/platform/memory/memory-gauge.ts';
-import { createStatusBlock, StatusReader } from '../../../../src/platform/memory/status-block.ts';
 import { HeapMeter } from '../../../../src/replica/worker/heap-meter.ts';
+import { MemoryGauge } from '../../../../src/rings/memory-gauge.ts';
+import { createStatusBlock, StatusReader } from '../../../../src/rings/status-block.ts';
 
 const MIB = 2 ** 20;
 

@@ -4,11 +4,11 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { QUIESCE_TICKS } from '../../../../src/base/limits.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
-import { WorkerDataFactory } from '../../../../src/engine/workers/worker-data.ts';
+import { WorkerDataFactory } from '../../../../src/coordinator/workers/worker-data.ts';
 import { volatileDirectory } from '../../../../src/open/open-cluster.ts';
-import { ROLE_LEADER } from '../../../../src/platform/memory/layout.ts';
-import { StatusReader } from '../../../../src/platform/memory/status-block.ts';
 import { buildWorker } from '../../../../src/replica/worker/build.ts';
+import { ROLE_LEADER } from '../../../../src/rings/layout.ts';
+import { StatusReader } from '../../../../src/rings/status-block.ts';
 
 const SHARDS = 150;
 const MEMBERS = [0, 1, 2];

@@ -9,7 +9,7 @@ import {
   SLOW_LOG_TICKS,
   SPACE_RETRY_TICKS,
 } from '../../../../src/base/limits.ts';
-import { TYPE_QUERY } from '../../../../src/platform/memory/layout.ts';
+import { TYPE_QUERY } from '../../../../src/rings/layout.ts';
 import { openWal } from '../../../../src/storage/wal/open.ts';
 import { InThreadCluster, type TestLane, TIMING } from '../../../support/in-thread-cluster.ts';
 import { completions, ListMachine, open, put } from '../../../support/list-lane.ts';

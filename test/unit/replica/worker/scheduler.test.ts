@@ -1,8 +1,8 @@
 /** The duty cycle of whole replicas in one thread: election, commands, completions, fail-over, reads. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { TYPE_QUERY } from '../../../../src/platform/memory/layout.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
+import { TYPE_QUERY } from '../../../../src/rings/layout.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
 import { completions, ListMachine, open, put } from '../../../support/list-lane.ts';
 

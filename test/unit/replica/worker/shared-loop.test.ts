@@ -4,10 +4,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { NativeWaker } from '../../../../src/platform/addon/memory.ts';
-import { AtomicsWaker, Doorbell, Sleeper } from '../../../../src/platform/memory/doorbell.ts';
-import { WORKER_OWNER_WORD, WORKER_STOP_WORD, WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
-import { LocalWaker } from '../../../../src/platform/memory/local-waker.ts';
 import { SharedLoop } from '../../../../src/replica/worker/shared-loop.ts';
+import { AtomicsWaker, Doorbell, Sleeper } from '../../../../src/rings/doorbell.ts';
+import { WORKER_OWNER_WORD, WORKER_STOP_WORD, WORKER_WORDS } from '../../../../src/rings/layout.ts';
+import { LocalWaker } from '../../../../src/rings/local-waker.ts';
 import { until } from '../../../support/until.ts';
 
 /** No tick falls into a test, so only the doorbell can wake the loop. */

@@ -1,10 +1,10 @@
 /** One slot is followed from its proposal to its replies, under a clock that the test holds. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
-import { processMs, StageTimes } from '../../../../src/platform/memory/stage-times.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
 import { StageTimer } from '../../../../src/replica/worker/stage-timer.ts';
+import { WORKER_WORDS } from '../../../../src/rings/layout.ts';
+import { processMs, StageTimes } from '../../../../src/rings/stage-times.ts';
 
 /** A group that leads; its slot 6 was proposed with record 9. */
 function make() {

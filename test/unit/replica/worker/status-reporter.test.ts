@@ -1,6 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CANDIDATE, LEADER } from '../../../../src/paxos/replica-state.ts';
+import { LogReporter, StartProgress, StatusObserver } from '../../../../src/replica/worker/status-reporter.ts';
 import {
   DOUBT_DISPUTED,
   DOUBT_NONE,
@@ -8,9 +9,8 @@ import {
   LOG_FULL,
   LOG_HEALTHY,
   LOG_SLOW,
-} from '../../../../src/platform/memory/layout.ts';
-import { createStatusBlock, StatusReader, StatusWriter } from '../../../../src/platform/memory/status-block.ts';
-import { LogReporter, StartProgress, StatusObserver } from '../../../../src/replica/worker/status-reporter.ts';
+} from '../../../../src/rings/layout.ts';
+import { createStatusBlock, StatusReader, StatusWriter } from '../../../../src/rings/status-block.ts';
 
 function make() {
   const block = createStatusBlock();

@@ -1,9 +1,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { REUSES_ALWAYS, REUSES_FOR_KEYS } from '../../../../src/platform/memory/layout.ts';
-import { MemoryGauge } from '../../../../src/platform/memory/memory-gauge.ts';
-import { createStatusBlock, StatusReader } from '../../../../src/platform/memory/status-block.ts';
 import { StoreMeter } from '../../../../src/replica/worker/store-meter.ts';
+import { REUSES_ALWAYS, REUSES_FOR_KEYS } from '../../../../src/rings/layout.ts';
+import { MemoryGauge } from '../../../../src/rings/memory-gauge.ts';
+import { createStatusBlock, StatusReader } from '../../../../src/rings/status-block.ts';
 
 const MIB = 2 ** 20;
 

@@ -2,9 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HEARTBEAT_TICKS, SLOW_LOG_PAUSE_TICKS, SLOW_LOG_TICKS } from '../../../../src/base/limits.ts';
-import { LOG_FAILED, LOG_FULL, LOG_HEALTHY, LOG_SLOW } from '../../../../src/platform/memory/layout.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import { STALLED_TICKS, WalHealthMonitor } from '../../../../src/replica/worker/wal-health.ts';
+import { LOG_FAILED, LOG_FULL, LOG_HEALTHY, LOG_SLOW } from '../../../../src/rings/layout.ts';
 import type { Wal } from '../../../../src/storage/wal/wal.ts';
 
 const test = suite('replica/worker/wal-health');

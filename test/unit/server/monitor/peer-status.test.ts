@@ -2,13 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeStatus } from '../../../../src/api/status.ts';
-import { describeError } from '../../../../src/engine/calls/router.ts';
-import {
-  GROUP_ERROR_FORKED,
-  GROUP_ERROR_MACHINE,
-  GROUP_ERROR_NONDETERMINISTIC,
-} from '../../../../src/platform/memory/layout.ts';
-import type { StatusReader } from '../../../../src/platform/memory/status-block.ts';
+import { describeError } from '../../../../src/coordinator/calls/router.ts';
+import { GROUP_ERROR_FORKED, GROUP_ERROR_MACHINE, GROUP_ERROR_NONDETERMINISTIC } from '../../../../src/rings/layout.ts';
+import type { StatusReader } from '../../../../src/rings/status-block.ts';
 import { PeerStatusExchange } from '../../../../src/server/monitor/peer-status.ts';
 
 const test = suite('server/monitor/peer-status');

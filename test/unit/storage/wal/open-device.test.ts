@@ -7,8 +7,8 @@ import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import { loadNative, type NativeBinding } from '../../../../src/platform/addon/binding.ts';
 import { alignedMemory } from '../../../../src/platform/memory/aligned-memory.ts';
-import { WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
 import { FSYNC_STRATEGY } from '../../../../src/platform/os.ts';
+import { WORKER_WORDS } from '../../../../src/rings/layout.ts';
 import { NativeDevice, type NativeMode } from '../../../../src/storage/wal/native-device.ts';
 import {
   type DeviceOptions,

@@ -4,9 +4,9 @@ import * as assert from 'uvu/assert';
 import type { ChannelKind } from '../../../../src/api/status.ts';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { makePortableBulk } from '../../../../src/platform/memory/bulk-copy.ts';
-import { AtomicsWaker, Doorbell } from '../../../../src/platform/memory/doorbell.ts';
-import { TYPE_FRAME, WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
-import { createRing, RingConsumer, RingProducer } from '../../../../src/platform/memory/ring.ts';
+import { AtomicsWaker, Doorbell } from '../../../../src/rings/doorbell.ts';
+import { TYPE_FRAME, WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../../../src/rings/layout.ts';
+import { createRing, RingConsumer, RingProducer } from '../../../../src/rings/ring.ts';
 import type {
   Channel,
   ChannelEvents,

@@ -2,8 +2,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BURST_BYTES_TARGET } from '../../../../src/base/limits.ts';
-import { TYPE_FRAME } from '../../../../src/platform/memory/layout.ts';
-import { createRing, RingProducer } from '../../../../src/platform/memory/ring.ts';
+import { TYPE_FRAME } from '../../../../src/rings/layout.ts';
+import { createRing, RingProducer } from '../../../../src/rings/ring.ts';
 import type { Channel } from '../../../../src/transport/channel/channel.ts';
 import { StreamSender } from '../../../../src/transport/link/stream-sender.ts';
 

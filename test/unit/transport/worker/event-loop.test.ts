@@ -1,13 +1,13 @@
 /** The duty cycle with an event loop: woken by its doorbell, never asleep over work, gone when told. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { AtomicsWaker, Doorbell, Sleeper } from '../../../../src/platform/memory/doorbell.ts';
+import { AtomicsWaker, Doorbell, Sleeper } from '../../../../src/rings/doorbell.ts';
 import {
   WORKER_DOORBELL_WORD,
   WORKER_HEARTBEAT_WORD,
   WORKER_STOP_WORD,
   WORKER_WORDS,
-} from '../../../../src/platform/memory/layout.ts';
+} from '../../../../src/rings/layout.ts';
 import { TransportLoop } from '../../../../src/transport/worker/event-loop.ts';
 import { until } from '../../../support/until.ts';
 

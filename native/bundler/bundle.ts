@@ -1,0 +1,64 @@
+/**
+ * Bundles the modules of every thread and entry point from dist/{src,workers} into a few files in dist/joined. A thread
+ * takes three times as long to load 130 modules as to load the same code from a bundle.
+ *
+ *   dist/workers/group-worker.js ── esbuild ──▶ dist/joined/workers/group-worker.js, and shared chunks
+ *              ▲                                            │
+ *              └────────── becomes `export * from` ◀────────┘
+ *
+ * This is part of `npm run build`, after tsc. Running tsc alone restores the unbundled entries, so a stale bundle is
+ * never used.
+ */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+import { inlineConstants } from './constants.ts';
+import { COMMAND, ENTRIES, MACHINES } from './entries.ts';
+import { shipLua } from './lua-package.ts';
+import { TRACED, tracedReference, tracedSource } from './traced.ts';
+
+const dist = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
+const joined = join(dist, 'joined');
+const constants = inlineConstants();
+
+async function bundle(entries: readonly string[]): Promise<void> {
+  await build({
+    absWorkingDir: dist,
+    entryPoints: entries.map((entry) => `${entry}.js`),
+    outbase: dist,
+    outdir: joined,
+    // Some modules find the package's files by a path relative to their own location, so the shared chunks must be at
+    // the same directory depth as those modules.
+    chunkNames: 'src/parts/[hash]',
+    bundle: true,
+    splitting: true,
+    format: 'esm',
+    platform: 'node',
+    target: 'node20',
+    packages: 'external',
+    ignoreAnnotations: true,
+    legalComments: 'none',
+    // Replace the global timers and `process.nextTick` with ones that a test's fake timers do not affect.
+    inject: ['./src/platform/real-timers.js'],
+    define: { 'process.nextTick': 'nextTick' },
+    plugins: [shipLua(joined), constants],
+    logLevel: 'warning',
+  });
+}
+
+/** Returns the source of the stub that replaces an entry module and forwards to that module's bundle. */
+function linkOf(entry: string): string {
+  const folder = relative(dirname(join(dist, entry)), joined).replaceAll('\\', '/');
+  const link = `${entry === COMMAND ? '#!/usr/bin/env node\nimport' : 'export * from'} '${folder}/${entry}.js';\n`;
+  return link + tracedReference(entry, folder);
+}
+
+if (readFileSync(join(dist, `${COMMAND}.js`), 'utf8') !== linkOf(COMMAND)) {
+  rmSync(joined, { recursive: true, force: true });
+  await bundle([...ENTRIES.filter((entry) => entry !== COMMAND), ...MACHINES]);
+  // The CLI is bundled separately, because its lazy imports would split the other entry points into many chunks.
+  await bundle([COMMAND]);
+  writeFileSync(join(joined, TRACED), tracedSource());
+  for (const entry of ENTRIES) writeFileSync(join(dist, `${entry}.js`), linkOf(entry));
+}

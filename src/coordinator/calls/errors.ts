@@ -1,0 +1,98 @@
+/** The errors with which a handle rejects calls. */
+import { SynodError } from '../../base/errors.ts';
+import {
+  REPLY_EVICTED,
+  REPLY_NO_SPACE,
+  REPLY_QUERY_FAILED,
+  REPLY_SESSION_EXPIRED,
+  REPLY_TOO_LARGE,
+} from '../../rings/layout.ts';
+
+/** The error for every call on a closed handle. */
+export function closed(): SynodError {
+  return new SynodError('ERR_SYNOD_CLOSED', 'The handle is closed. Open a new one.');
+}
+
+/** The error for commands that were sent to a worker but not yet answered when their handle or session closed. */
+export function unknown(what: string): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_OUTCOME_UNKNOWN',
+    `The ${what} was closed before the command was answered, so the command may or may not take effect.`,
+  );
+}
+
+/**
+ * Returns the error for commands that were sent to a worker but not yet answered when their shard failed in this
+ * process. Other replicas may still choose these commands. The error is therefore not retryable, because the HTTP
+ * client would otherwise send the commands a second time.
+ */
+export function publishedBefore(failure: SynodError): SynodError {
+  if (!failure.retryable) return failure;
+  return new SynodError(
+    'ERR_SYNOD_OUTCOME_UNKNOWN',
+    'The shard stopped before the command was answered, so the command may or may not take effect. ' +
+      `${failure.message}`,
+    { cause: failure },
+  );
+}
+
+export function sessionsFull(): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_SESSIONS_FULL',
+    "The shard's session table is full. Close unused clients and sessions.",
+  );
+}
+
+export function expired(): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_SESSION_EXPIRED',
+    'The session expired, and the outcome of its unanswered commands is unknown. Open a new client.',
+  );
+}
+
+/**
+ * Converts a reply whose status is not REPLY_OK to an error. If a query threw, the error includes the message from the
+ * state machine.
+ */
+export function replyError(
+  status: number,
+  isRead: boolean,
+  bytes: Uint8Array,
+  offset: number,
+  length: number,
+): SynodError {
+  switch (status) {
+    case REPLY_SESSION_EXPIRED:
+      return expired();
+    case REPLY_EVICTED:
+      return new SynodError(
+        'ERR_SYNOD_REPLY_EVICTED',
+        'The command was applied once, but its reply is no longer stored. Do not repeat it; query the state to ' +
+          'see its effect.',
+      );
+    case REPLY_TOO_LARGE:
+      return isRead
+        ? new SynodError(
+            'ERR_SYNOD_PAYLOAD_TOO_LARGE',
+            "The query's answer exceeds the maximum reply size. Query less data at once.",
+          )
+        : new SynodError(
+            'ERR_SYNOD_REPLY_EVICTED',
+            'The command was applied once, but its reply exceeds the maximum reply size. Do not repeat it; ' +
+              'query the state to see its effect.',
+          );
+    case REPLY_NO_SPACE:
+      return new SynodError(
+        'ERR_SYNOD_DISK_FULL',
+        'This replica cannot catch up for the read, because its disk is full. Free disk space, use another ' +
+          "node, or read with consistency 'stale'.",
+      );
+    case REPLY_QUERY_FAILED:
+      return new SynodError(
+        'ERR_SYNOD_MACHINE_FAILED',
+        `The query threw: ${new TextDecoder().decode(bytes.slice(offset, offset + length))}`,
+      );
+    default:
+      return new SynodError('ERR_SYNOD_INVARIANT', `Unknown reply status ${status}. Please report this.`);
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * Answers single-key gets on the calling thread, by reading the memory of a native kv machine in this process
+ * (native/src/read_window.h). If no replica can be read at that instant, the get is sent to a worker through the usual
+ * shared-memory channel (the lane).
+ *
+ * A local read sees the state between two log slots. That state is at least as new as the highest applied position that
+ * any local replica has reported in shared memory, and as the highest position that this handle has seen. This is
+ * always enough for `stale` and `session` reads. If all replicas are in this process, the read is also linearizable:
+ *
+ * - Every reply comes from a local replica, which reports its applied position before it replies (rule W3).
+ * - Writes that were acknowledged before this process started are covered too, because one read through a worker must
+ *   complete, per shard and consistency, before the first local read.
+ * - A reported slot is chosen, so a later linearizable or lease read through a worker includes that slot (rules S20,
+ *   S21). A later session read includes it too, because a local read raises the lowest position that session reads may
+ *   see.
+ *
+ * At a node, a `lease` read is local while this node leads the shard, holds the lease and has applied the read index
+ * (rule W5 in rings/lane-lease). A follower has to ask the leader, which takes a round trip anyway.
+ */
+import { types } from 'node:util';
+import type { Receiver } from '../../api/calls.ts';
+import type { ProposeOptions } from '../../api/options.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { KV_GET, KV_HEADER_BYTES } from '../../machine/kv/protocol/single-key.ts';
+import type { NativeBinding, NativeReader } from '../../platform/addon/binding.ts';
+import { LEASE_END, LEASE_INDEX, loadLease } from '../../rings/lane-lease.ts';
+import { LANE_READS, LANE_READS_LEASE } from '../../rings/layout.ts';
+import { StatusReader, windowIdOf } from '../../rings/status-block.ts';
+import type { LaneClient } from './lane-client.ts';
+import type { Proposals } from './proposals.ts';
+import type { Callee } from './tracing.ts';
+import { validateCallOptions } from './validate.ts';
+
+const QUERY_BYTES = KV_HEADER_BYTES + KEY_BYTES_MAX;
+/**
+ * The size in bytes of the largest answer that is read directly on the calling thread. For a larger answer the query is
+ * sent to a worker, because copying the answer on this thread would cost more than the thread switch.
+ */
+const ANSWER_BYTES = 1 << 15;
+/**
+ * The maximum number of local reads per iteration of the event loop, about a millisecond of work. Further reads are
+ * sent to the worker, so that a loop that polls a key cannot starve timers and replies.
+ */
+const READS_PER_TURN = 2048;
+
+export class LocalReads {
+  readonly #addon: NativeBinding;
+  /** The shared-memory status of each local replica, indexed by replica and then by shard. */
+  readonly #status: readonly (readonly SharedArrayBuffer[])[];
+  readonly #hasAllReplicas: boolean;
+  /** The buffer shared with the addon. It holds the query, followed by the answer. */
+  readonly #bytes = new Uint8Array(new SharedArrayBuffer(QUERY_BYTES + ANSWER_BYTES));
+  readonly #callees = new WeakMap<Proposals, Callee>();
+  readonly #lease = new Float64Array(2);
+  /** Receives the current time from the addon, which reads the same clock that the workers use for leader leases. */
+  readonly #clock = new Float64Array(new SharedArrayBuffer(8));
+  #clockId: number | undefined;
+  #readsLeft = READS_PER_TURN;
+  readonly #refill = (): void => {
+    this.#readsLeft = READS_PER_TURN;
+  };
+
+  constructor(addon: NativeBinding, status: readonly (readonly SharedArrayBuffer[])[], hasAllReplicas: boolean) {
+    this.#addon = addon;
+    this.#status = status;
+    this.#hasAllReplicas = hasAllReplicas;
+  }
+
+  /**
+   * Returns a wrapper of `lane` that answers single-key gets on this thread if it can, and sends all other queries
+   * through `lane`.
+   */
+  calleeFor(lane: Proposals): Callee {
+    if (!this.#hasAllReplicas && lane.lane.kind === LANE_READS) return lane;
+    return this.#callees.get(lane) ?? this.#open(lane);
+  }
+
+  #open(lane: Proposals): Callee {
+    const { shard } = lane;
+    const ids = this.#status.map((replica) => windowIdOf(replica[shard]));
+    // Open the native reader now, before the first read is sent to a worker. While it is open, the reader keeps alive
+    // the structures through which each replica exposes its kv state to other threads.
+    const reader = this.#addon.readerOpen(this.#bytes, QUERY_BYTES, lane.lane.seen, ids);
+    const needsLease = !this.#hasAllReplicas && lane.lane.kind === LANE_READS_LEASE;
+    const status = new StatusReader(this.#status[0][shard]);
+    const callee: Callee = {
+      shard,
+      send: (query, receiver, context, options) => {
+        const mayRead = lane.hasAnswered && (!needsLease || this.#holdsLease(lane.lane, status));
+        if (!mayRead || !this.#tryRead(reader, query, receiver, context, options))
+          lane.send(query, receiver, context, options);
+      },
+    };
+    this.#callees.set(lane, callee);
+    return callee;
+  }
+
+  /**
+   * Returns true if this node holds a valid leader lease and has applied the lease's read index. In that case it also
+   * raises `seen`, the lowest log position that later reads may observe, to that index.
+   */
+  #holdsLease({ words, seen }: LaneClient, status: StatusReader): boolean {
+    const lease = this.#lease;
+    if (!loadLease(words, lease) || status.applied < lease[LEASE_INDEX]) return false;
+    this.#clockId ??= this.#addon.attach(new Uint8Array(this.#clock.buffer), true);
+    this.#addon.clockMs(this.#clockId, 0);
+    if (this.#clock[0] >= lease[LEASE_END]) return false;
+    seen[0] = Math.max(seen[0], lease[LEASE_INDEX]);
+    return true;
+  }
+
+  #tryRead<C>(reader: NativeReader, query: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): boolean {
+    if (this.#readsLeft === 0 || !types.isUint8Array(query)) return false;
+    if (query[0] !== KV_GET || query.length > QUERY_BYTES || (options !== undefined && !allowsRead(options)))
+      return false;
+    this.#bytes.set(query);
+    const length = this.#addon.readerQuery(reader, query.length);
+    if (length < 0) return false;
+    if (this.#readsLeft-- === READS_PER_TURN) setImmediate(this.#refill);
+    to.reply(context, this.#bytes, QUERY_BYTES, length);
+    return true;
+  }
+}
+
+/**
+ * Returns false if a read with these options must not be answered on the calling thread: the options are invalid, the
+ * signal is already aborted, or the timeout is not positive. The normal path through the worker handles those cases.
+ */
+function allowsRead(options: ProposeOptions): boolean {
+  return validateCallOptions(options) === undefined && options?.signal?.aborted !== true && (options?.timeout ?? 1) > 0;
+}

@@ -1,0 +1,473 @@
+/**
+ * Manages the calls of one lane. Each command or query is copied into the lane.
+ * The calls made in one synchronous stretch of JavaScript (a job) are published to the worker together, and `poll`
+ * hands the replies to their receivers in request-number order.
+ *
+ *   send ─▶ capacity? ─▶ claim, copy ─▶ (end of the job) publish ─▶ poll ─▶ receiver
+ *              └▶ bounded wait queue
+ *
+ * Before a worker sends commands late, the calls that have timed out, were aborted or lost their connection are taken
+ * out of the lane (lane-client.ts).
+ */
+
+import { BYTES_RECEIVER, copyBytes, newPromise, type Receiver, takeResolve } from '../../api/calls.ts';
+import type { ProposeOptions } from '../../api/options.ts';
+import { assert } from '../../base/assert.ts';
+import { SynodError } from '../../base/errors.ts';
+import { isCalendarUpgrade } from '../../machine/kv/protocol/calendar-upgrade.ts';
+import { REPLY_OK, REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
+import { AbortableCall } from './abortable-call.ts';
+import { expired, replyError, sessionsFull } from './errors.ts';
+import type { LaneClient } from './lane-client.ts';
+import { DEFAULT_DEADLINE, type PendingCall, PendingCalls } from './pending-calls.ts';
+import { validateCallOptions, validatePayload } from './validate.ts';
+
+interface QueuedCall extends PendingCall {
+  bytes: Uint8Array;
+}
+
+/**
+ * The maximum number of replies delivered per poll. With a higher limit, the first replies would be evicted from the
+ * CPU cache before the code that awaits them runs.
+ */
+const POLL_LIMIT = 1024;
+/**
+ * Calls are normally sent to the worker together, once the current synchronous code has finished. They are sent earlier
+ * when this many calls or bytes have accumulated, so that the worker and the disk can start while this thread
+ * encodes further calls. Lower limits would cause more WAL writes than the overlap is worth.
+ */
+const PUBLISH_CALLS = 512;
+const PUBLISH_BYTES = 1 << 18;
+/**
+ * The minimum pause between attempts to take back commands that a stalled worker has not read, which is done when a
+ * call times out. Each attempt scans all waiting commands, so repeating it for every timeout would be too slow.
+ */
+const WITHDRAW_PAUSE_MS = 25;
+const NEVER = Number.POSITIVE_INFINITY;
+/** Used to schedule microtasks. This is cheaper than `queueMicrotask`, which creates an async resource. */
+const RESOLVED = Promise.resolve();
+
+export class Proposals {
+  readonly lane: LaneClient;
+  /**
+   * True if the caller relies on the request numbers of its commands. Commands are then never taken back from the
+   * worker and queued again, because that could change their numbers.
+   */
+  keepsNumbers = false;
+  /**
+   * True while no call is in flight, so that this lane need not be polled for replies. The next call clears this flag
+   * and invokes `onUse`.
+   */
+  isIdle = false;
+  /** True once the shard has answered a call of this lane. */
+  hasAnswered = false;
+  /** Returns a sentence that explains why calls time out, if the cause is known. */
+  timeoutCause: () => string | undefined = () => undefined;
+  onUse: () => void = () => {};
+  readonly #pending = new PendingCalls();
+  /**
+   * Calls that wait for space in the lane, oldest first. A call with an abort signal is keyed by its `AbortableCall`,
+   * so that it can be removed when it is aborted.
+   */
+  #queue = new Map<object, QueuedCall>();
+  #nextDeadline = NEVER;
+  #claimed = 0;
+  #claimedCalls = 0;
+  #claimedBytes = 0;
+  #isFlushScheduled = false;
+  /** True while an explicit session leaves a review unanswered, because none of its callers waits. */
+  #isParked = false;
+  #failure: SynodError | undefined;
+  readonly #timeoutMs: number;
+  readonly #queueMax: number;
+  readonly #refusal: (command?: Uint8Array) => SynodError | undefined;
+  /**
+   * Makes the commands written so far visible to the worker, and wakes the worker one microtask later. The delay lets
+   * this thread hand over its commands for other shards first, so that the worker stores all of them in one WAL write.
+   */
+  readonly #flush = (): void => {
+    this.#isFlushScheduled = false;
+    if (this.#claimed === 0) return;
+    this.#publish();
+    void RESOLVED.then(this.#ring);
+  };
+  readonly #ring = (): void => this.lane.ring();
+  readonly #onCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number): void => {
+    this.hasAnswered ||= status === REPLY_OK;
+    if (status === REPLY_OK) this.#pending.reply(number, bytes, offset, length);
+    else failAll([this.#pending.remove(number)], replyError(status, this.lane.isReads, bytes, offset, length));
+  };
+  readonly #onAbort = (call: AbortableCall): void => {
+    const isHarmless = this.#queue.delete(call) || this.lane.isReads;
+    call.fail(undefined, isHarmless ? aborted() : unknown('was aborted'));
+  };
+
+  /**
+   * @param timeoutMs The timeout for calls that do not set their own; 0 disables it.
+   * @param queueMax The number of calls that may wait for space in the lane.
+   * @param refusal Returns an error while the shard accepts no commands. Waiting calls then fail with that error.
+   * Given a command, it returns an error if the state has no room for it.
+   */
+  constructor(
+    lane: LaneClient,
+    timeoutMs: number,
+    queueMax: number,
+    refusal: (command?: Uint8Array) => SynodError | undefined = () => undefined,
+  ) {
+    this.lane = lane;
+    lane.enableReviews();
+    this.#timeoutMs = timeoutMs === 0 ? NEVER : timeoutMs;
+    this.#queueMax = queueMax;
+    this.#refusal = refusal;
+  }
+
+  get shard(): number {
+    return this.lane.shard;
+  }
+
+  /** True once every call is rejected, because the shard failed or the session ended. */
+  get isOver(): boolean {
+    return this.#failure !== undefined;
+  }
+
+  /** The error that calls get once `isOver` is true. */
+  get failure(): SynodError | undefined {
+    return this.#failure;
+  }
+
+  /** The request number of the last command that entered the lane. */
+  get lastNumber(): number {
+    return this.lane.lastNumber + this.#claimed;
+  }
+
+  /** The number of calls that may still get a reply. */
+  get pending(): number {
+    return this.isOver || this.#isParked ? 0 : this.lane.inFlight + this.#claimed + this.#queue.size;
+  }
+
+  /** Marks the lane as idle unless a reply is outstanding, and returns whether it is idle. */
+  becomeIdle(): boolean {
+    this.isIdle = this.isOver || (this.lane.isOpen && this.pending === 0);
+    return this.isIdle;
+  }
+
+  #use(): void {
+    this.#isParked = false;
+    if (!this.isIdle) return;
+    this.isIdle = false;
+    this.onUse();
+  }
+
+  /** Like `send`, but returns a promise that resolves with a copy of the reply. */
+  propose(bytes: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+    const promise = newPromise<Uint8Array>();
+    this.send(bytes, BYTES_RECEIVER, takeResolve<Uint8Array>(), options);
+    return promise;
+  }
+
+  /** Like `propose`, but returns undefined instead of waiting for capacity. */
+  tryPropose(bytes: Uint8Array): Promise<Uint8Array> | undefined {
+    const refusal = this.#failure ?? this.#validate(bytes);
+    if (refusal !== undefined) return Promise.reject(refusal);
+    this.#use();
+    if (this.#queue.size > 0 || !this.#write(bytes)) return undefined;
+    const promise = newPromise<Uint8Array>();
+    this.#register(BYTES_RECEIVER, takeResolve<Uint8Array>(), DEFAULT_DEADLINE);
+    return promise;
+  }
+
+  /** Copies `bytes` into the lane, or into the wait queue if the lane is full. Every error goes to the receiver. */
+  send<C>(bytes: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void {
+    const refusal = this.#failure ?? this.#validate(bytes) ?? validateOptions(options);
+    if (refusal !== undefined) {
+      receiver.fail(context, refusal);
+      return;
+    }
+    const timeout = options?.timeout ?? undefined;
+    const signal = options?.signal ?? undefined;
+    const deadline = timeout === undefined ? DEFAULT_DEADLINE : this.#deadlineIn(timeout);
+    const target = signal === undefined ? receiver : new AbortableCall(receiver, context, signal, this.#onAbort);
+    this.#use();
+    if (this.#queue.size === 0 && this.#write(bytes)) this.#register(target, context, deadline);
+    else this.#wait(bytes, target, context, deadline);
+  }
+
+  #validate(bytes: Uint8Array): SynodError | undefined {
+    return validatePayload(bytes, this.lane.payloadBytesMax, this.lane.keyedBytesMax);
+  }
+
+  #write(bytes: Uint8Array): boolean {
+    const at = this.lane.claim(bytes.length, this.lane.keyedBytesMax);
+    if (at < 0) return false;
+    this.lane.memory.set(bytes, at);
+    if (isCalendarUpgrade(this.lane.memory, at, bytes.length)) this.lane.writer.noteUpgrade();
+    this.#claimed += 1;
+    this.#claimedBytes += bytes.length;
+    if (!this.#isFlushScheduled) void RESOLVED.then(this.#flush);
+    this.#isFlushScheduled = true;
+    return true;
+  }
+
+  #register<C>(receiver: Receiver<C>, context: C, deadline: number): void {
+    this.#pending.add(this.lastNumber, this.lane.writer.oldestNumber, receiver, context, deadline);
+    this.#claimedCalls += receiver.callsOf?.(context) ?? 1;
+    if (this.#claimedCalls < PUBLISH_CALLS && this.#claimedBytes < PUBLISH_BYTES) return;
+    this.#publish();
+    this.lane.ring();
+  }
+
+  #wait(bytes: Uint8Array, receiver: Receiver<unknown>, context: unknown, given: number): void {
+    if (this.#queue.size >= this.#queueMax) {
+      receiver.fail(context, full(this.#queueMax));
+      return;
+    }
+    const deadline = given === DEFAULT_DEADLINE ? this.#deadlineIn(this.#timeoutMs) : given;
+    this.#enqueue({ receiver, context, deadline, bytes: copyForQueue(bytes) });
+  }
+
+  #enqueue(call: QueuedCall): void {
+    this.#queue.set(call.receiver instanceof AbortableCall ? call.receiver : call, call);
+  }
+
+  #deadlineIn(timeoutMs: number): number {
+    const deadline = performance.now() + timeoutMs;
+    if (deadline < this.#nextDeadline) this.#nextDeadline = deadline;
+    return deadline;
+  }
+
+  /**
+   * Makes the commands written so far visible to the worker, without waking the worker. The clock is read only once to
+   * set the deadlines of all these calls.
+   */
+  #publish(): void {
+    assert(this.#claimed > 0, 'there must be a claimed record to publish');
+    this.#pending.published(this.lane.lastNumber + 1, this.#claimed, this.#deadlineIn(this.#timeoutMs));
+    this.#claimed = 0;
+    this.#claimedCalls = 0;
+    this.#claimedBytes = 0;
+    this.lane.publishSilently();
+  }
+
+  /**
+   * Delivers the replies that have arrived, and moves waiting calls into the lane. Returns the number of calls handled.
+   * If an exception occurs, all calls of this lane fail, and other lanes are not affected.
+   */
+  poll(): number {
+    try {
+      return this.#poll();
+    } catch (error) {
+      const failure = broken(error);
+      this.fail(this.lane.isReads ? failure : unknown('lost its session', failure), failure);
+      return 1;
+    }
+  }
+
+  #poll(): number {
+    const work = this.lane.poll(this.#onCompleted, POLL_LIMIT);
+    if (this.lane.endStatus !== 0 && this.#failure === undefined) this.#end();
+    if (this.#nextDeadline < NEVER) this.#expire();
+    if (this.lane.isFenced || this.lane.isReviewDue) this.#review();
+    const isQuiet = work === 0 && this.lane.inFlight > 0;
+    return isQuiet || this.#queue.size > 0 ? work + this.#serveQueue() : work;
+  }
+
+  /** Answers a worker that is about to send commands late, or ends the fence that an earlier review began. */
+  #review(): void {
+    const { lane } = this;
+    if (this.isOver || this.#isParked) return;
+    if (this.#claimed > 0) this.#publish();
+    const countGone = (): number => this.#pending.countGone(lane.firstUndecided, lane.lastNumber);
+    if (lane.isFenced) this.#requeue((onCommand) => lane.endFence(onCommand));
+    else if (countGone() === 0) lane.approve();
+    else if (this.keepsNumbers) {
+      // An explicit session cannot skip a number, or `lastApplied` would count a command that was dropped. Its commands
+      // wait until a later one needs them.
+      this.#isParked = this.#queue.size === 0 && countGone() === lane.inFlight;
+      if (!this.#isParked) lane.approve();
+    } else {
+      this.#withdraw();
+      if (countGone() === 0) lane.approve();
+      else lane.fence();
+    }
+    this.#dropGone();
+  }
+
+  /** Fails the waiting calls whose callers have left. */
+  #dropGone(): void {
+    const gone: QueuedCall[] = [];
+    for (const [key, call] of this.#queue)
+      if (call.receiver.isGone?.(call.context) === true && this.#queue.delete(key)) gone.push(call);
+    if (gone.length > 0) failAll(gone, aborted());
+  }
+
+  #serveQueue(): number {
+    const refusal = this.#refusal();
+    if (refusal === undefined) return this.#queue.size > 0 ? this.#admit() : 0;
+    this.#withdraw();
+    const refused = this.#takeQueue();
+    failAll(refused, refusal);
+    return refused.length;
+  }
+
+  /**
+   * Moves calls from the wait queue into the lane's shared memory for as long as they fit. A call is refused if the state
+   * has filled up while it waited. Returns the number of calls handled.
+   */
+  #admit(): number {
+    let handled = 0;
+    const refused: [QueuedCall, SynodError][] = [];
+    for (const [key, call] of this.#queue) {
+      const refusal = this.#refusal(call.bytes);
+      if (refusal === undefined && !this.#write(call.bytes)) break;
+      this.#queue.delete(key);
+      if (refusal === undefined) this.#register(call.receiver, call.context, call.deadline);
+      else refused.push([call, refusal]);
+      handled += 1;
+    }
+    for (const [{ receiver, context }, refusal] of refused) receiver.fail(context, refusal);
+    return handled;
+  }
+
+  #takeQueue(): QueuedCall[] {
+    const calls = [...this.#queue.values()];
+    this.#queue = new Map();
+    return calls;
+  }
+
+  /**
+   * Moves the commands that no worker has read yet from the lane back to the head of the wait queue. They have
+   * definitely had no effect, so they can fail with an error that is safe to retry.
+   */
+  #withdraw(): boolean {
+    if (this.#claimed > 0 || this.keepsNumbers) return false;
+    return this.#requeue((onCommand) => this.lane.withdraw(onCommand));
+  }
+
+  /** Queues the commands that `takeBack` removes from the end of the lane, and returns whether there were any. */
+  #requeue(takeBack: (onCommand: (offset: number, length: number) => void) => void): boolean {
+    const commands: Uint8Array[] = [];
+    takeBack((offset, length) => commands.push(copyBytes(this.lane.memory, offset, length)));
+    if (commands.length === 0) return false;
+    const first = this.lane.lastNumber + 1;
+    const later = this.#takeQueue();
+    for (const [i, bytes] of commands.entries()) this.#enqueue({ ...this.#pending.remove(first + i), bytes });
+    for (const call of later) this.#enqueue(call);
+    return true;
+  }
+
+  /**
+   * Fails the calls whose deadline has passed. Their receivers are notified only after the bookkeeping is done, because
+   * a receiver may make new calls.
+   */
+  #expire(): void {
+    const now = performance.now();
+    if (now < this.#nextDeadline) return;
+    const earliest = this.#withdraw() ? now + WITHDRAW_PAUSE_MS : 0;
+    const published = this.#pending.removeExpired(this.lane.writer.oldestNumber, now);
+    const queued: QueuedCall[] = [];
+    let next = this.#pending.nextDeadline;
+    for (const [key, call] of this.#queue) {
+      if (call.deadline > now) next = Math.min(next, call.deadline);
+      else if (this.#queue.delete(key)) queued.push(call);
+    }
+    this.#nextDeadline = Math.max(next, earliest);
+    if (published.length + queued.length === 0) return;
+    const cause = this.timeoutCause();
+    const timedOut = this.lane.isReads ? unanswered : unconfirmed;
+    for (const call of published) call.receiver.fail(call.context, timedOut(this.shard, cause));
+    for (const call of queued) call.receiver.fail(call.context, notTaken(this.shard, cause));
+  }
+
+  /**
+   * Handles the end of the lane's session: fails the calls in flight, whose outcomes are unknown, and rejects all
+   * further calls.
+   */
+  #end(): void {
+    const error = this.lane.endStatus === REPLY_SESSIONS_FULL ? sessionsFull() : expired();
+    this.fail(error, error);
+  }
+
+  /**
+   * Fails all calls. Calls already written to the lane get the error `published`; queued and future calls get the error
+   * `later`.
+   */
+  fail(published: SynodError, later: SynodError): void {
+    this.#failure = later;
+    this.lane.isAbandoned = true;
+    this.#nextDeadline = NEVER;
+    failAll(this.#pending.removeExpired(this.lane.writer.oldestNumber, NEVER), published);
+    failAll(this.#takeQueue(), later);
+  }
+}
+
+function failAll(calls: readonly PendingCall[], error: SynodError): void {
+  for (const { receiver, context } of calls) receiver.fail(context, error);
+}
+
+/**
+ * Copies the payload of a call that has to wait. The copy is allocated from Node's buffer pool, which avoids a `malloc`
+ * per call.
+ */
+function copyForQueue(bytes: Uint8Array): Uint8Array {
+  const copy = Buffer.allocUnsafe(bytes.length);
+  copy.set(bytes);
+  return copy;
+}
+
+function validateOptions(options: ProposeOptions | undefined): SynodError | undefined {
+  if (options === undefined) return undefined;
+  const invalid = validateCallOptions(options);
+  if (invalid !== undefined || options?.signal?.aborted === true) return invalid ?? aborted();
+  // A negative timeout is reported as a timeout rather than as an invalid option, because callers often pass the time
+  // that is left until their own deadline.
+  if ((options?.timeout ?? 0) >= 0) return undefined;
+  return new SynodError(
+    'ERR_SYNOD_TIMEOUT',
+    `The call was not sent, because its timeout is negative: ${options.timeout} ms.`,
+  );
+}
+
+function aborted(): SynodError {
+  return new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted and had no effect.');
+}
+
+const RETRY = 'Retry it or raise the timeout.';
+
+function notTaken(shard: number, cause = RETRY): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_TIMEOUT',
+    `The call to shard ${shard} timed out before a replica took it, and had no effect. ${cause}`,
+  );
+}
+
+function unanswered(shard: number, cause = RETRY): SynodError {
+  return new SynodError('ERR_SYNOD_TIMEOUT', `The read of shard ${shard} timed out. ${cause}`);
+}
+
+function unconfirmed(shard: number, cause: string | undefined): SynodError {
+  const { code, message } = unknown(`for shard ${shard} timed out`);
+  return new SynodError(code, cause === undefined ? message : `${message} ${cause}`);
+}
+
+function full(queueMax: number): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_FULL',
+    `The lane is full and ${queueMax} calls are already queued (waitersMax). Send fewer calls at once, or use tryPropose.`,
+  );
+}
+
+function unknown(what: string, cause?: SynodError): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_OUTCOME_UNKNOWN',
+    `The command ${what} after it was sent, so it may or may not take effect, even later. Repeat it only if that is harmless, or with a condition or an id.`,
+    cause && { cause },
+  );
+}
+
+function broken(error: unknown): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_INVARIANT',
+    `The session stopped on an internal error, and commands in flight may or may not take effect. Please report this: ${error}`,
+    { cause: error },
+  );
+}

@@ -1,0 +1,80 @@
+/** Decides which commands are rejected while the state is at its memory limit, and words the error. */
+import { SynodError } from '../../base/errors.ts';
+import type { GroupId } from '../../base/types.ts';
+import { commandMayGrow, type GatedDefinition } from '../../machine/command-gate.ts';
+import { mayGrow } from '../../machine/kv/protocol/encode.ts';
+import { SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { isRequest } from '../../machine/kv/protocol/request.ts';
+import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
+import { BY_ADDRESS_SPACE, type MemoryGauge } from '../../rings/memory-gauge.ts';
+
+export const REMEDY = 'Delete data, or give every member more memory (memoryBytesMax).';
+/** `count` and `clear` do not see these records, so a store that they fill seems empty. */
+const IDS =
+  "The ids of idempotent writes, of a machine's commands and of finished jobs take memory too, until their idsKeptMs " +
+  'has passed. Deleting data does not free them.';
+
+/**
+ * Returns a function that tells whether a command may grow the counted state. `definition` belongs to a `defineMachine`
+ * machine. The state of any other user machine is not counted, so its commands always pass.
+ */
+export function growthTest(isKvBeside: boolean, definition?: GatedDefinition): (command: Uint8Array) => boolean {
+  if (!isKvBeside) return mayGrow;
+  return (command) =>
+    isForSidecar(command)
+      ? mayGrow(command.subarray(SIDECAR_PREFIX_BYTES))
+      : definition !== undefined && commandMayGrow(definition, command);
+}
+
+/** True if the command is for the kv store beside a user's machine. */
+export function isForSidecar(command: Uint8Array): boolean {
+  return startsWithMark(command) && !isRequest(command);
+}
+
+export function describeUse(gauge: MemoryGauge): string {
+  const { isHeapFull, usedBytes, limitBytes, bufferBytes } = gauge;
+  if (isHeapFull)
+    return "The machine's state nearly fills the heap of a worker thread, which memoryBytesMax or --max-old-space-size limits.";
+  const use = `The state uses ${mebibytes(usedBytes)} of the ${mebibytes(limitBytes)} of memory that ${budgetOf(gauge)} leaves for it.`;
+  if (bufferBytes === 0) return use;
+  return `${use} The buffers of busy shards take ${mebibytes(bufferBytes)} of that, which only fewer shards would free.`;
+}
+
+/** Words the warning for a store in which some shard rejects commands. */
+export function describeFull(gauge: MemoryGauge): string {
+  if (gauge.isFull) return `${describeUse(gauge)} Commands that may grow the state are rejected. ${REMEDY} ${IDS}`;
+  const rejecting = `${describeUse(gauge)} Some shards reject commands that may grow the state`;
+  return gauge.isSpent
+    ? `${rejecting}, because the memory of deleted keys stays with their shards. Restart every member to return it.`
+    : `${rejecting}, because they have nearly reached the memory limit of a shard (8 GiB). Delete keys, or use more shards.`;
+}
+
+function budgetOf({ limiter, budgetBytes }: MemoryGauge): string {
+  if (limiter === BY_ADDRESS_SPACE) return 'the limit of the address space (ulimit -v)';
+  if (limiter === 0) return `memoryBytesMax (${mebibytes(budgetBytes)})`;
+  return `ulimit -v or memoryBytesMax of node ${limiter}`;
+}
+
+export function budgetExhausted(gauge: MemoryGauge): SynodError {
+  return new SynodError('ERR_SYNOD_STATE_FULL', `${describeUse(gauge)} The command had no effect. ${REMEDY} ${IDS}`);
+}
+
+export function heldByOthers(group: GroupId): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_STATE_FULL',
+    `Shard ${group} cannot grow within memoryBytesMax, because other shards still hold the memory of their deleted keys, ` +
+      'or this shard cannot reuse its own. The command had no effect. Delete keys of this shard, or restart every member to return that memory.',
+  );
+}
+
+export function shardFull(group: GroupId): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_STATE_FULL',
+    `Shard ${group} has nearly reached the memory limit of a shard (8 GiB). The command had no effect. Delete keys, ` +
+      'or use more shards.',
+  );
+}
+
+function mebibytes(bytes: number): string {
+  return `${Number((bytes / 2 ** 20).toFixed(1))} MiB`;
+}

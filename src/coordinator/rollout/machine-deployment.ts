@@ -1,0 +1,347 @@
+/**
+ * Ties a data directory to its state machine, so that the wrong machine never replays its log.
+ *
+ *   check (reads only) ─▶ the workers start ─▶ record in <directory>/machine.json ─▶ … ─▶ snapshot at close
+ */
+import { createHash } from 'node:crypto';
+import { resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import {
+  type AnnouncedMachine,
+  codecConflict,
+  type MachineIdentity,
+  machineLabel,
+} from '../../api/machine-identity.ts';
+import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
+import { SynodError } from '../../base/errors.ts';
+import type { CommonConfig, Config, NodeConfig } from '../../config/index.ts';
+import { KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
+import { describeMachine, type HostingOptions, type MachineDescription } from '../../machine/load.ts';
+import { isAccessorProblem, VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
+import { processTimeZone } from '../../machine/time-zone.ts';
+import type { Agreement, MachineSetup } from '../../replica/worker/protocol.ts';
+import { DOUBT_NONE, SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../rings/layout.ts';
+import type { StatusReader } from '../../rings/status-block.ts';
+import type { OpenedDirectory } from '../../storage/datadir/cluster-directory.ts';
+import { mismatch } from '../../storage/datadir/files.ts';
+import { isRestored, restoredTimeZone } from '../../storage/datadir/restored-directory.ts';
+import { type Detected, detectMachine } from './detect-machine.ts';
+import {
+  isReplicaFolder,
+  type MachineFile,
+  machineFileFolders,
+  readMachineFile,
+  writeMachineFile,
+  type Zone,
+} from './machine-file.ts';
+import { shareNewestSnapshots } from './machine-snapshot-sharing.ts';
+
+/** Loads the machine and checks it against the directory. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH. */
+export async function prepareMachine(config: CommonConfig, isNode: boolean): Promise<MachineDeployment> {
+  return new MachineDeployment(config, await describeMachine(config.machine, config.machineOptions), isNode);
+}
+
+export class MachineDeployment {
+  readonly machine: MachineDescription;
+  /** The state machine's settings for the workers. They are read again whenever a worker starts. */
+  readonly setup: MachineSetup & { agreement: Agreement };
+  readonly snapshotsAtClose: boolean;
+  readonly warnings: string[] = [];
+  /** The folders that get a `machine.json`. There are none if nothing is stored on disk. */
+  readonly #folders: readonly string[];
+  readonly #stored: MachineFile | undefined;
+  readonly #optionHashes: Pick<AnnouncedMachine, 'optionsHash' | 'sortedOptionsHash'>;
+  #zone: Zone = {};
+  #activeVersion: number;
+  #isInstalled: boolean;
+  #isStarted = false;
+  /**
+   * False until this node has been admitted by a cluster that has left release 0.3. If it announced or stored
+   * `kvVersion` before, release 0.4 would use that version while a member of 0.3 still replicates the log.
+   */
+  #hasLeft03: boolean;
+
+  constructor(config: CommonConfig, machine: MachineDescription, isNode: boolean) {
+    const { machineOptions, acceptChangedReplies } = config;
+    const { identity } = machine;
+    const directory = config.directory === undefined || config.durability === 'memory' ? '' : resolve(config.directory);
+    const recorded = directory === '' ? undefined : readMachineFile(directory);
+    const stored = directory === '' ? undefined : checkDirectory(directory, recorded, machine);
+    const replicas = isNode ? 0 : (config as Config).replicas;
+    this.#folders = directory === '' ? [] : machineFileFolders(directory, replicas);
+    this.machine = machine;
+    this.#stored = stored;
+    this.#optionHashes = hashOptions(machineOptions);
+    this.#activeVersion = stored?.version ?? 0;
+    this.#isInstalled = stored?.kind !== 'kv' || identity.kind === 'kv';
+    this.snapshotsAtClose = directory !== '' && !Object.hasOwn(BUILTIN_MACHINES, config.machine);
+    const { bootstrap, lostReplicas } = config as Partial<NodeConfig>;
+    const isJustRestored = isNode && directory !== '' && recorded === undefined && isRestored(directory);
+    const isFounding = isJustRestored || (bootstrap === true && lostReplicas !== 'rejoin' && stored === undefined);
+    this.#hasLeft03 = !isNode || isFounding || recorded?.kvVersion !== undefined;
+    if (machine.stateProblem !== undefined) {
+      const text = `The machine's state does not survive a snapshot: ${machine.stateProblem}.`;
+      // Existing data must stay accessible, and so must its cluster to a new member.
+      const isFirstUse = directory !== '' && stored === undefined && (!isNode || (isFounding && !isJustRestored));
+      if (isFirstUse && isAccessorProblem(machine.stateProblem)) throw new SynodError('ERR_SYNOD_MACHINE_MODULE', text);
+      const isFlattened =
+        machine.codecName === 'json' && identity.version === 0 && !isAccessorProblem(machine.stateProblem);
+      this.warnings.push(isFlattened ? text + VERSION_ADVICE : text);
+    }
+    this.setup = {
+      beganAsKv: isAddedToKv(stored, machine),
+      beganVersioned: stored?.beganVersioned === true || (stored === undefined && identity.version > 0),
+      machineOptions,
+      code: machine.code,
+      checksReplay: this.snapshotsAtClose,
+      acceptChangedReplies,
+      agreement: { isAgreed: !isNode, version: identity.version },
+    };
+    if (machine.definition === undefined) return;
+    const { migrate, migrations } = machine.definition as { migrate?: unknown; migrations?: unknown };
+    if (migrate !== undefined && migrations !== undefined)
+      this.warnings.push('The machine has migrate, so Synod does not run its migrations. Keep only one of the two.');
+    // A node that has logged commands of the machine keeps the zone in which it applied them.
+    const isUnused = stored === undefined || !this.#isInstalled || isJustRestored;
+    const timeZone = stored?.timeZone ?? (directory === '' ? undefined : restoredTimeZone(directory));
+    if (isNode && recorded === undefined && directory !== '' && isReplicaFolder(directory))
+      this.warnings.push(
+        `${directory} was moved without its machine.json, so the machine now runs in the time zone ${processTimeZone()}. ` +
+          "If the cluster had another, stop this node and copy machine.json from the cluster's directory into this one.",
+      );
+    const isZoneOpen = isNode && (timeZone === undefined ? isUnused : stored?.isZoneOpen === true);
+    this.noteZone({ timeZone: timeZone ?? processTimeZone(), isZoneOpen });
+  }
+
+  /** The description of the state machine that this node sends in its handshakes. */
+  get announced(): AnnouncedMachine {
+    const [activeVersion, isInstalled] = [this.#activeVersion, this.#isInstalled];
+    const { beganAsKv } = this.setup;
+    return {
+      ...this.machine.identity,
+      beganAsKv,
+      activeVersion,
+      isInstalled,
+      ...this.#optionHashes,
+      ...(this.#hasLeft03 ? { kvVersion: KV_VERSION_LATEST } : { isNew: true }),
+      ...this.#zone,
+    };
+  }
+
+  /** Records that the cluster has left release 0.3. */
+  noteLeft03(): void {
+    this.#hasLeft03 = true;
+    if (this.#isStarted) this.record();
+  }
+
+  /** Records the time zone of the machine's code. Running workers keep their zone until they restart. */
+  noteZone({ timeZone, isZoneOpen }: Zone): void {
+    this.#zone = { timeZone, isZoneExact: true, ...(isZoneOpen === true && { isZoneOpen: true }) };
+    this.setup.environment = { timeZone };
+    if (this.#isStarted) this.record();
+  }
+
+  /**
+   * Copies each shard's newest snapshot to all replicas of an in-process cluster, so that all of them replay the same
+   * slots. Otherwise, if the machine's code has changed since the last run, replicas that replay different slots could
+   * end up with different states. The copy is skipped if such a code change would be detected at startup. Call it with
+   * the directory locked, before the workers start.
+   */
+  alignReplicas(
+    directory: Pick<OpenedDirectory, 'snapshotDirectory' | 'hasLostState'>,
+    { replicas, shards }: Config,
+  ): void {
+    const isPlain = this.machine.definition !== undefined && this.machine.identity.kind === 'user';
+    if (!this.snapshotsAtClose || !(isPlain || this.setup.acceptChangedReplies === true)) return;
+    const intact = Array.from({ length: replicas }, (_, replica) => replica).filter(
+      (one) => !directory.hasLostState(one),
+    );
+    const warning = shareNewestSnapshots(
+      intact.map((replica) => directory.snapshotDirectory(replica)),
+      shards,
+    );
+    if (warning !== undefined) this.warnings.push(warning);
+  }
+
+  /**
+   * Writes `machine.json` if its contents have changed. Call it once the workers have restored their snapshots, before
+   * any command is accepted.
+   */
+  record(): void {
+    this.#isStarted = true;
+    const identity = this.#isInstalled
+      ? this.#describe()
+      : ({ kind: 'kv', version: 0, machineOptions: this.setup.machineOptions } as const);
+    const file = { ...identity, kvVersion: this.announced.kvVersion, ...this.#zone };
+    for (const folder of this.#folders) writeMachineFile(folder, file);
+  }
+
+  #describe(): MachineFile {
+    const { kind, name, version, codec = this.#stored?.codec } = this.machine.identity;
+    const { beganAsKv, beganVersioned, machineOptions } = this.setup;
+    return {
+      kind,
+      // Keep the stored machine name until a shard has switched to the new version. Until then the operator may still
+      // roll back to the previous code, and that code may not declare a name.
+      name: this.#stored === undefined || this.#activeVersion === version ? name : this.#stored.name,
+      version: this.#activeVersion,
+      codec,
+      ...(beganAsKv && { beganAsKv }),
+      ...(beganVersioned && { beganVersioned }),
+      machineOptions,
+    };
+  }
+
+  /** Records that a shard has switched to `version`, so that older machine code is rejected from now on. */
+  noteActive(version: number): void {
+    if (version <= this.#activeVersion && this.#isInstalled) return;
+    this.#activeVersion = Math.max(version, this.#activeVersion);
+    this.#isInstalled = true;
+    if (this.#isStarted) this.record();
+  }
+
+  /**
+   * Records that the cluster first ran only the kv machine and added its user machine later. A node without data learns
+   * this from a peer. `isInstalled` is true if the cluster has already switched to the user machine. The caller must
+   * then restart the node's workers.
+   */
+  adoptKvOrigin(isInstalled: boolean): void {
+    this.setup.beganAsKv = true;
+    this.#isInstalled = isInstalled;
+    this.record();
+  }
+}
+
+function hashOptions(options: unknown): { optionsHash: string; sortedOptionsHash: string } {
+  const hash = (text: string): string => createHash('sha256').update(text).digest('base64');
+  const sortKeys = (_key: string, value: unknown): unknown => {
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+    return Object.fromEntries(Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1)));
+  };
+  // The second hash is short because the handshake's block has a fixed size.
+  const sortedOptionsHash = hash(JSON.stringify(options ?? null, sortKeys)).slice(0, 16);
+  return { optionsHash: hash(JSON.stringify(options ?? null)), sortedOptionsHash };
+}
+
+/**
+ * Returns the identity of the state machine that wrote the directory's data, or undefined if there is no data or its
+ * machine is unknown. Throws if the configured `machine` is incompatible with that data.
+ */
+function checkDirectory(
+  directory: string,
+  recorded: MachineFile | undefined,
+  machine: MachineDescription,
+): MachineFile | undefined {
+  const { identity } = machine;
+  const stored = recorded ?? inferIdentity(detect(directory), machine);
+  if (stored === undefined) return undefined;
+  const remedy = conflict(stored, identity);
+  // A directory that was opened before but holds no command or snapshot may be opened with any state machine.
+  const isChange = remedy !== undefined || stored.kind !== identity.kind;
+  if (isChange && detect(directory) === 'nothing') return undefined;
+  if (remedy === undefined) return stored;
+  throw mismatch(
+    `${directory} holds the data of ${machineLabel(stored)} and cannot be opened with ${machineLabel(identity)}. ${remedy}`,
+  );
+}
+
+export const timeZoneOf = (dataDir: string): string | undefined => readMachineFile(dataDir)?.timeZone;
+
+/**
+ * Checks the machine `name` against a stopped member's directory as a start would, and returns the options with which
+ * it replays the log. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH.
+ */
+export async function hostingOptionsOf(dataDir: string, name: string): Promise<HostingOptions> {
+  const recorded = readMachineFile(dataDir);
+  const machine = await describeMachine(name, recorded?.machineOptions);
+  const stored = checkDirectory(dataDir, recorded, machine);
+  return { beganAsKv: isAddedToKv(stored, machine), machineOptions: recorded?.machineOptions, code: machine.code };
+}
+
+const isAddedToKv = (stored: MachineFile | undefined, { identity }: MachineDescription): boolean =>
+  stored?.beganAsKv === true || (stored?.kind === 'kv' && identity.kind !== 'kv');
+
+function detect(directory: string): Detected {
+  try {
+    return detectMachine(directory);
+  } catch (cause) {
+    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read: ${String(cause)}`, { cause });
+  }
+}
+
+/**
+ * Converts the result of inspecting a directory to a machine identity. Returns undefined if the directory is empty or
+ * the evidence is ambiguous, in which case the configured machine is accepted.
+ */
+function inferIdentity(found: Detected, machine: MachineDescription): MachineFile | undefined {
+  if (typeof found === 'object') return found;
+  if (found === 'kv' || (found === 'kv-like' && machine.isDistinctFromKv)) return { kind: 'kv', version: 0 };
+  // The log holds commands that carry a routing key, the format used by machines that keep their state in the built-in
+  // kv store. A user machine that works on raw bytes could produce that format by coincidence, so such a machine is
+  // accepted too.
+  if (found === 'keyed') return { kind: machine.identity.kind === 'user' ? 'user' : 'store', version: 0 };
+  return found === 'user' ? { kind: 'user', version: 0 } : undefined;
+}
+
+/**
+ * Returns advice for the operator if the given machine must not open the data of the `stored` machine, and otherwise
+ * undefined. Any machine may open kv data.
+ */
+function conflict(stored: MachineIdentity, code: MachineIdentity): string | undefined {
+  const { kind, name, version } = code;
+  if (stored.kind === 'kv') return undefined;
+  if (kind !== stored.kind || (stored.name !== undefined && name !== stored.name))
+    return 'Set the machine option to the machine that wrote the data, or use another directory.';
+  const otherCodec = codecConflict(stored, code);
+  if (otherCodec !== undefined) return `The reason is that ${otherCodec}.`;
+  return version < stored.version ? `Deploy version ${stored.version} or a later one.` : undefined;
+}
+
+const POLL_MS = 2;
+/**
+ * How long closing waits for the next snapshot to complete. The limit is generous because a worker reports no progress
+ * while it serializes a large state.
+ */
+const SNAPSHOT_WAIT_MS = 10_000;
+
+/**
+ * Makes every local replica snapshot all chosen slots, so that the next start need not replay the log with machine code
+ * that may have changed. `shards` holds the replicas' status, indexed by shard and then by replica. Resolves to false
+ * if a snapshot failed or took too long.
+ */
+export async function snapshotBeforeClose(
+  shards: readonly (readonly StatusReader[])[],
+  request: (shard: number, replica: number, kind: 'stir' | 'snapshot') => void,
+): Promise<boolean> {
+  let pending = shards.flatMap((replicas, shard) => {
+    const target = Math.max(...replicas.map(({ commit }) => commit));
+    const failures = replicas.map((status) => status.snapshot(SNAPSHOT_FAILURES));
+    return replicas.map((status, replica) => ({
+      shard,
+      replica,
+      status,
+      target,
+      failures: failures[replica],
+      asked: '',
+    }));
+  });
+  let isComplete = true;
+  for (let deadline = performance.now() + SNAPSHOT_WAIT_MS; performance.now() < deadline; await delay(POLL_MS)) {
+    const left = pending.filter(({ status, target, failures }) => {
+      const hasFailed = status.snapshot(SNAPSHOT_FAILURES) > failures;
+      if (hasFailed) isComplete = false;
+      // A snapshot of a state that may be wrong would keep other code from repairing it by a replay.
+      const isSound = status.error === 0 && status.doubt === DOUBT_NONE;
+      return !hasFailed && isSound && status.snapshot(SNAPSHOT_WATERMARK) < target;
+    });
+    if (left.length === 0) return isComplete;
+    if (left.length < pending.length) deadline = performance.now() + SNAPSHOT_WAIT_MS;
+    pending = left;
+    for (const one of pending) {
+      const kind = one.status.applied < one.target ? 'stir' : 'snapshot';
+      if (kind !== one.asked) request(one.shard, one.replica, kind);
+      one.asked = kind;
+    }
+  }
+  return false;
+}

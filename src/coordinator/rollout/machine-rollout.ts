@@ -1,0 +1,254 @@
+/**
+ * Tracks which version of the user's state machine each member runs, and tells the workers whether all members agree.
+ * A leader switches its shard only to a version that all members support (replica/worker/version-switcher).
+ *
+ *   handshake ─▶ announcements ─▶ agreement ─▶ workers ─▶ switch applied ─▶ machine.json, status, later handshakes
+ */
+import { waitWithin } from '../../api/deadline.ts';
+import { type AnnouncedMachine, hasSameOptions, isSameMachine, machineLabel } from '../../api/machine-identity.ts';
+import type { ProposeOptions } from '../../api/options.ts';
+import type { MachineStatus } from '../../api/status.ts';
+import { SynodError } from '../../base/errors.ts';
+import { CommandGate } from '../../machine/command-gate.ts';
+import { isRequest } from '../../machine/kv/protocol/request.ts';
+import { KV_OPCODES_END, startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
+import type { ControlMessage } from '../../replica/worker/protocol.ts';
+import { closed } from '../calls/errors.ts';
+import { resolveTimeout, validateCallOptions } from '../calls/validate.ts';
+import type { MachineDeployment } from './machine-deployment.ts';
+import { type ComparisonPorts, StateComparison } from './machine-state-comparison.ts';
+import { ZoneAgreement } from './machine-zone-agreement.ts';
+
+interface RolloutWorker {
+  post(message: ControlMessage): void;
+  restart(): Promise<void>;
+}
+
+export interface RolloutPorts extends ComparisonPorts {
+  shards: number;
+  /** The removed members whose votes a shard may still need. They must agree too, because a switch locks them out. */
+  departing(): readonly number[];
+  /** The membership epoch that `others` belongs to. */
+  epoch(): number;
+  /** Sets the description of this node's state machine that is sent in future handshakes. */
+  announce(machine: AnnouncedMachine): void;
+  /** True if no shard in this process has applied a command. */
+  isEmpty(): boolean;
+  workers(): readonly RolloutWorker[];
+  warn(text: string): void;
+}
+
+const NOT_INSTALLED = -1;
+
+export class MachineRollout {
+  /** Determines which machine version a command requires. Undefined unless the machine was made by `defineMachine`. */
+  readonly gate: CommandGate | undefined;
+  readonly states: StateComparison;
+  readonly #deployment: MachineDeployment;
+  readonly #ports: RolloutPorts;
+  readonly #zone: ZoneAgreement;
+  /**
+   * The machine that each member announced, by node id. A member that is down keeps its entry until its next handshake
+   * replaces it.
+   */
+  readonly #members = new Map<number, AnnouncedMachine>();
+  /** The worker restarts that are in progress because this node has adopted a peer's settings. */
+  #restarts: Promise<unknown> = Promise.resolve();
+  #restartCount = 0;
+  /** The machine version that is active in each local shard. `#lowest` is the minimum of these versions. */
+  readonly #active: number[];
+  #lowest: number;
+  /** Each ends the wait of one command for a version switch, with an error if the handle is closed. */
+  readonly #held = new Set<(error?: SynodError) => void>();
+  #isClosed = false;
+
+  constructor(deployment: MachineDeployment, ports: RolloutPorts) {
+    const { definition, identity, codecName = null } = deployment.machine;
+    this.#deployment = deployment;
+    this.#ports = ports;
+    this.#zone = new ZoneAgreement(deployment, (text) => ports.warn(text));
+    this.#lowest = deployment.setup.beganAsKv === true ? NOT_INSTALLED : 0;
+    this.#active = new Array<number>(ports.shards).fill(this.#lowest);
+    this.gate = definition && new CommandGate(definition, codecName);
+    this.states = new StateComparison(ports, identity.version, (id) => this.#members.get(id) !== undefined);
+  }
+
+  onHandshake(nodeId: number, machine: AnnouncedMachine): void {
+    const before = this.#members.get(nodeId);
+    this.#members.set(nodeId, machine);
+    this.states.onLink(nodeId);
+    const own = this.#deployment.announced;
+    if (isSameMachine(machine, own)) {
+      if (!hasSameOptions(machine, own) && machine.optionsHash !== before?.optionsHash)
+        this.#ports.warn(`Node ${nodeId} has different machineOptions than this node. Give all members the same.`);
+      this.#zone.compare(nodeId, machine, before);
+      this.#adopt(machine).catch((error) => this.#warnUnrecorded(error));
+    }
+    this.update();
+  }
+
+  /**
+   * Lets a node without data take over what a peer knows about the cluster: that its machine was added to kv data, and
+   * its time zone. The workers restart, and peers refuse links to this node until it announces the result.
+   */
+  async #adopt(peer: AnnouncedMachine): Promise<void> {
+    const deployment = this.#deployment;
+    const own = deployment.announced;
+    const adoptsOrigin = peer.beganAsKv === true && own.beganAsKv !== true && this.#ports.isEmpty();
+    const adoptsZone = this.#zone.adopt(peer);
+    if (!adoptsOrigin && !adoptsZone) return;
+    if (adoptsOrigin) {
+      this.#lowest = NOT_INSTALLED;
+      this.#active.fill(NOT_INSTALLED);
+      deployment.adoptKvOrigin(peer.isInstalled);
+    }
+    this.#restartCount += 1;
+    const restart = () => Promise.all(this.#ports.workers().map((worker) => worker.restart()));
+    this.#restarts = this.#restarts.then(restart, restart);
+    await this.#restarts.finally(() => {
+      this.#restartCount -= 1;
+    });
+    this.#announce();
+  }
+
+  #announce(): void {
+    if (this.#restartCount === 0) this.#ports.announce(this.#deployment.announced);
+  }
+
+  /**
+   * Recomputes which versions all members support, and tells the workers if the result has changed. Call it whenever
+   * the members may have changed.
+   */
+  update(): void {
+    const { setup, announced } = this.#deployment;
+    const others = this.#ports.others();
+    const isAgreed = [...others, ...this.#ports.departing()].every((id) =>
+      runsSameCode(this.#members.get(id), announced),
+    );
+    if (announced.kvVersion === undefined && (this.#members.size > 0 || others.length === 0))
+      this.#record(() => this.#deployment.noteLeft03());
+    if (this.#zone.canSettle(others.map((id) => this.#members.get(id)))) this.#record(() => this.#zone.settle());
+    if (isAgreed === setup.agreement.isAgreed) return;
+    setup.agreement = { isAgreed, version: announced.version, epoch: this.#ports.epoch() };
+    for (const worker of this.#ports.workers()) this.notifyWorker(worker);
+  }
+
+  #record(note: () => void): void {
+    try {
+      note();
+    } catch (error) {
+      this.#warnUnrecorded(error);
+    }
+    this.#announce();
+  }
+
+  /** True if the member did not know at its last handshake that the cluster has left release 0.3. */
+  lacksKvVersion(nodeId: number): boolean {
+    return this.#members.get(nodeId)?.kvVersion === undefined;
+  }
+
+  notifyWorker(worker: RolloutWorker): void {
+    worker.post({ kind: 'machineAgreed', agreement: this.#deployment.setup.agreement });
+  }
+
+  onActive(shard: number, version: number): void {
+    this.#active[shard] = Math.max(this.#active[shard], version);
+    if (!this.#active.includes(this.#lowest)) {
+      this.#lowest = Math.min(...this.#active);
+      this.#release();
+    }
+    const before = this.#deployment.announced;
+    if (before.isInstalled && version <= before.activeVersion) return;
+    try {
+      this.#deployment.noteActive(version);
+    } catch (error) {
+      // Failing to record the new machine version in the data directory only causes a warning. Older machine code would
+      // still be rejected, later during startup, when the log and the snapshots are read.
+      this.#warnUnrecorded(error);
+    }
+    this.#announce();
+  }
+
+  #warnUnrecorded(error: unknown): void {
+    this.#ports.warn(`The machine's version cannot be recorded in the data directory: ${String(error)}`);
+  }
+
+  /**
+   * True if all members run the new machine version, but the local replica of the shard has not yet applied the switch
+   * to that version.
+   */
+  isSwitching(shard: number): boolean {
+    return this.#deployment.setup.agreement.isAgreed && this.#active[shard] < this.#deployment.machine.identity.version;
+  }
+
+  /** True if the command is for a version of the user's machine that is not active in every shard yet. */
+  #isEarly(command: Uint8Array): boolean {
+    const { identity, isDistinctFromKv } = this.#deployment.machine;
+    if (this.#lowest >= identity.version || !ArrayBuffer.isView(command)) return false;
+    if (startsWithMark(command) && !isRequest(command)) return false;
+    if (this.#lowest === NOT_INSTALLED) return !isDistinctFromKv || command[0] >= KV_OPCODES_END;
+    return (this.gate?.requiredVersion(command) ?? 0) > this.#lowest;
+  }
+
+  /**
+   * Returns a promise if the command must wait until a newer machine version is active. The promise rejects if the call
+   * times out or is aborted.
+   */
+  hold(command: Uint8Array, options: ProposeOptions | undefined, timeoutMs: number): Promise<void> | undefined {
+    if (!this.#isEarly(command) || validateCallOptions(options ?? null) !== undefined) return undefined;
+    if (this.#isClosed) return Promise.reject(closed());
+    let end: (error?: SynodError) => void;
+    const switched = new Promise<void>((resolve, reject) => {
+      end = (error) => (error === undefined ? resolve() : reject(error));
+      this.#held.add(end);
+    });
+    const deadline = performance.now() + resolveTimeout(options?.timeout ?? timeoutMs);
+    const limits = { deadline, signal: options?.signal ?? undefined };
+    return waitWithin(switched, limits, { late: () => this.#tooEarly(), onGiveUp: () => this.#held.delete(end) });
+  }
+
+  #release(error?: SynodError): void {
+    for (const end of this.#held) end(error);
+    this.#held.clear();
+  }
+
+  /** Rejects the commands that wait for a version switch. */
+  close(): void {
+    this.#isClosed = true;
+    this.#release(closed());
+  }
+
+  #tooEarly(): SynodError {
+    const label = machineLabel(this.#deployment.machine.identity);
+    const text = `The command needs ${label}, which is not active yet. Deploy it on every node. Nothing was done.`;
+    return new SynodError('ERR_SYNOD_UPGRADING', text);
+  }
+
+  /** Returns an error if the command needs a version of the state machine that some member may not run yet. */
+  refusalOf(command: Uint8Array): SynodError | undefined {
+    return this.#isEarly(command) ? this.#tooEarly() : undefined;
+  }
+
+  /** The `machine` field of `status()`; absent for the kv machine. */
+  get status(): { machine?: MachineStatus } {
+    const { identity, definition, codecName = null } = this.#deployment.machine;
+    if (identity.kind === 'kv') return {};
+    const versionOf = (machine?: AnnouncedMachine) => (machine?.kind === identity.kind ? machine.version : null);
+    const machine: MachineStatus = {
+      name: identity.name ?? null,
+      kind: definition === undefined ? 'raw' : identity.kind === 'store' ? 'store' : 'plain',
+      codec: codecName,
+      isInstalled: this.#lowest !== NOT_INSTALLED,
+      takesKeys: true,
+      version: identity.version,
+      activeVersion: Math.max(0, this.#lowest),
+      members: this.#ports.others().map((id) => ({ id, version: versionOf(this.#members.get(id)) })),
+    };
+    return { machine };
+  }
+}
+
+function runsSameCode(theirs: AnnouncedMachine | undefined, own: AnnouncedMachine): boolean {
+  const fields = ['kind', 'name', 'version', 'beganAsKv'] as const;
+  return theirs !== undefined && hasSameOptions(theirs, own) && fields.every((field) => theirs[field] === own[field]);
+}

@@ -1,0 +1,143 @@
+/**
+ * Detects diverging replicas of a machine whose state is a plain JavaScript value. The replicas hash their states at
+ * the same slots (replica/apply/state-scanner), and this module compares the hashes.
+ *
+ *   worker ─▶ hash at a watermark ─▶ stored here and sent to the other nodes ─▶ two hashes differ ─▶ report
+ *
+ * If the machine declares a version, a replica whose hash differs from that of most voters is stopped. Without a
+ * version the difference is only reported, because the machine may have been written before Synod compared states, or the
+ * operator may be deploying new code node by node. A difference that stops no replica is shown in the status.
+ *
+ * A difference shows nondeterminism only between members that applied the same commands, so each hash names its log.
+ */
+import { SEE_SAFE_CODE } from '../../machine/mistakes.ts';
+import type { StateReport } from '../../replica/worker/protocol.ts';
+
+export interface ComparisonPorts {
+  /** The node id of each replica in this process. */
+  localIds: readonly number[];
+  /** The ids of the members in other processes. */
+  others(): readonly number[];
+  /** The ids of the members that do not vote. */
+  standbys(): readonly number[];
+  send(nodeId: number, bytes: Uint8Array): void;
+  stop(shard: number, replica: number, watermark: number): void;
+  reportDivergence(shard: number, text: string): void;
+}
+
+const PREFIX = Buffer.from('{"stateHash":');
+/** The number of recent reports that are kept per shard and member, so that lagging replicas can still be compared. */
+const REPORTS_KEPT = 16;
+const RUNBOOK = 'Follow "Replicas have diverged" in recovery.md.';
+
+export class StateComparison {
+  readonly #ports: ComparisonPorts;
+  readonly #version: number;
+  readonly #readsNotes: (nodeId: number) => boolean;
+  /** By shard and node id, the newest report first. */
+  readonly #reports = new Map<number, Map<number, StateReport[]>>();
+  /** The shards whose divergence was reported. */
+  readonly #reported = new Set<number>();
+  /** By shard, the watermark of the latest difference that no majority has settled. */
+  readonly #unsettled = new Map<number, number>();
+
+  constructor(ports: ComparisonPorts, version: number, readsNotes: (nodeId: number) => boolean) {
+    this.#ports = ports;
+    this.#version = version;
+    this.#readsNotes = readsNotes;
+  }
+
+  onLocal(replica: number, { groupId, watermark, hash, log }: StateReport): void {
+    const stateHash = { groupId, watermark, hash, log };
+    for (const id of this.#ports.others()) this.#send(id, stateHash);
+    this.#add(this.#ports.localIds[replica], stateHash);
+  }
+
+  /** Repeats the latest hashes for a node that has connected. An idle shard would not be compared with it otherwise. */
+  onLink(nodeId: number): void {
+    for (const byNode of this.#reports.values()) {
+      const latest = byNode.get(this.#ports.localIds[0])?.[0];
+      if (latest !== undefined) this.#send(nodeId, latest);
+    }
+  }
+
+  #send(nodeId: number, stateHash: StateReport): void {
+    if (this.#readsNotes(nodeId)) this.#ports.send(nodeId, Buffer.from(JSON.stringify({ stateHash })));
+  }
+
+  /** Describes a difference between the replicas of a shard that all keep serving, if there is one. */
+  describe(shard: number): string | undefined {
+    if (!this.#unsettled.has(shard)) return undefined;
+    const reason = this.#version > 0 ? 'no majority agrees' : 'the machine has no version';
+    return `The replicas of shard ${shard} have different states. None has stopped, because ${reason}. ${RUNBOOK}`;
+  }
+
+  /** Handles a message from another node. Returns false if the message is not a state hash. */
+  onPeerMessage(nodeId: number, bytes: Uint8Array): boolean {
+    if (Buffer.compare(bytes.subarray(0, PREFIX.length), PREFIX) !== 0) return false;
+    try {
+      const { stateHash } = JSON.parse(Buffer.from(bytes).toString()) as { stateHash: StateReport };
+      if ([stateHash.groupId, stateHash.watermark, stateHash.hash].every(Number.isInteger))
+        this.#add(nodeId, stateHash);
+    } catch {
+      // A malformed message is ignored, as if it had been lost.
+    }
+    return true;
+  }
+
+  #add(nodeId: number, report: StateReport): void {
+    const { groupId: shard, watermark } = report;
+    const { localIds, others } = this.#ports;
+    const members = [...localIds, ...others()];
+    const byNode = this.#reports.get(shard) ?? new Map<number, StateReport[]>();
+    this.#reports.set(shard, byNode.set(nodeId, [report, ...(byNode.get(nodeId) ?? [])].slice(0, REPORTS_KEPT)));
+    const reports = new Map<number, StateReport>();
+    for (const [id, recent] of byNode) {
+      const found = recent.find((one) => one.watermark === watermark);
+      if (!members.includes(id)) byNode.delete(id);
+      else if (found !== undefined) reports.set(id, found);
+    }
+    const own = localIds.map((id) => reports.get(id)).find((one) => one !== undefined);
+    if (own === undefined) return;
+    const hashes = new Map<number, number>();
+    for (const [id, other] of reports) if (!haveOtherLogs(own, other)) hashes.set(id, other.hash);
+    const right = this.#majorityHash(hashes);
+    const isDifferent = new Set(hashes.values()).size > 1;
+    const isSettled = this.#version > 0 ? right !== undefined : !isDifferent && hashes.size === members.length;
+    if (watermark >= (this.#unsettled.get(shard) ?? 0)) {
+      if (isSettled) this.#unsettled.delete(shard);
+      else if (isDifferent) this.#unsettled.set(shard, watermark);
+    }
+    if (isDifferent) this.#onDifference(shard, watermark, hashes, right);
+  }
+
+  #majorityHash(hashes: ReadonlyMap<number, number>): number | undefined {
+    const standbys = this.#ports.standbys();
+    const voters = [...this.#ports.localIds, ...this.#ports.others()].filter((id) => !standbys.includes(id));
+    const all = voters.flatMap((id) => hashes.get(id) ?? []);
+    return all.find((hash) => 2 * all.filter((other) => other === hash).length > voters.length);
+  }
+
+  #onDifference(
+    shard: number,
+    watermark: number,
+    hashes: ReadonlyMap<number, number>,
+    right: number | undefined,
+  ): void {
+    const { localIds } = this.#ports;
+    if (right !== undefined && this.#version > 0) {
+      for (const [replica, id] of localIds.entries())
+        if ((hashes.get(id) ?? right) !== right) this.#ports.stop(shard, replica, watermark);
+    }
+    if (this.#reported.has(shard)) return;
+    this.#reported.add(shard);
+    this.#ports.reportDivergence(
+      shard,
+      `The replicas of shard ${shard} have different states at slot ${watermark}. Either their code differed without a new version, or the machine is not deterministic. Look for clocks or randomness in init and migrate; for I/O, performance.now(), node:crypto or module variables in apply; and for a query that changes the state. ${SEE_SAFE_CODE} ${RUNBOOK}`,
+    );
+  }
+}
+
+function haveOtherLogs({ log: a }: StateReport, { log: b }: StateReport): boolean {
+  return a?.origin === b?.origin && a?.hash !== b?.hash;
+}

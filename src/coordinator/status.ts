@@ -1,0 +1,196 @@
+/** Builds the result of `status()` from shared memory, without involving the workers. */
+
+import {
+  type ClusterStatus,
+  type LinkStatus,
+  type MemoryStatus,
+  type NodeStatus,
+  type ReplicaStatus,
+  ROLES,
+  type SnapshotStatus,
+  STAGE_NAMES,
+  type StageStatus,
+  type WorkerStatus,
+} from '../api/status.ts';
+import type { NodeConfig } from '../config/index.ts';
+import {
+  SNAPSHOT_AT_MS,
+  SNAPSHOT_BYTES,
+  SNAPSHOT_DISK_BYTES,
+  SNAPSHOT_DURATION_MS,
+  SNAPSHOT_FAILURES,
+  SNAPSHOT_INSTALLED_COUNT,
+  SNAPSHOT_KEPT_BYTES,
+  SNAPSHOT_PUBLISHED_COUNT,
+  SNAPSHOT_SENT_BYTES,
+  SNAPSHOT_WATERMARK,
+} from '../rings/layout.ts';
+import type { StageTimes } from '../rings/stage-times.ts';
+import type { StatusReader } from '../rings/status-block.ts';
+import { readLinkStatus } from '../transport/link-status.ts';
+import type { Router } from './calls/router.ts';
+import type { StateComparison } from './rollout/machine-state-comparison.ts';
+import type { WorkerSlot } from './workers/supervisor.ts';
+import { logsOfWorker, preferredMember, type Topology } from './workers/topology.ts';
+
+const LOG_STATES = ['sound', 'full', 'slow', 'failed'] as const;
+
+/** The parts of a handle that a status is read from. */
+export interface StatusParts {
+  durability: string;
+  topology: Topology;
+  router: Router;
+  slots: readonly WorkerSlot[];
+  states?: Pick<StateComparison, 'describe'> | undefined;
+}
+
+export function describeCluster(parts: StatusParts, shards: number): ClusterStatus {
+  const { durability, topology, router } = parts;
+  return {
+    durability,
+    memory: describeMemory(router),
+    shards: Array.from({ length: shards }, (_, shard) => ({
+      shard,
+      leader: router.leaderOf(shard),
+      preferred: preferredMember(shard, topology),
+      error: router.failureOf(shard)?.message,
+      ...mismatchesOf(parts, shard),
+      refusal: router.describeRefusal(shard),
+      replicas: topology.hosted.map((replica) => describeReplica(router.statusOf(shard, replica), replica)),
+    })),
+    workers: describeWorkers(parts),
+  };
+}
+
+export function describeNode(
+  parts: StatusParts,
+  { id, shards }: Pick<NodeConfig, 'id' | 'shards'>,
+  listen: NodeStatus['listen'],
+): Omit<NodeStatus, 'links' | 'epoch' | 'isChanging' | 'members'> {
+  const { durability, topology, router } = parts;
+  const { nodeIds } = topology;
+  return {
+    id,
+    durability,
+    listen,
+    memory: describeMemory(router),
+    shards: Array.from({ length: shards }, (_, shard) => {
+      const { replica: _replica, error: _error, ...status } = describeReplica(router.statusOf(shard, 0), 0);
+      return {
+        shard,
+        leader: nodeIds[router.leaderOf(shard)] ?? 0,
+        preferred: nodeIds[preferredMember(shard, topology)] ?? 0,
+        error: router.failureOf(shard)?.message,
+        ...mismatchesOf(parts, shard),
+        refusal: router.describeRefusal(shard),
+        ...status,
+      };
+    }),
+    workers: describeWorkers(parts),
+  };
+}
+
+function mismatchesOf(
+  { states, topology, router }: StatusParts,
+  shard: number,
+): { divergence?: string; isForked?: boolean } {
+  const divergence = states?.describe(shard);
+  const isForked = topology.hosted.some((_, replica) => router.statusOf(shard, replica).isForked);
+  return { ...(divergence !== undefined && { divergence }), ...(isForked && { isForked }) };
+}
+
+export function describeLinks({ nodeIds, hosted }: Topology, linkStatus: SharedArrayBuffer): LinkStatus[] {
+  return nodeIds.flatMap((node, member) =>
+    node === 0 || hosted.includes(member) ? [] : [{ node, ...readLinkStatus(linkStatus, member) }],
+  );
+}
+
+function describeMemory({ memory: { usedBytes, limitBytes, budgetBytes }, isFull }: Router): MemoryStatus {
+  return { usedBytes, limitBytes, budgetBytes, isFull };
+}
+
+function describeWorkers({ topology, router, slots }: StatusParts): WorkerStatus[] {
+  return slots.map((slot) => {
+    const logs = logsOfWorker(slot.worker, topology.logs, topology.workers);
+    return describeWorker(
+      slot,
+      logs.map((log) => router.statusOf(log, slot.replica)),
+    );
+  });
+}
+
+function describeReplica(status: StatusReader, replica: number): ReplicaStatus {
+  return {
+    replica,
+    role: ROLES[status.role] ?? 'starting',
+    ballot: status.ballot,
+    commitWatermark: status.commit,
+    appliedWatermark: status.applied,
+    slotsBehind: status.slotsBehind,
+    commands: status.commands,
+    elections: status.elections,
+    digest: status.sampleApplied() >= 0 ? status.sampledDigest : 0,
+    error: status.error,
+    keys: status.keys,
+    stateBytes: status.storeBytes,
+    snapshot: describeSnapshot(status),
+  };
+}
+
+function describeSnapshot(status: StatusReader): SnapshotStatus {
+  const publishedAt = status.snapshot(SNAPSHOT_AT_MS);
+  return {
+    watermark: status.snapshot(SNAPSHOT_WATERMARK),
+    bytes: status.snapshot(SNAPSHOT_BYTES),
+    ageMs: publishedAt === 0 ? -1 : Math.max(0, Date.now() - publishedAt),
+    durationMs: status.snapshot(SNAPSHOT_DURATION_MS),
+    taken: status.snapshot(SNAPSHOT_PUBLISHED_COUNT),
+    installed: status.snapshot(SNAPSHOT_INSTALLED_COUNT),
+    failures: status.snapshot(SNAPSHOT_FAILURES),
+    error: status.snapshotFailure || undefined,
+    sentBytes: status.snapshot(SNAPSHOT_SENT_BYTES),
+    keptBytes: status.snapshot(SNAPSHOT_KEPT_BYTES),
+    diskBytes: status.snapshot(SNAPSHOT_DISK_BYTES),
+  };
+}
+
+/**
+ * Builds a worker's entry in `status()`. `logs` has one status reader for each of the worker's WALs (the statistics of
+ * WAL n are stored in the status of group n). The entry shows the worst health and the longest fsync time among these
+ * WALs, and the sums of their counters.
+ */
+function describeWorker(slot: WorkerSlot, logs: readonly StatusReader[]): WorkerStatus {
+  const sum = (figure: (status: StatusReader) => number): number =>
+    logs.reduce((total, status) => total + figure(status), 0);
+  const most = (figure: (status: StatusReader) => number): number => Math.max(0, ...logs.map(figure));
+  return {
+    replica: slot.replica,
+    worker: slot.worker,
+    isUp: slot.isUp,
+    restarts: slot.restarts,
+    device: slot.ready?.device ?? 'unknown',
+    deviceReason: slot.ready?.deviceReason ?? 'the worker has not started yet',
+    durable: slot.ready?.durable ?? false,
+    native: slot.ready?.native ?? false,
+    recoveredRecords: slot.ready?.recoveredRecords ?? 0,
+    recoveredBytes: slot.ready?.recoveredBytes ?? 0,
+    log: LOG_STATES[most(({ logState }) => logState)] ?? 'sound',
+    flushMs: most(({ flushMs }) => flushMs),
+    flushes: sum(({ flushes }) => flushes),
+    logBytes: sum(({ logBytes }) => logBytes),
+    logKeptBytes: sum(({ logKept }) => logKept),
+    heapBytes: sum(({ heapBytes }) => heapBytes),
+    stages: describeStages(slot.stages),
+  };
+}
+
+function describeStages(times: StageTimes): StageStatus[] {
+  const timed = times.count;
+  if (timed === 0) return [];
+  return STAGE_NAMES.map((stage, index) => {
+    const sorted = times.sorted(index);
+    const quantile = (share: number): number =>
+      sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? 0;
+    return { stage, timed, p50Ms: quantile(0.5), p99Ms: quantile(0.99), duration: times.histogram(index) };
+  });
+}

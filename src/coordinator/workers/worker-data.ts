@@ -1,0 +1,138 @@
+/** Builds the startup data of each worker. It is built again for every restart. */
+import { KEY_HEADROOM_BYTES } from '../../base/limits.ts';
+import type { CommonConfig } from '../../config/index.ts';
+
+import type { HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
+import type { ReplicaDirectories } from '../../storage/datadir/replica-directories.ts';
+import type { TransportWorker } from '../../transport/link/worker-protocol.ts';
+import type { MachineDeployment } from '../rollout/machine-deployment.ts';
+import { LeaderBalancer } from './leader-balancer.ts';
+import { type LogMemory, SharedMemory, type WorkerMemory } from './shared-memory.ts';
+import type { Supervisor } from './supervisor.ts';
+import { groupsOfLog, isWhole, type Topology, workerOfGroup } from './topology.ts';
+
+/**
+ * The data directories of the local replicas. A node also supplies the membership information that its workers need at
+ * startup.
+ */
+export interface WorkerDirectories extends ReplicaDirectories {
+  /** The node ids of the first epoch's members, if membership has changed since. Empty if the replica joined later. */
+  firstMembers?: readonly number[];
+  epochStatus?(): WorkerData['epochStatus'];
+}
+
+/**
+ * Returns the lanes (shared-memory channels from callers) that are currently open to a group, as a worker of `replica`
+ * needs them.
+ */
+type LanesOf = (replica: number, group: number) => LaneData[];
+
+export class WorkerDataFactory {
+  readonly config: CommonConfig;
+  readonly topology: Topology;
+  readonly directories: WorkerDirectories;
+  readonly memory: SharedMemory;
+  readonly leading: LeaderBalancer;
+  machine: MachineDeployment | undefined;
+
+  constructor(config: CommonConfig, topology: Topology, directories: WorkerDirectories) {
+    this.config = config;
+    this.topology = topology;
+    this.directories = directories;
+    this.memory = new SharedMemory(config, topology);
+    this.leading = new LeaderBalancer(config, topology, this.memory.status);
+  }
+
+  of(replica: number, worker: number, lanesOf: LanesOf): Omit<WorkerData, 'ownerEpoch' | 'control'> {
+    const config = this.config;
+    const { nodeIds, hosted, workers, voters = nodeIds } = this.topology;
+    const { block, logs } = this.memory.workers[replica][worker] as WorkerMemory;
+    return {
+      memberIndex: hosted[replica],
+      laneReplica: replica,
+      forwards: !isWhole(this.topology),
+      memberNodeIds: [...(this.directories.firstMembers ?? nodeIds)],
+      memberCount: voters.length,
+      epochStatus: this.directories.epochStatus?.(),
+      shards: config.shards,
+      block,
+      clientDoorbell: this.memory.clientDoorbell,
+      logs: logs.map((memory) => this.#log(replica, memory, lanesOf)),
+      snapshots: {
+        directory: this.directories.snapshotDirectory(replica),
+        everyBytes: config.snapshotLogBytes,
+        everyMs: config.snapshotIntervalMs,
+        kept: config.snapshotsKept,
+        logs: hosted.length * this.topology.logs,
+        sendBytesPerSecond: config.snapshotSendBytesPerSecond,
+        turn: { block: this.memory.snapshotTurn, worker: replica * workers + worker },
+      },
+      peers: this.memory.peersOf(replica, worker),
+      lock: this.directories.lock,
+      votePayload: this.leading.payload,
+      machine: config.machine,
+      machineSetup: this.machine?.setup,
+      seed: config.seed,
+      native: config.native,
+      tuning: {
+        tickMs: config.tickMs,
+        heartbeatTicks: config.heartbeatTicks,
+        electionTimeoutTicks: config.electionTimeoutTicks,
+        electionJitterTicks: config.electionJitterTicks,
+        leaseMs: config.leaseMs,
+        clockDriftPpm: config.clockDriftPpm,
+        batchBytesTarget: config.batchBytes,
+        windowSlotsMax: config.windowSlots,
+        timeStages: config.timeStages,
+        spinUs: config.spinUs,
+        payloadBytesMax: config.payloadBytesMax + KEY_HEADROOM_BYTES,
+      },
+    };
+  }
+
+  /**
+   * Starts the leader balancer, which tells the workers each shard's preferred leader and whether their replica may
+   * lead the shard.
+   */
+  lead(workers: Supervisor, warn: (text: string) => void): void {
+    this.leading.begin({
+      post: (replica, group, message) => workers.slot(replica, workerOfGroup(group, this.topology)).post(message),
+      warn,
+    });
+  }
+
+  /** Describes the workers of a replica to the transport worker. */
+  transported(replica: number): TransportWorker[] {
+    const groups = Array.from({ length: this.config.shards }, (_, group) => group);
+    return this.memory.workers[replica].map(({ block }, workerIndex) => ({
+      workerIndex,
+      groups: groups.filter((group) => workerOfGroup(group, this.topology) === workerIndex),
+      block,
+      links: this.memory.transportLinksOf(replica, workerIndex),
+    }));
+  }
+
+  #log(replica: number, { logNumber, ...memory }: LogMemory, lanesOf: LanesOf): HostedLog {
+    const { nodeIds, hosted, logs } = this.topology;
+    return {
+      log: {
+        ...memory,
+        logNumber,
+        directory: this.directories.logDirectory(replica, logNumber),
+        durability: this.config.durability,
+        clusterId: this.directories.clusterId,
+        nodeId: nodeIds[hosted[replica]],
+        hasLostState: this.directories.hasLostState(replica),
+        isUnverified: this.directories.isUnverified(replica),
+        isRolledBack: this.directories.isRolledBack?.(replica) === true,
+        end: this.directories.endOf(replica, logNumber),
+      },
+      groups: groupsOfLog(logNumber, logs, this.config.shards).map((groupId) => ({
+        groupId,
+        ...this.leading.placeOf(replica, groupId),
+        status: this.memory.status[replica][groupId],
+        lanes: lanesOf(replica, groupId),
+      })),
+    };
+  }
+}

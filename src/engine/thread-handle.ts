@@ -1,0 +1,128 @@
+/**
+ * The handle of an application thread other than the one that opened the engine. It exchanges commands and replies
+ * directly with the workers through its own lanes in shared memory. The thread that opened the engine is told only when
+ * a lane opens or closes.
+ */
+import { MessagePort } from 'node:worker_threads';
+import type { CallerDefinition } from '../api/typed-protocol.ts';
+import type { GroupId } from '../base/types.ts';
+import { closed } from '../coordinator/calls/errors.ts';
+import type { LaneClient } from '../coordinator/calls/lane-client.ts';
+import { growthTest } from '../coordinator/calls/state-full.ts';
+import type { FromThread, ThreadInit, ToThread } from '../coordinator/calls/thread-ports.ts';
+import { invalidOption } from '../coordinator/calls/validate.ts';
+import { definitionOf } from '../machine/load.ts';
+import { loadNative } from '../platform/addon/binding.ts';
+import { NativeWaker } from '../platform/addon/memory.ts';
+import { AtomicsWaker, Doorbell } from '../rings/doorbell.ts';
+import { DOORBELL_WORDS, WORKER_DOORBELL_WORD, WORKER_OWNER_WORD, WORKER_READY_WORD } from '../rings/layout.ts';
+import { Handle, type WorkerView } from './handle.ts';
+import { type Opened, typedHandle } from './typed-handle.ts';
+
+/** The handle that `openPort` opens in a worker thread. Its calls go directly to the engine's workers. */
+export class ThreadHandle extends Handle {
+  /** The name, path or URL of the state machine. */
+  readonly machine: string;
+  /** @internal */
+  readonly code: ThreadInit['code'];
+  readonly #port: MessagePort;
+  readonly #doorbell: SharedArrayBuffer;
+  readonly #workers: readonly WorkerView[];
+  readonly #isKvBeside: boolean;
+
+  constructor(port: MessagePort, init: ThreadInit) {
+    const clientDoorbell = new SharedArrayBuffer(4 * DOORBELL_WORDS);
+    super({ ...init, config: { ...init.config, logger: undefined }, clientDoorbell });
+    this.machine = init.config.machine;
+    this.#isKvBeside = init.routing.isKvBeside === true;
+    this.router.isInOtherThread = true;
+    this.code = init.code;
+    this.#port = port;
+    this.machineForm = init.machineForm;
+    this.#doorbell = clientDoorbell;
+    const { binding } = loadNative(init.config.native);
+    this.#workers = init.blocks.map((block) =>
+      workerView(block, binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block)),
+    );
+    port.on('message', (message: ToThread) => {
+      if (message.kind === 'restart') this.onRestart(message.replica, message.worker);
+      else if (message.kind === 'close') void this.close();
+    });
+    port.on('close', () => void this.close());
+    this.completionLoop.start();
+  }
+
+  /** @internal */
+  useDefinition(definition: unknown): void {
+    this.router.mayGrow = growthTest(this.#isKvBeside, definition as CallerDefinition | undefined);
+  }
+
+  protected override slot(replica: number, group: GroupId): WorkerView {
+    return this.#workers[replica * this.topology.workers + this.workerOf(group)] as WorkerView;
+  }
+
+  protected override announceLane(lane: LaneClient, isKept: boolean): void {
+    const lanes = lane.rings.map((_, replica) => ({ ...lane.dataFor(replica), doorbell: this.#doorbell }));
+    this.#post({ kind: 'lane', lanes, isKept });
+  }
+
+  protected override withdrawLane(laneId: number): void {
+    this.#post({ kind: 'closeLane', laneId });
+  }
+
+  #post(message: FromThread): void {
+    this.#port.postMessage(message);
+  }
+
+  protected override async leave(): Promise<void> {
+    await super.leave();
+    await this.completionLoop.stop();
+    this.#port.close();
+  }
+}
+
+/** Returns a view of a worker whose properties read the worker's shared-memory control block. */
+function workerView(block: SharedArrayBuffer, waker: AtomicsWaker | NativeWaker): WorkerView {
+  const words = new Int32Array(block);
+  return {
+    words,
+    doorbell: new Doorbell(block, WORKER_DOORBELL_WORD, waker),
+    get epoch() {
+      return Atomics.load(words, WORKER_OWNER_WORD);
+    },
+    get isUp() {
+      return Atomics.load(words, WORKER_READY_WORD) === 1 && Atomics.load(words, WORKER_OWNER_WORD) !== 0;
+    },
+  };
+}
+
+const used = new WeakSet<MessagePort>();
+
+/**
+ * Opens a handle in this thread on a cluster or node that another thread opened. It has the same calls, and its own
+ * lanes. Close it when you are done, because it keeps the thread alive. Closing the cluster or node closes it too.
+ *
+ * @param port The result of `port()` of the cluster or node, transferred to this thread. A port can be opened once.
+ * @throws {SynodError} `ERR_SYNOD_CONFIG`: `port` is not a `MessagePort`, or has already been opened.
+ * @throws {SynodError} `ERR_SYNOD_CLOSED`: the cluster or node has closed.
+ */
+export async function openPort<M = unknown>(port: MessagePort): Promise<Opened<ThreadHandle, M>> {
+  if (!(port instanceof MessagePort)) throw invalidOption('port', port, 'the result of `port()` on a cluster or node');
+  if (used.has(port)) throw invalidOption('port', port, 'an unused port (call `port()` once per handle)');
+  used.add(port);
+  const handle = await new Promise<ThreadHandle>((resolve, reject) => {
+    port.once('close', () => reject(closed()));
+    // The handle is created synchronously, so that its message listener is installed before the port delivers the next
+    // message.
+    port.once('message', (message: ToThread) => {
+      if (message.kind !== 'birth') reject(closed());
+      else resolve((async () => new ThreadHandle(port, message))());
+    });
+  });
+  const definition = await definitionOf(handle.machine, handle.code).catch(async (error) => {
+    await handle.close();
+    throw error;
+  });
+  handle.useDefinition(definition);
+  return typedHandle(handle, definition) as Opened<ThreadHandle, M>;
+}

@@ -1,0 +1,202 @@
+/**
+ * Restarts three nodes of an earlier build one by one with this build, while clients write. Each key is written once, so
+ * every acknowledged key must exist at every node in the end. Clients of both releases also share recipes meanwhile.
+ *
+ *   three old nodes ─▶ load ─▶ for each: stop, start this build, wait until it serves ─▶ check all keys on all nodes
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout as delay } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { type Client, kv, openClient } from '../../../src/client/index.ts';
+import { HttpClient } from '../../../src/client/remote/http-client.ts';
+import { sidecarPrefix } from '../../../src/machine/kv/protocol/layout.ts';
+import { freePorts } from '../../support/node-process.ts';
+import { type ReleaseApi, THIS_RELEASE } from './release-api.ts';
+import { ordersFor, startOrders } from './rolling-upgrade-machine.ts';
+import { MixedRecipes } from './rolling-upgrade-recipes.ts';
+import type { Kind } from './stored-orders.ts';
+
+const HERE = fileURLToPath(new URL('../../../src/cli/main.js', import.meta.url));
+const IDS = [1, 2, 3] as const;
+const WRITERS = 8;
+const READERS = 32;
+const TIMEOUT_MS = 5000;
+const LOOK_MS = 50;
+/** How long the load runs before the first restart and after each one. */
+const SETTLED_MS = 2000;
+
+export interface UpgradeOptions {
+  /** `main.js` of the earlier build. */
+  earlier: string;
+  /** The API of the earlier build, if it has recipes. */
+  earlierApi: ReleaseApi | undefined;
+  directory: string;
+  /** The kind of user's machine that the nodes run beside the store, if any. */
+  machine?: Kind | undefined;
+  onStep(text: string): void;
+}
+
+export interface UpgradeReport {
+  acknowledged: number;
+  /** The longest time without any acknowledgement. */
+  silentMs: number;
+  /** The acknowledged keys that are missing, each with its node. */
+  lost: string[];
+  /** The violations that the clients of the recipes observed. */
+  recipeFaults: string[];
+  /** The warnings and errors that the nodes logged. */
+  said: string[];
+}
+
+export async function upgradeUnderLoad(options: UpgradeOptions): Promise<UpgradeReport> {
+  const { earlier, earlierApi, directory, machine, onStep } = options;
+  const said: string[] = [];
+  const ports = await freePorts(2 * IDS.length);
+  const members = IDS.map((id) => `${id}@127.0.0.1:${ports[id - 1]}`).join();
+  const urls = IDS.map((id) => new URL(`http://127.0.0.1:${ports[IDS.length + id - 1]}`));
+  const nodes: ChildProcess[] = [];
+  const start = (id: number, program: string): void => {
+    const place = ['--id', `${id}`, '--members', members, '--directory', join(directory, `${id}`), '--bootstrap'];
+    if (machine !== undefined) place.push('--machine', ordersFor(program, directory, machine));
+    const child = spawn(process.execPath, [program, 'node', ...place, '--client-listen', `${urls[id - 1]?.port}`], {
+      stdio: ['ignore', 'ignore', 'pipe'],
+    });
+    createInterface({ input: child.stderr }).on('line', (line) => {
+      if (!line.startsWith('info: ')) said.push(`node ${id}: ${line}`);
+    });
+    nodes[id - 1] = child;
+  };
+  const stop = async (id: number): Promise<void> => {
+    const child = nodes[id - 1] as ChildProcess;
+    const gone = once(child, 'exit');
+    child.kill('SIGTERM');
+    await gone;
+  };
+  for (const id of IDS) start(id, earlier);
+  for (const url of urls) await served(url);
+  onStep('three nodes of the earlier build serve');
+  const mark = machine === undefined ? new Uint8Array() : sidecarPrefix();
+  const orders = machine && earlierApi && startOrders([earlierApi, THIS_RELEASE], urls);
+  const load = new Load(urls, mark);
+  await using client = openClient({ url: urls, timeout: 6 * TIMEOUT_MS });
+  const counter = await startCounter(client, urls[0]);
+  const recipes = earlierApi && new MixedRecipes(earlierApi, urls);
+  await recipes?.start();
+  const settle = async (): Promise<void> => {
+    await delay(SETTLED_MS);
+    if (recipes !== undefined) onStep(`  ${await recipes.nextPhase()}`);
+  };
+  await settle();
+  for (const id of IDS) {
+    await stop(id);
+    start(id, HERE);
+    await served(urls[id - 1] as URL);
+    onStep(`node ${id} is upgraded; ${load.acknowledged.length} commands acknowledged`);
+    await settle();
+  }
+  await load.end();
+  const recipeFaults = (await recipes?.end()) ?? [];
+  const lost = (await Promise.all(urls.map((url) => missingAt(url, load.acknowledged, mark)))).flat();
+  lost.push(...(await counter(onStep)), ...((await orders?.(onStep)) ?? []));
+  await Promise.all(IDS.map(stop));
+  return { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults, said };
+}
+
+/**
+ * Increments and watches a key through `synod/client`, which must fall back to HTTP for the earlier nodes. Returns a
+ * function that stops it and lists what went wrong. The first release has no routes for this client.
+ */
+async function startCounter(client: Client, url: URL): Promise<(onStep: (text: string) => void) => Promise<string[]>> {
+  if (!(await fetch(new URL('/routing', url))).ok) return async () => [];
+  const store = kv(client);
+  const changes = store.watch('counter')[Symbol.asyncIterator]();
+  const protocols = new Set<unknown>();
+  let [count, isOver] = [0, false];
+  const run = async (): Promise<string[]> => {
+    while (!isOver) {
+      const [sum, change] = await Promise.all([store.increment('counter'), changes.next()]);
+      protocols.add(client.protocol);
+      if (sum !== ++count || change.value.value !== `${count}`) return [`increment ${count} gave ${sum}`];
+    }
+    return [];
+  };
+  const problems = run().catch((error) => [`synod/client failed: ${error}`]);
+  return async (onStep) => {
+    isOver = true;
+    await problems;
+    await changes.return?.();
+    onStep(`synod/client made and watched ${count} increments over ${[...protocols].join(', then ')}`);
+    return problems;
+  };
+}
+
+/** Resolves once every shard accepts writes at the node. */
+async function served(url: URL): Promise<void> {
+  const client = new HttpClient({ urls: [url], timeoutMs: TIMEOUT_MS, tls: {} });
+  while (
+    !(await client.get('/readyz').then(
+      () => true,
+      () => false,
+    ))
+  )
+    await delay(LOOK_MS);
+}
+
+class Load {
+  readonly acknowledged: string[] = [];
+  silentMs = 0;
+  #lastMs = performance.now();
+  #isOver = false;
+  readonly #writers: Promise<void>[];
+
+  /** Precedes each kv command if the nodes run a user's machine. */
+  readonly #mark: Uint8Array;
+
+  constructor(urls: readonly URL[], mark: Uint8Array) {
+    this.#mark = mark;
+    this.#writers = Array.from({ length: WRITERS }, (_, writer) => this.#write(writer, urls));
+  }
+
+  /** Each writer starts at a different node, and moves to the next one if its node does not answer. */
+  async #write(writer: number, urls: readonly URL[]): Promise<void> {
+    const first = writer % urls.length;
+    const mine = [...urls.slice(first), ...urls.slice(0, first)];
+    const client = new HttpClient({ urls: mine, timeoutMs: TIMEOUT_MS, tls: {}, connections: 1 });
+    for (let n = 0; !this.#isOver; ) {
+      const key = `${writer}-${n}`;
+      const reply = await client
+        .post('/propose', { key, timeout: TIMEOUT_MS }, Buffer.concat([this.#mark, kv.put(key, key)]))
+        .catch(() => undefined);
+      if (reply === undefined) continue;
+      const now = performance.now();
+      this.silentMs = Math.max(this.silentMs, now - this.#lastMs);
+      this.#lastMs = now;
+      this.acknowledged.push(key);
+      n += 1;
+    }
+    client.close();
+  }
+
+  async end(): Promise<void> {
+    this.#isOver = true;
+    await Promise.all(this.#writers);
+  }
+}
+
+async function missingAt(url: URL, keys: readonly string[], mark: Uint8Array): Promise<string[]> {
+  const client = new HttpClient({ urls: [url], timeoutMs: TIMEOUT_MS, tls: {}, connections: READERS });
+  const missing: string[] = [];
+  let next = 0;
+  const read = async (): Promise<void> => {
+    for (let key = keys[next++]; key !== undefined; key = keys[next++]) {
+      const { value } = kv.decodeReply(await client.query('/read', { key }, Buffer.concat([mark, kv.get(key)])));
+      if (new TextDecoder().decode(value) !== key) missing.push(`${key} at ${url.host}`);
+    }
+  };
+  await Promise.all(Array.from({ length: READERS }, read));
+  client.close();
+  return missing;
+}

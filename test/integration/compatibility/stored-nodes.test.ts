@@ -1,0 +1,49 @@
+/**
+ * Commit b7a1e9ed wrote the fixture: three nodes whose snapshots end at different slots, of which node 3 missed the last
+ * ten writes. It must never be regenerated.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { kv, openNode } from '../../../src/index.ts';
+import { freePorts } from '../../support/node-process.ts';
+import { unpackFixture } from '../../support/stored-directory.ts';
+import { until } from '../../support/until.ts';
+
+const KEYS = Array.from({ length: 40 }, (_, n) => n);
+
+const test = suite('stored nodes');
+
+test('nodes of release 0.3 keep their data and agree on their history, also after new snapshots', async () => {
+  const root = mkdtempSync(join(tmpdir(), 'synod-stored-nodes-'));
+  unpackFixture('three-nodes-b7a1e9ed.br', root);
+  const members = (await freePorts(3)).map((port, index) => ({ id: index + 1, host: '127.0.0.1', port }));
+  const lines: string[] = [];
+  const note = (_fields: object, text: string): void => void lines.push(text);
+  const logger = { debug: note, info: note, warn: note, error: note };
+  try {
+    for (const run of [1, 2]) {
+      const nodes = await Promise.all(
+        members.map(({ id }) => openNode({ id, members, directory: join(root, `${id}`), shards: 1, logger })),
+      );
+      try {
+        for (const node of nodes) {
+          await node.ready();
+          await kv(node).put('later', `${run} ${node.id}`);
+          await Promise.all(KEYS.map(async (n) => assert.is((await kv(node).get(`key-${n}`))?.value, `value ${n}`)));
+          node.snapshot(0);
+          await until(() => node.status().shards[0].snapshot.taken > 0);
+        }
+      } finally {
+        await Promise.all(nodes.map((node) => node.close()));
+      }
+    }
+    assert.not.match(lines.join('\n'), /differ/);
+  } finally {
+    rmSync(root, { recursive: true, force: true });
+  }
+});
+
+test.run();

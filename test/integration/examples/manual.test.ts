@@ -1,0 +1,106 @@
+/**
+ * Runs the manual's JavaScript examples exactly as written. A block whose first comment names a file is saved under
+ * that name.
+ */
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { effort } from '../../support/effort.ts';
+
+const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..', '..');
+const RUN_MS = 60_000;
+
+const test = suite('integration/examples/manual');
+const more = effort(test.skip, test);
+
+let home = '';
+test.before.each(() => {
+  home = mkdtempSync(join(tmpdir(), 'synod-manual-'));
+  mkdirSync(join(home, 'node_modules'));
+  symlinkSync(ROOT, join(home, 'node_modules', 'synod'));
+});
+test.after.each(() => rmSync(home, { recursive: true, force: true }));
+
+const blocksOf = (page: string): string[] =>
+  [...readFileSync(join(ROOT, page), 'utf8').matchAll(/```js\n([\s\S]*?)```/g)].map((match) => match[1] as string);
+
+function run(program: string, exitCode = 0): string {
+  writeFileSync(join(home, 'program.mjs'), program);
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['program.mjs'], {
+    cwd: home,
+    encoding: 'utf8',
+    timeout: RUN_MS,
+  });
+  assert.is(status, exitCode, `${stdout}${stderr}`);
+  return exitCode === 0 ? stdout : stderr;
+}
+
+/** Returns the machine whose first comment names `file`, and the program that follows it. */
+function machineExample(file: string): [string, string] {
+  const blocks = blocksOf('src/docs/raw-machines.md');
+  return blocks.slice(blocks.findIndex((block) => block.startsWith(`// ${file}`))) as [string, string];
+}
+
+test('the seat booking of the manual pays once and frees an unpaid hold', () => {
+  const [machine, program] = blocksOf('src/docs/machines.md') as [string, string];
+  writeFileSync(join(home, 'seats.mjs'), machine);
+  const printed = [...program.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => `${line}\n`);
+  assert.equal([run(program), printed.length], [printed.join(''), 3]);
+});
+
+test("the README's programs print what their comments say, and its configuration reshards their data", () => {
+  const page = readFileSync(join(ROOT, 'README.md'), 'utf8');
+  const files = [...page.matchAll(/```(?:js|yaml)\n((?:\/\/|#) (\S+)\n.*?)```/gs)];
+  for (const [, text, name] of files) writeFileSync(join(home, name), text);
+  const programs = files.map(([, text]) => text).filter((text) => text.includes('console.log'));
+  assert.is(programs.length, 3);
+  for (const program of programs) assert.is(run(program), `${/console\.log\(.*\/\/ (.*)/.exec(program)?.[1]}\n`);
+});
+
+test('a migration is tried on a backup, and a step that throws fails only the trial', () => {
+  const [first, second, trial] = blocksOf('src/docs/changing-a-machine.md');
+  writeFileSync(join(home, 'till.mjs'), first);
+  run(`import { openCluster } from 'synod';
+    const cluster = await openCluster({ directory: './live', machine: './till.mjs', shards: 2, replicas: 1 });
+    await cluster.propose('till', { amount: 30 });
+    await cluster.backup('./till.backup');
+    await cluster.close();`);
+  writeFileSync(join(home, 'till.mjs'), second.replace('({ ...state, fees: 0 })', 'state.no.such'));
+  assert.match(run(trial, 1), /ERR_SYNOD_MACHINE_FAILED/);
+  rmSync(join(home, 'trial'), { recursive: true });
+  writeFileSync(join(home, 'till.mjs'), second);
+  assert.match(run(trial), /{ sum: 30, fees: 0 }/);
+});
+
+test('the raw machine of the manual keeps its counts across runs', () => {
+  const [machine, program] = machineExample('tally.mjs');
+  writeFileSync(join(home, 'tally.mjs'), machine);
+  assert.is(run(program), '1\n');
+  assert.is(run(program), '2\n');
+});
+
+more('the batch example gives the same replies through apply and applyBatch', () => {
+  const [machine, program] = machineExample('total.mjs');
+  const without = (method: string): string => {
+    assert.ok(machine.includes(method));
+    return machine.replace(method, `${method} throw new Error('not this way');`);
+  };
+  writeFileSync(join(home, 'total.mjs'), without('apply(command, reply) {'));
+  assert.is(run(program), '1 3 6\n');
+  writeFileSync(join(home, 'total.mjs'), without('applyBatch(batch, replies) {').replace('contract: 2,', ''));
+  assert.is(run(program), '7 9 12\n');
+});
+
+test('the first program of each page prints what its comments say', () => {
+  for (const page of ['src/docs/store.md', 'src/docs/recipes.md']) {
+    const [program] = blocksOf(page) as [string];
+    const printed = /console\.log\(.*\/\/ (.*)/.exec(program)?.[1];
+    assert.is(run(program), `${printed}\n`, page);
+  }
+});
+
+test.run();

@@ -1,0 +1,48 @@
+/** The examples of client.md and http.md, run as written: the client's program, through the manual's nginx. */
+import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { serve } from '../../support/kv-endpoint.ts';
+import { hasNginx, startNginx } from '../../support/nginx.ts';
+
+const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
+const test = suite('integration/examples/remote-manual');
+
+const blockOf = (page: string, language: string): string =>
+  readFileSync(join(ROOT, 'src/docs', page), 'utf8')
+    .split(`\`\`\`${language}\n`)[1]
+    .split('```')[0];
+
+const withNginx = hasNginx() ? test : test.skip;
+
+withNginx("the client's program and an event stream work through the manual's nginx", async () => {
+  const { endpoint } = await serve();
+  const site = blockOf('http.md', 'nginx').replace(':7200', `:${endpoint.address.port}`);
+  await using nginx = await startNginx((port) => site.replace(':8080', `:${port}`));
+  try {
+    const url = `${nginx.url}/synod`;
+    const response = await fetch(`${url}/watch?prefix=greet`);
+    const args = ['--input-type=module', '-e', blockOf('client.md', 'js')];
+    const options = { cwd: ROOT, env: { ...process.env, SYNOD_URL: url } };
+    assert.is((await promisify(execFile)(process.execPath, args, options)).stdout, 'hello\n');
+    let text = '';
+    for await (const chunk of response.body as unknown as AsyncIterable<Uint8Array>) {
+      text += Buffer.from(chunk).toString();
+      if (text.includes('hello')) break;
+    }
+    assert.match(text, /event: put\ndata: \{"key":"greeting"/);
+    for (const key of ['https://a.org/x', 'a/x/../b', 'a b?c#%2F+é']) {
+      const path = `/kv/${encodeURIComponent(key)}`;
+      await (await fetch(`${url}${path}?ttlMs=600000`, { method: 'PUT', body: key })).text();
+      assert.is(await (await fetch(endpoint.url + path)).text(), key);
+    }
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test.run();

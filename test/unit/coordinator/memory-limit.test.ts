@@ -1,0 +1,106 @@
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { MemoryLimit } from '../../../src/coordinator/memory-limit.ts';
+import { BY_ADDRESS_SPACE, MemoryGauge, GAUGE_UNIT_BYTES as UNIT } from '../../../src/rings/memory-gauge.ts';
+
+/** Nodes 1, 2, … with these limits, in units of the gauge. */
+function cluster(...limits: number[]) {
+  const members = limits.map((_, index) => index + 1);
+  const nodes = limits.map((units, index) => {
+    const gauge = new MemoryGauge(new SharedArrayBuffer(128));
+    gauge.setLimit(units * UNIT);
+    const warnings: string[] = [];
+    const limit: MemoryLimit = new MemoryLimit(gauge, {
+      id: index + 1,
+      others: () => members.filter((id) => id !== index + 1),
+      send: (to, bytes) => assert.ok(nodes[to - 1].limit.onPeerMessage(index + 1, bytes)),
+      warn: (text) => warnings.push(text),
+      isFull: () => gauge.isFull,
+    });
+    return { gauge, limit, warnings, seen: () => [gauge.limitBytes / UNIT, gauge.limiter] };
+  });
+  return { members, nodes };
+}
+
+const test = suite('coordinator/memory-limit');
+
+test('the smallest limit applies, also to a node that has heard of it only from a third', () => {
+  const { members, nodes } = cluster(0, 50, 100);
+  nodes[1].limit.announce(3);
+  nodes[2].limit.announce(1);
+  nodes[0].limit.announce(2);
+  assert.equal(
+    nodes.map(({ seen }) => seen()),
+    [
+      [50, 2],
+      [50, 0],
+      [50, 2],
+    ],
+  );
+  members.splice(1, 1);
+  nodes[0].limit.check();
+  assert.equal(nodes[0].seen(), [100, 3], 'a removed member limits nobody');
+});
+
+test("a node's own word replaces an old one, and hearsay does not", () => {
+  const { nodes } = cluster(100, 100, 100);
+  const say = (from: number, stateLimits: unknown) =>
+    nodes[0].limit.onPeerMessage(from, Buffer.from(JSON.stringify({ stateLimits })));
+  say(2, [[2, 10 * UNIT]]);
+  say(2, [[2, 80 * UNIT]]);
+  say(3, [
+    [2, 10 * UNIT],
+    [1, UNIT],
+  ]);
+  assert.ok(say(3, 'nonsense'));
+  assert.not(nodes[0].limit.onPeerMessage(3, Buffer.from('{"ask":true}')));
+  assert.equal(nodes[0].seen(), [80, 2]);
+});
+
+test('the operator is warned once before the limit and once at it, and again after the state has shrunk', () => {
+  const [{ gauge, limit, warnings }] = cluster(100).nodes;
+  const share = new Int32Array(new SharedArrayBuffer(4));
+  const counts = [79, 80, 90, 100, 99, 100, 69, 85].map((units) => {
+    gauge.setShare(share, 0, units);
+    limit.check();
+    return warnings.length;
+  });
+  assert.equal(counts, [0, 1, 1, 2, 2, 2, 2, 3]);
+});
+
+test('the address space lowers the limit, unless there is none', () => {
+  const { nodes } = cluster(100, 20, 0);
+  for (const { limit } of nodes) {
+    limit.start(() => 30 * UNIT);
+    limit.close();
+  }
+  assert.equal(
+    nodes.flatMap(({ seen }) => seen()),
+    [30, BY_ADDRESS_SPACE, 20, 0, 0, 0],
+  );
+  nodes[0].limit.onFull();
+  assert.match(nodes[0].warnings[0], 'ulimit -v');
+});
+
+test("a member's buffers lower the limit of the others, for as long as it says so", () => {
+  const { nodes } = cluster(100, 50);
+  const [large, small] = nodes;
+  const shares = new Int32Array(new SharedArrayBuffer(8));
+  for (const { gauge } of nodes) gauge.setBudget(UNIT, UNIT);
+  small.limit.announce(1);
+  small.gauge.setBuffers(shares, 0, 31);
+  small.limit.check();
+  assert.equal(large.seen(), [20, 2]);
+  large.gauge.setBuffers(shares, 1, 11);
+  small.limit.check();
+  assert.equal(large.seen(), [30, 2], 'buffers that both have count once');
+  small.gauge.setBuffers(shares, 0, 90);
+  small.limit.check();
+  assert.equal(large.seen(), [17, 2], 'buffers leave an eighth of the limit');
+  assert.not(large.gauge.isFull || small.gauge.isFull);
+  small.limit.forget(1);
+  for (let i = 0; i < 3; i++) for (const { limit } of [small, large]) limit.check();
+  assert.equal(large.seen(), [50, 2]);
+});
+
+test.run();

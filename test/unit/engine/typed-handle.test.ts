@@ -1,0 +1,60 @@
+/** A handle that speaks in values, over one that speaks in bytes. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { json, text } from '../../../src/api/codecs.ts';
+import { extensionBytes, TYPED_OK, TYPED_REFUSED } from '../../../src/api/typed-protocol.ts';
+import { typedHandle } from '../../../src/engine/typed-handle.ts';
+import { codeOf } from '../../support/code-of.ts';
+
+class Handle {
+  #isOpen = true;
+  async propose(key: string, command: Uint8Array): Promise<Uint8Array> {
+    if (key === 'refused') return Uint8Array.of(TYPED_REFUSED, ...text.encode('no'));
+    return Uint8Array.of(
+      TYPED_OK,
+      ...json.encode([key, json.decode(command.subarray(extensionBytes(command, 0, command.length, false)))]),
+    );
+  }
+  tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined {
+    return key === 'full' ? undefined : this.propose(key, command);
+  }
+  read(key: string, query: Uint8Array): Promise<Uint8Array> {
+    return this.propose(key, query);
+  }
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+  close(): void {
+    this.#isOpen = false;
+  }
+}
+
+const test = suite('engine/typed-handle');
+
+test('typed calls take and return values, and other members pass through to the handle', async () => {
+  const handle = new Handle();
+  const typed = typedHandle(handle, { init() {}, apply() {}, query() {} });
+  assert.equal(await typed.propose('a', { x: 1 } as never), ['a', { x: 1 }]);
+  assert.equal(await typed.tryPropose('a', 5 as never), ['a', 5]);
+  assert.is(typed.tryPropose('full', 5 as never), undefined);
+  assert.equal(await typed.read('a', null as never), ['a', null]);
+  assert.is(await codeOf(typed.propose('refused', 5 as never)), 'ERR_SYNOD_VALUE');
+  typed.close();
+  assert.is(handle.isOpen, false);
+  assert.is(typed.isOpen, false);
+  assert.instance(typed, Handle);
+  assert.is((typed as unknown as { inBytes: Handle }).inBytes, handle);
+});
+
+test('every call rejects a value that cannot be encoded, instead of throwing', async () => {
+  const typed = typedHandle(new Handle(), { init() {}, apply() {}, query() {} });
+  for (const call of ['propose', 'tryPropose', 'read'] as const)
+    assert.is(await codeOf(typed[call]('a', 5n as never) as Promise<unknown>), 'ERR_SYNOD_VALUE');
+});
+
+test('a machine without a typed definition keeps its plain handle', () => {
+  const handle = new Handle();
+  assert.is(typedHandle(handle, undefined), handle);
+});
+
+test.run();
