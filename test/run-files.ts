@@ -3,10 +3,14 @@
  * pipe.
  *
  * Unlike uvu, it counts these as failures: a file that cannot be loaded or never calls `.run()`, a suite without tests,
- * a hook that throws, a thrown value that is not an Error, and an exception or rejection outside any test.
+ * a hook that throws, a thrown value that is not an Error, an exception or rejection outside any test, and a unit test
+ * that starts a thread or a process.
  */
+import childProcess from 'node:child_process';
+import { subscribe } from 'node:diagnostics_channel';
 import { writeSync } from 'node:fs';
-import { relative } from 'node:path';
+import { syncBuiltinESMExports } from 'node:module';
+import { relative, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
 /** The descriptor of the pipe to the parent. Writes are synchronous, so that a crash loses no event. */
@@ -33,6 +37,7 @@ async function main(files: string[]): Promise<void> {
   uvu.UVU_QUEUE = [];
   process.on('uncaughtException', (error) => fail('exception outside any test', error));
   process.on('unhandledRejection', (reason) => fail('rejection that nobody handled', reason));
+  if (files.every((file) => file.includes(`${sep}test${sep}unit${sep}`))) forbidThreadsAndProcesses();
   for (const [fileIndex, file] of files.entries()) {
     emit({ kind: 'begin', fileIndex, suiteNumber: 0 });
     console.log(relative(process.cwd(), file));
@@ -52,6 +57,24 @@ async function main(files: string[]): Promise<void> {
     }
   }
   emit({ kind: 'end' });
+}
+
+/** Keeps the unit tests quick. A cluster needs threads, so this also excludes clusters. */
+function forbidThreadsAndProcesses(): void {
+  const report = (what: string): void => fail(`a unit test started ${what}: move it to test/integration`);
+  process.on('worker', () => report('a thread'));
+  subscribe('child_process', () => report('a process'));
+  // The synchronous functions do not publish on that channel.
+  for (const name of ['spawnSync', 'execSync', 'execFileSync'] as const) {
+    const start = childProcess[name] as (...args: unknown[]) => unknown;
+    Object.assign(childProcess, {
+      [name]: (...args: unknown[]): unknown => {
+        report('a process');
+        return start(...args);
+      },
+    });
+  }
+  syncBuiltinESMExports();
 }
 
 async function runSuite(run: UvuRun): Promise<void> {

@@ -29,11 +29,11 @@ const RELEASE_SUFFIX = '.release.test.js';
 /** Files that import this do more with `--long` and `--all`. */
 const EFFORT = 'support/effort.js';
 /** Short files in these folders share a process per subfolder, and thus V8's compiled code. Others get a process each. */
-const SHARING = ['property', 'sim', 'unit'];
+const SHARING = ['property/', 'sim/', 'unit/', 'integration/cli/commands/', 'integration/workers/'];
 /** With long effort, a whole subfolder would take so long that it keeps one CPU busy at the end. */
 const FILES_PER_LONG_BATCH = 16;
 /** These folders start first, because they take longest. The small folders of unit tests fill the remaining time. */
-const FIRST = ['sim/', 'property/', 'unit/cli/', 'unit/server/', 'unit/storage/', 'model/', 'native/'];
+const FIRST = ['sim/', 'property/', 'integration/cli/', 'unit/client/', 'unit/storage/', 'model/', 'native/'];
 /** Each child has less than one CPU, so more helper threads for V8 would only wait for each other. */
 const CHILD_FLAGS = ['--v8-pool-size=1'];
 /** Most threads of a test end before it pays to collect their garbage. */
@@ -160,7 +160,8 @@ function batchesOf(files: readonly string[], { root, scope }: Options): string[]
   const open = new Map<string, string[]>();
   for (const file of files) {
     const [folder, subfolder] = relative(root, dirname(file)).split(sep);
-    const key = SHARING.includes(folder) && !isSlow(file) ? `${folder}/${subfolder}` : file;
+    const isShared = SHARING.some((prefix) => file.startsWith(join(root, prefix))) && !isSlow(file);
+    const key = isShared ? `${folder}/${subfolder}` : file;
     let batch = open.get(key);
     if (batch === undefined || (scope !== 'short' && batch.length === FILES_PER_LONG_BATCH)) {
       batch = [];

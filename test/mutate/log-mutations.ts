@@ -154,6 +154,6 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
     "if (message.kind === 'progress' || message.kind === 'starting')\n                    timer.refresh();",
     '',
     'a long recovery times out although it reports progress',
-    ['unit/coordinator/workers/supervisor'],
+    ['integration/workers/supervisor'],
   ),
 ];

@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ERROR_CODES, type ErrorCode, environmentProblem, SynodError } from '../../../src/base/errors.ts';
@@ -36,8 +35,6 @@ test('an unknown outcome is never retryable: the command may have taken effect',
   assert.is(ERROR_CODES.ERR_SYNOD_SESSION_EXPIRED.retryable, false);
 });
 
-const INDEX = new URL('../../../src/index.js', import.meta.url).href;
-
 test('a Node.js environment passes the check', () => {
   assert.is(environmentProblem(globalThis), undefined);
 });
@@ -47,15 +44,6 @@ test('a missing TextEncoder or numeric timers produce a message that names the s
   assert.match(environmentProblem({ ...timers, TextEncoder }) ?? '', /testEnvironment: 'node'/);
   const { setTimeout, clearTimeout } = globalThis;
   assert.match(environmentProblem({ setTimeout, clearTimeout }) ?? '', /testEnvironment: 'node'/);
-});
-
-test('the package reports a browser environment before anything else fails', () => {
-  // Jest takes TextEncoder only from the program. Node's own modules need it, so it goes after they are loaded.
-  const program = `require('node:http').WebSocket; delete globalThis.TextEncoder; import('${INDEX}').catch((error) => console.log(error.message));`;
-  assert.match(
-    spawnSync(process.execPath, ['-e', program], { encoding: 'utf8' }).stdout,
-    /^Synod needs a Node.js environment/,
-  );
 });
 
 test.run();

@@ -1,0 +1,123 @@
+/** A file has its name only when all of it is there. */
+import { execFileSync } from 'node:child_process';
+import {
+  existsSync,
+  lstatSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PassThrough, Writable } from 'node:stream';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { writeBackup } from '../../../src/engine/backup/writer.ts';
+import { backupOf, KvShard } from '../../support/backup-kit.ts';
+import { codeOf } from '../../support/error-codes.ts';
+
+const test = suite<{ root: string }>('engine/backup/writer');
+
+test.before.each((context) => {
+  context.root = mkdtempSync(join(tmpdir(), 'synod-write-'));
+});
+test.after.each(({ root }) => rmSync(root, { recursive: true }));
+
+async function* inParts(bytes: Uint8Array, size = 1000): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
+}
+
+test('a complete backup replaces the previous file, and a truncated one leaves it unchanged', async ({ root }) => {
+  const backup = await backupOf(new KvShard({ a: '1' }));
+  const path = join(root, 'nightly');
+  writeFileSync(path, 'yesterday');
+  assert.is(await codeOf(writeBackup(inParts(backup.subarray(0, -5)), path)), 'ERR_SYNOD_BACKUP');
+  assert.equal([readdirSync(root), readFileSync(path, 'utf8')], [['nightly'], 'yesterday']);
+  assert.is(await writeBackup(inParts(backup), path), backup.length);
+  assert.equal([readdirSync(root), Buffer.compare(readFileSync(path), backup)], [['nightly'], 0]);
+});
+
+test('a backup that overlaps another one to the same path leaves a whole file', async ({ root }) => {
+  const [slow, fast] = [await backupOf(new KvShard({ a: '1' })), await backupOf(new KvShard({ a: 'x'.repeat(999) }))];
+  const path = join(root, 'nightly');
+  async function* interrupted(): AsyncGenerator<Uint8Array> {
+    yield slow.subarray(0, 100);
+    await writeBackup(inParts(fast), path);
+    yield slow.subarray(100, 300);
+    assert.is(Buffer.compare(readFileSync(path), fast), 0);
+    yield slow.subarray(300);
+  }
+  await writeBackup(interrupted(), path);
+  assert.equal([readdirSync(root), Buffer.compare(readFileSync(path), slow)], [['nightly'], 0]);
+});
+
+test('a backup deletes the old unfinished files of its path, and no others', async ({ root }) => {
+  const old = ['nightly.1.part', 'nightly.part', 'nightly.1', 'nightly2.1.part'];
+  for (const name of [...old, 'nightly.2.part']) writeFileSync(join(root, name), '');
+  for (const name of old) utimesSync(join(root, name), 1, 1);
+  await writeBackup(inParts(await backupOf(new KvShard())), join(root, 'nightly'));
+  assert.equal(readdirSync(root).sort(), ['nightly', 'nightly.1', 'nightly.2.part', 'nightly2.1.part']);
+});
+
+test('a backup that replaces a private file is private too', async ({ root }) => {
+  const path = join(root, 'nightly');
+  writeFileSync(path, '', { mode: 0o600 });
+  const { mode } = statSync(path);
+  await writeBackup(inParts(await backupOf(new KvShard())), path);
+  assert.is(statSync(path).mode, mode);
+});
+
+test('an unwritable path gives an error that names it', async ({ root }) => {
+  const backup = await backupOf(new KvShard());
+  assert.is(await codeOf(writeBackup(inParts(backup), join(root, 'nowhere', 'file'))), 'ERR_SYNOD_DIRECTORY');
+  assert.is(await codeOf(writeBackup(inParts(backup), new URL('file:///nightly') as never)), 'ERR_SYNOD_CONFIG');
+  if (!existsSync('/dev/full')) return;
+  const full = new Writable({ write: (_chunk, _encoding, done) => done(new Error('full')) });
+  full.on('error', () => {});
+  assert.is(await codeOf(writeBackup(inParts(backup), full)), 'ERR_SYNOD_ABORTED');
+});
+
+test('the writer waits for a slow stream, and fails if the stream is closed', async () => {
+  const backup = await backupOf(new KvShard({ a: 'x'.repeat(100_000) }));
+  const stream = new PassThrough({ highWaterMark: 10 });
+  const read: Buffer[] = [];
+  stream.on('data', (chunk: Buffer) => read.push(chunk));
+  await writeBackup(inParts(backup), stream);
+  assert.is(Buffer.compare(Buffer.concat(read), backup), 0);
+  stream.destroy();
+  assert.is(await codeOf(writeBackup(inParts(backup), stream)), 'ERR_SYNOD_ABORTED');
+});
+
+test('a backup follows a symbolic link, and does not replace a pipe', async ({ root }) => {
+  if (process.platform === 'win32') return;
+  const backup = await backupOf(new KvShard());
+  const [link, pipe, loop] = ['latest', 'pipe', 'loop'].map((name) => join(root, name));
+  symlinkSync('nightly', link);
+  for (const state of ['the file is missing', 'the file exists']) {
+    await writeBackup(inParts(backup), link);
+    assert.ok(lstatSync(link).isSymbolicLink(), state);
+    assert.is(Buffer.compare(readFileSync(join(root, 'nightly')), backup), 0, state);
+  }
+  execFileSync('mkfifo', [pipe]);
+  symlinkSync('loop', loop);
+  for (const path of [pipe, loop]) assert.is(await codeOf(writeBackup(inParts(backup), path)), 'ERR_SYNOD_DIRECTORY');
+  assert.ok(statSync(pipe).isFIFO());
+});
+
+test('an invalid target and a name that is too long give typed errors', async ({ root }) => {
+  const backup = await backupOf(new KvShard());
+  for (const target of [null, 7, {}, '', 'a\0b'])
+    assert.is(await codeOf(writeBackup(inParts(backup), target as never)), 'ERR_SYNOD_CONFIG');
+  if (process.platform === 'win32') return;
+  for (const length of [254, 300]) {
+    const failure = await writeBackup(inParts(backup), join(root, 'x'.repeat(length))).catch((error) => error);
+    assert.match(`${failure.code} ${failure.message}`, /^ERR_SYNOD_DIRECTORY .*the name is too long/);
+  }
+});
+
+test.run();

@@ -1,0 +1,130 @@
+/** The adapters without their libraries. `npm run verify -- ecosystem` runs them with the libraries. */
+import { promisify } from 'node:util';
+import expressSession from 'express-session';
+import { kv } from 'synod';
+import { openTestCluster } from 'synod/testing';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { KeyvSynod } from '../../../src/adapters/keyv.ts';
+import { expressSessionStore, fastifySessionStore, type StoredSession } from '../../../src/adapters/session.ts';
+import { synodDriver } from '../../../src/adapters/unstorage.ts';
+import { codeOf } from '../../support/code-of.ts';
+import { KvCluster } from '../../support/kv-cluster.ts';
+
+const test = suite('adapters');
+
+test('invalid arguments are rejected at once', async () => {
+  await using cluster = await openTestCluster();
+  assert.throws(() => new KeyvSynod(cluster, { prefix: '' }), /would delete every key/);
+  assert.throws(() => new KeyvSynod(undefined as never), /cluster/);
+  assert.throws(() => synodDriver(cluster, { base: 'a' } as never), /Unknown option base/);
+  assert.throws(() => fastifySessionStore(cluster, { ttlMs: 0 }), /Invalid ttlMs/);
+  assert.throws(() => expressSessionStore(cluster as never, cluster), /express-session module/);
+});
+
+test('a session expires with its cookie, and touch extends it without overwriting it', async () => {
+  await using cluster = await openTestCluster();
+  const store = fastifySessionStore(cluster, { ttlMs: 600_000 });
+  const [get, set, touch] = [promisify(store.get), promisify(store.set), promisify(store.touch)];
+  const cookie = (ms: number) => ({ expires: new Date(Date.now() + ms) });
+  await set('default', {});
+  await set('expired', { cookie: cookie(-1) });
+  await set('touched', Object.assign({ cookie: cookie(600_000) }, { user: 'ann' }));
+  await touch('touched', { cookie: cookie(7_200_000) });
+  assert.is(await kv(cluster).count('session/'), 2);
+  await cluster.advance(3_600_000);
+  assert.equal([await get('default'), (await get('touched')).user], [null, 'ann']);
+  assert.is(await get('x'.repeat(2000)), null);
+});
+
+test('session.save() keeps a session that touch has extended beyond its stored date, and revives none', async () => {
+  const host = new KvCluster().process();
+  const store = expressSessionStore(expressSession, host);
+  const load = () => promisify(store.load.bind(store))('id') as Promise<unknown> as Promise<expressSession.Session>;
+  const save = (session: expressSession.Session) => promisify(session.save.bind(session))();
+  const touched = JSON.stringify({ cookie: { originalMaxAge: 600_000, expires: new Date(Date.now() - 1000) } });
+  await kv(host).put('session/id', touched, { ttlMs: 300_000 });
+  const session = Object.assign(await load(), { user: 'ann' });
+  await save(session);
+  assert.is(Reflect.get(await load(), 'user'), 'ann');
+  assert.ok(((await kv(host).ttl('session/id')) as number) <= 600_000);
+
+  const ended = await load();
+  ended.cookie.expires = new Date(0);
+  await save(ended);
+  assert.is(await kv(host).count(''), 0);
+  await save(session);
+  assert.is(await kv(host).count(''), 0);
+});
+
+test('an outdated date from express-session neither shortens nor ends a session', async () => {
+  const host = new KvCluster().process();
+  const store = expressSessionStore(expressSession, host);
+  for (const method of [store.set, store.touch])
+    for (const leftMs of [60_000, -1000]) {
+      await kv(host).put('session/id', '{}', { ttlMs: 3_000_000 });
+      await promisify(method)('id', { cookie: { originalMaxAge: 3_600_000, expires: new Date(Date.now() + leftMs) } });
+      assert.ok(((await kv(host).ttl('session/id')) as number) > 3_000_000, `${method.name} ${leftMs}`);
+    }
+});
+
+const ofGeneration = (generation: string, n = 0) => ({ cookie: {}, __fastifySessionMetadata: { generation }, n });
+
+test('compareAndSet replaces only a session of the expected generation', async () => {
+  const store = fastifySessionStore(new KvCluster().process());
+  const replace = (expected: string, session: StoredSession) =>
+    codeOf(promisify(store.compareAndSet)('id', expected, session));
+  assert.is(await replace('id', ofGeneration('id')), 'ENOENT');
+  await promisify(store.set)('id', {});
+  assert.is(await replace('id', ofGeneration('second')), 'none');
+  assert.is(await replace('id', ofGeneration('id')), 'ENOENT');
+  const racing = ['third', 'fourth'].map((next) => replace('second', ofGeneration(next)));
+  assert.equal(await Promise.all(racing), ['none', 'ENOENT']);
+  assert.is(await replace('third', { ...ofGeneration('third'), cookie: { expires: new Date(0) } }), 'none');
+  assert.is(await promisify(store.get)('id'), null);
+});
+
+test('parallel saves of one session take few commands, keep the last, and do not undo a logout', async () => {
+  const cluster = new KvCluster().upgrade();
+  const store = fastifySessionStore(cluster.process());
+  const save = (n: number) => codeOf(promisify(store.compareAndSet)('id', 'id', ofGeneration('id', n)));
+  await promisify(store.set)('id', ofGeneration('id'));
+  const before = cluster.commands;
+  assert.equal(new Set(await Promise.all(Array.from({ length: 100 }, (_, n) => save(n)))), new Set(['none']));
+  assert.equal([cluster.commands - before, (await promisify(store.get)('id')).n], [101, 99]);
+  const [first, second] = await Promise.all([save(1), save(2), promisify(store.destroy)('id')]);
+  assert.equal([first, second, await promisify(store.get)('id')], ['ENOENT', 'ENOENT', null]);
+});
+
+test('a session that is destroyed right after its first write stays destroyed', async () => {
+  const sessions = fastifySessionStore(new KvCluster().process());
+  await Promise.all([promisify(sessions.set)('id', {}), promisify(sessions.destroy)('id')]);
+  assert.is(await promisify(sessions.get)('id'), null);
+});
+
+test('a session whose cookie ends with the browser is kept', async () => {
+  const sessions = fastifySessionStore(new KvCluster().process());
+  const session = { cookie: { expires: false as const } };
+  await promisify(sessions.set)('id', session);
+  await promisify(sessions.touch)('id', session);
+  assert.equal(await promisify(sessions.get)('id'), session);
+});
+
+test('unstorage reads a raw item as a Buffer', async () => {
+  const driver = synodDriver(new KvCluster().process());
+  await driver.setItemRaw('k', Buffer.from('hi'));
+  assert.equal([String(await driver.getItemRaw('k')), await driver.getItemRaw('absent')], ['hi', null]);
+});
+
+test('in Keyv, a key that is too long is a miss of its own, and a value that is too large evicts the old one', async () => {
+  await using cluster = await openTestCluster();
+  const cache = new KeyvSynod(cluster);
+  await cache.set('k', 'old');
+  assert.equal(await cache.getMany(['k', 'x'.repeat(2000)]), ['old', undefined]);
+  assert.is(await cache.set('k', 'x'.repeat(2 ** 21)).catch(({ code }) => code), 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
+  assert.is(await cache.get('k'), undefined);
+  await Promise.allSettled([cache.set('k', 'x'.repeat(2 ** 21)), cache.set('k', 'later')]);
+  assert.is(await cache.get('k'), 'later');
+});
+
+test.run();

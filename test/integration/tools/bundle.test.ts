@@ -1,0 +1,60 @@
+/** Tests the bundler in a temporary package with minimal entry points. */
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { ENTRIES, MACHINES } from '../../../native/bundler/entries.ts';
+
+const PROGRAMS = fileURLToPath(new URL('../../../native/bundler/', import.meta.url));
+const MODULES = fileURLToPath(new URL('../../../../node_modules', import.meta.url));
+
+const test = suite('bundle');
+
+test('an entry point re-exports its bundle until tsc rewrites it', () => {
+  const root = mkdtempSync(join(tmpdir(), 'synod-bundle-'));
+  const dist = join(root, 'dist');
+  const index = join(dist, 'src/index.js');
+  const bundle = (): void => {
+    const { status, stderr } = spawnSync(process.execPath, [join(dist, 'native/bundler/bundle.js')], {
+      encoding: 'utf8',
+    });
+    assert.equal([status, stderr], [0, '']);
+  };
+  const loads = (): string =>
+    spawnSync(process.execPath, ['-e', `import(${JSON.stringify(index)}).then(({ a }) => console.log(a))`], {
+      encoding: 'utf8',
+    }).stdout.trim();
+  const compile = (value: string): void => {
+    for (const entry of [...ENTRIES, ...MACHINES, 'src/shared', 'src/platform/real-timers']) {
+      mkdirSync(dirname(join(dist, entry)), { recursive: true });
+      writeFileSync(
+        join(dist, `${entry}.js`),
+        entry === 'src/shared' ? `export const a = ${value};\n` : 'export {};\n',
+      );
+    }
+    writeFileSync(index, "export { a } from './shared.js';\n");
+  };
+  try {
+    writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
+    symlinkSync(MODULES, join(root, 'node_modules'));
+    cpSync(PROGRAMS, join(dist, 'native/bundler'), { recursive: true });
+    compile('1');
+    for (let run = 0; run < 2; run++) {
+      bundle();
+      assert.ok(readFileSync(index, 'utf8').startsWith("export * from '../joined/src/index.js';\n"));
+      assert.match(loads(), /1$/);
+    }
+    compile('2');
+    assert.match(loads(), /2$/);
+    bundle();
+    assert.match(loads(), /2$/);
+    assert.ok(readdirSync(join(dist, 'joined/workers')).length >= 3);
+  } finally {
+    rmSync(root, { recursive: true });
+  }
+});
+
+test.run();

@@ -1,0 +1,175 @@
+/** The runner itself, in child processes on fixture suites: every way to fail must be counted and named. */
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+
+const PROGRAM = fileURLToPath(new URL('../../run.js', import.meta.url));
+const HEAD = `import { suite } from ${JSON.stringify(import.meta.resolve('uvu'))};\nconst s = suite('fixture');\n`;
+const PASSING = `${HEAD}s('passes', () => {});\ns.run();\n`;
+
+const test = suite<{ root: string }>('run');
+
+test.before.each((context) => {
+  context.root = mkdtempSync(join(tmpdir(), 'synod-run-'));
+});
+test.after.each((context) => {
+  rmSync(context.root, { recursive: true });
+});
+
+/** Runs the fixtures, named by their path; returns output, last line and exit code. */
+function run(root: string, fixtures: Record<string, string>, ...args: string[]) {
+  for (const [name, text] of Object.entries(fixtures)) {
+    mkdirSync(join(root, name, '..'), { recursive: true });
+    writeFileSync(join(root, name), text);
+  }
+  writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
+  const { stdout, stderr, status } = spawnSync(process.execPath, [PROGRAM, `--root=${root}`, ...args], {
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'pipe'],
+    env: { ...process.env, TEST_EFFORT: '' },
+  });
+  return { output: stdout + stderr, last: stdout.trimEnd().split('\n').at(-1), status };
+}
+
+test('counts passed, failed and skipped tests over files', ({ root }) => {
+  const mixed = `${HEAD}s('fails', () => { throw new Error('no'); });\ns('passes', () => {});\ns.skip('later', () => {});\ns.run();\n`;
+  const result = run(root, { 'a.test.js': PASSING, 'deep/b.test.js': mixed, 'c.js': 'throw 1' });
+  assert.is(result.last, '2 passed, 1 failed, 1 skipped');
+  assert.is(result.status, 1);
+});
+
+test('the files that failed are named just above the last line', ({ root }) => {
+  const fixtures = { 'a.test.js': 'throw 1', 'b.test.js': 'process.exit(3)', 'c.test.js': PASSING };
+  assert.match(run(root, fixtures, '--jobs=1').output, /failed: a.test.js\nfailed: b.test.js\n1 passed, 2 failed/);
+});
+
+test('a process that does not exit after its last result is ended and named', ({ root }) => {
+  const stays = `${PASSING}process.on('exit', () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0));`;
+  const { output, last } = run(root, { 'a.test.js': stays }, '--suite-ms=5000');
+  assert.match(output, 'did not exit after all results of a.test.js');
+  assert.is(last, '1 passed, 0 failed');
+});
+
+test('succeeds only if something passed and nothing failed', ({ root }) => {
+  const result = run(root, { 'a.test.js': PASSING });
+  assert.is(result.last, '1 passed, 0 failed');
+  assert.is(result.status, 0);
+  assert.is(run(root, {}, 'no-such-part').last, '0 passed, 1 failed');
+});
+
+test('files run in parallel, and the output of each stays together', ({ root }) => {
+  const meets = (own: string, other: string): string =>
+    `import { existsSync, writeFileSync } from 'node:fs';\n${HEAD}s('meets', async () => {
+      console.log('${own} begins');
+      writeFileSync('${join(root, own)}', '');
+      while (!existsSync('${join(root, other)}')) await new Promise(setImmediate);
+      console.log('${own} ends');
+    });\ns.run();\n`;
+  const fixtures = { 'a.test.js': meets('a', 'b'), 'b.test.js': meets('b', 'a') };
+  const { last, output } = run(root, fixtures, '--jobs=2');
+  assert.is(last, '2 passed, 0 failed');
+  for (const own of ['a', 'b']) assert.match(output, new RegExp(`${own} begins\\s+${own} ends`));
+});
+
+test('a longer run names its slowest files', ({ root }) => {
+  const fixtures = Object.fromEntries(Array.from({ length: 11 }, (_, index) => [`unit/${index}.test.js`, PASSING]));
+  assert.match(run(root, fixtures).output, /slowest:(\n *\d+\.\d s {2}unit\/\d+\.test\.js){10}\n/);
+});
+
+test('a compiled test whose source was deleted does not run', ({ root }) => {
+  const fixtures = { 'dist/test/gone.test.js': PASSING, 'dist/test/here.test.js': PASSING, 'test/here.test.ts': '' };
+  assert.is(run(root, fixtures).last, '1 passed, 0 failed');
+});
+
+test('arguments filter by part of the path; long files run only when named', ({ root }) => {
+  const fixtures = { 'one.test.js': PASSING, 'two.test.js': PASSING, 'three.long.test.js': PASSING };
+  assert.is(run(root, fixtures).last, '2 passed, 0 failed');
+  assert.is(run(root, fixtures, 'two').last, '1 passed, 0 failed');
+  assert.is(run(root, fixtures, 'one', 'three').last, '2 passed, 0 failed');
+});
+
+test('the files of the release check run only with --release', ({ root }) => {
+  const fixtures = { 'one.test.js': PASSING, 'two.long.test.js': PASSING, 'three.release.test.js': PASSING };
+  assert.is(run(root, fixtures, '--all').last, '2 passed, 0 failed');
+  assert.is(run(root, fixtures, '--release').last, '1 passed, 0 failed');
+});
+
+test('--long runs the long files and those that scale with the effort, and --all every file', ({ root }) => {
+  const asks = `// support/effort.js\n${HEAD}s('long', () => { if (process.env.TEST_EFFORT !== 'long') throw new Error('short'); });\ns.run();\n`;
+  const fixtures = { 'one.test.js': PASSING, 'two.test.js': asks, 'three.long.test.js': PASSING };
+  assert.is(run(root, fixtures, '--long').last, '2 passed, 0 failed');
+  assert.is(run(root, {}, '--all').last, '3 passed, 0 failed');
+  assert.is(run(root, {}, 'two').last, '0 passed, 1 failed');
+});
+
+test('contracts are on before the first import', ({ root }) => {
+  const text = `${HEAD}s('on', () => { if (process.env.SYNOD_CONTRACTS !== '1') throw new Error('off'); });\ns.run();\n`;
+  assert.is(run(root, { 'a.test.js': text }).last, '1 passed, 0 failed');
+});
+
+const SILENT_IN_UVU: Record<string, string> = {
+  'a throwing before hook': `${HEAD}s.before(() => { throw new Error('hook'); });\ns('t', () => {});\ns.run();\n`,
+  'a throwing after hook': `${HEAD}s.after(() => { throw new Error('hook'); });\ns('t', () => { throw new Error('x'); });\ns.run();\n`,
+  'a throwing before.each hook': `${HEAD}s.before.each(() => { throw new Error('hook'); });\ns('t', () => {});\ns.run();\n`,
+  'a throwing after.each hook': `${HEAD}s.after.each(() => { throw new Error('hook'); });\ns('t', () => {});\ns.run();\n`,
+  'a thrown string': `${HEAD}s('t', () => { throw 'text'; });\ns.run();\n`,
+  'a forgotten run()': `${HEAD}s('t', () => {});\n`,
+  'a suite without tests': `${HEAD}s.run();\n`,
+  'a file that does not load': `import './missing.js';\n`,
+  'a rejection that nobody handles': `${HEAD}s('t', async () => { Promise.reject(new Error('lost')); await new Promise(setImmediate); throw new Error('x'); });\ns.run();\n`,
+  'an exit in the middle': `${HEAD}s('t', () => process.exit(0));\ns.run();\n`,
+  'a crash': `${HEAD}s('t', () => process.kill(process.pid, 'SIGSEGV'));\ns('u', () => new Promise((r) => setTimeout(r, 9e4)));\ns.run();\n`,
+};
+
+test('problems that uvu ignores count as failures, and the other files still run', ({ root }) => {
+  const kinds = Object.keys(SILENT_IN_UVU);
+  const fixtures = Object.fromEntries(
+    kinds.map((what, index) => [`unit/kind-${index}.test.js`, SILENT_IN_UVU[what] as string]),
+  );
+  const { output, last, status } = run(root, { ...fixtures, 'sound.test.js': PASSING });
+  assert.match(last as string, /^1 passed, \d+ failed$/);
+  assert.is(status, 1);
+  // A file's own output begins with its path.
+  const said = output.split(/^\S*kind-(\d+)\.test\.js$/m);
+  for (const [index, what] of kinds.entries()) {
+    const own = said[said.indexOf(String(index)) + 1] as string;
+    assert.match(own, /✘|FAIL/, what);
+  }
+});
+
+test('a unit test that starts a thread or a process fails, and any other test may', ({ root }) => {
+  const starts = {
+    thread: "new (await import('node:worker_threads')).Worker('', { eval: true })",
+    process: "(await import('node:child_process')).spawn(process.execPath, ['-v'])",
+    sync: "(await import('node:child_process')).execFileSync(process.execPath, ['-v'])",
+  };
+  const fixtures = Object.entries(starts).flatMap(([name, code]) => {
+    const text = `${HEAD}s('t', async () => { ${code}; await new Promise(setImmediate); });\ns.run();\n`;
+    return ['unit', 'integration'].map((folder) => [`test/${folder}/${name}.test.js`, text]);
+  });
+  const { output, last } = run(root, Object.fromEntries(fixtures));
+  assert.is(last, '6 passed, 3 failed');
+  for (const name of Object.keys(starts)) assert.match(output, `failed: test/unit/${name}.test.js`);
+});
+
+test('a test that never settles, or blocks its thread, is named by the watchdog', ({ root }) => {
+  const waits = `${HEAD}s('t', () => new Promise(() => { setInterval(() => {}, 1000); }));\ns.run();\n`;
+  const blocks = `${HEAD}s('t', () => { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0); });\ns.run();\n`;
+  const result = run(root, { 'a.test.js': waits, 'b.test.js': blocks, 'c.test.js': PASSING }, '--suite-ms=5000');
+  assert.is(result.last, '1 passed, 2 failed');
+  assert.match(result.output, /HUNG: a\.test\.js \(suite 1\)/);
+  assert.match(result.output, /HUNG: b\.test\.js \(suite 1\)/);
+});
+
+test('a promise that can never settle ends the file early and counts as a failure', ({ root }) => {
+  const drained = `${HEAD}s('t', () => new Promise(() => {}));\ns.run();\n`;
+  const result = run(root, { 'a.test.js': drained, 'b.test.js': PASSING });
+  assert.is(result.last, '1 passed, 1 failed');
+  assert.match(result.output, /ENDED EARLY/);
+});
+
+test.run();
