@@ -1,7 +1,8 @@
-/** Release 0.4 (5b3e1354) wrote these fixtures through stored-orders-main.ts. They must never be regenerated. */
+/** Releases 0.4 and 0.5 wrote these fixtures through stored-orders-main.ts. They must never be regenerated. */
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { queue } from '../../../src/client/recipes/index.ts';
 import { type Cluster, kv, type Node, type Opened, openCluster, openNode, restore } from '../../../src/index.ts';
 import { RedisListener } from '../../../src/server/resp/listener.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
@@ -9,7 +10,7 @@ import { MachineModules, type UntypedMachine } from '../../support/machine-modul
 import { freePorts } from '../../support/node-process.ts';
 import { unpackFixture } from '../../support/stored-directory.ts';
 import { until } from '../../support/until.ts';
-import { askRedis, CUSTOMERS, type Kind, SHARDS, writeOrders } from './stored-orders.ts';
+import { askRedis, CUSTOMERS, type Kind, NEW_SHARDS, SHARDS, SWITCH_STEPS, writeOrders } from './stored-orders.ts';
 
 const ENTRY = new URL('../../../src/index.js', import.meta.url).href;
 const TOKYO_HOUR = 9;
@@ -20,7 +21,25 @@ const optionsFor = (folder: string, kind: Kind) => ({
   spinUs: 0,
 });
 
-async function assertWhole(handle: Opened<Cluster | Node, UntypedMachine>): Promise<void> {
+const [RELEASE_04, RELEASE_05] = ['5b3e1354', '7886abf8'];
+
+type Handle = Opened<Cluster | Node, UntypedMachine>;
+
+async function assertQueue(handle: Handle): Promise<void> {
+  const jobs = queue<string>(handle, 'mail');
+  for (const id of ['done', 'first']) await jobs.add(id, { id });
+  assert.equal([await jobs.status(), await jobs.delayed()], [{ waiting: 3, taken: 0, failed: 1 }, 1]);
+  const stop = new AbortController();
+  const seen: string[] = [];
+  const work = async ({ value }: { value: string }): Promise<void> => {
+    if (seen.push(value) === 2) stop.abort();
+  };
+  await jobs.process(work, { signal: stop.signal });
+  for await (const { error } of jobs.failed()) seen.push(error);
+  assert.equal(seen, ['first', 'second', 'no such address']);
+}
+
+async function assertWhole(handle: Handle, commit: string): Promise<void> {
   for (const key of CUSTOMERS) {
     assert.is(await handle.propose(key, { euros: 5, timer: 'soon', afterMs: 1 }, { id: 'before' }), 5);
     assert.is(await handle.propose(key, { euros: 2, timer: 'late', afterMs: 3000 }, { id: 'after' }), 700);
@@ -33,45 +52,68 @@ async function assertWhole(handle: Opened<Cluster | Node, UntypedMachine>): Prom
   const lines = ['GET place', 'SELECT 1', 'GET place', 'SELECT 15', 'GET place', 'PERSIST place'];
   const replies = await askRedis({ RespServer, RedisListener }, handle, ...lines);
   assert.is(replies.replaceAll('\r\n', ' '), '$4 zero +OK $3 one +OK $4 last :1 +OK ');
+  if (commit !== RELEASE_04) await assertQueue(handle);
 }
 
-const test = suite('data stored by release 0.4');
+/** Opens three stored nodes, checks their data, and passes the first to `check`. */
+async function openNodes(name: string, commit: string, change: object, check?: (node: Handle) => Promise<void>) {
+  using scratch = new MachineModules();
+  unpackFixture(`orders-${name}-${commit}.br`, scratch.data);
+  const members = (await freePorts(3)).map((port, index) => ({ id: index + 1, host: '127.0.0.1', port }));
+  const options = { ...optionsFor(scratch.root, 'store'), members, ...change };
+  const nodes = await Promise.all(
+    members.map(({ id }) => openNode<UntypedMachine>({ ...options, id, directory: join(scratch.data, `${id}`) })),
+  );
+  try {
+    await assertWhole(nodes[0], commit);
+    for (const node of nodes) {
+      assert.is(node.status().shards.length, options.shards);
+      for (const key of CUSTOMERS) assert.is((await node.read(key, null)).sum, 700);
+    }
+    await check?.(nodes[0]);
+  } finally {
+    await Promise.all(nodes.map((node) => node.close()));
+  }
+}
+
+const test = suite('data stored by releases 0.4 and 0.5');
 
 for (const end of ['closed', 'killed']) {
-  test(`a cluster that was ${end} opens with its state, ids, timers, time zone and Redis databases`, async () => {
-    using scratch = new MachineModules();
-    unpackFixture(`orders-cluster-${end}-5b3e1354.br`, scratch.data);
-    await using cluster = await openCluster<UntypedMachine>({
-      ...optionsFor(scratch.root, 'plain'),
-      directory: scratch.data,
+  for (const commit of [RELEASE_04, RELEASE_05]) {
+    test(`a cluster of ${commit} that was ${end} opens with its state, ids, timers, time zone and Redis databases`, async () => {
+      using scratch = new MachineModules();
+      unpackFixture(`orders-cluster-${end}-${commit}.br`, scratch.data);
+      await using cluster = await openCluster<UntypedMachine>({
+        ...optionsFor(scratch.root, 'plain'),
+        directory: scratch.data,
+      });
+      await assertWhole(cluster, commit);
     });
-    await assertWhole(cluster);
-  });
 
-  test(`nodes that were ${end} open whole`, async () => {
-    using scratch = new MachineModules();
-    unpackFixture(`orders-nodes-${end}-5b3e1354.br`, scratch.data);
-    const members = (await freePorts(3)).map((port, index) => ({ id: index + 1, host: '127.0.0.1', port }));
-    const options = { ...optionsFor(scratch.root, 'store'), members };
-    const nodes = await Promise.all(
-      members.map(({ id }) => openNode<UntypedMachine>({ ...options, id, directory: join(scratch.data, `${id}`) })),
-    );
-    try {
-      await assertWhole(nodes[0]);
-      for (const node of nodes) for (const key of CUSTOMERS) assert.is((await node.read(key, null)).sum, 700);
-    } finally {
-      await Promise.all(nodes.map((node) => node.close()));
-    }
-  });
+    test(`nodes of ${commit} that were ${end} open whole`, () => openNodes(`nodes-${end}`, commit, {}));
 
-  test(`a backup of a node that was ${end} restores whole`, async () => {
-    using scratch = new MachineModules();
-    unpackFixture(`orders-backup-${end}-5b3e1354.br`, scratch.root);
-    await restore(join(scratch.root, 'orders.synod'), scratch.data);
-    const options = optionsFor(scratch.root, 'store');
-    await using cluster = await openCluster<UntypedMachine>({ ...options, directory: scratch.data, replicas: 1 });
-    await assertWhole(cluster);
-  });
+    test(`a backup of a node of ${commit} that was ${end} restores whole`, async () => {
+      using scratch = new MachineModules();
+      unpackFixture(`orders-backup-${end}-${commit}.br`, scratch.root);
+      await restore(join(scratch.root, 'orders.synod'), scratch.data);
+      const options = optionsFor(scratch.root, 'store');
+      await using cluster = await openCluster<UntypedMachine>({ ...options, directory: scratch.data, replicas: 1 });
+      await assertWhole(cluster, commit);
+    });
+  }
+
+  test(`nodes that were resharded and then ${end} open whole, with their later writes`, () =>
+    openNodes(`resharded-${end}`, RELEASE_05, { shards: NEW_SHARDS }, async (node) => {
+      for (const key of CUSTOMERS) assert.is((await kv(node).get(key))?.value, 'resharded');
+    }));
 }
+
+for (const step of SWITCH_STEPS) {
+  test(`nodes complete a switch that was interrupted at the step ${step}`, () =>
+    openNodes(`switch-${step}`, RELEASE_05, { shards: NEW_SHARDS, reshard: true }));
+}
+
+test('nodes abandon a switch that one had prepared if the request is removed', () =>
+  openNodes('switch-one-prepared', RELEASE_05, {}));
 
 test.run();

@@ -1,4 +1,4 @@
-/** What the writer and the readers of the fixtures of release 0.4 share: the machine, and access to Redis databases. */
+/** What the writer and the readers of the fixtures `orders-*` share: the machine, and access to Redis databases. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RedisListener } from '../../../src/server/resp/listener.ts';
@@ -7,6 +7,8 @@ import { exchange, host, pipeline } from '../../support/redis-endpoint.ts';
 
 export type Kind = 'plain' | 'store';
 export const SHARDS = 2;
+export const NEW_SHARDS = 3;
+export const SWITCH_STEPS = ['one-prepared', 'all-prepared', 'one-installing'];
 export const CUSTOMERS = ['ann', 'bob', 'cy', 'dee'];
 
 const STATES = {
