@@ -10,7 +10,6 @@ import { roomForState } from '../platform/address-space.ts';
 import { BY_ADDRESS_SPACE, type MemoryGauge } from '../rings/memory-gauge.ts';
 import { describeFull, describeUse, REMEDY } from './calls/state-full.ts';
 
-const PREFIX = Buffer.from('{"stateLimits":');
 const CHECK_MS = 1000;
 const ADDRESS_SPACE_CHECK_MS = 100;
 /** An announced room is forgotten after this many checks. */
@@ -24,13 +23,13 @@ export interface MemoryLimitPorts {
   id: number;
   /** The ids of the members in other processes. */
   others(): readonly number[];
-  send(nodeId: number, bytes: Uint8Array): void;
+  send(nodeId: number, message: LimitsMessage): void;
   warn(text: string): void;
   /** True if some shard rejects commands that may grow the state. */
   isFull(): boolean;
 }
 
-interface Announcement {
+export interface LimitsMessage {
   stateLimits: [id: number, limit: number][];
   /** What the sender leaves for the state without buffers. It may be negative. */
   room?: number | undefined;
@@ -82,19 +81,16 @@ export class MemoryLimit {
   announce(nodeId: number): void {
     this.#listeners.add(nodeId);
     const known = [this.#ports.id, ...this.#ports.others()].filter((id) => this.#limits.has(id));
-    const stateLimits = known.map((id) => [id, this.#limits.get(id)]);
-    this.#ports.send(nodeId, Buffer.from(JSON.stringify({ stateLimits, room: this.#reducedRoom() })));
+    const stateLimits = known.map((id): [number, number] => [id, this.#limits.get(id) as number]);
+    this.#ports.send(nodeId, { stateLimits, room: this.#reducedRoom() });
   }
 
   forget(nodeId: number): void {
     this.#listeners.delete(nodeId);
   }
 
-  /** Handles a message from another node. Returns false if the message is not about limits. */
-  onPeerMessage(nodeId: number, bytes: Uint8Array): boolean {
-    if (Buffer.compare(bytes.subarray(0, PREFIX.length), PREFIX) !== 0) return false;
+  onPeerMessage(nodeId: number, { stateLimits, room }: LimitsMessage): void {
     try {
-      const { stateLimits, room } = JSON.parse(Buffer.from(bytes).toString()) as Announcement;
       if (Number.isSafeInteger(room)) this.#rooms.set(nodeId, { bytes: room as number, checksLeft: ROOM_CHECKS });
       else this.#rooms.delete(nodeId);
       // What the sender says of a third node may be older than what that node has said itself.
@@ -104,7 +100,6 @@ export class MemoryLimit {
       // A malformed message is ignored, as if it had been lost.
     }
     this.#adoptSmallest();
-    return true;
   }
 
   /** Follows changes of the members, and warns once each time that the state nears or reaches the limit. */

@@ -6,30 +6,17 @@ import { SynodError } from '../base/errors.ts';
 import type { Config } from '../config/index.ts';
 import { closed } from '../coordinator/calls/errors.ts';
 import { checkBytes } from '../coordinator/calls/validate.ts';
-import { describeCluster } from '../coordinator/status.ts';
 import type { Inspection } from '../coordinator/workers/inspections.ts';
-import { Engine, type EngineParts } from './engine.ts';
+import { Engine } from './engine.ts';
 
 export class Cluster extends Engine {
-  readonly #config: Config;
-  readonly #links: EngineParts['memory']['innerLinks'];
-
-  /** @internal */
-  constructor(parts: EngineParts & { config: Config }) {
-    super(parts);
-    this.#config = parts.config;
-    this.#links = parts.memory.innerLinks;
+  get #config(): Config {
+    return this.coordinator.config as Config;
   }
 
   /** Returns the current state of every shard, replica and worker. */
   status(): ClusterStatus {
-    const { durability, shards } = this.#config;
-    const { topology, router, workers } = this;
-    return {
-      ...describeCluster({ durability, topology, router, slots: workers.slots, states: this.rollout?.states }, shards),
-      ...this.rollout?.status,
-      calls: this.callStatus,
-    };
+    return this.coordinator.status();
   }
 
   /** Returns `status()` in the Prometheus text format. */
@@ -49,9 +36,9 @@ export class Cluster extends Engine {
   transferLeadership(shard: number, replica: number, last?: Uint8Array): void {
     if (!this.#exists(shard, replica)) throw noSuch(shard, replica);
     checkBytes(last, this.#config);
-    const leader = this.router.leaderOf(shard);
+    const leader = this.calls.router.leaderOf(shard);
     if (leader < 0) throw new SynodError('ERR_SYNOD_NO_LEADER', `Shard ${shard} currently has no leader. Try again.`);
-    this.slot(leader, shard).post({ kind: 'transfer', groupId: shard, memberIndex: replica, last });
+    this.coordinator.slot(leader, shard).post({ kind: 'transfer', groupId: shard, memberIndex: replica, last });
   }
 
   /**
@@ -62,29 +49,29 @@ export class Cluster extends Engine {
    */
   snapshot(shard: number): void {
     if (!this.#exists(shard, 0)) throw noSuch(shard, 0);
-    this.snapshotLocal(shard);
+    this.coordinator.snapshot(shard);
   }
 
   /** Kills a worker thread, to test how a program handles a crash. The worker is restarted automatically. */
   terminateWorker(replica: number, worker: number): void {
-    this.terminateLocal(replica, worker);
+    this.coordinator.terminate(replica, worker);
   }
 
   /** Cuts or restores the link between two replicas, to test how a program handles a partition. */
   setLink(replica: number, other: number, isUp: boolean): void {
-    this.#links.set(replica, other, isUp);
+    this.coordinator.parts.memory.innerLinks.set(replica, other, isUp);
   }
 
   /** @internal Returns the replicas whose link to `replica` has been cut with `setLink`. */
   unlinkedOf(replica: number): number[] {
-    return this.#links.cutFrom(replica);
+    return this.coordinator.parts.memory.innerLinks.cutFrom(replica);
   }
 
   /** Queries one replica's state machine directly, whatever it has applied so far. Use it to compare replicas. */
   inspect(shard: number, replica: number, query: Uint8Array): Promise<Inspection> {
     if (this.isClosing) return Promise.reject(closed());
     if (!this.#exists(shard, replica)) return Promise.reject(noSuch(shard, replica));
-    return this.inspectLocal(shard, replica, query);
+    return this.coordinator.inspect(shard, replica, query);
   }
 
   /**
@@ -98,13 +85,13 @@ export class Cluster extends Engine {
         'ERR_SYNOD_CONFIG',
         "advanceLogTime needs durability 'memory' and a whole, non-negative number of milliseconds.",
       );
-    const leader = this.router.leaderOf(shard);
+    const leader = this.calls.router.leaderOf(shard);
     if (!this.#exists(shard, 0) || leader < 0) throw noSuch(shard, leader);
     for (let replica = 0; replica < this.#config.replicas; replica++)
-      this.slot(replica, shard).post({ kind: 'advance', groupId: shard, ms });
+      this.coordinator.slot(replica, shard).post({ kind: 'advance', groupId: shard, ms });
     // Send a dummy query to wait until the leader's worker has handled the 'advance' message. A worker handles messages
     // in order, so any answer, even an error, shows that the shard's clock has advanced.
-    await this.inspectLocal(shard, leader, new Uint8Array(8)).catch((error: SynodError) => {
+    await this.coordinator.inspect(shard, leader, new Uint8Array(8)).catch((error: SynodError) => {
       if (error.code !== 'ERR_SYNOD_MACHINE_FAILED') throw error;
     });
   }

@@ -4,19 +4,20 @@
  * a lane opens or closes.
  */
 import { MessagePort } from 'node:worker_threads';
+import { shardOf } from '../api/routing.ts';
 import type { CallerDefinition } from '../api/typed-protocol.ts';
-import type { GroupId } from '../base/types.ts';
+import { Dispatcher, type WorkerView } from '../coordinator/calls/dispatcher.ts';
 import { closed } from '../coordinator/calls/errors.ts';
-import type { LaneClient } from '../coordinator/calls/lane-client.ts';
 import { growthTest } from '../coordinator/calls/state-full.ts';
 import type { FromThread, ThreadInit, ToThread } from '../coordinator/calls/thread-ports.ts';
 import { invalidOption } from '../coordinator/calls/validate.ts';
+import { workerOfGroup } from '../coordinator/workers/topology.ts';
 import { definitionOf } from '../machine/load.ts';
 import { loadNative } from '../platform/addon/binding.ts';
 import { NativeWaker } from '../platform/addon/memory.ts';
 import { AtomicsWaker, Doorbell } from '../rings/doorbell.ts';
 import { DOORBELL_WORDS, WORKER_DOORBELL_WORD, WORKER_OWNER_WORD, WORKER_READY_WORD } from '../rings/layout.ts';
-import { Handle, type WorkerView } from './handle.ts';
+import { Handle } from './handle.ts';
 import { type Opened, typedHandle } from './typed-handle.ts';
 
 /** The handle that `openPort` opens in a worker thread. Its calls go directly to the engine's workers. */
@@ -26,59 +27,60 @@ export class ThreadHandle extends Handle {
   /** @internal */
   readonly code: ThreadInit['code'];
   readonly #port: MessagePort;
-  readonly #doorbell: SharedArrayBuffer;
-  readonly #workers: readonly WorkerView[];
   readonly #isKvBeside: boolean;
 
+  /** @internal */
   constructor(port: MessagePort, init: ThreadInit) {
-    const clientDoorbell = new SharedArrayBuffer(4 * DOORBELL_WORDS);
-    super({ ...init, config: { ...init.config, logger: undefined }, clientDoorbell });
+    super(dispatcherOf(port, init));
     this.machine = init.config.machine;
-    this.#isKvBeside = init.routing.isKvBeside === true;
-    this.router.isInOtherThread = true;
     this.code = init.code;
+    this.#isKvBeside = init.routing.isKvBeside === true;
     this.#port = port;
-    this.machineForm = init.machineForm;
-    this.#doorbell = clientDoorbell;
-    const { binding } = loadNative(init.config.native);
-    this.#workers = init.blocks.map((block) =>
-      workerView(block, binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block)),
-    );
     port.on('message', (message: ToThread) => {
-      if (message.kind === 'restart') this.onRestart(message.replica, message.worker);
+      if (message.kind === 'restart') this.calls.onRestart(message.replica, message.worker);
       else if (message.kind === 'close') void this.close();
     });
     port.on('close', () => void this.close());
-    this.completionLoop.start();
   }
 
   /** @internal */
   useDefinition(definition: unknown): void {
-    this.router.mayGrow = growthTest(this.#isKvBeside, definition as CallerDefinition | undefined);
+    this.calls.router.mayGrow = growthTest(this.#isKvBeside, definition as CallerDefinition | undefined);
   }
 
-  protected override slot(replica: number, group: GroupId): WorkerView {
-    return this.#workers[replica * this.topology.workers + this.workerOf(group)] as WorkerView;
-  }
-
-  protected override announceLane(lane: LaneClient, isKept: boolean): void {
-    const lanes = lane.rings.map((_, replica) => ({ ...lane.dataFor(replica), doorbell: this.#doorbell }));
-    this.#post({ kind: 'lane', lanes, isKept });
-  }
-
-  protected override withdrawLane(laneId: number): void {
-    this.#post({ kind: 'closeLane', laneId });
-  }
-
-  #post(message: FromThread): void {
-    this.#port.postMessage(message);
-  }
-
-  protected override async leave(): Promise<void> {
-    await super.leave();
-    await this.completionLoop.stop();
+  /** @internal */
+  protected override async leave(deadline: number): Promise<void> {
+    await this.calls.close(deadline);
+    await this.calls.completionLoop.stop();
     this.#port.close();
   }
+}
+
+/** Creates and starts a dispatcher whose lanes the coordinator learns through `port`. */
+function dispatcherOf(port: MessagePort, init: ThreadInit): Dispatcher {
+  const { routing, topology } = init;
+  const doorbell = new SharedArrayBuffer(4 * DOORBELL_WORDS);
+  const { binding } = loadNative(init.config.native);
+  const workers = init.blocks.map((block) =>
+    workerView(block, binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block)),
+  );
+  const post = (message: FromThread): void => port.postMessage(message);
+  const calls = new Dispatcher(
+    { ...init, config: { ...init.config, logger: undefined }, clientDoorbell: doorbell },
+    {
+      routing: () => routing,
+      shardOf: (key) => shardOf(key, routing),
+      slot: (replica, group) => workers[replica * topology.workers + workerOfGroup(group, topology)],
+      announceLane: (lane, isKept) => {
+        const lanes = lane.rings.map((_, replica) => ({ ...lane.dataFor(replica), doorbell }));
+        post({ kind: 'lane', lanes, isKept });
+      },
+      withdrawLane: (laneId) => post({ kind: 'closeLane', laneId }),
+    },
+  );
+  calls.router.isInOtherThread = true;
+  calls.completionLoop.start();
+  return calls;
 }
 
 /** Returns a view of a worker whose properties read the worker's shared-memory control block. */

@@ -2,14 +2,14 @@
  * `openCluster` validates the options, reshards if asked to, locks the directory, starts the workers and waits for a
  * leader of every shard. If a step fails, no thread or lock is left behind.
  */
-import type { ShardStatus } from '../api/status.ts';
-import { SynodError } from '../base/errors.ts';
 import { type ClusterOptions, type Config, disposableWarning, pinDirectory, validateOptions } from '../config/index.ts';
+import { Coordinator } from '../coordinator/coordinator.ts';
+import { awaitDirectory, closeOnFailure, compileEarly, openWorkers, startCoordinator } from '../coordinator/open.ts';
+import { awaitLeaders } from '../coordinator/readiness.ts';
 import { type MachineDeployment, prepareMachine } from '../coordinator/rollout/machine-deployment.ts';
 import { hostingOf, workersAsked } from '../coordinator/workers/topology.ts';
 import { WorkerDataFactory } from '../coordinator/workers/worker-data.ts';
 import { Cluster } from '../engine/cluster.ts';
-import { awaitDirectory, compileEarly, openHandle, openWorkers } from '../engine/open.ts';
 import { reshardDirectory } from '../engine/resharding/reshard-directory.ts';
 import { type Opened, typedHandle } from '../engine/typed-handle.ts';
 import { refuseOpenInWorker } from '../machine/import-cycle.ts';
@@ -41,10 +41,14 @@ export async function openCluster<M = unknown>(options: ClusterOptions = {}): Pr
   const cluster = await withStartProbes(config.monitorListen, async (probes) => {
     if (config.reshard) await reshardDirectory(config, startCluster, (text) => probes.show(text));
     probes.show('opening the data directory');
-    return startCluster(config, await prepareMachine(config, false), Cluster, undefined, probes);
+    const opened = new Cluster(await startCluster(config, await prepareMachine(config, false), undefined, probes));
+    return closeOnFailure(opened, async () => {
+      await probes.close();
+      await startClusterMonitor(opened, config);
+    });
   });
   const disposable = disposableWarning(config);
-  if (disposable !== undefined) cluster.warn(disposable);
+  if (disposable !== undefined) cluster.coordinator.reporter.warn(disposable);
   return typedHandle(cluster, await definitionOf(config.machine)) as Opened<Cluster, M>;
 }
 
@@ -52,38 +56,32 @@ export async function openCluster<M = unknown>(options: ClusterOptions = {}): Pr
  * Opens the data directory, starts the workers and waits for leaders. `held` is the directory's lock, if the caller has
  * already taken it.
  */
-function startCluster<Handle extends Cluster>(
+async function startCluster(
   config: Config,
   machine: MachineDeployment,
-  Handle: new (...parts: ConstructorParameters<typeof Cluster>) => Handle,
   held?: HeldDirectory,
   probes?: StartProbes,
-): Promise<Handle> {
+): Promise<Coordinator> {
   const directory = takeDirectory(config, held);
-  return openHandle(
-    directory,
-    () => {
-      const hosted = Array.from({ length: config.replicas }, (_, member) => member);
-      const nodeIds = hosted.map((member) => member + 1);
-      const workerData = new WorkerDataFactory(
-        config,
-        { ...hostingOf(config, directory.logs), nodeIds, hosted },
-        directory,
-      );
-      workerData.machine = machine;
-      machine.alignReplicas(directory, config);
-      const cluster = new Handle({ ...openWorkers(workerData, (ends) => directory.release(ends)), config });
-      probes?.follow(cluster);
-      return cluster;
-    },
-    async (cluster) => {
-      for (const text of directory.warnings) cluster.warn(text);
-      probes?.show('waiting for leaders');
-      await leaders(cluster, config);
-      await probes?.close();
-      await startClusterMonitor(cluster, config);
-    },
-  );
+  const coordinator = await startCoordinator(directory, () => {
+    const hosted = Array.from({ length: config.replicas }, (_, member) => member);
+    const nodeIds = hosted.map((member) => member + 1);
+    const workerData = new WorkerDataFactory(
+      config,
+      { ...hostingOf(config, directory.logs), nodeIds, hosted },
+      directory,
+    );
+    workerData.machine = machine;
+    machine.alignReplicas(directory, config);
+    const made = new Coordinator(openWorkers(workerData, (ends) => directory.release(ends)));
+    probes?.follow(made);
+    return made;
+  });
+  return closeOnFailure(coordinator, () => {
+    for (const text of directory.warnings) coordinator.reporter.warn(text);
+    probes?.show('waiting for leaders');
+    return awaitLeaders(coordinator);
+  });
 }
 
 function takeDirectory(config: Config, held: HeldDirectory | undefined): OpenedDirectory {
@@ -112,25 +110,4 @@ export function volatileDirectory(): OpenedDirectory {
     lock: undefined,
     release: () => {},
   };
-}
-
-/** Waits until every shard has a leader and has switched to the machine's version. */
-async function leaders(cluster: Cluster, config: Config): Promise<void> {
-  let deadline = performance.now() + config.startTimeoutMs;
-  // A migration may take any time. Meanwhile its slot is chosen but not applied.
-  const isMigrating = ({ shard, replicas }: ShardStatus): boolean =>
-    cluster.rollout?.isSwitching(shard) === true &&
-    replicas.some(({ error, commitWatermark, appliedWatermark }) => error === 0 && commitWatermark > appliedWatermark);
-  const isPending = ({ shard, leader, error }: ShardStatus): boolean =>
-    error === undefined && (leader < 0 || cluster.rollout?.isSwitching(shard) === true);
-  for (let { shards } = cluster.status(); shards.some(isPending); { shards } = cluster.status()) {
-    if (shards.some(isMigrating)) deadline = performance.now() + config.startTimeoutMs;
-    if (performance.now() > deadline) {
-      throw new SynodError(
-        'ERR_SYNOD_NO_LEADER',
-        `A shard elected no leader within startTimeoutMs (${config.startTimeoutMs}). Pass a logger to see the workers' warnings.`,
-      );
-    }
-    await cluster.nextWake();
-  }
 }

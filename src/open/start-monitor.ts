@@ -29,7 +29,7 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
   const exchange = startStatusExchange(node, config, certificateEnd);
   const observe = () => {
     const status = node.status();
-    const { entries } = node;
+    const { entries } = node.peers.members;
     const ids = entries.map(({ id }) => id);
     const heard = exchange.reports();
     const reports = entries.map(({ place }) => heard[place]);
@@ -44,15 +44,17 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
   const source: MonitorSource = {
     ...{ cluster: config.cluster, kind: 'node', canBreak: false, observe },
     get self() {
-      const at = node.entries.findIndex(({ id }) => id === config.id);
+      const at = node.peers.members.entries.findIndex(({ id }) => id === config.id);
       return Math.max(0, at);
     },
   };
   // The monitor's server also exports the metrics of the client endpoint, because Prometheus scrapes only the monitor.
-  const ownMetrics = node.clientUrl === undefined ? undefined : () => node.clientMetrics();
+  const ownMetrics = node.clientUrl === undefined ? undefined : () => node.endpoint?.metrics() ?? '';
   await watch(node, config.monitorListen, source, { ownMetrics }, () => {
     const linked = node.links.flatMap((link) => (link.state === 'up' ? [link.node] : []));
-    return exchange.refresh(node.entries.flatMap(({ id, place }) => (linked.includes(id) ? [place] : [])));
+    return exchange.refresh(
+      node.peers.members.entries.flatMap(({ id, place }) => (linked.includes(id) ? [place] : [])),
+    );
   });
 }
 
@@ -65,8 +67,9 @@ function startStatusExchange(
   { directory }: NodeConfig,
   certificateEnd: () => number | null,
 ): PeerStatusExchange {
-  const self = node.place;
-  const hostOf = (member: number): string => node.entries.find(({ place }) => place === member)?.host ?? '';
+  const self = node.coordinator.topology.hosted[0];
+  const hostOf = (member: number): string =>
+    node.peers.members.entries.find(({ place }) => place === member)?.host ?? '';
   const exchange = new PeerStatusExchange({
     members: MEMBERS_MAX,
     self,
@@ -75,12 +78,12 @@ function startStatusExchange(
     free: watchFreeSpace(directory),
     monitorPort: () => portFor(hostOf(self), node.monitor?.url),
     urlOf: (member, port) => `http://${formatAddress({ host: hostOf(member), port })}/`,
-    send: (member, bytes) => node.sendNews(member, bytes),
+    send: (member, message) => node.peers.sendAt(member, message),
     now: () => performance.now(),
   });
-  node.onNews = (member, bytes) => exchange.take(member, bytes);
+  node.peers.handlers.status = ({ memberIndex }, message) => exchange.take(memberIndex, message);
   node.on('link', (link) => {
-    for (const { id, place } of node.entries) if (id === link.node) exchange.forget(place);
+    for (const { id, place } of node.peers.members.entries) if (id === link.node) exchange.forget(place);
   });
   return exchange;
 }
@@ -136,5 +139,10 @@ function refusalSamples(text: string): Sample[] {
 
 function extrasOf(handle: Cluster | Node, directory: string | undefined): () => Extras {
   const free = watchFreeSpace(directory);
-  return () => ({ ...handle.latencies(), inFlight: handle.inFlight, lost: null, free: free() });
+  return () => ({
+    ...handle.coordinator.calls.tracer.latencies(),
+    inFlight: handle.inFlight,
+    lost: null,
+    free: free(),
+  });
 }

@@ -5,8 +5,8 @@
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Address } from '../config/index.ts';
+import type { Coordinator } from '../coordinator/coordinator.ts';
 import { PoolThread } from '../coordinator/workers/task-thread.ts';
-import type { Engine } from '../engine/engine.ts';
 import { addressSpaceLimit } from '../platform/address-space.ts';
 import { moduleUrl } from '../platform/module-url.ts';
 
@@ -40,9 +40,9 @@ export class StartProbes {
     this.#control?.postMessage(step);
   }
 
-  /** Shows the progress of the handle's recovery. */
-  follow(handle: Engine): void {
-    handle.onRecovering = (what, bytes, total) =>
+  /** Shows the progress of a coordinator's recovery. */
+  follow({ reporter }: Coordinator): void {
+    reporter.onRecovering = (what, bytes, total) =>
       this.show(`reading the ${what}: ${Math.floor(bytes / MIB)} of ${Math.ceil(total / MIB)} MiB`);
   }
 

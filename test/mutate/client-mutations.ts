@@ -99,7 +99,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     ['unit/replica/apply/session-table'],
   ),
   m(
-    'engine/handle',
+    'coordinator/calls/dispatcher',
     'one.lane.isReads ? failure : publishedBefore(failure)',
     'failure',
     'a command that may still be applied elsewhere is reported as retryable (S18)',

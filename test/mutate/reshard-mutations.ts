@@ -19,8 +19,8 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'open/open-node',
-    'node.join(async () => undefined)',
-    'node.join(() => openNodeEndpoint(node, config, () => {}))',
+    'startNode(old, { machine, material, held, report })',
+    'startNode(old, { machine, material, held, report }).then((one) => openNodeEndpoint(new Node(one), old, () => {}).then(() => one))',
     'resharding: a node that asks has callers (R1)',
     SIM,
   ),

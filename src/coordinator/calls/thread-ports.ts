@@ -10,20 +10,18 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { fromWords } from '../../base/bits.ts';
 import type { GroupId } from '../../base/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
-/**
- * The first message on a port. It contains everything that another application thread needs to create its own handle.
- */
-import type { MachineForm } from '../../machine/kv/protocol/with-key.ts';
 import type { LaneData, MachineSetup } from '../../replica/worker/protocol.ts';
 import { isLaneIdle } from '../../rings/lane-writer.ts';
 import { CLIENT_CLOSING_WORD, LANE_KIND_WORD, LANE_NONCE_WORD, LANE_WRITES } from '../../rings/layout.ts';
-import type { HandleParts } from './handle-parts.ts';
+import type { DispatcherParts } from './dispatcher.ts';
 
-export interface ThreadInit extends Omit<HandleParts, 'config' | 'clientDoorbell' | 'laneCounts'> {
+/**
+ * The first message on a port. It contains everything that another application thread needs to create its own handle.
+ */
+export interface ThreadInit extends Omit<DispatcherParts, 'config' | 'clientDoorbell' | 'laneCounts'> {
   config: Omit<EngineConfig, 'logger'>;
   code?: MachineSetup['code'];
   laneCounts: SharedArrayBuffer;
-  machineForm?: MachineForm | undefined;
   /** The shared-memory control block of each worker, ordered by replica and then by worker. */
   blocks: SharedArrayBuffer[];
 }

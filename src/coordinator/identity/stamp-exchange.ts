@@ -22,7 +22,7 @@ type TransportMessageOf<Kind> = Extract<TransportMessage, { kind: Kind }>;
 export interface StampedNode extends Noticed {
   tellTransport(message: TransportControl): void;
   /** Restarts every group worker, so that it reads the directory's state again. */
-  beginAnew(): Promise<void>;
+  restartWorkers(): Promise<void>;
 }
 
 export class StampExchange {
@@ -242,7 +242,7 @@ export class StampExchange {
       return;
     }
     this.#node.warn(`${this.#directory.unverifiedReason}. This node will catch up from the others before it votes.`);
-    await this.#node.beginAnew();
+    await this.#node.restartWorkers();
     this.publish(true);
   }
 }

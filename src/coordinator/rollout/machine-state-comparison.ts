@@ -13,6 +13,10 @@
 import { SEE_SAFE_CODE } from '../../machine/mistakes.ts';
 import type { StateReport } from '../../replica/worker/protocol.ts';
 
+export interface StateHashMessage {
+  stateHash: StateReport;
+}
+
 export interface ComparisonPorts {
   /** The node id of each replica in this process. */
   localIds: readonly number[];
@@ -20,12 +24,11 @@ export interface ComparisonPorts {
   others(): readonly number[];
   /** The ids of the members that do not vote. */
   standbys(): readonly number[];
-  send(nodeId: number, bytes: Uint8Array): void;
+  send(nodeId: number, message: StateHashMessage): void;
   stop(shard: number, replica: number, watermark: number): void;
   reportDivergence(shard: number, text: string): void;
 }
 
-const PREFIX = Buffer.from('{"stateHash":');
 /** The number of recent reports that are kept per shard and member, so that lagging replicas can still be compared. */
 const REPORTS_KEPT = 16;
 const RUNBOOK = 'Follow "Replicas have diverged" in recovery.md.';
@@ -62,7 +65,7 @@ export class StateComparison {
   }
 
   #send(nodeId: number, stateHash: StateReport): void {
-    if (this.#readsNotes(nodeId)) this.#ports.send(nodeId, Buffer.from(JSON.stringify({ stateHash })));
+    if (this.#readsNotes(nodeId)) this.#ports.send(nodeId, { stateHash });
   }
 
   /** Describes a difference between the replicas of a shard that all keep serving, if there is one. */
@@ -72,17 +75,10 @@ export class StateComparison {
     return `The replicas of shard ${shard} have different states. None has stopped, because ${reason}. ${RUNBOOK}`;
   }
 
-  /** Handles a message from another node. Returns false if the message is not a state hash. */
-  onPeerMessage(nodeId: number, bytes: Uint8Array): boolean {
-    if (Buffer.compare(bytes.subarray(0, PREFIX.length), PREFIX) !== 0) return false;
-    try {
-      const { stateHash } = JSON.parse(Buffer.from(bytes).toString()) as { stateHash: StateReport };
-      if ([stateHash.groupId, stateHash.watermark, stateHash.hash].every(Number.isInteger))
-        this.#add(nodeId, stateHash);
-    } catch {
-      // A malformed message is ignored, as if it had been lost.
-    }
-    return true;
+  /** A malformed message is ignored, as if it had been lost. */
+  onPeerMessage(nodeId: number, { stateHash }: StateHashMessage): void {
+    const numbers = [stateHash?.groupId, stateHash?.watermark, stateHash?.hash];
+    if (numbers.every(Number.isInteger)) this.#add(nodeId, stateHash);
   }
 
   #add(nodeId: number, report: StateReport): void {

@@ -1,7 +1,11 @@
 /** Finds the slot that a snapshot must reach to hold every acknowledged command, for backups and resharding. */
+
+import { BYTES_RECEIVER } from '../../api/calls.ts';
 import type { ProposeOptions, SessionOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
+import type { Coordinator } from '../../coordinator/coordinator.ts';
+import { LANE_READS } from '../../rings/layout.ts';
 import type { StatusReader } from '../../rings/status-block.ts';
 
 /**
@@ -16,6 +20,17 @@ export interface BarrierPort {
   failureOf(shard: GroupId): SynodError | undefined;
   read(key: string, query: Uint8Array, options: ProposeOptions): Promise<unknown>;
   session(options: SessionOptions): Promise<{ close(): void }>;
+}
+
+export function barrierOf(coordinator: Coordinator): BarrierPort {
+  const { calls } = coordinator;
+  return {
+    statusesOf: (shard) => coordinator.statusesOf(shard),
+    failureOf: (shard) => calls.failureOf(shard),
+    read: (key, query, options) =>
+      new Promise((resolve) => calls.send(LANE_READS, key, query, BYTES_RECEIVER, resolve, options)),
+    session: (options) => calls.session(options),
+  };
 }
 
 /**

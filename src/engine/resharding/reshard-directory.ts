@@ -12,6 +12,7 @@ import { machineLabel } from '../../api/machine-identity.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Config } from '../../config/index.ts';
 import { storedShards } from '../../config/validate.ts';
+import type { Coordinator } from '../../coordinator/coordinator.ts';
 import { type MachineDeployment, prepareMachine } from '../../coordinator/rollout/machine-deployment.ts';
 import { workersAsked } from '../../coordinator/workers/topology.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
@@ -20,20 +21,14 @@ import { readStoredCluster, type StoredCluster } from '../../storage/datadir/clu
 import { type HeldDirectory, lockDirectory } from '../../storage/datadir/lock.ts';
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
-import type { Cluster } from '../cluster.ts';
 import { loadImageOwner } from './keyed-machine.ts';
 import { changeGeneration } from './next-generation.ts';
 import { ReshardProgress } from './progress.ts';
 import { afterSwitch, SINGLE_SHARD_WARNING } from './refusals.ts';
 import { SourceCluster } from './source-cluster.ts';
 
-/** Starts a cluster of the class `Handle` in a directory whose lock the caller keeps. */
-export type StartCluster = <Handle extends Cluster>(
-  config: Config,
-  machine: MachineDeployment,
-  Handle: new (...parts: ConstructorParameters<typeof Cluster>) => Handle,
-  held: HeldDirectory,
-) => Promise<Handle>;
+/** Starts a cluster's coordinator in a directory whose lock the caller keeps. */
+export type StartCluster = (config: Config, machine: MachineDeployment, held: HeldDirectory) => Promise<Coordinator>;
 
 /**
  * Converts the data directory to the configured numbers of shards and WALs. Does nothing if the directory is new or
@@ -79,8 +74,8 @@ async function reshard(
   // Open the cluster with its old shard count. The user's `canLead` is disabled because it expects the new shard
   // numbers, and the monitor is off so that no request reaches the old shards.
   const oldConfig: Config = { ...config, shards: from, workers, monitorListen: 'off', canLead: undefined };
-  const source = await start(oldConfig, machine, SourceCluster, { ...held, release: () => {} });
-  const sources = await source
+  const source = await start(oldConfig, machine, { ...held, release: () => {} });
+  const sources = await new SourceCluster(source)
     .capture((done) => {
       progress.done = done;
       progress.tick();
@@ -99,5 +94,5 @@ async function reshard(
     },
   );
   progress.begin('done');
-  if (from === 1 && shards > 1) source.warn(SINGLE_SHARD_WARNING);
+  if (from === 1 && shards > 1) source.reporter.warn(SINGLE_SHARD_WARNING);
 }

@@ -13,6 +13,7 @@ import type { Slot } from '../../base/types.ts';
 import type { Member, NodeConfig } from '../../config/index.ts';
 import { storedShards } from '../../config/validate.ts';
 import { listOf } from '../../coordinator/availability.ts';
+import type { NodeCoordinator } from '../../coordinator/coordinator.ts';
 import { type AboutCluster, type ReshardReport, succeeds } from '../../coordinator/membership/description.ts';
 import { findCluster } from '../../coordinator/membership/join.ts';
 import { type MachineDeployment, prepareMachine } from '../../coordinator/rollout/machine-deployment.ts';
@@ -49,7 +50,7 @@ import { MemberExchange } from './member-exchange.ts';
 import { buildGeneration, OldSnapshot } from './next-generation.ts';
 import { ReshardProgress } from './progress.ts';
 import { afterSwitch, cannotReshard, SINGLE_SHARD_WARNING } from './refusals.ts';
-import type { SourceNode } from './source-node.ts';
+import { SourceNode } from './source-node.ts';
 
 /** The pause between two polls of the members. It is longer while one of them does not take part. */
 const POLL_MS = 50;
@@ -63,7 +64,7 @@ export type StartSource = (
   machine: MachineDeployment,
   held: HeldDirectory,
   report: () => ReshardReport,
-) => Promise<SourceNode>;
+) => Promise<NodeCoordinator>;
 
 export interface ReshardPorts {
   material: TlsCertificates | undefined;
@@ -176,12 +177,13 @@ class NodeResharding {
     const before = machine.announced;
     this.#publish({ machine: machineLabel(machine.machine.identity) });
     this.#progress.begin('recover');
-    const node = await this.#ports.start(
+    const coordinator = await this.#ports.start(
       this.#sourceConfig(),
       machine,
       { ...this.#held, release: () => {} },
       () => this.#report,
     );
+    const node = new SourceNode(coordinator);
     const isSplit = this.#from !== config.shards;
     const owner = isSplit ? loadImageOwner(config.machine, config.machineOptions) : Promise.resolve(undefined);
     const [captured] = await Promise.allSettled([owner.then(() => this.#capture(node))]);
@@ -202,7 +204,7 @@ class NodeResharding {
       return this.#decide(about);
     });
     if (!isCommitted) this.#progress.begin('abandon');
-    if (isCommitted && this.#from === 1 && isSplit) node.warn(SINGLE_SHARD_WARNING);
+    if (isCommitted && this.#from === 1 && isSplit) coordinator.reporter.warn(SINGLE_SHARD_WARNING);
     return isCommitted;
   }
 
@@ -224,10 +226,10 @@ class NodeResharding {
       pauseMs = POLL_MS;
       const about = node.describe();
       const answers = await this.#poll(about);
-      if (about.set.removed.includes(node.id))
+      if (about.set.removed.includes(this.#config.id))
         throw new SynodError(
           'ERR_SYNOD_MEMBERS',
-          `Node ${node.id} was removed from the cluster. Do not start it again.`,
+          `Node ${this.#config.id} was removed from the cluster. Do not start it again.`,
         );
       node.isCaptured = cut !== undefined && laggards(this.#report, answers).length === 0;
       if (node.isCaptured) return cut;
@@ -239,7 +241,7 @@ class NodeResharding {
         this.#progress.wait(absent.length > 0 ? this.#describeAbsent(absent) : (obstacle as string));
         continue;
       }
-      const nonces = noncesOf(node.id, this.#report, answers);
+      const nonces = noncesOf(this.#config.id, this.#report, answers);
       if (nonces !== passed && !(await node.passBarrier())) {
         this.#progress.wait('a leader of every shard');
         continue;

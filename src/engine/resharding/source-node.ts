@@ -7,10 +7,10 @@ import type { NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { listOf } from '../../coordinator/availability.ts';
+import type { NodeCoordinator } from '../../coordinator/coordinator.ts';
 import type { AboutCluster } from '../../coordinator/membership/description.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../rings/layout.ts';
-import { awaitApplied, type BarrierPort, snapshotFailure } from '../capture/barrier.ts';
-import { Node } from '../node.ts';
+import { awaitApplied, barrierOf, snapshotFailure } from '../capture/barrier.ts';
 
 const SHARDS_AT_ONCE = 16;
 const BARRIER_MS = 2000;
@@ -29,11 +29,16 @@ export function obstacleIn({ links, isChanging, withoutVote = [], machine }: Nod
   return undefined;
 }
 
-export class SourceNode extends Node {
+export class SourceNode {
+  readonly #coordinator: NodeCoordinator;
   /** True once the members have agreed on the snapshots. */
   isCaptured = false;
   /** For each shard, the last snapshot request, and the number of failed snapshots before the first one. */
   readonly #requests = new Map<number, { applied: Slot; atMs: number; failures: number }>();
+
+  constructor(coordinator: NodeCoordinator) {
+    this.#coordinator = coordinator;
+  }
 
   /** True once a shard's timers are stopped, which lasts until the node is opened again. */
   get isFrozen(): boolean {
@@ -42,19 +47,19 @@ export class SourceNode extends Node {
 
   /** Returns the description with which the node answers probes. */
   describe(): AboutCluster {
-    return JSON.parse(this.membership.description) as AboutCluster;
+    return JSON.parse(this.#coordinator.peers.members.description) as AboutCluster;
   }
 
   /** Makes the node answer probes with its latest report. */
   republish(): void {
-    this.membership.refresh();
+    this.#coordinator.peers.members.refresh();
   }
 
   /** Says what must happen before the state can be captured, if anything. Throws if a shard has stopped. */
   obstacle(): string | undefined {
-    const status = this.status();
+    const status = this.#coordinator.peers.status();
     for (const { shard } of status.shards) {
-      const failure = this.failureOf(shard);
+      const failure = this.#coordinator.calls.failureOf(shard);
       if (failure !== undefined) throw failure;
     }
     return obstacleIn(status);
@@ -62,13 +67,8 @@ export class SourceNode extends Node {
 
   /** Resolves with true once this node has applied every command that was acknowledged before the call. */
   async passBarrier(): Promise<boolean> {
-    const keys = keysOfShards(await this.routing);
-    const port: BarrierPort = {
-      statusesOf: (shard) => [this.router.statusOf(shard, 0)],
-      failureOf: (shard) => this.failureOf(shard),
-      read: (key, query, options) => this.read(key, query, options),
-      session: (options) => this.session(options),
-    };
+    const keys = keysOfShards(await this.#coordinator.routing());
+    const port = barrierOf(this.#coordinator);
     for (let first = 0; first < keys.length; first += SHARDS_AT_ONCE) {
       const some = keys.slice(first, first + SHARDS_AT_ONCE);
       const results = await Promise.allSettled(some.map((key, i) => awaitApplied(port, first + i, key, BARRIER_MS)));
@@ -87,7 +87,7 @@ export class SourceNode extends Node {
    */
   snapshotAll(shards: number): (Slot | undefined)[] {
     return Array.from({ length: shards }, (_, shard) => {
-      const status = this.router.statusOf(shard, 0);
+      const status = this.#coordinator.calls.router.statusOf(shard, 0);
       const { applied } = status;
       const last = this.#requests.get(shard);
       if (last !== undefined && applied > 0 && status.snapshot(SNAPSHOT_WATERMARK) === applied) return applied;
@@ -95,13 +95,13 @@ export class SourceNode extends Node {
       if (status.snapshot(SNAPSHOT_FAILURES) > failures) throw snapshotFailure(shard, status);
       if (last?.applied === applied && performance.now() < last.atMs + REPEAT_MS) return undefined;
       this.#requests.set(shard, { applied, atMs: performance.now(), failures });
-      this.slot(0, shard).post({ kind: 'snapshot', groupId: shard, isFinal: true });
+      this.#coordinator.slot(0, shard).post({ kind: 'snapshot', groupId: shard, isFinal: true });
       return undefined;
     });
   }
 
   /** A transfer of leadership or another snapshot would only move the shards away from the agreed slots. */
-  protected override stopGroups(): Promise<void> {
-    return this.isCaptured ? this.workers.close() : super.stopGroups();
+  close(): Promise<void> {
+    return this.#coordinator.close({ keepsSlots: this.isCaptured });
   }
 }

@@ -35,6 +35,9 @@ interface Slots {
   applied: number;
 }
 
+/** A request or a report. Its fields come from another node, so they are checked when they are read. */
+type StatusMessage = Record<string, unknown>;
+
 export interface PeerStatusPorts {
   /** `members` is the number of cluster members, and `self` is this node's index among them. */
   members: number;
@@ -47,7 +50,7 @@ export interface PeerStatusPorts {
   monitorPort(): number;
   /** Returns the URL of a member's dashboard. */
   urlOf(member: number, port: number): string;
-  send(member: number, bytes: Uint8Array): void;
+  send(member: number, message: StatusMessage): void;
   /** Monotonic milliseconds. */
   now(): number;
 }
@@ -68,7 +71,7 @@ export class PeerStatusExchange {
   readonly #waiting = new Set<(member: number) => void>();
   /** When this node lost its link to each other node, by id. */
   readonly #linkLostMs = new Map<number, number>();
-  #cachedReport: { atMs: number; bytes: Uint8Array } | undefined;
+  #cachedReport: { atMs: number; message: StatusMessage } | undefined;
 
   constructor(ports: PeerStatusPorts) {
     this.#ports = ports;
@@ -84,7 +87,7 @@ export class PeerStatusExchange {
     const apart = unlinkedIds(own);
     for (const id of this.#linkLostMs.keys()) if (!apart.includes(id)) this.#linkLostMs.delete(id);
     for (const id of apart) if (!this.#linkLostMs.has(id)) this.#linkLostMs.set(id, this.#ports.now());
-    const request = encode({ ask: true });
+    const request = { ask: true };
     for (let member = 0; member < this.#ports.members; member++)
       if (member !== this.#ports.self) this.#ports.send(member, request);
   }
@@ -117,8 +120,7 @@ export class PeerStatusExchange {
    * Handles a message from another member: answers a request for this node's status report, or stores that member's
    * report.
    */
-  take(member: number, bytes: Uint8Array): void {
-    const message = decode(bytes);
+  take(member: number, message: StatusMessage): void {
     if (message['ask'] === true) {
       this.#ports.send(member, this.#row());
       return;
@@ -164,25 +166,26 @@ export class PeerStatusExchange {
     return received !== undefined && this.#ports.now() - received.atMs <= REPORT_AGE_MS_MAX ? received : undefined;
   }
 
-  #row(): Uint8Array {
+  #row(): StatusMessage {
     const { now, status, free, monitorPort, certificateEnd } = this.#ports;
     const atMs = now();
-    if (this.#cachedReport !== undefined && atMs - this.#cachedReport.atMs < FRESH_MS) return this.#cachedReport.bytes;
+    if (this.#cachedReport !== undefined && atMs - this.#cachedReport.atMs < FRESH_MS)
+      return this.#cachedReport.message;
     const known = status();
     const self = describeSelf(known);
     const { state, log, flushMs, logBytes, kept, restarts, snapshotAgeMs, isUnsettled, fault, mismatch } = self;
     // Release 0.4 does not read `fault`.
     const votes = self.votes && fault === undefined;
     const row = { state, log, votes, flushMs, logBytes, kept, restarts, snapshotAgeMs };
-    const bytes = encode({
+    const message = {
       ...{ isUnsettled, fault, mismatch, epoch: known.epoch },
       ...{ ...row, ...slotsOf(known), free: free(), monitorPort: monitorPort() },
       certificateEnd: certificateEnd(),
       unlinked: unlinkedIds(known),
-    });
+    };
     // A new node gains its vote within milliseconds. An outdated report would show a serving cluster without a majority.
-    if (votes && state === 'up') this.#cachedReport = { atMs, bytes };
-    return bytes;
+    if (votes && state === 'up') this.#cachedReport = { atMs, message };
+    return message;
   }
 }
 
@@ -196,24 +199,11 @@ function slotsOf({ shards }: Pick<NodeStatus, 'shards'>): Slots {
   return slots;
 }
 
-function encode(content: object): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(content));
-}
-
-function decode(bytes: Uint8Array): Record<string, unknown> {
-  try {
-    const message: unknown = JSON.parse(new TextDecoder().decode(bytes));
-    return typeof message === 'object' && message !== null ? (message as Record<string, unknown>) : {};
-  } catch {
-    return {};
-  }
-}
-
 const STATES: readonly MemberState[] = ['up', 'starting'];
 const LOGS: readonly LogState[] = ['sound', 'full', 'slow', 'failed'];
 const MISMATCHES = ['history', 'state'] as const;
 
-function rowOf(message: Record<string, unknown>): Partial<Member> {
+function rowOf(message: StatusMessage): Partial<Member> {
   const figure = (name: string): number | null => (typeof message[name] === 'number' ? numberOf(message[name]) : null);
   const fault = FAULTS.find((one) => one === message['fault']);
   const mismatch = MISMATCHES.find((one) => one === message['mismatch']);

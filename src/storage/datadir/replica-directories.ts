@@ -47,7 +47,7 @@ export interface ReplicaDirectories {
  * Adapts a node's directory to `ReplicaDirectories`, with a single replica. `onVerified` is called after the directory
  * has been marked as verified.
  */
-export function replicaOfNode(directory: OpenedNodeDirectory, onVerified: () => void): ReplicaDirectories {
+export function replicaOfNode(directory: OpenedNodeDirectory): ReplicaDirectories {
   return {
     clusterId: directory.clusterId,
     routesByTag: directory.routesByTag === true,
@@ -57,10 +57,7 @@ export function replicaOfNode(directory: OpenedNodeDirectory, onVerified: () => 
     isUnverified: () => directory.isUnverified,
     isRolledBack: () => directory.isRolledBack,
     endOf: (_replica, log) => directory.endOf(log),
-    trust: () => {
-      directory.markVerified();
-      onVerified();
-    },
+    trust: () => directory.markVerified(),
     lock: directory.lock,
   };
 }

@@ -3,8 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { Engine } from '../../../src/engine/engine.ts';
-import { compileEarly, openHandle } from '../../../src/engine/open.ts';
+import { closeOnFailure, compileEarly, startCoordinator } from '../../../src/coordinator/open.ts';
 
 /** Returns the steps of opening in order, with the step `failing` made to throw. */
 async function stepsOf(failing: string): Promise<string[]> {
@@ -13,30 +12,30 @@ async function stepsOf(failing: string): Promise<string[]> {
     steps.push(name);
     if (name === failing) throw new Error(name);
   };
-  const handle = {
-    async begin(settle: () => void) {
+  const coordinator = {
+    async start(settle?: (short: number[]) => void) {
       step('begin');
-      settle();
+      settle?.([]);
     },
     close: async () => step('close'),
-  } as unknown as Engine;
-  const directory = { settle: () => step('settle'), release: () => step('release') };
-  const make = (): Engine => {
-    step('make');
-    return handle;
   };
-  const opened = openHandle(directory, make, async () => step('join'));
+  const directory = { settle: () => step('settle'), release: () => step('release') };
+  const make = () => {
+    step('make');
+    return coordinator;
+  };
+  const opened = startCoordinator(directory, make).then((started) => closeOnFailure(started, async () => step('join')));
   await opened.catch((error: Error) => steps.push(`rejects ${error.message}`));
   return steps;
 }
 
-const test = suite('engine/open');
+const test = suite('coordinator/open');
 
 test('the directory records the start once all logs are open', async () => {
   assert.equal(await stepsOf('none'), ['make', 'begin', 'settle', 'join']);
 });
 
-test('the directory is released if creating the handle fails, and otherwise when the handle closes', async () => {
+test('the directory is released if creating the coordinator fails, and otherwise when the coordinator closes', async () => {
   assert.equal(await stepsOf('make'), ['make', 'release', 'rejects make']);
   assert.equal(await stepsOf('begin'), ['make', 'begin', 'close', 'rejects begin']);
   assert.equal(await stepsOf('join'), ['make', 'begin', 'settle', 'join', 'close', 'rejects join']);
@@ -51,7 +50,7 @@ test('compileEarly sets the flag only on V8 versions that support it', () => {
 
 test('compileEarly makes V8 optimize a function after fewer calls', () => {
   if (Number.parseInt(process.versions.v8, 10) >= 12) return;
-  const url = new URL('../../../src/engine/open.js', import.meta.url).href;
+  const url = new URL('../../../src/coordinator/open.js', import.meta.url).href;
   // Bit 4 of the status: compiled by the optimizing compiler.
   const callsUntilCompiled = (before: string): number => {
     const program = `import { compileEarly } from '${url}'; ${before}

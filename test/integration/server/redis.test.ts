@@ -151,7 +151,7 @@ test('a clean stop lets running scripts commit', async () => {
   try {
     const count = "return redis.call('INCR', KEYS[1])";
     await clients[0].eval(count, 1, 'n');
-    const requests = () => /^synod_resp_requests_total (\d+)/m.exec(nodes[0].clientMetrics())?.[1];
+    const requests = () => /^synod_resp_requests_total (\d+)/m.exec(nodes[0].endpoint?.metrics() ?? '')?.[1];
     const before = requests();
     const call = clients[0].eval(`for i = 1, 2e6 do end ${count}`, 1, 'n');
     while (requests() === before) await new Promise(setImmediate);

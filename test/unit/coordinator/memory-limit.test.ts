@@ -13,7 +13,7 @@ function cluster(...limits: number[]) {
     const limit: MemoryLimit = new MemoryLimit(gauge, {
       id: index + 1,
       others: () => members.filter((id) => id !== index + 1),
-      send: (to, bytes) => assert.ok(nodes[to - 1].limit.onPeerMessage(index + 1, bytes)),
+      send: (to, message) => nodes[to - 1].limit.onPeerMessage(index + 1, message),
       warn: (text) => warnings.push(text),
       isFull: () => gauge.isFull,
     });
@@ -44,16 +44,14 @@ test('the smallest limit applies, also to a node that has heard of it only from 
 
 test("a node's own word replaces an old one, and hearsay does not", () => {
   const { nodes } = cluster(100, 100, 100);
-  const say = (from: number, stateLimits: unknown) =>
-    nodes[0].limit.onPeerMessage(from, Buffer.from(JSON.stringify({ stateLimits })));
+  const say = (from: number, stateLimits: unknown) => nodes[0].limit.onPeerMessage(from, { stateLimits } as never);
   say(2, [[2, 10 * UNIT]]);
   say(2, [[2, 80 * UNIT]]);
   say(3, [
     [2, 10 * UNIT],
     [1, UNIT],
   ]);
-  assert.ok(say(3, 'nonsense'));
-  assert.not(nodes[0].limit.onPeerMessage(3, Buffer.from('{"ask":true}')));
+  say(3, 'nonsense');
   assert.equal(nodes[0].seen(), [80, 2]);
 });
 

@@ -40,13 +40,19 @@ test('an inspection is answered by its replica, and fails if the query throws, t
     const lost = codeOf(cluster.inspect(0, 2, bytes(3)));
     const ids = posted.flatMap(({ message }) => (message.kind === 'inspect' ? [message.requestId] : []));
     const answer = (requestId: number, status: number): void =>
-      cluster.onWorkerMessage(slots[1], { kind: 'inspected', requestId, status, applied: 5, reply: bytes(9) });
+      cluster.coordinator.onWorkerMessage(slots[1], {
+        kind: 'inspected',
+        requestId,
+        status,
+        applied: 5,
+        reply: bytes(9),
+      });
     answer(ids[1], REPLY_QUERY_FAILED);
     answer(ids[0], REPLY_OK);
     assert.equal(await good, { applied: 5, reply: bytes(9) });
     assert.is(await bad, 'ERR_SYNOD_MACHINE_FAILED');
     slots[2].isUp = false;
-    cluster.onWorkerDown(slots[2], new Error('gone'));
+    cluster.coordinator.onWorkerDown(slots[2], new Error('gone'));
     assert.is(await lost, 'ERR_SYNOD_WORKER_START');
     assert.is(await codeOf(cluster.inspect(0, 2, bytes(4))), 'ERR_SYNOD_WORKER_START');
     assert.is(await codeOf(cluster.inspect(0, 7, bytes(4))), 'ERR_SYNOD_CONFIG');

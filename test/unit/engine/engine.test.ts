@@ -51,7 +51,7 @@ test('a failed shard accepts commands again once its replicas are back', () =>
     assert.is(await codeOf(cluster.propose('a', bytes(2))), 'ERR_SYNOD_MACHINE_FAILED');
     group.replicas[1].status.clear();
     slots[1].restarts = 1;
-    cluster.onWorkerUp(slots[1]);
+    cluster.coordinator.onWorkerUp(slots[1]);
     assert.equal(await cluster.propose('a', bytes(3)), bytes(3));
   }));
 
@@ -61,7 +61,7 @@ test('a dead worker is suspected by the others, and leads nothing', () =>
     const down: unknown[] = [];
     cluster.on('down', (event) => down.push(event.replica));
     slots[0].isUp = false;
-    cluster.onWorkerDown(slots[0], new Error('gone'));
+    cluster.coordinator.onWorkerDown(slots[0], new Error('gone'));
     const suspicions = posted.filter(({ message }) => message.kind === 'suspect');
     assert.equal(
       suspicions.map(({ replica, message }) => [replica, message]),
@@ -80,7 +80,7 @@ test('the progress of a starting worker is emitted and logged', () => {
     async ({ cluster, slots }) => {
       const told: unknown[] = [];
       cluster.on('progress', (event) => told.push(event));
-      cluster.onWorkerMessage(slots[1], { kind: 'progress', what: 'log', bytes: 3, total: 7 });
+      cluster.coordinator.onWorkerMessage(slots[1], { kind: 'progress', what: 'log', bytes: 3, total: 7 });
       await Promise.resolve();
       const expected = { replica: 1, worker: 0, what: 'log', bytes: 3, total: 7 };
       assert.equal([told, lines], [[expected], [expected]]);
@@ -125,9 +125,12 @@ test('a worker that starts gets the lanes of its groups', () =>
   FakeCluster.run(async ({ cluster }) => {
     const lane = cluster.lane('a');
     const other = 1 - lane.shard;
-    assert.is(cluster.lanesOf(2, lane.shard).length, 1);
-    assert.is(cluster.lanesOf(2, other).length, 0);
-    assert.is.not(cluster.lanesOf(2, lane.shard)[0].completions, cluster.lanesOf(1, lane.shard)[0].completions);
+    assert.is(cluster.coordinator.lanesOf(2, lane.shard).length, 1);
+    assert.is(cluster.coordinator.lanesOf(2, other).length, 0);
+    assert.is.not(
+      cluster.coordinator.lanesOf(2, lane.shard)[0].completions,
+      cluster.coordinator.lanesOf(1, lane.shard)[0].completions,
+    );
   }, 2));
 
 test('close waits for commands in flight, then stops the workers and releases the directory once', () =>

@@ -5,6 +5,7 @@
 
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { type ClusterOptions, validateOptions } from '../../../src/config/index.ts';
+import { Coordinator } from '../../../src/coordinator/coordinator.ts';
 import { LocalLinks } from '../../../src/coordinator/workers/local-links.ts';
 import type { Supervisor, WorkerSlot } from '../../../src/coordinator/workers/supervisor.ts';
 import { Cluster } from '../../../src/engine/cluster.ts';
@@ -53,7 +54,7 @@ export class FakeCluster {
     const status = Array.from({ length: REPLICAS }, (_, replica) =>
       this.groups.map((group) => group.statuses[replica][0]),
     );
-    this.cluster = new Cluster({
+    const coordinator = new Coordinator({
       config,
       topology: { logs: 1, workers: 1, nodeIds: [1, 2, 3], hosted: [0, 1, 2] },
       routing: { shards, byTag: true },
@@ -64,7 +65,8 @@ export class FakeCluster {
       makeWorkers: () => this.#supervisor(),
       release: () => void this.calls.push('release'),
     });
-    void this.cluster.begin();
+    this.cluster = new Cluster(coordinator);
+    void coordinator.start();
     for (const group of this.groups) group.elect(0);
   }
 

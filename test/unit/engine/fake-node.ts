@@ -1,5 +1,7 @@
 /** A production Node with a fake supervisor and transport, which only record the messages that they get. */
 import { type NodeOptions, validateNodeOptions } from '../../../src/config/index.ts';
+import { Coordinator } from '../../../src/coordinator/coordinator.ts';
+import type { StampExchange } from '../../../src/coordinator/identity/stamp-exchange.ts';
 import type { MembershipChanges } from '../../../src/coordinator/membership/changes.ts';
 import { FeatureNegotiation } from '../../../src/coordinator/membership/feature-negotiation.ts';
 import { MachineDeployment } from '../../../src/coordinator/rollout/machine-deployment.ts';
@@ -11,7 +13,7 @@ import type { Doorbell } from '../../../src/rings/doorbell.ts';
 import { CLIENT_CHANGE_COUNTER_WORD } from '../../../src/rings/layout.ts';
 import { StageTimes } from '../../../src/rings/stage-times.ts';
 import { StatusWriter } from '../../../src/rings/status-block.ts';
-import type { TransportControl } from '../../../src/transport/link/worker-protocol.ts';
+import type { TransportControl, TransportMessage } from '../../../src/transport/link/worker-protocol.ts';
 
 const KV = {
   identity: { kind: 'kv', version: 0 },
@@ -29,6 +31,8 @@ export class FakeNode {
   readonly posted: ControlMessage[] = [];
   readonly transported: TransportControl[] = [];
   readonly calls: string[] = [];
+  /** Delivers a message as the transport worker would. */
+  fromTransport: (message: TransportMessage) => void = () => {};
   isUnverified = false;
   /** The key routing stored in the directory; undefined if the directory is new. */
   readonly keys: { routesByTag: boolean | undefined; decideRouting(byTag: boolean): void };
@@ -66,28 +70,35 @@ export class FakeNode {
       post: (message: ControlMessage) => void this.posted.push(message),
       terminate: async () => void this.calls.push('terminate'),
     } as unknown as WorkerSlot;
-    this.node = new Node({
+    const coordinator = new Coordinator({
       config,
       topology,
       routing: { shards: config.shards, byTag: false },
-      features: new FeatureNegotiation({ shards: config.shards, byTag: false }, [10, 30], this.keys),
       memory: this.memory,
       clusterId: 7,
       machine: new MachineDeployment(config, KV, true),
       leading: { payload: 0 },
       images: () => ({ open: async () => undefined }),
       makeWorkers: () => this.#supervisor(),
-      makeTransport: () => this.#transport(),
-      isUnverified: () => this.isUnverified,
-      isExcluded: () => false,
-      closeStamps: async () => void this.calls.push('close stamps'),
-      makeMembers: () => this.#members(),
+      peers: {
+        config,
+        linkStatus: this.memory.linkStatus,
+        negotiation: new FeatureNegotiation({ shards: config.shards, byTag: false }, [10, 30], this.keys),
+        isUnverified: () => this.isUnverified,
+        makeStamps: () => this.#stamps(),
+        makeTransport: (_stamps, onMessage) => {
+          this.fromTransport = onMessage;
+          return this.#transport();
+        },
+        makeMembers: () => this.#members(),
+      },
       release: () => void this.calls.push('release'),
     });
     // Tests write directly into the status blocks.
     const words = new Int32Array(this.memory.clientDoorbell);
     setInterval(() => Atomics.add(words, CLIENT_CHANGE_COUNTER_WORD, 1), 1).unref();
-    void this.node.begin();
+    this.node = new Node(coordinator);
+    void coordinator.start();
   }
 
   /** Simulates a restart of the worker. */
@@ -95,7 +106,7 @@ export class FakeNode {
     this.slot.epoch += 1;
     this.slot.restarts += 1;
     this.slot.isUp = true;
-    this.node.onWorkerUp(this.slot);
+    this.node.coordinator.onWorkerUp(this.slot);
   }
 
   #supervisor(): Supervisor {
@@ -107,6 +118,11 @@ export class FakeNode {
     } as unknown as Supervisor;
   }
 
+  #stamps(): StampExchange {
+    const close = async () => void this.calls.push('close stamps');
+    return { isExcluded: false, onHello() {}, close } as unknown as StampExchange;
+  }
+
   #members(): MembershipChanges {
     const members = [10, 20, 30].map((id) => ({ id, host: '127.0.0.1', port: 7000 + id / 10, votes: true }));
     return {
@@ -115,6 +131,7 @@ export class FakeNode {
       departing: [],
       members,
       removed: [],
+      onHello() {},
       close() {},
     } as unknown as MembershipChanges;
   }
@@ -122,6 +139,7 @@ export class FakeNode {
   #transport(): TransportSupervisor {
     return {
       address: { host: '127.0.0.1', port: 7002 },
+      start: async () => {},
       post: (message: TransportControl) => void this.transported.push(message),
       close: async () => void this.calls.push('close transport'),
     } as unknown as TransportSupervisor;

@@ -48,7 +48,7 @@ const codeOf = (promise: Promise<unknown>): Promise<string> =>
 const test = suite('node');
 
 test('a new node is ready once it has learned how the others route keys, and announces that routing', () =>
-  run(async ({ node, statuses, transported }) => {
+  run(async ({ node, statuses, transported, fromTransport }) => {
     for (const status of statuses) status.setLeaderHint(2);
     for (const status of statuses) status.setRole(ROLE_FOLLOWER);
     assert.is(await codeOf(node.ready(1)), 'ERR_SYNOD_NO_LEADER');
@@ -57,7 +57,7 @@ test('a new node is ready once it has learned how the others route keys, and ann
       codeThrown(() => node.lane('{a}b')),
       'ERR_SYNOD_NO_LEADER',
     );
-    node.onTransportMessage({ kind: 'told', memberIndex: 0, isVerified: true, keys: 'tag' });
+    fromTransport({ kind: 'told', memberIndex: 0, isVerified: true, keys: 'tag' });
     await node.ready();
     assert.equal(transported, [{ kind: 'keys', keys: 'tag' }]);
     assert.equal(await node.routing, { shards: 2, byTag: true });
@@ -134,11 +134,11 @@ test('a transfer by node id goes to the local leader, or is requested from the r
   }));
 
 test('a peer whose link goes down is suspected at once, and both link changes are emitted', () =>
-  run(async ({ node, posted }) => {
+  run(async ({ node, posted, fromTransport }) => {
     const told: object[] = [];
     node.on('link', (event) => told.push(event));
-    node.onTransportMessage({ kind: 'link', memberIndex: 2, isUp: true, transport: 'tcp', reason: '' });
-    node.onTransportMessage({ kind: 'link', memberIndex: 2, isUp: false, transport: 'tcp', reason: 'closed' });
+    fromTransport({ kind: 'link', memberIndex: 2, isUp: true, transport: 'tcp', reason: '' });
+    fromTransport({ kind: 'link', memberIndex: 2, isUp: false, transport: 'tcp', reason: 'closed' });
     await Promise.resolve();
     assert.equal(posted, [{ kind: 'suspect', memberIndex: 2 }]);
     assert.equal(told, [
@@ -148,11 +148,11 @@ test('a peer whose link goes down is suspected at once, and both link changes ar
   }));
 
 test('rejections and warnings of the transport become warnings of the node', () =>
-  run(async ({ node }) => {
+  run(async ({ node, fromTransport }) => {
     const warnings: string[] = [];
     node.on('warning', (text) => warnings.push(text));
-    node.onTransportMessage({ kind: 'warning', message: 'one' });
-    node.onTransportMessage({
+    fromTransport({ kind: 'warning', message: 'one' });
+    fromTransport({
       kind: 'refused',
       memberIndex: -1,
       isByPeer: false,
@@ -160,7 +160,7 @@ test('rejections and warnings of the transport become warnings of the node', () 
       reason: '',
       message: 'two',
     });
-    node.onWorkerMessage({} as never, { kind: 'deviates', groupId: 0, memberIndex: 0, slot: 5 });
+    node.coordinator.onWorkerMessage({} as never, { kind: 'deviates', groupId: 0, memberIndex: 0, slot: 5 });
     await Promise.resolve();
     assert.equal(warnings.slice(0, 2), ['one', 'two']);
     assert.match(warnings[2], /node 10/);
@@ -168,7 +168,7 @@ test('rejections and warnings of the transport become warnings of the node', () 
 
 test('the node leaves it to a diverged local replica to stop', () =>
   run(async ({ node, posted }) => {
-    node.onWorkerMessage({} as never, { kind: 'deviates', groupId: 1, memberIndex: 1, slot: 5 });
+    node.coordinator.onWorkerMessage({} as never, { kind: 'deviates', groupId: 1, memberIndex: 1, slot: 5 });
     assert.equal(posted, []);
   }));
 

@@ -47,11 +47,11 @@ test('a thread handle follows worker restarts', () =>
     groups[0].elect(1);
     assert.equal(await handle.propose('a', bytes(2)), bytes(2));
     for (const replica of [1, 2]) groups[0].replicas[replica].status.setError(GROUP_ERROR_MACHINE, 8, -1);
-    await until(() => handle.failureOf(0) !== undefined);
+    await until(() => handle['calls'].failureOf(0) !== undefined);
     groups[0].replicas[1].status.clear();
     slots[1].restarts = 1;
-    cluster.onWorkerUp(slots[1]);
-    await until(() => handle.failureOf(0) === undefined);
+    cluster.coordinator.onWorkerUp(slots[1]);
+    await until(() => handle['calls'].failureOf(0) === undefined);
   }));
 
 test('an invalid or used port is rejected', async () => {

@@ -53,7 +53,7 @@ test('a resumed session continues the numbering of the previous handle', () =>
 test('a command that not all members support is rejected without using a number', () =>
   FakeCluster.run(async ({ cluster }) => {
     const session = await cluster.session({ key: 'a' });
-    cluster.versionRefusalOf = () => new SynodError('ERR_SYNOD_UPGRADING', 'not yet');
+    cluster.coordinator.versionRefusalOf = () => new SynodError('ERR_SYNOD_UPGRADING', 'not yet');
     assert.equal([await codeOf(session.propose(bytes(1))), session.lastNumber], ['ERR_SYNOD_UPGRADING', 0]);
   }));
 

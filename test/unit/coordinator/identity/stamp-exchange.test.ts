@@ -43,7 +43,7 @@ function setUp(failure = '', dataDir?: string) {
     warn: (text: string) => void calls.push(`warn ${text}`),
     tellTransport: (message: TransportControl) =>
       void calls.push(message.kind === 'stamps' ? `stamps${message.isAfterRollback ? ' anew' : ''}` : message.kind),
-    beginAnew: async () => void calls.push('begin anew'),
+    restartWorkers: async () => void calls.push('begin anew'),
   };
   const stamps = new StampExchange(1, [1, 2], directory, node, []);
   return { stamps, calls };

@@ -19,7 +19,7 @@ function comparison(version = 1, standbys: number[] = []) {
   };
   const states = new StateComparison(ports, version, () => true);
   const hear = (id: number, fields: Partial<StateReport>) =>
-    assert.ok(states.onPeerMessage(id, Buffer.from(JSON.stringify({ stateHash: { ...OWN, ...fields } }))));
+    states.onPeerMessage(id, { stateHash: { ...OWN, ...fields } });
   return { states, sent, events, others, hear, hashOwnState: () => states.onLocal(0, OWN) };
 }
 

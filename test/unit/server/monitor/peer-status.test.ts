@@ -41,9 +41,9 @@ function trio(applied: readonly number[]) {
         },
         status: () => status(self),
         urlOf: (member, port) => `http://10.0.0.${member}:${port}/`,
-        send(member, bytes) {
+        send(member, message) {
           sent += 1;
-          if (down[self]?.has(member + 1) !== true) nodes[member]?.take(self, bytes);
+          if (down[self]?.has(member + 1) !== true) nodes[member]?.take(self, message);
         },
       }),
   );
@@ -94,17 +94,11 @@ test('a node that only this one cannot reach counts as up, once the others have 
 
 test('malformed reports and reports from other versions are read as far as possible', () => {
   const { nodes } = trio([1, 1, 1]);
-  const odd = [
-    '',
-    '[]',
-    'null',
-    '{"log":"<b>","restarts":-1,"flushMs":"x","unlinked":["a",null],"monitorPort":1e9}',
-    '\xff',
-  ];
-  for (const words of odd) {
-    nodes[0]?.take(1, new TextEncoder().encode(words));
+  const odd = [{}, { log: '<b>', restarts: -1, flushMs: 'x', unlinked: ['a', null], monitorPort: 1e9 }];
+  for (const message of odd) {
+    nodes[0]?.take(1, message);
     const { member, unlinked } = nodes[0]?.reports()[1] ?? { member: {}, unlinked: [] };
-    assert.equal([member.log, member.restarts, member.flushMs, member.url], ['sound', 0, null, null], words);
+    assert.equal([member.log, member.restarts, member.flushMs, member.url], ['sound', 0, null, null]);
     assert.ok(unlinked.every((id) => id === 0));
   }
 });
@@ -124,7 +118,7 @@ test('a report tells of a stopped shard, of a missing vote and of another epoch'
       (status, self) =>
         new PeerStatusExchange({
           ...{ members: 2, self, free: () => 0, certificateEnd: () => null, monitorPort: () => 0, now: () => 0 },
-          ...{ status: () => status, urlOf: () => '', send: (member, bytes) => pair[member].take(self, bytes) },
+          ...{ status: () => status, urlOf: () => '', send: (member, message) => pair[member].take(self, message) },
         }),
     );
     pair[0].requestReports(own);
@@ -144,15 +138,15 @@ test('a report tells of a stopped shard, of a missing vote and of another epoch'
 
 test('a node reports its first vote at once, although it has just sent a report', () => {
   const status = { ...statusOf(2, 0, []), withoutVote: [0] };
-  const votes: boolean[] = [];
+  const votes: unknown[] = [];
   const exchange = new PeerStatusExchange({
     ...{ members: 2, self: 1, free: () => 0, certificateEnd: () => null, monitorPort: () => 0, now: () => 0 },
     ...{ status: () => status, urlOf: () => '' },
-    send: (_member, bytes) => votes.push(JSON.parse(Buffer.from(bytes).toString()).votes),
+    send: (_member, { votes: isVoting }) => votes.push(isVoting),
   });
   for (const withoutVote of [[0], []]) {
     status.withoutVote = withoutVote;
-    exchange.take(0, Buffer.from('{"ask":true}'));
+    exchange.take(0, { ask: true });
   }
   assert.equal(votes, [false, true]);
 });

@@ -7,12 +7,6 @@ import { setFlagsFromString } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
 import type { GroupId } from '../base/types.ts';
 import type { CommonConfig } from '../config/index.ts';
-import { SnapshotPublisher } from '../coordinator/workers/snapshot-publisher.ts';
-import { Supervisor, type WorkerSlot } from '../coordinator/workers/supervisor.ts';
-import { CallingThread, PoolThread, type TaskThread } from '../coordinator/workers/task-thread.ts';
-import { hostThread, sharesThread } from '../coordinator/workers/thread-sharing.ts';
-import { logsOfWorker, routingOf } from '../coordinator/workers/topology.ts';
-import type { WorkerDataFactory } from '../coordinator/workers/worker-data.ts';
 import { describeNative, linuxPart, loadNative, type NativeBinding } from '../platform/addon/binding.ts';
 import { NativeWaker } from '../platform/addon/memory.ts';
 import { addressSpaceLimit, checkRoomForThreads, explainAllocation } from '../platform/address-space.ts';
@@ -22,16 +16,22 @@ import { LocalWaker } from '../rings/local-waker.ts';
 import { awaitRelease } from '../storage/datadir/lock.ts';
 import { snapshotChecksum } from '../storage/snapshot/format.ts';
 import { fileSnapshotReader, memorySnapshotReader, type SnapshotReader } from '../storage/snapshot/reader.ts';
-import type { Engine, EngineParts } from './engine.ts';
+import type { Coordinator, CoordinatorParts } from './coordinator.ts';
+import { SnapshotPublisher } from './workers/snapshot-publisher.ts';
+import { Supervisor, type WorkerSlot } from './workers/supervisor.ts';
+import { CallingThread, PoolThread, type TaskThread } from './workers/task-thread.ts';
+import { hostThread, sharesThread } from './workers/thread-sharing.ts';
+import { logsOfWorker, routingOf } from './workers/topology.ts';
+import type { WorkerDataFactory } from './workers/worker-data.ts';
 
 /**
- * Builds the `EngineParts` from which a cluster or node creates its workers. When the engine closes, it calls `release`
+ * Builds the `CoordinatorParts` from which a coordinator creates its workers. When it closes, it calls `release`
  * with the end positions of each replica's WALs; that callback must unlock the data directory.
  */
 export function openWorkers(
   factory: WorkerDataFactory,
   release: (ends: number[][]) => void,
-): EngineParts & { sharedThread: TaskThread | undefined } {
+): CoordinatorParts & { sharedThread: TaskThread | undefined } {
   const { config, topology, directories, memory, leading } = factory;
   // The group workers, unless this thread runs the only one, and the threads for the transport and for snapshots.
   const isOwnWorker = hostThread.onOpen !== undefined && sharesThread(config, topology);
@@ -67,13 +67,14 @@ export function openWorkers(
       closeLogsWithThread(factory, binding, false);
       release(memory.logEnds());
     },
-    makeWorkers: (engine) => {
+    makeWorkers: (coordinator) => {
       const workers = new Supervisor(
         memory.workers.map((row) => row.map(({ block }) => block)),
         {
           entry: moduleUrl('workers/group-worker'),
           sharedThread,
-          startupData: (replica, worker) => factory.of(replica, worker, (place, group) => engine.lanesOf(place, group)),
+          startupData: (replica, worker) =>
+            factory.of(replica, worker, (place, group) => coordinator.lanesOf(place, group)),
           wakerOf: (block) => wakerOf(block, binding, runsWorkers),
           heapBytes: memory.plan.heapBytes,
           startTimeoutMs: config.startTimeoutMs,
@@ -91,8 +92,8 @@ export function openWorkers(
               const current = [...verified].filter(
                 ({ replica, isOutdated }) => replica === slot.replica && !isOutdated,
               );
-              if (current.length === topology.workers) trust(factory, slot.replica, (text) => engine.warn(text));
-            } else if (message.kind !== 'publish') engine.onWorkerMessage(slot, message);
+              if (current.length === topology.workers) trust(factory, slot.replica, coordinator);
+            } else if (message.kind !== 'publish') coordinator.onWorkerMessage(slot, message);
             else {
               const { id } = message.task;
               void publisher.publish(message.task).then((failure) => slot.post({ kind: 'published', id, failure }));
@@ -102,13 +103,13 @@ export function openWorkers(
             // After its restart, the worker must confirm again that its state is not a stale copy, if the directory is
             // still marked as unverified.
             verified.delete(slot);
-            engine.onWorkerDown(slot, error);
+            coordinator.onWorkerDown(slot, error);
           },
-          onUp: (slot) => engine.onWorkerUp(slot),
-          onWarning: (text) => engine.warn(text),
+          onUp: (slot) => coordinator.onWorkerUp(slot),
+          onWarning: coordinator.reporter.warn,
         },
       );
-      factory.lead(workers, (text) => engine.warn(text));
+      factory.lead(workers, coordinator.reporter.warn);
       return workers;
     },
   };
@@ -141,11 +142,12 @@ function openSharedThread({ config, topology, directories, memory }: WorkerDataF
  * Records in the directory that a replica's state is not a stale copy. A failed write is only a warning: the replica
  * stays marked as unverified and repeats the check at its next start.
  */
-function trust({ directories }: WorkerDataFactory, replica: number, warn: (text: string) => void): void {
+function trust({ directories }: WorkerDataFactory, replica: number, coordinator: Coordinator): void {
   try {
     directories.trust(replica);
+    coordinator.peers?.stamps.publish();
   } catch (error) {
-    warn(
+    coordinator.reporter.warn(
       `Replica ${replica} is verified and votes, but this could not be recorded in its directory: ` +
         `${String(error)}. It will be verified again at the next start.`,
     );
@@ -184,28 +186,31 @@ function openSnapshotReader(
   );
 }
 
-/**
- * Creates and starts a handle. `join` runs once the workers are up. If any step fails, all threads are stopped and the
- * directory is unlocked.
- */
-export async function openHandle<Handle extends Engine>(
+/** Creates and starts a coordinator. If a step fails, all threads are stopped and the directory is unlocked. */
+export async function startCoordinator<Started extends Pick<Coordinator, 'start' | 'close'>>(
   directory: { settle(short: readonly number[]): void; release(): void },
-  make: () => Handle,
-  join: (handle: Handle) => Promise<void>,
-): Promise<Handle> {
-  let handle: Handle;
+  make: () => Started,
+): Promise<Started> {
+  let coordinator: Started;
   try {
-    handle = make();
+    coordinator = make();
   } catch (error) {
     directory.release();
     throw explainAllocation(error);
   }
+  return closeOnFailure(coordinator, () => coordinator.start((short) => directory.settle(short)));
+}
+
+/** Runs further steps of opening, and closes `opened` if one fails. */
+export async function closeOnFailure<Opened extends { close(): Promise<void> }>(
+  opened: Opened,
+  steps: () => Promise<void>,
+): Promise<Opened> {
   try {
-    await handle.begin((short) => directory.settle(short));
-    await join(handle);
-    return handle;
+    await steps();
+    return opened;
   } catch (error) {
-    await handle.close();
+    await opened.close();
     throw error;
   }
 }

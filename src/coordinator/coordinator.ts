@@ -1,0 +1,417 @@
+/**
+ * The coordinator runs on the thread that opened a cluster or node. It routes calls over the rings to the workers,
+ * supervises the workers and handles their messages. It lives as long as one layout of shards and workers is open.
+ *
+ *   Cluster, Node ─▶ Coordinator ─┬▶ Dispatcher ─▶ rings ─▶ workers
+ *   resharding ─────▶             ├▶ Supervisor, MachineRollout, MemoryLimit, ThreadPorts
+ *                                 └▶ Peers (only in a node) ─▶ transport worker
+ */
+import type { MessagePort } from 'node:worker_threads';
+import type { EngineEvents, WorkerAllocation } from '../api/events.ts';
+import type { ProposeOptions } from '../api/options.ts';
+import { type Routing, shardOf } from '../api/routing.ts';
+import type { ClusterStatus } from '../api/status.ts';
+import type { SynodError } from '../base/errors.ts';
+import type { GroupId } from '../base/types.ts';
+import type { CommonConfig } from '../config/types.ts';
+import type { LaneData, WorkerMessage } from '../replica/worker/protocol.ts';
+import type { StatusReader } from '../rings/status-block.ts';
+import type { SnapshotReader } from '../storage/snapshot/reader.ts';
+import { describeLostMajority } from './availability.ts';
+import { Dispatcher, type DispatcherHost } from './calls/dispatcher.ts';
+import { closed } from './calls/errors.ts';
+import type { LaneClient } from './calls/lane-client.ts';
+import { publishHandle } from './calls/lifecycle-events.ts';
+import { growthTest } from './calls/state-full.ts';
+import { type ThreadInit, ThreadPorts } from './calls/thread-ports.ts';
+import { MemoryLimit } from './memory-limit.ts';
+import { Peers, type PeersHost, type PeersParts } from './peers.ts';
+import { Reporter } from './reporter.ts';
+import { type MachineDeployment, snapshotBeforeClose } from './rollout/machine-deployment.ts';
+import { MachineRollout } from './rollout/machine-rollout.ts';
+import { describeCluster, type StatusParts } from './status.ts';
+import { WorkerCrashes } from './worker-crashes.ts';
+import { Allocations, type Inspection, Inspections } from './workers/inspections.ts';
+import type { SharedMemory } from './workers/shared-memory.ts';
+import type { Supervisor, WorkerSlot } from './workers/supervisor.ts';
+import type { Topology } from './workers/topology.ts';
+
+export interface CoordinatorParts {
+  config: CommonConfig;
+  topology: Topology;
+  routing: Routing;
+  memory: Pick<SharedMemory, 'status' | 'clientDoorbell' | 'innerLinks'> & { plan: { shortage?: string } };
+  /** True if the workers run on this thread. */
+  runsWorkers?: boolean;
+  /** Creates the workers of this process without starting them. */
+  makeWorkers(coordinator: Coordinator): Supervisor;
+  clusterId: number;
+  machine?: MachineDeployment | undefined;
+  /** Holds the integer last passed to `setVotePayload`, which restarted workers receive in their startup data. */
+  leading: { payload: number };
+  /** Returns a reader for the snapshots of a group on a replica in this process. */
+  images(replica: number, group: GroupId): SnapshotReader;
+  /** Releases the data directory. It is the last step of closing. */
+  release(): Promise<void> | void;
+  /** Given only for a node. */
+  peers?: PeersParts;
+}
+
+/** The coordinator of a node. */
+export type NodeCoordinator = Coordinator & { readonly peers: Peers };
+
+export interface CloseOptions {
+  /** The value of `performance.now()` until which calls in flight may finish. The default is `closeTimeoutMs` from now. */
+  deadline?: number;
+  /** Runs after the calls have ended, while the workers still run. */
+  afterCalls?: () => Promise<void> | undefined;
+  /** If true, no leadership is transferred and no snapshot taken, so every shard stays at its present slot. */
+  keepsSlots?: boolean;
+}
+
+export class Coordinator implements DispatcherHost, PeersHost {
+  readonly parts: CoordinatorParts;
+  readonly config: CommonConfig;
+  readonly topology: Topology;
+  /** Carries the calls of this thread. */
+  readonly calls: Dispatcher;
+  readonly reporter: Reporter;
+  readonly workers: Supervisor;
+  readonly peers: Peers | undefined;
+  readonly rollout: MachineRollout | undefined;
+  readonly memoryLimit: MemoryLimit;
+  readonly #threads: ThreadPorts;
+  readonly #crashes = new WorkerCrashes();
+  readonly #inspections = new Inspections();
+  readonly #allocations = new Allocations();
+  #hasStarted = false;
+  #closing: Promise<void> | undefined;
+
+  constructor(parts: CoordinatorParts) {
+    const { config, topology, routing, memory, machine, runsWorkers } = parts;
+    const { status, clientDoorbell } = memory;
+    this.parts = parts;
+    this.config = config;
+    this.topology = topology;
+    this.reporter = new Reporter(config.logger, (event, ...details) => this.calls.tell(event, ...details));
+    const { warn } = this.reporter;
+    const others = (): number[] => this.peers?.others ?? [];
+    const send: Peers['send'] = (id, message) => this.peers?.send(id, message);
+    this.rollout =
+      machine &&
+      new MachineRollout(machine, {
+        ...{ shards: config.shards, others, send, warn },
+        standbys: () => this.peers?.standbys ?? [],
+        departing: () => this.peers?.departing ?? [],
+        epoch: () => this.peers?.members.epoch ?? 0,
+        announce: (announced) => this.peers?.announceMachine(announced),
+        isEmpty: () => status[0].every((_, shard) => this.calls.router.statusOf(shard, 0).commands === 0),
+        workers: () => this.workers.slots,
+        stop: (groupId, replica, slot) => this.slot(replica, groupId).post({ kind: 'deviates', groupId, slot }),
+        localIds: topology.hosted.map((member) => topology.nodeIds[member]),
+        reportDivergence: this.reporter.divergence,
+      });
+    const shared = { status, clientDoorbell, changeCounter: clientDoorbell };
+    const machineForm = this.rollout?.gate?.form;
+    this.calls = new Dispatcher({ config, topology, routing, ...shared, runsWorkers, machineForm }, this);
+    const { router, lanes } = this.calls;
+    router.mayGrow = growthTest(routing.isKvBeside === true, machine?.machine.definition);
+    this.workers = parts.makeWorkers(this);
+    const id = topology.nodeIds[topology.hosted[0]];
+    this.memoryLimit = new MemoryLimit(router.memory, { id, others, send, warn, isFull: () => router.isFull });
+    router.onFull = () => this.memoryLimit.onFull();
+    this.#threads = new ThreadPorts(
+      {
+        announce: (opened) => this.#announce(opened),
+        withdraw: (laneId, group) => this.withdrawLane(laneId, group),
+        endSession: (group, nonce) => lanes.endSession(group, nonce),
+      },
+      clientDoorbell,
+    );
+    this.peers = parts.peers && new Peers(parts.peers, this);
+  }
+
+  /**
+   * Starts the workers, and in a node the transport. Once all WALs are open, `settle` is called with the replicas that
+   * have lost records, meaning that a WAL ends before the position recorded in their data directory.
+   */
+  async start(settle: (short: readonly number[]) => void = () => {}): Promise<void> {
+    const { machine, memory } = this.parts;
+    await this.workers.start();
+    machine?.record();
+    for (const text of machine?.warnings ?? []) this.reporter.warn(text);
+    settle(this.workers.slots.filter(({ ready }) => ready?.isShort === true).map(({ replica }) => replica));
+    this.#hasStarted = true;
+    this.calls.completionLoop.start();
+    this.memoryLimit.start();
+    if (memory.plan.shortage !== undefined) this.reporter.warn(memory.plan.shortage);
+    publishHandle('opened', this.topology);
+    await this.peers?.start();
+  }
+
+  // --- routing of calls ---------------------------------------------------------------------------------------------
+
+  routing(): Routing | Promise<Routing> {
+    return this.peers?.negotiation.routing ?? this.parts.routing;
+  }
+
+  shardOf(key: string): number {
+    return this.peers === undefined ? shardOf(key, this.parts.routing) : this.peers.negotiation.shardOf(key);
+  }
+
+  /** A node holds a call until it has agreed with its peers on the key's shard, and on the command's version. */
+  hold(key: string, command?: Uint8Array, options?: ProposeOptions): Promise<void> | undefined {
+    if (this.peers === undefined) return undefined;
+    const { negotiation } = this.peers;
+    if (negotiation.mustWait(key)) return negotiation.decided(options ?? {}, this.config.timeoutMs);
+    return command === undefined ? undefined : this.rollout?.hold(command, options, this.config.timeoutMs);
+  }
+
+  versionRefusalOf(command: Uint8Array): SynodError | undefined {
+    return this.peers === undefined ? undefined : this.rollout?.refusalOf(command);
+  }
+
+  timeoutCause(shard: number, seen: string | undefined): string | undefined {
+    const lostMajority = this.peers && describeLostMajority(this.peers.view);
+    const causes = [seen, this.#crashes.recent(this.calls.workerOf(shard))];
+    return lostMajority ?? (causes.filter((cause) => cause !== undefined).join(' ') || undefined);
+  }
+
+  slot(replica: number, group: GroupId): WorkerSlot {
+    return this.workers.slots[replica * this.topology.workers + this.calls.workerOf(group)];
+  }
+
+  /** Returns the workers that host a group, indexed by replica. */
+  slotsOf(group: GroupId): WorkerSlot[] {
+    return this.topology.hosted.map((_, replica) => this.slot(replica, group));
+  }
+
+  /** Returns the status of each replica of a group in this process. */
+  statusesOf(group: GroupId): StatusReader[] {
+    return this.topology.hosted.map((_, replica) => this.calls.router.statusOf(group, replica));
+  }
+
+  // --- lanes, of this thread and of others --------------------------------------------------------------------------
+
+  /** Returns a port through which one other thread can open lanes. */
+  port(): MessagePort {
+    return this.#threads.open(Promise.resolve(this.routing()).then((routing) => this.#threadInit(routing)));
+  }
+
+  #threadInit(routing: Routing): ThreadInit {
+    const { shards, machine, payloadBytesMax, laneBytes, completionBytes } = this.config;
+    const { timeoutMs, waitersMax, closeTimeoutMs, native, spinUs } = this.config;
+    const limits = { payloadBytesMax, laneBytes, completionBytes, timeoutMs, waitersMax, closeTimeoutMs };
+    return {
+      config: { shards, machine, native, spinUs, ...limits },
+      code: this.parts.machine?.machine.code,
+      topology: this.topology,
+      routing,
+      status: this.parts.memory.status,
+      changeCounter: this.parts.memory.clientDoorbell,
+      blocks: this.workers.slots.map(({ words }) => words.buffer as SharedArrayBuffer),
+      laneCounts: this.calls.lanes.counts,
+      machineForm: this.rollout?.gate?.form,
+    };
+  }
+
+  announceLane(lane: LaneClient): void {
+    this.#announce(this.topology.hosted.map((_, replica) => lane.dataFor(replica)));
+  }
+
+  /**
+   * Tells the workers about a new lane (a shared-memory channel to a shard). The `lanes` array describes that single
+   * lane, with one entry per replica in this process.
+   */
+  #announce(lanes: readonly LaneData[]): void {
+    for (const [replica, lane] of lanes.entries()) this.slot(replica, lane.groupId).post({ kind: 'lane', lane });
+  }
+
+  withdrawLane(laneId: number, group: GroupId): void {
+    this.calls.lanes.uncount(group);
+    for (const slot of this.slotsOf(group)) slot.post({ kind: 'closeLane', laneId });
+  }
+
+  /**
+   * Returns the lanes (shared-memory channels) that any thread has open to `group`. A worker of `replica` needs them
+   * when it starts.
+   */
+  lanesOf(replica: number, group: GroupId): LaneData[] {
+    return [...this.calls.lanes.of(replica, group), ...this.#threads.lanesOf(replica, group)];
+  }
+
+  // --- what the workers report --------------------------------------------------------------------------------------
+
+  onWorkerMessage(slot: WorkerSlot, message: WorkerMessage): void {
+    if (message.kind === 'inspected') this.#inspections.settle(message);
+    else if (message.kind === 'machineVersion') this.rollout?.onActive(message.groupId, message.version);
+    else if (message.kind === 'stateHash') this.rollout?.states.onLocal(slot.replica, message);
+    else if (message.kind === 'warning') this.reporter.warn(message.message);
+    else if (message.kind === 'progress') this.#onProgress(slot, message);
+    else if (message.kind === 'deviates') this.#onDivergence(message);
+    else if (message.kind === 'allocation') this.#allocations.settle(slot, message);
+    else if (message.kind === 'members') {
+      this.peers?.members.onGroup(message);
+      if (this.peers !== undefined) this.rollout?.update();
+    }
+  }
+
+  #onProgress({ replica, worker }: WorkerSlot, message: Extract<WorkerMessage, { kind: 'progress' }>): void {
+    const { what, bytes, total } = message;
+    this.reporter.progress({ replica, worker, what, bytes, total });
+  }
+
+  /** Reports a difference between this replica's replies and another member's. A diverged replica stops by itself. */
+  #onDivergence({ groupId, memberIndex, slot }: Extract<WorkerMessage, { kind: 'deviates' }>): void {
+    if (memberIndex < 0) {
+      const text = `The replicas of shard ${groupId} have different states at or below slot ${slot}, and too few members agree to tell which is right. Start any member that is down, or follow "Replicas have diverged" in recovery.md.`;
+      this.reporter.divergence(groupId, text);
+    } else if (!this.topology.hosted.includes(memberIndex))
+      this.reporter.warn(
+        `The replies of node ${this.topology.nodeIds[memberIndex] ?? 0} differ from those of the majority ` +
+          `(shard ${groupId}, at or below slot ${slot}). Stop any deployment, and follow "Replicas have diverged" in ` +
+          'recovery.md.',
+      );
+  }
+
+  onWorkerDown(slot: WorkerSlot, error: unknown): void {
+    const { replica, worker } = slot;
+    // An outdated worker was stopped on purpose.
+    if (!slot.isOutdated) this.reporter.error('down', { replica, worker, err: error }, this.#crashes.note(slot, error));
+    this.calls.tell('down', { replica, worker, error });
+    this.#inspections.fail(slot);
+    this.#suspect(slot);
+    this.calls.router.check();
+  }
+
+  /**
+   * Tells the other replicas in this process that this worker is down, so that its groups elect new leaders without
+   * waiting for the election timeout.
+   */
+  #suspect(slot: WorkerSlot): void {
+    const memberIndex = this.topology.hosted[slot.replica];
+    for (const other of this.workers.slots) {
+      if (other.worker === slot.worker && other.replica !== slot.replica) other.post({ kind: 'suspect', memberIndex });
+    }
+  }
+
+  onWorkerUp(slot: WorkerSlot): void {
+    if (slot.restarts === 0) return;
+    this.rollout?.notifyWorker(slot);
+    const { replica, worker } = slot;
+    this.calls.onRestart(replica, worker);
+    this.#threads.post({ kind: 'restart', replica, worker });
+  }
+
+  onLeader(change: EngineEvents['leader'][0]): void {
+    this.peers?.availability.onLeader(change);
+  }
+
+  onGroupError(shard: number, replica: number, error: SynodError): void {
+    this.reporter.error('stopped', { shard, replica, code: error.code }, error.message, error.code);
+    if (error.code === 'ERR_SYNOD_LOG_FAILED') this.#suspect(this.slot(this.topology.hosted.indexOf(replica), shard));
+  }
+
+  // --- operations ---------------------------------------------------------------------------------------------------
+
+  get statusParts(): StatusParts {
+    const { topology, calls, workers, rollout } = this;
+    const { durability } = this.config;
+    return { durability, topology, router: calls.router, slots: workers.slots, states: rollout?.states };
+  }
+
+  /** Returns the status of an in-process cluster. `peers.status()` returns that of a node. */
+  status(): ClusterStatus {
+    const calls = { duration: this.calls.tracer.durations };
+    return { ...describeCluster(this.statusParts, this.config.shards), ...this.rollout?.status, calls };
+  }
+
+  /** Queries the state machine of a replica in this process, whatever it has applied so far. */
+  inspect(shard: number, replica: number, query: Uint8Array): Promise<Inspection> {
+    if (this.calls.isClosing) return Promise.reject(closed());
+    const slot = this.slot(replica, shard);
+    return this.#inspections.request(slot, (requestId) =>
+      slot.post({ kind: 'inspect', requestId, groupId: shard, query }),
+    );
+  }
+
+  /** Asks every replica of the shard in this process to take a snapshot. */
+  snapshot(shard: number): void {
+    for (const slot of this.slotsOf(shard)) slot.post({ kind: 'snapshot', groupId: shard });
+  }
+
+  /** Kills a worker thread as a crash would. The supervisor restarts it. */
+  terminate(replica: number, worker: number): void {
+    void this.workers.slot(replica, worker).terminate();
+  }
+
+  /** Starts or stops measuring the bytes that the workers allocate. Stopping resolves with one result per worker. */
+  measureAllocation(phase: 'start' | 'stop'): Promise<WorkerAllocation[]> {
+    const slots = this.workers.slots.filter((slot) => slot.isUp);
+    return this.#allocations.measure(slots, phase, (slot) => slot.post({ kind: 'allocation', phase }));
+  }
+
+  setVotePayload(payload: number): void {
+    this.parts.leading.payload = payload;
+    for (const slot of this.workers.slots) slot.post({ kind: 'payload', payload });
+  }
+
+  votePayloads(shard: number): Map<number, number> {
+    const leader = this.topology.hosted.indexOf(this.calls.router.leaderOf(shard));
+    if (leader < 0) return new Map();
+    const status = this.calls.router.statusOf(shard, leader);
+    const others = this.topology.nodeIds.map((id, member): [number, number] => [id, status.payloadOf(member)]);
+    return new Map(others.filter(([id], member) => id !== 0 && member !== this.topology.hosted[leader]));
+  }
+
+  // --- closing ------------------------------------------------------------------------------------------------------
+
+  /** Ends all calls, stops the threads and releases the data directory. Calling it again returns the same promise. */
+  close(options: CloseOptions = {}): Promise<void> {
+    this.#closing ??= this.#close(options).finally(() => {
+      // The calls that wait for this node's first handshakes now fail with ERR_SYNOD_CLOSED.
+      this.peers?.negotiation.close();
+    });
+    return this.#closing;
+  }
+
+  async #close({ deadline, afterCalls, keepsSlots = false }: CloseOptions): Promise<void> {
+    const { closeTimeoutMs } = this.config;
+    this.peers?.beginClose();
+    this.rollout?.close();
+    const callsClosed = this.calls.close(deadline ?? performance.now() + closeTimeoutMs);
+    await Promise.all([callsClosed, this.#threads.close(closeTimeoutMs)]);
+    await afterCalls?.();
+    this.memoryLimit.close();
+    await this.calls.completionLoop.stop();
+    // A start that was refused must leave the directory as it was.
+    if (this.#hasStarted && !keepsSlots) {
+      await this.peers?.transferLeaderships();
+      const isComplete = await this.#snapshotBeforeClose();
+      // The first request stops the shards' timers. One that fired just before may have come after a replica's snapshot.
+      if (isComplete && (this.peers?.others.length ?? 0) === 0) await this.#snapshotBeforeClose();
+    }
+    await this.workers.close();
+    await this.peers?.close();
+    for (const slot of this.workers.slots) this.#inspections.fail(slot, closed());
+    await this.parts.release();
+    publishHandle('closed', this.topology);
+  }
+
+  async #snapshotBeforeClose(): Promise<boolean> {
+    if (!this.workers.slots.some(({ isUp }) => isUp)) return false;
+    const isRequired = this.parts.machine?.snapshotsAtClose === true;
+    // A shard that has shrunk takes a snapshot too, or the next start would load the deleted keys into memory again.
+    const shards = Array.from({ length: this.config.shards }, (_, shard) => this.statusesOf(shard)).map((replicas) =>
+      isRequired || replicas.some(({ isShrunk }) => isShrunk) ? replicas : [],
+    );
+    const isComplete = await snapshotBeforeClose(shards, (groupId, replica, kind) =>
+      this.slot(replica, groupId).post(kind === 'stir' ? { kind, groupId } : { kind, groupId, isFinal: true }),
+    );
+    if (isComplete || !isRequired) return isComplete;
+    this.reporter.warn(
+      'The snapshot at close is incomplete, so the next start replays the log. Its machine must give the same replies to the logged commands.',
+    );
+    return false;
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * The messages between the coordinators of different nodes. Each is a JSON object in a note of the link, and is dropped
+ * if the link is down. A message has a field with the name of its kind, except for `status`. Earlier releases take any
+ * message that they do not know for a status report, so a new kind may go only to members that have announced it.
+ */
+import type { LimitsMessage } from './memory-limit.ts';
+import type { StateHashMessage } from './rollout/machine-state-comparison.ts';
+
+export interface PeerMessages {
+  /** Tells a peer of release 0.4 that the cluster has left 0.3, which the handshake may not have said yet. */
+  kvVersion: { kvVersion: number };
+  stateLimits: LimitsMessage;
+  stateHash: StateHashMessage;
+  /** A request for a node's health, or the response (server/monitor/peer-status.ts). */
+  status: Record<string, unknown>;
+}
+
+export type PeerMessage = PeerMessages[keyof PeerMessages];
+
+/** The sender of a message. */
+export interface Peer {
+  id: number;
+  memberIndex: number;
+}
+
+export type PeerHandlers = { [Kind in keyof PeerMessages]: (from: Peer, message: PeerMessages[Kind]) => void };
+
+export function encodePeerMessage(message: PeerMessage): Uint8Array {
+  return Buffer.from(JSON.stringify(message));
+}
+
+/** Passes a message to the handler of its kind, which must check the fields. Invalid JSON is ignored, as if it were lost. */
+export function deliverPeerMessage(handlers: PeerHandlers, from: Peer, bytes: Uint8Array): void {
+  const message = parse(bytes);
+  if (typeof message !== 'object' || message === null) return;
+  const kind = (Object.keys(handlers) as (keyof PeerMessages)[]).find((name) => name in message) ?? 'status';
+  handlers[kind](from, message as never);
+}
+
+function parse(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(Buffer.from(bytes).toString());
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,282 @@
+/**
+ * The part of a node's coordinator that deals with the other nodes: the transport worker, the members, the generation
+ * stamps, and the messages between coordinators (peer-messages.ts).
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { AnnouncedMachine } from '../api/machine-identity.ts';
+import { type LinkStatus, type NodeStatus, ROLES } from '../api/status.ts';
+import { HAND_OVER_MS } from '../base/limits.ts';
+import type { NodeConfig } from '../config/index.ts';
+import { ROLE_LEADER } from '../rings/layout.ts';
+import type { StatusReader } from '../rings/status-block.ts';
+import type { TransportControl, TransportMessage } from '../transport/link/worker-protocol.ts';
+import { readLinkStatus } from '../transport/link-status.ts';
+import { AvailabilityLog, type MemberView, shardsWithoutVote } from './availability.ts';
+import type { Dispatcher } from './calls/dispatcher.ts';
+import { closed } from './calls/errors.ts';
+import type { StampExchange, StampedNode } from './identity/stamp-exchange.ts';
+import type { MembersHost, MembershipChanges } from './membership/changes.ts';
+import type { FeatureNegotiation } from './membership/feature-negotiation.ts';
+import type { MemoryLimit } from './memory-limit.ts';
+import { deliverPeerMessage, encodePeerMessage, type PeerHandlers, type PeerMessage } from './peer-messages.ts';
+import type { Reporter } from './reporter.ts';
+import type { MachineRollout } from './rollout/machine-rollout.ts';
+import { describeLinks, describeNode, type StatusParts } from './status.ts';
+import type { Supervisor, TransportSupervisor } from './workers/supervisor.ts';
+
+/** A node hosts a single replica of each shard, so the index of its local replica is always 0. */
+export const HERE = 0;
+
+/** The parts of the coordinator that `Peers` uses. */
+export interface PeersHost {
+  readonly calls: Dispatcher;
+  readonly workers: Supervisor;
+  readonly rollout: MachineRollout | undefined;
+  readonly memoryLimit: MemoryLimit;
+  readonly reporter: Reporter;
+  readonly statusParts: StatusParts;
+}
+
+/** The `make` functions create an object without starting it. */
+export interface PeersParts {
+  config: NodeConfig;
+  linkStatus: SharedArrayBuffer;
+  negotiation: FeatureNegotiation;
+  /**
+   * True while the data directory may be a stale copy. The node's vote then counts only in an election in which all
+   * members take part (rule I24).
+   */
+  isUnverified(): boolean;
+  makeStamps(node: StampedNode): StampExchange;
+  makeTransport(
+    stamps: StampExchange,
+    onMessage: (message: TransportMessage) => void,
+    onWarning: (text: string) => void,
+  ): TransportSupervisor;
+  makeMembers(stamps: StampExchange, host: MembersHost): MembershipChanges;
+}
+
+export class Peers implements StampedNode {
+  readonly config: NodeConfig;
+  readonly negotiation: FeatureNegotiation;
+  readonly stamps: StampExchange;
+  readonly members: MembershipChanges;
+  readonly availability: AvailabilityLog;
+  /** The monitor replaces the handler of `status`. */
+  readonly handlers: PeerHandlers = {
+    kvVersion: () => {},
+    stateLimits: ({ id }, message) => this.#host.memoryLimit.onPeerMessage(id, message),
+    stateHash: ({ id }, message) => this.#host.rollout?.states.onPeerMessage(id, message),
+    status: () => {},
+  };
+  readonly #parts: PeersParts;
+  readonly #host: PeersHost;
+  readonly #transport: TransportSupervisor;
+
+  constructor(parts: PeersParts, host: PeersHost) {
+    const { calls, workers, reporter } = host;
+    this.#parts = parts;
+    this.#host = host;
+    this.config = parts.config;
+    this.negotiation = parts.negotiation;
+    this.availability = new AvailabilityLog(parts.config.logger, () => this.view);
+    this.stamps = parts.makeStamps(this);
+    this.#transport = parts.makeTransport(this.stamps, (message) => this.#onTransportMessage(message), reporter.warn);
+    this.members = parts.makeMembers(this.stamps, {
+      post: (group, message) => workers.slot(HERE, calls.workerOf(group)).post(message),
+      postEach: (message) => {
+        for (const slot of workers.slots) slot.post(message(slot.worker));
+      },
+      transport: (message) => this.#transport.post(message),
+      isUp: (memberIndex) => this.#isUp(memberIndex),
+      slots: () => this.#statuses().reduce((sum, { commit }) => sum + commit, 0),
+      warn: reporter.warn,
+    });
+  }
+
+  /** Starts listening for other nodes. The workers must be running. */
+  async start(): Promise<void> {
+    await this.#transport.start();
+    this.#host.rollout?.update();
+  }
+
+  // --- status -------------------------------------------------------------------------------------------------------
+
+  /** The ids of the other members. */
+  get others(): number[] {
+    return this.members.members.map(({ id }) => id).filter((id) => id !== this.config.id);
+  }
+
+  get standbys(): number[] {
+    return this.members.members.filter(({ votes }) => !votes).map(({ id }) => id);
+  }
+
+  get departing(): number[] {
+    return this.members.departing.filter((id) => id !== this.config.id);
+  }
+
+  /** The links to the other current members. A link to a removed node is left out, even if it is still open. */
+  get links(): LinkStatus[] {
+    const { members } = this.members;
+    const links = describeLinks(this.#host.calls.topology, this.#parts.linkStatus);
+    return links.filter(({ node }) => members.some(({ id }) => id === node));
+  }
+
+  get view(): MemberView {
+    return { id: this.config.id, members: this.members.members, links: this.links };
+  }
+
+  status(): NodeStatus {
+    const { calls, rollout, statusParts } = this.#host;
+    const { epoch, isChanging, members, removed } = this.members;
+    const status = describeNode(statusParts, this.config, this.#transport.address);
+    const own = { links: this.links, withoutVote: this.withoutVote(), calls: { duration: calls.tracer.durations } };
+    const excluded = this.stamps.isExcluded ? { isExcluded: true } : {};
+    return { ...status, ...rollout?.status, ...own, ...excluded, epoch, isChanging, members, removed };
+  }
+
+  /** Returns the shards in which this node is a voting member but cannot vote yet. */
+  withoutVote(): number[] {
+    const roles = this.#statuses().map(({ role, slotsBehind }) => ({ role: ROLES[role] ?? 'starting', slotsBehind }));
+    return shardsWithoutVote({ id: this.config.id, members: this.members.members }, roles, this.#parts.isUnverified());
+  }
+
+  #statuses(): StatusReader[] {
+    return Array.from({ length: this.config.shards }, (_, shard) => this.#host.calls.router.statusOf(shard, HERE));
+  }
+
+  #isUp(memberIndex: number): boolean {
+    return readLinkStatus(this.#parts.linkStatus, memberIndex).state === 'up';
+  }
+
+  #idOf(memberIndex: number): number {
+    return this.#host.calls.topology.nodeIds[memberIndex] ?? 0;
+  }
+
+  // --- sending ------------------------------------------------------------------------------------------------------
+
+  /** Sends a message to the coordinator of the node `id`. It is dropped if the link is down. */
+  send(id: number, message: PeerMessage): void {
+    this.sendAt(this.#host.calls.topology.nodeIds.indexOf(id), message);
+  }
+
+  sendAt(memberIndex: number, message: PeerMessage): void {
+    this.#transport.post({ kind: 'news', memberIndex, bytes: encodePeerMessage(message) });
+  }
+
+  announceMachine(machine: AnnouncedMachine): void {
+    this.#transport.post({ kind: 'machine', machine });
+  }
+
+  tellTransport(message: TransportControl): void {
+    this.#transport.post(message);
+  }
+
+  warn(text: string): void {
+    this.#host.reporter.warn(text);
+  }
+
+  /**
+   * Restarts all workers after a disk rollback was detected, so that none keeps using state that it read from the
+   * outdated directory. Resolves once the old threads have exited.
+   */
+  async restartWorkers(): Promise<void> {
+    await Promise.all(this.#host.workers.slots.map((slot) => slot.restart()));
+  }
+
+  // --- receiving ----------------------------------------------------------------------------------------------------
+
+  #onTransportMessage(message: TransportMessage): void {
+    const { stamps, members } = this;
+    if (message.kind === 'ready') members.start();
+    else if (message.kind === 'warning' || message.kind === 'refused') this.warn(message.message);
+    else if (message.kind === 'link') this.#onLink(message);
+    else if (message.kind === 'told') this.#onHandshake(message);
+    else if (message.kind === 'machine') this.#host.rollout?.onHandshake(message.nodeId, message.machine);
+    else if (message.kind === 'announced') members.onAnnouncement(message.nodeId, message.text);
+    else if (message.kind === 'wentBack') this.#onRollback(message);
+    else if (message.kind === 'givenUp') stamps.onGivenUp(message);
+    else if (message.kind === 'news') {
+      const { memberIndex, bytes } = message;
+      deliverPeerMessage(this.handlers, { id: this.#idOf(memberIndex), memberIndex }, bytes);
+    } else if (message.kind === 'seen') {
+      stamps.onSeen(message);
+      members.refresh();
+    }
+  }
+
+  #onHandshake(message: Extract<TransportMessage, { kind: 'told' }>): void {
+    const { memberIndex, keys, isVerified } = message;
+    this.stamps.onHello(message);
+    this.members.onHello(memberIndex, isVerified);
+    const decided = this.negotiation.heard(this.#idOf(memberIndex), keys);
+    if (decided !== undefined) this.#transport.post({ kind: 'keys', keys: decided });
+    this.#host.rollout?.update();
+  }
+
+  #onRollback(message: Extract<TransportMessage, { kind: 'wentBack' }>): void {
+    const { stamps, members } = this;
+    if (!members.hasLedAlone) void stamps.onRollbackDetected(message);
+    else {
+      members.stopLeading();
+      stamps.onFork(members.entries.find(({ place }) => place === message.memberIndex)?.id ?? 0);
+    }
+  }
+
+  /**
+   * Reports that a link to a peer went up or down. If it went down, the workers are told to treat the peer as failed,
+   * so that the groups it led elect new leaders without waiting for the election timeout.
+   */
+  #onLink({ memberIndex, isUp, transport, reason }: Extract<TransportMessage, { kind: 'link' }>): void {
+    const { reporter, rollout, memoryLimit, workers } = this.#host;
+    const change = { node: this.#idOf(memberIndex), isUp, transport, reason };
+    reporter.tell('link', change);
+    this.availability.onLink(change);
+    if (isUp && rollout?.lacksKvVersion(change.node) === true) this.sendAt(memberIndex, { kvVersion: 4 });
+    if (isUp) memoryLimit.announce(change.node);
+    else memoryLimit.forget(change.node);
+    if (isUp) return;
+    for (const slot of workers.slots) slot.post({ kind: 'suspect', memberIndex });
+  }
+
+  // --- closing ------------------------------------------------------------------------------------------------------
+
+  /** Ends the calls that wait for a change of members, and the reports of outages. It is the first step of closing. */
+  beginClose(): void {
+    this.availability.close();
+    this.members.close(closed());
+  }
+
+  /**
+   * Transfers this node's leaderships before it stops, so that no client waits for an election. The wait is limited,
+   * because there may be no eligible successor.
+   */
+  async transferLeaderships(): Promise<void> {
+    const start = performance.now();
+    const led = this.#statuses().filter(({ role }) => role === ROLE_LEADER);
+    let asked = 0;
+    while (this.#awaitsSuccessor(led) && performance.now() < start + HAND_OVER_MS) {
+      if (performance.now() >= start + (asked * HAND_OVER_MS) / 5) {
+        for (const slot of this.#host.workers.slots) slot.post({ kind: 'handOver' });
+        asked += 1;
+      }
+      await delay(1);
+    }
+  }
+
+  /**
+   * Returns true if a peer is connected and one of the shards in `led` has no new leader yet. A new leader counts only
+   * once it has announced its leadership, not while it is campaigning.
+   */
+  #awaitsSuccessor(led: readonly StatusReader[]): boolean {
+    const isLed = ({ role, leaderHint }: StatusReader): boolean => role !== ROLE_LEADER && leaderHint >= 0;
+    const isUp = this.#host.calls.topology.nodeIds.some((_, member) => this.#isUp(member));
+    return isUp && !led.every(isLed);
+  }
+
+  /** Sends a last generation stamp, and stops the transport. The workers must have stopped. */
+  async close(): Promise<void> {
+    await this.stamps.close();
+    await this.#transport.close();
+  }
+}

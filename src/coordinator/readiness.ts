@@ -1,0 +1,75 @@
+/** Waits until a coordinator's shards serve: for `openCluster`, and for `node.ready()`. */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { ShardStatus } from '../api/status.ts';
+import { SynodError } from '../base/errors.ts';
+import { listOf } from './availability.ts';
+import { closed } from './calls/errors.ts';
+import type { Coordinator, NodeCoordinator } from './coordinator.ts';
+import { HERE } from './peers.ts';
+
+/** Waits until every shard has a leader and has switched to the machine's version. */
+export async function awaitLeaders(cluster: Coordinator): Promise<void> {
+  const { config } = cluster;
+  let deadline = performance.now() + config.startTimeoutMs;
+  // A migration may take any time. Meanwhile its slot is chosen but not applied.
+  const isMigrating = ({ shard, replicas }: ShardStatus): boolean =>
+    cluster.rollout?.isSwitching(shard) === true &&
+    replicas.some(({ error, commitWatermark, appliedWatermark }) => error === 0 && commitWatermark > appliedWatermark);
+  const isPending = ({ shard, leader, error }: ShardStatus): boolean =>
+    error === undefined && (leader < 0 || cluster.rollout?.isSwitching(shard) === true);
+  for (let { shards } = cluster.status(); shards.some(isPending); { shards } = cluster.status()) {
+    if (shards.some(isMigrating)) deadline = performance.now() + config.startTimeoutMs;
+    if (performance.now() > deadline) {
+      throw new SynodError(
+        'ERR_SYNOD_NO_LEADER',
+        `A shard elected no leader within startTimeoutMs (${config.startTimeoutMs}). Pass a logger to see the workers' warnings.`,
+      );
+    }
+    await cluster.calls.nextWake();
+  }
+}
+
+/**
+ * Waits until a node knows a leader of every shard, votes in all, and has no doubt about its replicas. Rejects if one of
+ * them has stopped, because it would not be safe to stop another member then.
+ */
+export async function awaitReady({ calls, peers }: NodeCoordinator, deadline: number): Promise<void> {
+  const { shards, id } = peers.config;
+  for (let shard = 0; shard < shards; ) {
+    const isLed = calls.router.leaderOf(shard) >= 0 && !peers.negotiation.isOpen;
+    if (!isLed && calls.isClosing) throw closed();
+    if (isLed || calls.failureOf(shard) !== undefined) {
+      shard += 1;
+      continue;
+    }
+    if (performance.now() > deadline) throw noLeader(shard);
+    await calls.nextWake();
+  }
+  for (let waiting = peers.withoutVote(); waiting.length > 0; waiting = peers.withoutVote()) {
+    if (calls.isClosing) throw closed();
+    if (performance.now() > deadline) throw noVote(id, waiting);
+    await delay(5);
+  }
+  for (let shard = 0; shard < shards; shard++) {
+    for (let failure = calls.failureOf(shard); failure !== undefined; failure = calls.failureOf(shard)) {
+      const hasStopped = calls.isClosing || calls.router.statusOf(shard, HERE).error !== 0;
+      if (hasStopped || performance.now() > deadline) throw failure;
+      await delay(5);
+    }
+  }
+}
+
+export function noLeader(shard: number): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_NO_LEADER',
+    `Shard ${shard} has no leader that this node knows of. Check that a majority of the members is up and ` +
+      'reachable.',
+  );
+}
+
+function noVote(id: number, shards: readonly number[]): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_NO_LEADER',
+    `Node ${id} does not vote in ${listOf('shard', shards)} yet. Keep the other members running, and wait again.`,
+  );
+}
