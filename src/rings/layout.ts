@@ -408,6 +408,7 @@ export const LOG_FAILED = 3;
  *   line 0   DOORBELL
  *   line 1   STOP        application: 1 = finish and return
  *            CONTROL     application: incremented for each message posted to the control port
+ *            HOLD        application: 1 = do no work, because the start may still be refused
  *   line 2   BEAT        worker: incremented in every iteration of its event loop
  *            THREAD_ID   worker: worker_threads.threadId
  *            OWNER       worker: epoch of the task that owns the rings (an assertion, not a fence; S22)
@@ -426,6 +427,7 @@ export const LOG_FAILED = 3;
 export const WORKER_DOORBELL_WORD = 0;
 export const WORKER_STOP_WORD = LINE_WORDS;
 export const WORKER_CONTROL_WORD = LINE_WORDS + 1;
+export const WORKER_HOLD_WORD = LINE_WORDS + 2;
 export const WORKER_HEARTBEAT_WORD = 2 * LINE_WORDS;
 export const WORKER_THREAD_ID_WORD = 2 * LINE_WORDS + 1;
 export const WORKER_OWNER_WORD = 2 * LINE_WORDS + 2;

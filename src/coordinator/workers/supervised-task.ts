@@ -242,6 +242,12 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     return within(SILENT_BEATS_WARN * (this.#options.watchMs ?? WATCH_MS), Promise.allSettled([this.#run]));
   }
 
+  /** Makes a task that was launched in vain count as down, even if it still becomes ready. `close` must follow. */
+  abandon(): void {
+    this.#isClosing = true;
+    this.isUp = false;
+  }
+
   /**
    * Asks the task to stop and waits a bounded time for it to end. The thread is terminated if it has not ended by then.
    */
@@ -282,7 +288,7 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     }
     if (message.kind === 'ready') {
       this.ready = message as ReadyOf<Message>;
-      this.isUp = true;
+      this.isUp = !this.#isClosing;
       this.#silentBeats = 0;
       this.#upSince = performance.now();
       this.#options.onUp();

@@ -5,6 +5,7 @@
 import { SynodError } from '../../base/errors.ts';
 import type { WorkerData, WorkerMessage } from '../../replica/worker/protocol.ts';
 import { AtomicsWaker, type Waker } from '../../rings/doorbell.ts';
+import { WORKER_HOLD_WORD } from '../../rings/layout.ts';
 import { StageTimes } from '../../rings/stage-times.ts';
 import type { TransportControl, TransportData, TransportMessage } from '../../transport/link/worker-protocol.ts';
 import { LinkStatusWriter } from '../../transport/link-status.ts';
@@ -93,10 +94,26 @@ export class Supervisor {
     );
   }
 
-  /** Starts every worker and waits until all are ready. */
-  async start(): Promise<void> {
-    await Promise.all(this.slots.map((slot) => slot.launch()));
-    for (const slot of this.slots) slot.supervise();
+  /**
+   * Starts every worker. None does any work until all have recovered and checked their logs, so that a refused start
+   * leaves the data to the previous code. After a failure, the caller must call `close`.
+   *
+   * @param complete The caller's own steps that may refuse the start. They run after the workers' checks.
+   */
+  async start(complete?: () => Promise<void> | void): Promise<void> {
+    for (const { words } of this.slots) Atomics.store(words, WORKER_HOLD_WORD, 1);
+    try {
+      await Promise.all(this.slots.map((slot) => slot.launch()));
+      for (const slot of this.slots) slot.supervise();
+      await complete?.();
+    } catch (error) {
+      for (const slot of this.slots) slot.abandon();
+      throw error;
+    }
+    for (const { words, doorbell } of this.slots) {
+      Atomics.store(words, WORKER_HOLD_WORD, 0);
+      doorbell.ring();
+    }
   }
 
   slot(replica: number, worker: number): WorkerSlot {

@@ -23,6 +23,8 @@ export class DivergenceRecord {
   readonly #warn: (text: string) => void;
   #stored: Divergence | undefined;
   #hasAskedForSnapshot = false;
+  /** True if the record names a wrong state that is gone. The first tick corrects it, since a start may yet be refused. */
+  #isStateReplaced = false;
 
   /** `directory` holds the group's snapshots. */
   constructor(driver: GroupDriver, directory: string, warn: (text: string) => void) {
@@ -49,7 +51,7 @@ export class DivergenceRecord {
     // The replies of such a replica agree, so a quorum's confirmation would prove nothing. A later snapshot is a peer's.
     if (evidence === 'state' && !isChanged && replica.state.snapshotWatermark <= slot)
       return new DivergenceError(slot, evidence);
-    if (evidence === 'state') this.#write({ slot, evidence: 'replies' });
+    this.#isStateReplaced = evidence === 'state';
     if (isChanged)
       this.#warn(
         `Shard ${groupId} had diverged on this replica, and its log now replays with other results. The replica serves again once a majority agrees with them.`,
@@ -66,7 +68,9 @@ export class DivergenceRecord {
   /** Called on every tick. Removes the record once no start will replay the doubted commands again. */
   tick(snapshots: SnapshotManager | undefined): void {
     const { divergence, appliedWatermark, replica } = this.#driver;
-    if (this.#stored === undefined || divergence.isInDoubt || appliedWatermark < this.#stored.slot) return;
+    if (this.#stored === undefined) return;
+    if (this.#isStateReplaced) this.#write({ slot: this.#stored.slot, evidence: 'replies' });
+    if (divergence.isInDoubt || appliedWatermark < this.#stored.slot) return;
     if (replica.state.snapshotWatermark >= this.#stored.slot) {
       this.#stored = undefined;
       this.#attempt(() => removeDivergence(this.#directory));
@@ -76,6 +80,7 @@ export class DivergenceRecord {
 
   #write(divergence: Divergence): void {
     this.#stored = divergence;
+    this.#isStateReplaced = false;
     this.#hasAskedForSnapshot = false;
     this.#attempt(() => writeDivergence(this.#directory, divergence));
   }

@@ -5,13 +5,19 @@
  *
  * If all groups are quiesced, the thread parks for many ticks and then runs them together. It waits only on its
  * doorbell, which every thread that gives it work must ring. A worker that shares its thread runs the same iterations
- * from Node's event loop (shared-loop.ts).
+ * from Node's event loop (shared-loop.ts). Until the supervisor releases the worker, an iteration only shows that it is alive.
  * @hot
  */
 
 import { IDLE_MS, PARK_US_MAX } from '../../base/limits.ts';
 import type { Sleeper } from '../../rings/doorbell.ts';
-import { WORKER_CLOCK_WORD, WORKER_CONTROL_WORD, WORKER_HEARTBEAT_WORD, WORKER_STOP_WORD } from '../../rings/layout.ts';
+import {
+  WORKER_CLOCK_WORD,
+  WORKER_CONTROL_WORD,
+  WORKER_HEARTBEAT_WORD,
+  WORKER_HOLD_WORD,
+  WORKER_STOP_WORD,
+} from '../../rings/layout.ts';
 import type { Scheduler } from './scheduler.ts';
 
 /**
@@ -46,6 +52,8 @@ export class WorkerLoop {
   readonly #ports: AgentPorts;
   readonly #words: Int32Array;
   #control: number;
+  /** True while another part of the process may still refuse the start, which must then have changed nothing. */
+  #isHeld: boolean;
   readonly #nextTickMs = new Float64Array(1);
 
   constructor(host: Scheduler, ports: AgentPorts) {
@@ -53,6 +61,7 @@ export class WorkerLoop {
     this.#ports = ports;
     this.#words = new Int32Array(ports.block);
     this.#control = Atomics.load(this.#words, WORKER_CONTROL_WORD) - 1;
+    this.#isHeld = Atomics.load(this.#words, WORKER_HOLD_WORD) === 1;
   }
 
   /** Runs the event loop until the application thread sets the stop flag in the worker's shared memory. */
@@ -70,7 +79,7 @@ export class WorkerLoop {
 
   /** True if all groups are quiesced. */
   get isQuiet(): boolean {
-    return this.#host.isQuiet;
+    return !this.#isHeld && this.#host.isQuiet;
   }
 
   /** Runs one iteration, and returns the amount of work done. */
@@ -78,6 +87,7 @@ export class WorkerLoop {
     const ports = this.#ports;
     ports.readClock();
     this.#words[WORKER_HEARTBEAT_WORD] = (this.#words[WORKER_HEARTBEAT_WORD] + 1) | 0;
+    if (this.#isHeld && !this.#leaveHold()) return 0;
     const control = Atomics.load(this.#words, WORKER_CONTROL_WORD);
     if (control !== this.#control) {
       this.#control = control;
@@ -86,6 +96,13 @@ export class WorkerLoop {
     const work = this.#host.doWork() + this.#tick();
     if (this.#host.takeCompleted() > 0) ports.ringClient();
     return work;
+  }
+
+  /** Returns true if the worker has been released. The time that it was held causes no ticks. */
+  #leaveHold(): boolean {
+    this.#isHeld = Atomics.load(this.#words, WORKER_HOLD_WORD) === 1;
+    this.start();
+    return !this.#isHeld;
   }
 
   #tick(): number {
@@ -112,13 +129,13 @@ export class WorkerLoop {
   #park(): void {
     const ports = this.#ports;
     ports.sleeper.prepare();
-    if (this.#host.doWork() > 0 || this.#takesControl()) {
+    if (this.#isHeld ? this.#leaveHold() : this.#host.doWork() > 0 || this.#takesControl()) {
       ports.sleeper.cancel();
       return;
     }
     // Read `isQuiet` (all groups are idle) only after the last `doWork`. That call may have activated a group and still
     // returned 0, because a group without a leader does no work yet.
-    const { isQuiet } = this.#host;
+    const { isQuiet } = this;
     const dueUs = (this.#nextTickMs[0] - ports.clockMs[0]) * 1000;
     const timeoutUs = dueUs < 100 ? 100 : dueUs > PARK_US_MAX ? PARK_US_MAX : dueUs;
     ports.sleeper.park(isQuiet ? IDLE_MS * 1000 : Math.floor(timeoutUs));
