@@ -9,6 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import {
   type AnnouncedMachine,
   codecConflict,
+  MACHINE_RULES,
   type MachineIdentity,
   machineLabel,
 } from '../../api/machine-identity.ts';
@@ -95,7 +96,7 @@ export class MachineDeployment {
       code: machine.code,
       checksReplay: this.snapshotsAtClose,
       acceptChangedReplies,
-      agreement: { isAgreed: !isNode, version: identity.version },
+      agreement: { isAgreed: !isNode, version: identity.version, ...(!isNode && { hasCurrentRules: true }) },
     };
     if (machine.definition === undefined) return;
     const { migrate, migrations } = machine.definition as { migrate?: unknown; migrations?: unknown };
@@ -122,6 +123,7 @@ export class MachineDeployment {
       beganAsKv,
       activeVersion,
       isInstalled,
+      rules: MACHINE_RULES,
       ...this.#optionHashes,
       ...(this.#hasLeft03 ? { kvVersion: KV_VERSION_LATEST } : { isNew: true }),
       ...this.#zone,

@@ -5,7 +5,13 @@
  *   handshake ─▶ announcements ─▶ agreement ─▶ workers ─▶ switch applied ─▶ machine.json, status, later handshakes
  */
 import { waitWithin } from '../../api/deadline.ts';
-import { type AnnouncedMachine, hasSameOptions, isSameMachine, machineLabel } from '../../api/machine-identity.ts';
+import {
+  type AnnouncedMachine,
+  hasSameOptions,
+  isSameMachine,
+  knowsCurrentRules,
+  machineLabel,
+} from '../../api/machine-identity.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -122,14 +128,15 @@ export class MachineRollout {
   update(): void {
     const { setup, announced } = this.#deployment;
     const others = this.#ports.others();
-    const isAgreed = [...others, ...this.#ports.departing()].every((id) =>
-      runsSameCode(this.#members.get(id), announced),
-    );
+    const machines = [...others, ...this.#ports.departing()].map((id) => this.#members.get(id));
+    const isAgreed = machines.every((machine) => runsSameCode(machine, announced));
+    const hasCurrentRules = allKnowCurrentRules(machines);
     if (announced.kvVersion === undefined && (this.#members.size > 0 || others.length === 0))
       this.#record(() => this.#deployment.noteLeft03());
     if (this.#zone.canSettle(others.map((id) => this.#members.get(id)))) this.#record(() => this.#zone.settle());
-    if (isAgreed === setup.agreement.isAgreed) return;
-    setup.agreement = { isAgreed, version: announced.version, epoch: this.#ports.epoch() };
+    const before = setup.agreement;
+    if (isAgreed === before.isAgreed && hasCurrentRules === before.hasCurrentRules) return;
+    setup.agreement = { isAgreed, hasCurrentRules, version: announced.version, epoch: this.#ports.epoch() };
     for (const worker of this.#ports.workers()) this.notifyWorker(worker);
   }
 
@@ -246,6 +253,12 @@ export class MachineRollout {
     };
     return { machine };
   }
+}
+
+/** Returns undefined if the answer depends on a member that has not announced its machine yet. */
+function allKnowCurrentRules(machines: readonly (AnnouncedMachine | undefined)[]): boolean | undefined {
+  if (machines.some((machine) => machine !== undefined && !knowsCurrentRules(machine))) return false;
+  return machines.includes(undefined) ? undefined : true;
 }
 
 function runsSameCode(theirs: AnnouncedMachine | undefined, own: AnnouncedMachine): boolean {

@@ -49,7 +49,7 @@ import {
   TYPE_RESUME_SESSION,
   TYPE_SWITCH,
 } from '../../rings/layout.ts';
-import { readStamp, stampAllowsRequests } from './calendar-stamp.ts';
+import { ALLOWS_REQUESTS, CURRENT_RULES, readStamp, stampFlags } from './calendar-stamp.ts';
 import { DigestHistory } from './digest-history.ts';
 import { chainParts } from './image-chain.ts';
 import { longCall } from './long-call.ts';
@@ -88,7 +88,7 @@ export class MachineFailure extends Error {
 export class Applier {
   readonly #machine: StateMachine;
   readonly #sessions: SessionTable;
-  readonly #command: Command;
+  readonly #command: Command & { hasCurrentRules?: boolean };
   readonly #reply: Reply;
   readonly #query: Command;
   readonly #queryReply: Reply;
@@ -242,7 +242,7 @@ export class Applier {
         this.#elapse();
         const unixMs = length === BATCH_HEADER_BYTES + RECORD_HEADER_BYTES ? readStamp(words, offset, length) : 0;
         if (unixMs !== 0) this.#machine.setCalendar?.(unixMs, this.#logTime[0]);
-        if (this.isStamped) this.#beginBatch(stampAllowsRequests(words, offset, length));
+        if (this.isStamped) this.#beginBatch(stampFlags(words, offset, length));
         this.#applyRecords(words, offset + BATCH_HEADER_BYTES, offset + length);
       } catch (cause) {
         throw cause instanceof SynodError || cause instanceof MachineFailure ? cause : new MachineFailure(cause);
@@ -250,8 +250,14 @@ export class Applier {
     }
   }
 
-  #beginBatch(allowsRequests: boolean): void {
-    this.#command.allowsRequests = allowsRequests;
+  /** True if the last batch was stamped while no member ran release 0.5. */
+  get hasCurrentRules(): boolean {
+    return this.#command.hasCurrentRules === true;
+  }
+
+  #beginBatch(flags: number): void {
+    this.#command.allowsRequests = (flags & ALLOWS_REQUESTS) !== 0;
+    this.#command.hasCurrentRules = (flags & CURRENT_RULES) !== 0;
     this.#mix(this.#machine.beginBatch?.(this.#command) ?? 0);
   }
 

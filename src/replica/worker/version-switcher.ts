@@ -38,6 +38,13 @@ export class VersionSwitcher {
     return this.#isAgreed && this.#driver.applier.version.isBehind;
   }
 
+  /** True if new batches get the bit CURRENT_RULES. While a member is unknown, the log's last batch decides. */
+  get hasCurrentRules(): boolean {
+    const { hasCurrentRules } = this.agreement;
+    if (hasCurrentRules === false) return false;
+    return (hasCurrentRules === true && this.#hasAgreedMembers) || this.#driver.applier.hasCurrentRules;
+  }
+
   /** True if all members have announced the very version that this worker has loaded. */
   get #isAgreed(): boolean {
     const loaded = this.#driver.applier.version.code.version;
