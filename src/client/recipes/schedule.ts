@@ -12,6 +12,7 @@ import { checkFunction, checkInteger, checkOptions, show } from '../store/check-
 import type { KeepAlive } from '../store/keep-alive.ts';
 import { type Host, limitOptions } from '../store/kv-calls.ts';
 import { isPassing, retry } from '../store/retrying.ts';
+import { errorWarner } from './callback-errors.ts';
 import { type RecipeStore, recipeStore, ttlOf } from './namespace.ts';
 import { type Period, type PeriodOf, type PeriodOptions, periodsOf } from './periods.ts';
 import { enter, leave, type QueueTicket } from './wait-queue.ts';
@@ -92,7 +93,7 @@ class Scheduler {
 
   constructor(host: Host, name: string, work: (run: ScheduledRun) => unknown, periodOf: PeriodOf, options: RunOptions) {
     this.#periodOf = periodOf;
-    const { retryMs = 10_000, timeout, onError = (error) => process.emitWarning(`${error}`) } = options;
+    const { retryMs = 10_000, timeout, onError = errorWarner(`The scheduled job ${show(name)}`) } = options;
     checkFunction('onError', onError);
     this.#work = work;
     this.#retryMs = checkInteger('retryMs', retryMs, 1);

@@ -50,7 +50,7 @@ export const CALL_OPTIONS = {
   'liveConfig.update': ['held'],
   queue: ['codec', 'attemptsMax', 'idsKeptMs'],
   'queue.add': ['id', 'delayMs', 'held'],
-  'queue.process': ['ttlMs', 'concurrency'],
+  'queue.process': ['ttlMs', 'concurrency', 'onError'],
   schedule: ['everyMs', 'offsetMs', 'cron', 'timeZone', 'retryMs', 'ttlMs', 'onError'],
   rateLimiter: ['limit', 'perMs'],
   'rateLimiter.take': ['id'],
@@ -71,6 +71,7 @@ const ALTERNATIVES: Readonly<Record<string, string>> = {
   'atomic.increment if': 'Use check(key, expected).',
   'update id': 'It may send several commands. Use a transaction that writes a marker key.',
   'transaction id': 'It may send several commands. Write a marker key in the transaction.',
+  'putMany id': 'Each entry is a write of its own. Give each an id with put, or use atomic().commit({ id }).',
   'clear after': 'Pass a range: { from, to }.',
   'count after': 'Pass a range: { from, to }.',
 };
