@@ -122,7 +122,11 @@ export class AtomicBuilder {
    * Even a command that only reads is sent as a write, so that it sees the handle's earlier writes. A client that may
    * not write has none, and sends it as a query.
    */
-  async #send(route: string, command: Required<Command>, options?: GuardOptions & Named): Promise<AtomicAnswer> {
+  async #send(
+    route: string,
+    command: Command & Record<'checks' | 'operations' | 'others', Item[]>,
+    options?: GuardOptions & Named,
+  ): Promise<AtomicAnswer> {
     const { calls } = this.#store;
     const { checks, operations, others } = command;
     const next = calls.steps(limitOptions(options));

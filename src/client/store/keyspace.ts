@@ -9,6 +9,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { type Routing, tagOf } from '../../api/routing.ts';
+import type { Field } from '../../api/staging-buffer.ts';
 import { SynodError } from '../../base/errors.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
@@ -140,6 +141,41 @@ export function binaryText(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
 }
 
+/** Returns the stored form of a key, as a string if that is certain to be valid. Throws for an invalid key. */
+export function fieldOfKey(keys: Keyspace, key: AnyKey): Field {
+  const name = keys.asText?.(key);
+  const isValid = name !== undefined && name.length > 0 && name.length <= ROUTE_CHARACTERS && !HALF_PAIR.test(name);
+  return isValid ? name : keys.encode(key);
+}
+
+/** Identifies a result of `fieldOfKey` in a map. A lone surrogate sets bytes apart, because no valid key has one. */
+export const idOfKey = (name: Field): string => (typeof name === 'string' ? name : `\ud800${binaryText(name)}`);
+
+const POOL_BYTES = 8192;
+const UTF8_BYTES_PER_UNIT = 3;
+let pool = Buffer.allocUnsafeSlow(0);
+let poolMemory = pool.buffer;
+let poolAt = 0;
+
+/** Appends text to a key. The results share larger buffers, because a separate allocation costs more than the copy. */
+export function joinKey(prefix: Uint8Array, text: string): Uint8Array {
+  const room = prefix.length + UTF8_BYTES_PER_UNIT * text.length;
+  if (poolAt + room > pool.length) {
+    pool = Buffer.allocUnsafeSlow(Math.max(POOL_BYTES, room));
+    poolMemory = pool.buffer;
+    poolAt = 0;
+  }
+  const bytes = pool;
+  const start = poolAt;
+  const textAt = start + prefix.length;
+  for (let i = 0; i < prefix.length; i++) bytes[start + i] = prefix[i];
+  let length = 0;
+  for (; length < text.length && text.charCodeAt(length) < 0x80; length++)
+    bytes[textAt + length] = text.charCodeAt(length);
+  poolAt = textAt + (length === text.length ? length : bytes.write(text, textAt));
+  return new Uint8Array(poolMemory, start, poolAt - start);
+}
+
 const concat = (...parts: Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));
 const isBefore = (key: Uint8Array, to: Uint8Array): boolean => to.length === 0 || Buffer.compare(key, to) < 0;
 
@@ -266,15 +302,8 @@ export function byteKeys(prefix: string): Keyspace {
  */
 export function recipeKeys(recipe: string, name: string): Keyspace {
   const isApart = recipe === SPREAD_RECIPE;
-  const inside = concat(RECIPES, encodeUtf8(`${recipe}\0${name}\0`));
-  // Allocate keys from Buffer's shared pool, because each queue job needs several keys and separate allocations are
-  // slow.
-  const encode = (key: AnyKey): Uint8Array => {
-    const stored = Buffer.allocUnsafe(inside.length + Buffer.byteLength(key as string));
-    stored.set(inside);
-    stored.write(key as string, inside.length);
-    return checked(new Uint8Array(stored.buffer, stored.byteOffset, stored.length));
-  };
+  const inside = joinKey(RECIPES, `${recipe}\0${name}\0`);
+  const encode = (key: AnyKey): Uint8Array => checked(joinKey(inside, key as string));
   return {
     route: (key) => (isApart ? spreadRoute(name, key) : name),
     encode,

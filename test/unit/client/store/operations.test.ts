@@ -8,7 +8,7 @@ import {
   checkTtl,
   guardOf,
   notANumber,
-  putBytes,
+  putField,
   putOf,
   sameShard,
 } from '../../../../src/client/store/operations.ts';
@@ -34,8 +34,8 @@ test('each kind of condition becomes the matching check', () => {
 test('a time to live must be a positive integer, and an update keeps the current one', () => {
   assert.is(checkTtl(undefined), 0);
   for (const ttl of [0, -1, 1.5, Number.NaN, '5' as never]) assert.throws(() => checkTtl(ttl), /Invalid ttlMs/);
-  assert.is(putBytes(coding, 'a', text.encode('x'), {}, true).ttl, -1);
-  assert.is(putBytes(coding, 'a', text.encode('x'), { ttlMs: 5 }, true).ttl, 5);
+  assert.is(putField('a', text.encode('x'), {}, true).ttl, -1);
+  assert.is(putField('a', text.encode('x'), { ttlMs: 5 }, true).ttl, 5);
 });
 
 test('held and lease accept only objects that the library returned', () => {

@@ -2,9 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
-import { KvCalls } from '../../../../src/client/store/kv-calls.ts';
 import { kv } from '../../../../src/client/store/open.ts';
-import { CONFLICT, retryOnConflict } from '../../../../src/client/store/retrying.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 
@@ -104,34 +102,97 @@ test('a write after the end of the transaction throws', async () => {
   assert.throws(() => leaked.put('a', 1), /has ended/);
 });
 
-test('retries end at the timeout or the signal', async () => {
-  const all = (options: object) =>
-    retryOnConflict(KvCalls.of(new KvCluster().process()), options, async () => CONFLICT);
-  assert.is(await codeOf(all({ timeout: 5 })), 'ERR_SYNOD_TIMEOUT');
-  assert.is(await codeOf(all({ signal: AbortSignal.abort() })), 'ERR_SYNOD_ABORTED');
+test('retries end at the timeout or the signal, and the timeout names a write through the store', async () => {
+  const store = accounts(new KvCluster());
+  const selfConflicting = (options: object, onRun = () => {}) =>
+    store.transaction(async (tx) => {
+      onRun();
+      await store.put('n', ((await tx.get('n'))?.value ?? 0) + 1);
+      tx.put('other', 1);
+    }, options);
+  const [stop, realNow] = [new AbortController(), performance.now];
+  let [runs, aheadMs] = [0, 0];
+  performance.now = () => realNow.call(performance) + aheadMs;
+  const error = await selfConflicting({ timeout: 60_000 }, () => {
+    if (++runs === 5) aheadMs = 60_000;
+  }).catch((thrown) => thrown);
+  performance.now = realNow;
+  assert.is(error.code, 'ERR_SYNOD_TIMEOUT');
+  assert.match(error.message, /5 conflicts.*store\.put conflicts with itself.*Use tx\.put/);
+  assert.is(
+    await codeOf(selfConflicting({ signal: stop.signal }, () => ++runs === 9 && stop.abort())),
+    'ERR_SYNOD_ABORTED',
+  );
+  assert.is(await store.get('other'), undefined);
 });
 
-test('the pause after a conflict grows with the number of rivals, and an abort ends it', async () => {
-  const calls = KvCalls.of(new KvCluster().process());
-  const { setTimeout: realTimeout } = globalThis;
-  /** Returns the longest pause of `rivals` calls that conflict 16 times each. Only pauses of `holdMs` or more take time. */
-  const longestPause = async (rivals: number, holdMs = Number.POSITIVE_INFINITY): Promise<number> => {
-    const stop = new AbortController();
-    let longest = 0;
-    const recording = (end: () => void, ms: number) => {
-      longest = Math.max(longest, ms);
-      if (ms >= holdMs) queueMicrotask(() => stop.abort());
-      return realTimeout(end, ms >= holdMs ? 2 ** 30 : 0);
-    };
-    const conflicting = (left = 16) =>
-      retryOnConflict(calls, { signal: stop.signal }, async () => left-- === 0 || CONFLICT);
-    Object.assign(globalThis, { setTimeout: recording });
-    await Promise.allSettled(Array.from({ length: rivals }, () => conflicting()));
-    Object.assign(globalThis, { setTimeout: realTimeout });
-    return longest;
+test('a write that comes after the function has returned prevents the commit', async () => {
+  const store = accounts(new KvCluster());
+  for (const [reads, hops] of [
+    [0, 20],
+    [1, 0],
+    [1, 20],
+    [3, 2],
+  ]) {
+    let late: Promise<string> | undefined;
+    const committed = store.transaction(async (tx) => {
+      const credit = async (): Promise<void> => {
+        for (let i = 0; i < reads; i++) await tx.get(`bob/${i}`);
+        for (let i = 0; i < hops; i++) await undefined;
+        tx.put('bob', 10);
+      };
+      tx.put('ann', -10);
+      late = codeOf(credit());
+    });
+    assert.equal([await codeOf(committed), await late], ['ERR_SYNOD_CLOSED', 'ERR_SYNOD_CLOSED']);
+    assert.is(await store.count(''), 0);
+  }
+});
+
+test('a transaction that only leaves reads unawaited commits', async () => {
+  const store = accounts(new KvCluster());
+  await store.transaction((tx) => {
+    void tx.get('a').then(() => tx.get('b'));
+    tx.put('c', 1);
+  });
+  assert.is((await store.get('c'))?.value, 1);
+});
+
+test('conflicting transactions of one handle take turns, so each runs at most twice', async () => {
+  const cluster = new KvCluster();
+  const store = accounts(cluster);
+  let runs = 0;
+  const add = () =>
+    store.transaction(async (tx) => {
+      runs += 1;
+      const sum = ((await tx.get('n'))?.value ?? 0) + 1;
+      tx.put('n', sum);
+      return sum;
+    });
+  const sums = await Promise.all(Array.from({ length: 100 }, async () => [await add(), await add()]));
+  assert.is(new Set(sums.flat()).size, 200);
+  assert.ok(runs <= 400 + 5, `${runs} runs`);
+});
+
+test('a transaction that waits for its turn keeps its own signal, and a nested one is not stuck', async () => {
+  const store = accounts(new KvCluster());
+  const add = (options?: object, inside?: () => unknown) =>
+    store.transaction(async (tx) => {
+      tx.put('n', ((await tx.get('n'))?.value ?? 0) + 1);
+      await inside?.();
+    }, options);
+  const stop = new AbortController();
+  let runs = 0;
+  const nesting = async (): Promise<void> => {
+    if (++runs !== 2) return;
+    const nested = add();
+    await store.count('');
+    stop.abort();
+    await nested;
   };
-  assert.ok((await longestPause(200, 500)) >= 500);
-  assert.ok((await longestPause(4)) <= 64);
+  const calls = [add(), add({}, nesting), add({ signal: stop.signal })];
+  assert.equal(await Promise.all(calls.map(codeOf)), ['none', 'none', 'ERR_SYNOD_ABORTED']);
+  assert.is((await store.get('n'))?.value, 3);
 });
 
 test('the validation of a read does not grow with the absent keys that were read before', async () => {

@@ -1,0 +1,89 @@
+/** The time limits and the conflict count of one `update` or transaction, across all its attempts. */
+import { type Limits, onAbort, optionsWithin, timedOutUnsent } from '../../api/deadline.ts';
+import type { ProposeOptions } from '../../api/options.ts';
+import { SynodError } from '../../base/errors.ts';
+import { type KvCalls, limitOptions } from './kv-calls.ts';
+
+const PAUSE_MS_MAX = 64;
+const NO_LIMITS: Limits = { deadline: Number.POSITIVE_INFINITY };
+
+export class Attempts {
+  conflicts = 0;
+  /** The call's own deadline and signal. A call without a timeout has no deadline, but each of its steps has. */
+  readonly limits: Limits;
+  readonly #calls: KvCalls;
+  readonly #options: ProposeOptions | undefined;
+  readonly #hasClock: boolean;
+  /** The deadline of the current attempt. It moves back while no step waits, because the application's function runs. */
+  #deadline: number;
+  #waits = 0;
+  #idleSince = 0;
+
+  constructor(calls: KvCalls, options: ProposeOptions | undefined) {
+    this.#calls = calls;
+    this.#options = limitOptions(options);
+    this.limits = this.#options === undefined ? NO_LIMITS : calls.limits(options, Number.POSITIVE_INFINITY);
+    this.#deadline = this.limits.deadline;
+    this.#hasClock = (options?.timeout ?? 0) > 0;
+    if (this.#hasClock) this.#idleSince = performance.now();
+  }
+
+  /** Runs one step that waits for the cluster, and gives it the time that is left. */
+  wait<Result>(step: (options: ProposeOptions | undefined) => Promise<Result>): Promise<Result> {
+    return this.#hasClock ? this.#timed(step) : step(this.#options);
+  }
+
+  async #timed<Result>(step: (options: ProposeOptions) => Promise<Result>): Promise<Result> {
+    const now = performance.now();
+    if (this.#waits === 0) this.#deadline += now - this.#idleSince;
+    this.#waits += 1;
+    try {
+      if (now > this.#deadline) throw timedOutUnsent();
+      return await step(optionsWithin({ deadline: this.#deadline, signal: this.limits.signal }));
+    } finally {
+      this.#waits -= 1;
+      this.#idleSince = performance.now();
+    }
+  }
+
+  /** Starts another attempt, or throws if the limits have ended. All the time so far counts towards the timeout. */
+  resume(): void {
+    const { deadline, signal } = this.limits;
+    if (signal?.aborted)
+      throw new SynodError('ERR_SYNOD_ABORTED', 'Aborted between two attempts. Nothing was written.');
+    if (deadline === Number.POSITIVE_INFINITY) return;
+    this.#deadline = deadline;
+    this.#idleSince = performance.now();
+    if (this.#idleSince >= deadline) throw timedOutUnsent();
+  }
+
+  /** Pauses for a random time of up to 2^`exponent` milliseconds, and then resumes. */
+  async backOff(exponent: number): Promise<void> {
+    const { deadline, signal } = this.limits;
+    const until = performance.now() + Math.random() * Math.min(2 ** exponent, PAUSE_MS_MAX);
+    await pauseUntil(Math.min(until, deadline), [signal, this.#calls.host.closeSignal]);
+    this.resume();
+    if (until >= deadline) throw timedOutUnsent();
+  }
+
+  /** Adds the conflicts and `advice` to a timeout that followed conflicts. Returns any other error unchanged. */
+  explain(error: unknown, advice: string): unknown {
+    if (this.conflicts === 0 || (error as SynodError)?.code !== 'ERR_SYNOD_TIMEOUT') return error;
+    const message = `Timed out after ${this.conflicts} conflicts with other writes to the same keys. ${advice}`;
+    return new SynodError('ERR_SYNOD_TIMEOUT', message, { cause: error });
+  }
+}
+
+/** Resolves at the time `until` of `performance.now()`, or as soon as one of the signals is aborted. */
+function pauseUntil(until: number, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
+  return new Promise((resolve) => {
+    if (signals.some((signal) => signal?.aborted)) return resolve();
+    const end = (): void => {
+      clearTimeout(timer);
+      for (const cancel of cancels) cancel?.();
+      resolve();
+    };
+    const timer = setTimeout(end, Math.max(0, until - performance.now()));
+    const cancels = signals.map((signal) => signal && onAbort(signal, end));
+  });
+}

@@ -1,0 +1,184 @@
+/**
+ * The reads of one attempt of a transaction, which always form a consistent snapshot.
+ *
+ * Each value read is known to be current over an interval of the shard's revisions: from the key's revision to the
+ * shard's revision at the time of the read. As long as the intervals of all reads overlap, the values form a snapshot.
+ * A read that is sent alone carries checks that the earlier reads are unchanged, which extends their intervals. Any
+ * other read that does not overlap is repeated with such checks. If a check fails, the attempt is abandoned before the
+ * function sees the value.
+ */
+import type { Decode } from '../../api/calls.ts';
+import type { Codec } from '../../api/codecs.ts';
+import type { Field } from '../../api/staging-buffer.ts';
+import { fromWords, wordAt } from '../../base/bits.ts';
+import { SynodError } from '../../base/errors.ts';
+import { encodeUtf8 } from '../../base/utf8.ts';
+import { commandWriter, type InlineItem } from '../../machine/kv/protocol/command-writer.ts';
+import { CHECK_REVISION, ITEM_GET, ITEM_RESULT_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../../machine/kv/protocol/single-key.ts';
+import type { Attempts } from './attempts.ts';
+import { binaryText, keyAfter } from './keyspace.ts';
+import type { KvCalls } from './kv-calls.ts';
+import { itemOf } from './operations.ts';
+import { fieldAt } from './value-fields.ts';
+
+/**
+ * With more earlier reads than this, a read is validated through the shard's history. Sending all checks again with
+ * each read would cost quadratic time, and exceed the size of a query.
+ */
+const CHECKS_RESENT_MAX = 32;
+const NO_ITEMS: readonly InlineItem[] = [];
+
+/** The check that a key still has the revision that was read. */
+export interface ReadCheck extends InlineItem {
+  route: string;
+}
+
+/** A key in a transaction: its stored form, its routing key and the codec of its value. */
+export interface Target {
+  name: Field;
+  route: string;
+  codec: Codec<unknown>;
+}
+
+export interface Read {
+  /** Undefined if the key does not exist. */
+  value: Field | undefined;
+  revision: number;
+  /** The shard's revision at the time of the read. */
+  readAt: number;
+  /** The index of the first check that failed, or -1. */
+  failed: number;
+}
+
+function numberAt(bytes: Uint8Array, at: number): number {
+  return fromWords(wordAt(bytes, at), wordAt(bytes, at + 4));
+}
+
+function decodeRead(codec: Codec<unknown>): Decode<Read> {
+  return (bytes, offset) => {
+    const readAt = numberAt(bytes, offset + KV_REPLY_REVISION_BYTE);
+    const result = offset + KV_REPLY_BYTES;
+    if (bytes[offset] !== KV_OK) return { value: undefined, revision: 0, readAt, failed: wordAt(bytes, result) };
+    if (bytes[result] !== KV_OK) return { value: undefined, revision: 0, readAt, failed: -1 };
+    const from = result + ITEM_RESULT_BYTES;
+    const value = fieldAt(codec, bytes, from, from + wordAt(bytes, result + 4));
+    return { value, revision: numberAt(bytes, result + KV_REPLY_REVISION_BYTE), readAt, failed: -1 };
+  };
+}
+
+const bytesOf = (name: Field): Uint8Array => (typeof name === 'string' ? encodeUtf8(name) : name);
+
+export class TransactionReads {
+  readonly checks: ReadCheck[] = [];
+  /** The read that another write has outdated, once that is known. */
+  outdated: ReadCheck | undefined;
+  readonly #calls: KvCalls;
+  readonly #attempts: Attempts;
+  /** The interval of shard revisions throughout which every value read so far was current. */
+  #first = 0;
+  #last = Number.POSITIVE_INFINITY;
+  /** The reads that `#revalidate` handles run one at a time, in this promise chain. */
+  #revalidating: Promise<unknown> | undefined;
+  #revalidations = 0;
+  /** The first `byKey.size` checks by their keys, with the lowest and highest key. Only a large transaction needs them. */
+  #index: { byKey: Map<string, ReadCheck>; lowest: Uint8Array; highest: Uint8Array } | undefined;
+
+  constructor(calls: KvCalls, attempts: Attempts) {
+    this.#calls = calls;
+    this.#attempts = attempts;
+  }
+
+  /** The number of checks that a read should carry if no other read is in flight. */
+  get checksToSend(): number {
+    return this.checks.length <= CHECKS_RESENT_MAX ? this.checks.length : 0;
+  }
+
+  /** Reads a key and, atomically with that read, verifies the first `checked` earlier reads. */
+  fetch({ name, route, codec }: Target, checked: number): Promise<Read> {
+    const checks = checked === 0 ? NO_ITEMS : this.checks.slice(0, checked);
+    const encode = () => commandWriter.atomic(checks, [itemOf(ITEM_GET, name)], NO_ITEMS);
+    return this.#attempts.wait((step) => this.#calls.query(route, encode, decodeRead(codec), step));
+  }
+
+  /** Adds the result of `fetch` to the snapshot, and returns it or a newer one. Throws if the attempt must restart. */
+  join(target: Target, read: Read, checked: number): Read | Promise<Read> {
+    if (read.failed >= 0) this.outdated ??= this.checks[read.failed];
+    if (this.#revalidations === 0 && this.#tryAdd(target, read, checked)) return read;
+    this.#revalidations += 1;
+    const joined = Promise.resolve(this.#revalidating).then(() => this.#revalidate(target, read));
+    const end = (): void => void this.#revalidations--;
+    this.#revalidating = joined.then(end, end);
+    return joined;
+  }
+
+  /** Returns false if the read's interval does not overlap that of the snapshot. */
+  #tryAdd({ name, route }: Target, { value, revision, readAt }: Read, checked: number): boolean {
+    if (this.outdated !== undefined)
+      throw new SynodError(
+        'ERR_SYNOD_ABORTED',
+        'Another writer changed a key that was read. The transaction restarts.',
+      );
+    const first = Math.max(this.#first, value === undefined ? readAt : revision);
+    const last = checked === this.checks.length ? readAt : Math.min(this.#last, readAt);
+    if (first > last) return false;
+    this.#first = first;
+    this.#last = last;
+    this.checks.push({ kind: CHECK_REVISION, key: name, value: undefined, operand: revision, ttl: 0, route });
+    return true;
+  }
+
+  async #revalidate(target: Target, read: Read): Promise<Read> {
+    if (this.#tryAdd(target, read, -1)) return read;
+    const until = Math.max(this.#first, read.value === undefined ? read.readAt : read.revision);
+    const count = this.checks.length;
+    const isSettled = count > CHECKS_RESENT_MAX && (await this.#searchHistory(target, read.readAt, until));
+    const current = isSettled ? { ...read, readAt: until } : await this.fetch(target, count);
+    if (current.failed >= 0) this.outdated ??= this.checks[current.failed];
+    // All reads were current at this one revision.
+    this.#first = current.readAt;
+    this.#tryAdd(target, current, count);
+    return current;
+  }
+
+  /**
+   * Sets `outdated` unless the earlier reads, and the read of `target` at the revision `readAt`, were all current at the
+   * revision `until`. Returns false if the shard's history no longer tells.
+   */
+  async #searchHistory({ name, route }: Target, readAt: number, until: number): Promise<boolean> {
+    const key = bytesOf(name);
+    const { byKey, lowest, highest } = this.#indexWith(key);
+    const ranges = [{ from: lowest, to: keyAfter(highest) }];
+    const [own, last] = [binaryText(key), this.#last];
+    for (let place = { after: Math.min(last, readAt), skip: 0 }; place.after < until; ) {
+      const page = await this.#attempts.wait((step) => this.#calls.changes(route, place, ranges, step, true));
+      if (page.status !== KV_OK) return false;
+      for (const change of page.changes) {
+        if (change.revision > until) return true;
+        const changed = binaryText(change.key);
+        if (changed === own && change.revision > readAt) this.outdated ??= { kind: CHECK_REVISION, key: name, route };
+        else if (change.revision > last) this.outdated ??= byKey.get(changed);
+        if (this.outdated !== undefined) return true;
+      }
+      if (!page.hasMore) break;
+      place = page.next;
+    }
+    return true;
+  }
+
+  #indexWith(key: Uint8Array): { byKey: Map<string, ReadCheck>; lowest: Uint8Array; highest: Uint8Array } {
+    this.#index ??= { byKey: new Map(), lowest: key, highest: key };
+    const index = this.#index;
+    const widen = (bytes: Uint8Array): void => {
+      if (Buffer.compare(bytes, index.lowest) < 0) index.lowest = bytes;
+      if (Buffer.compare(bytes, index.highest) > 0) index.highest = bytes;
+    };
+    widen(key);
+    for (const check of this.checks.slice(index.byKey.size)) {
+      const bytes = bytesOf(check.key);
+      widen(bytes);
+      index.byKey.set(binaryText(bytes), check);
+    }
+    return index;
+  }
+}

@@ -1,0 +1,185 @@
+/** Tests the chains that concurrent updates of one key form. */
+import { setImmediate as turn } from 'node:timers/promises';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { bytes, json } from '../../../../src/api/codecs.ts';
+import { tooLarge } from '../../../../src/api/command-size.ts';
+import { lock } from '../../../../src/client/recipes/lock.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import type { Store } from '../../../../src/client/store/types.ts';
+import { codeOf } from '../../../support/code-of.ts';
+import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
+
+type Numbers = Store<{ [key: string]: number }>;
+
+const numbers = (host: KvProcess): Numbers => kv<number>(host, { codec: json });
+const add = (n = 0): number => n + 1;
+const times = <Result>(length: number, call: (at: number) => Promise<Result>): Promise<Result[]> =>
+  Promise.all(Array.from({ length }, (_, at) => call(at)));
+
+/** Runs `before` just before the next command of `host` is applied. */
+function beforeNextCommand(host: KvProcess, before: () => unknown): void {
+  const propose = host.propose.bind(host);
+  let done: Promise<unknown> | undefined;
+  host.propose = async (...call) => {
+    done ??= Promise.resolve(before());
+    await done;
+    return propose(...call);
+  };
+}
+
+const test = suite('client/store/update');
+
+test('each concurrent update runs once, and has its own command, result, revision and change', async () => {
+  const cluster = new KvCluster();
+  const store = numbers(cluster.process());
+  const after = await store.put('n', 0);
+  const before = cluster.commands;
+  let runs = 0;
+  const entries = await times(200, () => store.update('n', (n) => ++runs && add(n)));
+  assert.equal([runs, cluster.commands - before], [200, 200]);
+  assert.equal(
+    entries,
+    Array.from({ length: 200 }, (_, at) => ({ value: at + 1, revision: after + at + 1 })),
+  );
+  const changes: unknown[] = [];
+  for await (const change of store.watch('', { after }))
+    if (change.type !== 'put' || changes.push({ value: change.value, revision: change.revision }) === 200) break;
+  assert.equal(changes, entries);
+});
+
+test('a function that changes its argument in place loses no update', async () => {
+  const cluster = new KvCluster();
+  const lists = [0, 1].map(() => kv<number[]>(cluster.process(), { codec: json }));
+  const pushed = await times(40, (at) => lists[at % 2].update('list', (list = []) => (list.push(at) ? list : [])));
+  assert.equal(new Set(pushed.map(({ value }) => value.length)).size, 40);
+  const counters = [0, 1].map(() => kv(cluster.process(), { codec: bytes }));
+  await times(40, (at) => counters[at % 2].update('byte', (byte = Uint8Array.of(0)) => byte.fill(byte[0] + 1)));
+  assert.equal((await counters[0].get('byte'))?.value, Uint8Array.of(40));
+});
+
+test('a throw counts only for a value that was stored', async () => {
+  const cluster = new KvCluster();
+  const host = cluster.process();
+  const store = numbers(host);
+  await store.put('stock', 2);
+  const buy = () =>
+    store.update('stock', (left = 0) => {
+      if (left === 0) throw new Error('sold out');
+      return left - 1;
+    });
+  beforeNextCommand(host, () => numbers(cluster.process()).put('stock', 4));
+  const codes = await times(6, () => codeOf(buy()));
+  assert.equal(codes.sort(), ['Error: sold out', 'Error: sold out', 'none', 'none', 'none', 'none']);
+});
+
+test('a throw does not count for a value that was replaced before the call began', async () => {
+  const cluster = new KvCluster();
+  const host = cluster.process();
+  const store = numbers(host);
+  await store.put('n', 0);
+  const propose = host.propose.bind(host);
+  let second: Promise<unknown> | undefined;
+  host.propose = async (...call) => {
+    host.propose = propose;
+    const reply = await propose(...call);
+    await numbers(cluster.process()).put('n', 7);
+    second = store.update('n', (n) => (n === 7 ? 8 : (assert.unreachable('stale') as never)));
+    await turn();
+    return reply;
+  };
+  await store.update('n', add);
+  await second;
+  assert.is((await store.get('n'))?.value, 8);
+});
+
+test('each update of a chain has its own signal, lock and expiry', async () => {
+  const cluster = new KvCluster();
+  const host = cluster.process();
+  const store = numbers(host);
+  const held = await lock(host, 'n');
+  await held.release();
+  const stop = new AbortController();
+  const calls = [
+    store.update('n', add),
+    store.update('n', add, { held }),
+    store.update('n', (n) => stop.abort() ?? add(n), { signal: stop.signal }),
+    store.update('n', add, { ttlMs: 60_000 }),
+    store.update('n', add),
+  ];
+  assert.equal(await Promise.all(calls.map(codeOf)), ['none', 'ERR_SYNOD_LOST', 'ERR_SYNOD_ABORTED', 'none', 'none']);
+  assert.is((await store.get('n'))?.value, 3);
+  cluster.advance(60_000);
+  assert.is(await store.get('n'), undefined);
+});
+
+test('an update with an unknown outcome is not repeated, and its successors go on', async () => {
+  const host = new KvCluster().process();
+  const store = numbers(host);
+  await store.put('n', 0);
+  host.lostAnswers = 1;
+  const codes = await times(3, () => codeOf(store.update('n', add)));
+  assert.equal([codes, (await store.get('n'))?.value], [['ERR_SYNOD_OUTCOME_UNKNOWN', 'none', 'none'], 3]);
+});
+
+test('values that are too large to be a condition are updated one after another', async () => {
+  for (const [length, bytesMax] of [
+    [600, 700],
+    [100_000, 101_000],
+  ]) {
+    const host = new KvCluster().process();
+    const propose = host.propose.bind(host);
+    host.propose = (key, command, options) =>
+      command.length > bytesMax ? Promise.reject(tooLarge(command.length, bytesMax)) : propose(key, command, options);
+    const store = kv(host);
+    let runs = 0;
+    await times(30, () => store.update('k', (text = '0') => `${++runs && Number(text) + 1}`.padEnd(length)));
+    assert.is(Number((await store.get('k'))?.value), 30);
+    assert.ok(runs <= 60, `${runs} runs`);
+    assert.is(await codeOf(store.update('k', () => 'x'.repeat(bytesMax))), 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
+  }
+});
+
+test('an unchanged value keeps bytes that are not valid UTF-8, and a successor sees what was stored', async () => {
+  const host = new KvCluster().process();
+  const raw = kv(host, { codec: bytes });
+  await raw.put('k', Uint8Array.of(0xff));
+  await times(2, () => kv(host).update('k', (text = '') => text));
+  assert.equal((await raw.get('k'))?.value, Uint8Array.of(0xff));
+  const [, second] = await times(2, () => kv(host).update('half', (text = '') => `${text}\ud800`));
+  assert.is(second.value, '\ufffd\ufffd');
+});
+
+test('a distant handle is not starved by a near one that never pauses', async () => {
+  const byUpdate = (store: Numbers, key: string) => store.update(key, add);
+  const byTransaction = (store: Numbers, key: string) =>
+    store.transaction(async (tx) => tx.put(key, add((await tx.get(key))?.value)));
+  for (const raise of [byUpdate, byTransaction])
+    for (const key of ['n', 'with\0zero']) {
+      const cluster = new KvCluster(4);
+      const distant = cluster.process();
+      const propose = distant.propose.bind(distant);
+      distant.propose = async (...call) => {
+        for (let i = 0; i < 10; i++) await turn();
+        return propose(...call);
+      };
+      const near = numbers(cluster.process());
+      let [count, isOver] = [0, false];
+      const busy = times(4, async () => {
+        for (; !isOver && count < 5000; count++) await raise(near, key);
+      });
+      for (let i = 0; i < 3; i++) await raise(numbers(distant), key);
+      isOver = true;
+      await busy;
+      assert.ok(count < 5000, 'the distant handle had to wait for the near one to stop');
+      assert.equal(
+        await near
+          .list('')
+          .toArray()
+          .then((all) => all.map(({ value }) => value)),
+        [count + 3],
+      );
+    }
+});
+
+test.run();
