@@ -4,6 +4,7 @@
  * change.
  */
 import { inspect } from 'node:util';
+import { writeSmallJson } from '../api/small-json.ts';
 import { StagingBuffer } from '../api/staging-buffer.ts';
 import { SynodError } from '../base/errors.ts';
 import { sha256Prefix } from '../machine/kv/protocol/encode.ts';
@@ -18,6 +19,11 @@ export const hashWriteId = (id: string, route: string): Uint8Array => sha256Pref
 
 /** The stored form of the id of a machine's command. Its first byte is not valid UTF-8, so it is never a write's id. */
 export function hashCommandId(id: string, tag: string): Uint8Array {
+  const small = writeSmallJson([id, tag], 1);
+  if (small !== undefined) {
+    small[0] = 0xff;
+    return sha256Prefix(small, ONCE_ID_BYTES);
+  }
   staging.begin();
   staging.bytes[0] = 0xff;
   return sha256Prefix(staging.view(1 + staging.write(JSON.stringify([id, tag]), 1)), ONCE_ID_BYTES);

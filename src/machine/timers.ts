@@ -6,14 +6,15 @@
  *   due    the kv machine renames the expired parked key to the due key, which sorts by due time
  *   fire   the first due key and its timer key are deleted, and the machine handles the timer
  */
+import { highWord } from '../base/bits.ts';
 import { crc32c } from '../base/crc32c.ts';
 import { KEY_BYTES_MAX } from '../base/limits.ts';
 import { readRange } from './kv/protocol/decode.ts';
-import { calendar, encodeRange, type Item, item } from './kv/protocol/encode.ts';
-import { PARKED_TIMER } from './kv/protocol/layout.ts';
+import { calendar, encodeRange } from './kv/protocol/encode.ts';
+import { ITEM_CLOCK, ITEM_DELETE, ITEM_PUT, PARKED_TIMER, RESERVED_BYTES } from './kv/protocol/layout.ts';
 import { DUE_RANGE, dueKey, parkedKey, readRoutedKey, timerKey } from './kv/protocol/reserved-keys.ts';
-import { KV_OK } from './kv/protocol/single-key.ts';
-import type { KvPort } from './kv-port.ts';
+import { KV_OK, KV_REPLY_BYTES } from './kv/protocol/single-key.ts';
+import { KeyBuffer, type KvPort, writeBytes } from './kv-port.ts';
 
 /** The most bytes that a timer's routing key and name may have together. The rest of a kv key is their prefix. */
 export const TIMER_NAME_BYTES_MAX = KEY_BYTES_MAX - 32;
@@ -47,9 +48,51 @@ const TIMERS_PER_BATCH = 500;
 const REVISIONS_PER_BATCH = 4000;
 const FIRST_DUE = encodeRange(DUE_RANGE.from, DUE_RANGE.to, 1);
 
-const encodeTimes = (times: number[]): Uint8Array => new Uint8Array(Float64Array.from(times).buffer);
-const decodeTimes = (bytes: Uint8Array | undefined): Partial<number[]> =>
-  bytes === undefined || bytes.length % 8 !== 0 ? [] : [...new Float64Array(bytes.buffer)];
+const NOTHING = new Uint8Array(0);
+const NO_KEY = new KeyBuffer(NOTHING);
+
+/** The keys of the current timer, as `reserved-keys` builds them. They are rewritten in place for each timer. */
+const named = new KeyBuffer(timerKey(NOTHING, NOTHING));
+const due = new KeyBuffer(dueKey(0, NOTHING, NOTHING));
+const parked = new KeyBuffer(parkedKey(PARKED_TIMER, NOTHING));
+const taken = new KeyBuffer(NOTHING);
+const PARKED_PREFIX_BYTES = parked.length;
+const TIME_BYTES = 8;
+
+/** The value of a timer key: the due time in log time, and the date if the timer has one. */
+const times = new Float64Array(2);
+const timeWords = new Int32Array(times.buffer);
+
+function setName(route: Uint8Array, name: Uint8Array): void {
+  const { bytes } = named;
+  named.length = RESERVED_BYTES + 2 + route.length + name.length;
+  named.words[(named.length - 1) >> 2] = 0;
+  bytes[RESERVED_BYTES] = route.length >> 8;
+  bytes[RESERVED_BYTES + 1] = route.length;
+  writeBytes(bytes, RESERVED_BYTES + 2, route);
+  writeBytes(bytes, RESERVED_BYTES + 2 + route.length, name);
+}
+
+/** Derives `due` and `parked` from `named`. */
+function setDueTime(dueMs: number): void {
+  const high = highWord(dueMs);
+  for (let i = 0; i < 4; i++) {
+    due.bytes[RESERVED_BYTES + i] = high >>> (24 - 8 * i);
+    due.bytes[RESERVED_BYTES + 4 + i] = dueMs >>> (24 - 8 * i);
+  }
+  due.length = named.length + TIME_BYTES;
+  parked.length = PARKED_PREFIX_BYTES + due.length;
+  for (let i = RESERVED_BYTES / 4; 4 * i < named.length; i++) due.words[TIME_BYTES / 4 + i] = named.words[i];
+  for (let i = 0; 4 * i < due.length; i++) parked.words[PARKED_PREFIX_BYTES / 4 + i] = due.words[i];
+}
+
+/** Reads the value of `named` into `times`, and returns the number of times that it holds. */
+function readTimes(port: KvPort | undefined, logTimeMs: number): number {
+  const length = port === undefined ? -1 : port.read(named, logTimeMs);
+  if (port === undefined || length % TIME_BYTES !== 0) return 0;
+  for (let i = 0; i < timeWords.length; i++) timeWords[i] = port.buffers.reply.words[KV_REPLY_BYTES / 4 + i];
+  return length / TIME_BYTES;
+}
 
 export class Timers {
   readonly #port: (mayCreate: boolean) => KvPort | undefined;
@@ -62,23 +105,33 @@ export class Timers {
   /** Applies a change, and returns a checksum of it for the comparison of replicas. */
   change({ route, name, value, delayMs, isDate }: TimerChange, { logTimeMs, calendarMs = 0 }: SlotTime): number {
     const port = this.#port(delayMs > 0);
-    const key = timerKey(route, name);
-    const [dueBeforeMs] = decodeTimes(port?.read(key, logTimeMs));
-    const operations: Item[] = [];
-    if (dueBeforeMs !== undefined) {
+    setName(route, name);
+    const checksum =
+      crc32c(named.bytes, 0, named.length, 0) ^ Math.imul(crc32c(value, 0, value.length, 0), 31) ^ delayMs;
+    const isSet = readTimes(port, logTimeMs) > 0;
+    if (port === undefined || !(isSet || delayMs > 0)) return checksum;
+    port.begin(logTimeMs);
+    if (isSet) {
+      setDueTime(times[0]);
       // The parked key comes first. If it has just expired, naming it makes the kv machine rename it to the due key.
-      const due = dueKey(dueBeforeMs, route, name);
-      operations.push(item.delete(parkedKey(PARKED_TIMER, due)), item.delete(due), item.delete(key));
+      port.add(ITEM_DELETE, parked);
+      port.add(ITEM_DELETE, due);
+      port.add(ITEM_DELETE, named);
     }
     if (delayMs > 0) {
-      const parked = parkedKey(PARKED_TIMER, dueKey(logTimeMs + delayMs, route, name));
+      const { bytes, words } = port.buffers.request;
+      times[0] = logTimeMs + delayMs;
+      times[1] = calendarMs + delayMs;
+      setDueTime(times[0]);
       // A busy shard has no empty batches, which would otherwise tell the kv machine the date.
-      if (isDate) operations.push(item.clock(calendarMs));
-      operations.push(item.put(key, encodeTimes([logTimeMs + delayMs, ...(isDate ? [calendarMs + delayMs] : [])])));
-      operations.push(item.put(parked, value, isDate ? calendar(calendarMs + delayMs) : delayMs));
+      if (isDate) port.add(ITEM_CLOCK, NO_KEY, 0, 0, calendarMs);
+      const length = isDate ? 2 * TIME_BYTES : TIME_BYTES;
+      const word = port.add(ITEM_PUT, named, length) >> 2;
+      for (let i = 0; i < length / 4; i++) words[word + i] = timeWords[i];
+      writeBytes(bytes, port.add(ITEM_PUT, parked, value.length, isDate ? calendar(times[1]) : delayMs), value);
     }
-    if (operations.length > 0) port?.write(operations, logTimeMs);
-    return checksum(key) ^ Math.imul(checksum(value), 31) ^ delayMs;
+    port.commit();
+    return checksum;
   }
 
   /** True if a timer is due and has not been taken yet. */
@@ -102,9 +155,12 @@ export class Timers {
       if (revision > lastRevision) return;
       const [{ key, value }] = entries;
       const parts = readRoutedKey(key);
-      const named = parts === undefined ? [] : [timerKey(parts.route, parts.name)];
-      const [, dateMs = 0] = decodeTimes(named[0] && port.read(named[0], logTimeMs));
-      port.write([item.delete(key), ...named.map((one) => item.delete(one))], logTimeMs);
+      if (parts !== undefined) setName(parts.route, parts.name);
+      const dateMs = parts !== undefined && readTimes(port, logTimeMs) > 1 ? times[1] : 0;
+      port.begin(logTimeMs);
+      port.add(ITEM_DELETE, taken.set(key));
+      if (parts !== undefined) port.add(ITEM_DELETE, named);
+      port.commit();
       if (parts === undefined) continue;
       // The kv machine derives the date from log time, so it can be ahead of the calendar that the handler would see.
       if (dateMs <= calendarMs) yield { ...parts, value };
@@ -112,5 +168,3 @@ export class Timers {
     }
   }
 }
-
-const checksum = (bytes: Uint8Array): number => crc32c(bytes, 0, bytes.length, 0);
