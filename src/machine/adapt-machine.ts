@@ -18,6 +18,8 @@ export interface OwnMachine extends StateMachine {
   /** Handles a timer at the times of `batch`, and returns a digest of the outcome. */
   fire?(timer: StoredTimer, batch: Command): number;
   isDistinctFromKv?: boolean;
+  /** Makes a plain-state machine detect a query that changes its state. It fails that query if `isStrict`, or warns. */
+  checkQueries?(isStrict: boolean): void;
 }
 
 /** The machine in each of its roles. A role that the machine does not have is undefined. */

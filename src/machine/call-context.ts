@@ -5,16 +5,16 @@
  *   begin or beginTimer ─▶ enter ─▶ the user's function ─▶ leave ─▶ commitTimers
  */
 import { inspect, types } from 'node:util';
-import { readUtf8 } from '../api/calls.ts';
+import { copyBytes, readUtf8 } from '../api/calls.ts';
 import { type Codec, json } from '../api/codecs.ts';
 import { refuseJsonLoss } from '../api/json-loss.ts';
 import type { Command, MachineOptions, Migration } from '../api/state-machine.ts';
 import { decodeAt, EXTENDED_BYTES, isExtended, KEYED_HEADER_BYTES, keyEnd } from '../api/typed-protocol.ts';
 import { describeUnixTime, looksLikeUnixTime } from '../base/durations.ts';
-import { encodeUtf8 } from '../base/utf8.ts';
+import { encodeUtf8, isShortAscii } from '../base/utf8.ts';
 import { emptyCommand } from './command-batch.ts';
 import { CommandRandom, deterministicSources, WideRandom } from './determinism.ts';
-import type { AnyDefinition, ApplyContext, QueryContext } from './machine-definition.ts';
+import type { AnyDefinition, ApplyContext, MachineContext, QueryContext } from './machine-definition.ts';
 import { isJsonCodec } from './plain-state/state-image.ts';
 import {
   type StoredTimer,
@@ -85,6 +85,11 @@ export class CallContext {
     this.#isStore = definition.state === 'store';
     this.#groupId = groupId;
     this.options = deepFreeze(structuredClone(machineOptions));
+  }
+
+  /** The context of a function whose result becomes a plain state. It may keep the options, so they are not frozen. */
+  ofNewState(version: number): MachineContext {
+    return { version, options: structuredClone(this.options) };
   }
 
   get key(): string {
@@ -202,9 +207,10 @@ export class CallContext {
   #change(text: string, delayMs: number, isDate: boolean, value: Uint8Array): void {
     if (this.#call === undefined) throw new Error('Timers can only be changed inside apply and onTimer.');
     if (this.timers === undefined) throw new Error('Timers need the same release of Synod to run the machine.');
-    if (typeof text !== 'string' || /\p{Surrogate}/u.test(text))
+    if (typeof text !== 'string' || (!isShortAscii(text) && /\p{Surrogate}/u.test(text)))
       throw new TypeError(`Invalid name for a timer: expected a well-formed string, got ${inspect(text)}.`);
-    const [route, name] = [this.#bytes.slice(this.keyAt, this.#keyEnd), encodeUtf8(text)];
+    const route = copyBytes(this.#bytes, this.keyAt, this.#keyEnd - this.keyAt);
+    const name = encodeUtf8(text);
     const length = route.length + name.length;
     if (length > TIMER_NAME_BYTES_MAX)
       throw new RangeError(
@@ -214,13 +220,17 @@ export class CallContext {
       this.#hasWarned = true;
       this.timerFailure ??= `the timer ${JSON.stringify(text)} was changed by a command that has no routing key. All such commands of a shard share their timers. Send it with propose, not through a lane or session.`;
     }
-    this.#changes ??= [];
-    this.#changes.push({ route, name, value, delayMs, isDate });
+    const change = { route, name, value, delayMs, isDate };
+    if (this.#changes === undefined) this.#changes = [change];
+    else this.#changes.push(change);
   }
 
   /** Stores the timer changes of the current call. Returns their checksum, which is 0 if there are none. */
   commitTimers(call: Command): number {
     if (this.#changes === undefined) return 0;
+    // The sort is stable, so the changes of one timer keep their order.
+    if (call.hasCurrentRules === true && this.#changes.length > 1)
+      this.#changes.sort((one, other) => Buffer.compare(one.name, other.name));
     let digest = 0;
     for (const change of this.#changes) digest = Math.imul(digest, 31) ^ (this.timers as Timers).change(change, call);
     return digest;

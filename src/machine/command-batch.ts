@@ -181,6 +181,8 @@ export function emptyCommand(): Command {
     slot: 0,
     calendarMs: 0,
     version: 0,
+    allowsRequests: false,
+    hasCurrentRules: false,
   };
 }
 

@@ -14,7 +14,7 @@ import { finishSteps } from './plain-state/state-walk.ts';
 const sharing = new WeakMap<AnyDefinition, Map<number, boolean>>();
 
 export function initialState(definition: AnyDefinition, context: CallContext, version: number): unknown {
-  const init = (): unknown => definition.init({ version, options: context.options });
+  const init = (): unknown => definition.init(context.ofNewState(version));
   const state = init();
   const known = sharing.get(definition) ?? new Map<number, boolean>();
   const isShared = known.get(version) ?? sharesMutableObject(state, init());

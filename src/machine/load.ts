@@ -19,6 +19,7 @@ import type { CallerDefinition } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { loadNative } from '../platform/addon/binding.ts';
 import { moduleUrl } from '../platform/module-url.ts';
+import type { OwnMachine } from './adapt-machine.ts';
 import { codecFormat } from './codec-format.ts';
 import { unlessDeadlocked } from './import-cycle.ts';
 import { type CodeFiles, changedFiles, codeChanged, type PinnedCode, readCode } from './pinned-code.ts';
@@ -42,6 +43,8 @@ export interface HostingOptions {
   machineOptions?: unknown;
   /** The code that the process opened. Any other code is refused. */
   code?: PinnedCode | undefined;
+  /** True in a test cluster, which detects a query that changes a plain state. */
+  checksQueries?: boolean | undefined;
 }
 
 /**
@@ -136,7 +139,7 @@ function factoryOf(name: string, module: LoadedModule): MachineFactory {
  */
 export async function loadHostedMachine(
   name: string,
-  { beganAsKv = false, machineOptions, code }: HostingOptions = {},
+  { beganAsKv = false, machineOptions, code, checksQueries = false }: HostingOptions = {},
 ): Promise<MachineFactory> {
   const module = await importModule(name, code);
   const create = factoryOf(name, module);
@@ -145,8 +148,12 @@ export async function loadHostedMachine(
   // the kv code.
   const { KvSidecar } = (await import(moduleUrl('src/machine/kv/sidecar').href)) as SidecarModule;
   const declared = { ...identityOf(name, module), beganAsKv };
-  return (options) =>
-    new KvSidecar(create(machineOptions === undefined ? options : { ...options, machineOptions }), options, declared);
+  return (options) => {
+    const own: OwnMachine = create(machineOptions === undefined ? options : { ...options, machineOptions });
+    // Only a versioned machine's replica stops if its state differs, so only its query fails.
+    if (checksQueries && own.plainState !== undefined) own.checkQueries?.(declared.version > 0);
+    return new KvSidecar(own, options, declared);
+  };
 }
 
 /**

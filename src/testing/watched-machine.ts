@@ -8,12 +8,15 @@ import type { MachineIdentity } from '../api/machine-identity.ts';
 import type { Command, MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
 import { TYPED_REFUSED, TYPED_REJECTED } from '../api/typed-protocol.ts';
 import type { Machine, TypedMachine } from '../machine/define-machine.ts';
+import { IMAGE_HEAD_BYTES, IMAGE_VERSION, SIDECAR_PREFIX_BYTES } from '../machine/kv/protocol/layout.ts';
+import { startsWithMark } from '../machine/kv/protocol/sidecar-mark.ts';
 import { KvSidecar } from '../machine/kv/sidecar.ts';
 import type { MachineFactory } from '../machine/load.ts';
 import { decodeState, encodeState, stateProblem } from '../machine/plain-state/state-image.ts';
 import { finishSteps } from '../machine/plain-state/state-walk.ts';
 import { isDeepEqual } from '../platform/realm.ts';
 import { checkExport } from './check-export.ts';
+import type { QueryTrials } from './query-trials.ts';
 
 type AnyMachine = Machine<unknown, unknown, unknown>;
 
@@ -25,11 +28,18 @@ export interface Failure {
 /** The simulated wall-clock time at which every simulation run begins. */
 const START_MS = Date.UTC(2030, 0, 1);
 
+/** Offsets in the head of a kv image (machine/kv/protocol/layout). */
+const HISTORY_FLOOR_AT = 16;
+const HISTORY_BYTES_AT = 24;
+
 export class WatchedMachines {
   readonly #module: MachineModule;
   readonly #invariant: ((state: unknown) => unknown) | undefined;
+  readonly #queries: QueryTrials | undefined;
+  /** True if a replica has run the previous version of the machine. */
+  #isUpgrade = false;
   /** The expected replies by request number. */
-  readonly #replies = new Map<number, { reply: Uint8Array; version: number }>();
+  readonly #replies = new Map<number, { reply: Uint8Array; writesDigest: number; version: number }>();
   /** The machine instance that each replica created at its most recent start. */
   readonly #machines: { machine: StateMachine; own: TypedMachine }[] = [];
   /**
@@ -40,13 +50,15 @@ export class WatchedMachines {
   /** The first failure of the simulation run. */
   failure: Failure | undefined;
 
-  constructor(module: MachineModule, invariant: ((state: unknown) => unknown) | undefined) {
+  constructor(module: MachineModule, invariant: ((state: unknown) => unknown) | undefined, queries?: QueryTrials) {
+    this.#queries = queries;
     this.#module = module;
     this.#invariant = invariant;
   }
 
   readonly create: MachineFactory = (options: MachineOptions): StateMachine => {
     const module = this.previous.get(options.replicaIndex) ?? this.#module;
+    this.#isUpgrade ||= module !== this.#module;
     const own = module.createMachine(options) as TypedMachine;
     const machine = new KvSidecar(own, options, declaredBy(module));
     // Make a snapshot throw if it cannot preserve the whole state. `compareStates` takes a snapshot, so the run then
@@ -69,6 +81,7 @@ export class WatchedMachines {
           machine.apply(command, reply);
           this.#compare(command.number, reply, declaredBy(module).version);
           check(command);
+          if (options.replicaIndex === 0 && module === this.#module) this.#queries?.runAfter(command, own);
         }),
       beginBatch(batch) {
         // Derive the calendar time from log time, because the leader's real clock would make a run impossible to
@@ -112,11 +125,16 @@ export class WatchedMachines {
    * Throws if a reply differs from the first reply that any replica gave to the same command. `version` is the machine
    * version that the replying replica has loaded.
    */
-  #compare(number: number, { bytes, offset, length }: Reply, version: number): void {
+  #compare(number: number, { bytes, offset, length, writesDigest = 0 }: Reply, version: number): void {
     const reply = bytes.slice(offset, offset + length);
-    const first = this.#replies.get(number) ?? { reply, version };
+    const first = this.#replies.get(number) ?? { reply, writesDigest, version };
     this.#replies.set(number, first);
-    if (Buffer.compare(reply, first.reply) === 0) return;
+    if (Buffer.compare(reply, first.reply) === 0) {
+      if (version === first.version || writesDigest === first.writesDigest) return;
+      throw new Error(
+        `The writes or timers of command ${number} differ between version ${first.version} and version ${version}. Keep the old rules until context.version changes.`,
+      );
+    }
     const [one, other] = [first.reply, reply].map((text) =>
       JSON.stringify(new TextDecoder().decode(text.slice(1, 200))),
     );
@@ -136,7 +154,8 @@ export class WatchedMachines {
     const imageOf = (chunks: Iterable<Uint8Array>): Buffer =>
       Buffer.concat(Array.from(chunks, (chunk) => chunk.slice()));
     const [first, ...others] = this.#machines.map(({ machine, own }) => {
-      const image = imageOf(machine.snapshot());
+      const whole = imageOf(machine.snapshot());
+      const image = this.#isUpgrade ? withoutHistory(whole) : whole;
       const ownBytes = imageOf(own.snapshot()).length;
       return { image, kv: image.subarray(0, image.length - ownBytes), state: own.plainState && own.state };
     });
@@ -169,6 +188,14 @@ function checkStorable(own: TypedMachine, module: MachineModule): void {
   if (own.plainState === undefined || finishSteps(own.plainState.fingerprint()).hash !== undefined) return;
   const problem = stateProblem(own.state, (module as AnyMachine).definition.codec ?? json);
   if (problem !== undefined) throw new Error(problem);
+}
+
+/** Removes the kv machine's recent changes from an image. They show the order of writes, in which versions may differ. */
+function withoutHistory(image: Buffer): Buffer {
+  const at = SIDECAR_PREFIX_BYTES;
+  if (!startsWithMark(image) || image.readInt32LE(at) < IMAGE_VERSION) return image;
+  const historyEnd = at + IMAGE_HEAD_BYTES + image.readInt32LE(at + HISTORY_BYTES_AT);
+  return Buffer.concat([image.subarray(0, at + HISTORY_FLOOR_AT), image.subarray(historyEnd)]);
 }
 
 function declaredBy(module: MachineModule & { definition?: { name?: string; version?: number } }): MachineIdentity {

@@ -23,6 +23,10 @@ export class AppliedMachine {
   /** The time that has passed on the calendar but not in the log, as during an outage. */
   downtimeMs = 0;
   allowsRequests = true;
+  /** False for the batches of a leader that has a member of release 0.5. */
+  hasCurrentRules = true;
+  /** The digests of the writes and timers of the last batch's commands. */
+  writesDigests: (number | undefined)[] = [];
   /** The replies to the last batch. */
   replies: Uint8Array[] = [];
   readonly #batch = new BatchWriter();
@@ -43,6 +47,7 @@ export class AppliedMachine {
     const apply = sidecar.apply.bind(sidecar);
     sidecar.apply = (command, reply) => {
       apply(command, reply);
+      this.writesDigests.push(reply.writesDigest);
       this.replies.push(reply.bytes.slice(reply.offset, reply.offset + Math.min(reply.length, reply.capacity)));
     };
     this.#sessions = new SessionTable();
@@ -62,10 +67,11 @@ export class AppliedMachine {
     for (const payload of payloads) batch.command(this.#sessions.findByNonce(1, 0), ++this.#number, payload);
     const { length } = batch;
     batch.padding(RECORD_HEADER_BYTES);
-    stampBatch(batch.words, batch.offset, length, START_MS + this.logTimeMs + this.downtimeMs);
+    stampBatch(batch.words, batch.offset, length, START_MS + this.logTimeMs + this.downtimeMs, this.hasCurrentRules);
     // Earlier releases stamped the time alone.
     if (!this.allowsRequests) batch.words[((batch.offset + length) >> 2) + 1] &= ~ALLOWS_REQUESTS;
     this.replies = [];
+    this.writesDigests = [];
     this.#applyBatch(batch);
     return this.replies;
   }

@@ -193,7 +193,8 @@ export class KvSidecar implements StateMachine {
     else this.#openKv().apply(command, reply);
   }
 
-  beginBatch({ logTimeMs, calendarMs = 0, slot, version = 0, allowsRequests = false }: Command): number {
+  beginBatch(batch: Command): number {
+    const { logTimeMs, calendarMs = 0, slot, version = 0, allowsRequests = false, hasCurrentRules = false } = batch;
     this.#allowsRequests = allowsRequests;
     // A batch without the leader's wall clock, such as a version switch, has no `Date` for the handlers.
     if (!this.hasTimers || !this.#isInstalled || calendarMs === 0) return 0;
@@ -202,7 +203,7 @@ export class KvSidecar implements StateMachine {
     for (const timer of this.#timers.takeDue(logTimeMs, calendarMs) /* reason: only if timers are due */) {
       number += 1;
       this.#timerCall ??= emptyCommand();
-      const call = Object.assign(this.#timerCall, { logTimeMs, calendarMs, slot, version, number });
+      const call = Object.assign(this.#timerCall, { logTimeMs, calendarMs, slot, version, number, hasCurrentRules });
       digest = Math.imul(digest ^ number, 0x9e3779b1) ^ (this.own.fire?.(timer, call) ?? 0);
     }
     return digest;
