@@ -4,7 +4,7 @@
 //   worker   close ─▶ apply a slot ─▶ open(position) ─▶ replies are sent
 //   reader   floor = highest position of all replicas ─▶ enter a window that is open at the floor ─▶ query ─▶ leave
 //
-// W1  A machine changes only while its window is closed and no reader is inside.
+// W1  A machine's state changes only while its window is closed and no reader is inside.
 // W2  An open window shows the state after exactly `position` slots of the log.
 // W3  `highest` never decreases, even if the worker dies. It is raised before any reply of that position is sent.
 // W4  A reader never waits. The worker waits only for readers that are inside, and each of them runs one query.
@@ -129,8 +129,8 @@ struct ShardReader {
   std::vector<std::shared_ptr<ReadWindow>> windows;
 
   // Runs a query on a local replica that has applied at least `*position` log slots, and sets `*position` to that
-  // replica's slot count. Returns the answer's length, or -1 if no replica is available or the answer does not fit. The
-  // query must not write to the machine's memory, because other threads may be reading it.
+  // replica's slot count. Returns the answer's length, or -1 if no replica is available or the answer does not fit.
+  // Other threads may be querying the same machine. If it cannot answer beside them, it returns -1.
   int64_t query(const synod_machine& calls, const uint8_t* bytes, int32_t length, uint8_t* answer, int64_t capacity, int64_t* position) const {
     int64_t floor = *position;
     for (const auto& window : windows) floor = std::max(floor, window->highest());
@@ -140,7 +140,7 @@ struct ShardReader {
       *position = at;
     };
     for (const auto& window : windows)
-      if (window->tryRead(floor, read)) break;
+      if (window->tryRead(floor, read) && size >= 0) break;
     return size <= capacity ? size : -1;
   }
 };

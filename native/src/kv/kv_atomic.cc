@@ -56,6 +56,8 @@ constexpr int32_t kDigitsMax = 16;
 
 bool isCount(int64_t value, int64_t most) { return value >= 0 && value <= most; }
 
+int32_t keyLengthAt(const int32_t* item) { return static_cast<int32_t>(static_cast<uint32_t>(item[0]) >> 8); }
+
 uint8_t byteAt(const Text& text, int32_t index) { return reinterpret_cast<const uint8_t*>(text.words)[index]; }
 
 // Parses an optional minus sign and 1 to 16 digits. Returns NaN for any other text or an unsafe integer.
@@ -124,26 +126,30 @@ bool KvItems::open(const int32_t* words, int32_t length, bool hasVersion3, bool 
   if ((length & 3) != 0 || !isCount(checks, length) || !isCount(operations, length) || !isCount(others, length)) return false;
   rewind();
   for (int32_t i = 0; i < checks + operations + others; i++) {
-    if (!next() || (isCheck() && !isGuard) != (i < checks)) return false;
+    if (!checkNext() || (isCheck() && !isGuard) != (i < checks)) return false;
     if (isQuery && !isCheck() && kind != kGet && kind != kInspect && kind != kFirst && kind != kLast) return false;
   }
   return next_ == end_;
 }
 
-bool KvItems::next() {
+void KvItems::next() {
   const int32_t* at = next_;
-  if (end_ - at < kItemWords) return false;
   kind = at[0] & (kGuard - 1);
   isGuard = (at[0] & kGuard) != 0;
   isNegated = (at[0] & kNot) != 0;
-  key = {at + kItemWords, static_cast<int32_t>(static_cast<uint32_t>(at[0]) >> 8)};
+  key = {at + kItemWords, keyLengthAt(at)};
   operand = numberAt(at + 2);
   ttl = numberAt(at + 4);
-  if (key.length > kKeyBytesMax || !isCount(at[1], 4 * (end_ - at))) return false;
   value = {key.words + wordsOf(key.length), at[1]};
   next_ = value.words + wordsOf(value.length);
-  if (next_ > end_ || !isKnown()) return false;
-  return key.length > 0 || hasRange() || kind == kClock;
+}
+
+// Advances to the next item, and returns false if it is malformed.
+bool KvItems::checkNext() {
+  const int64_t room = end_ - next_ - kItemWords;
+  if (room < 0 || keyLengthAt(next_) > kKeyBytesMax || next_[1] < 0 || wordsOf(keyLengthAt(next_)) + wordsOf(next_[1]) > room) return false;
+  next();
+  return isKnown() && (key.length > 0 || hasRange() || kind == kClock);
 }
 
 bool KvItems::hasRange() const { return kind == kClear || kind == kEmpty || kind == kFirst || kind == kLast; }
@@ -505,7 +511,7 @@ double KvAtomic::change() {
 int32_t KvAtomic::put(int32_t found, const Text& value, double ttl) {
   KvStore& store = records_.store;
   const KvKey key{items_.key, hash_};
-  int32_t block = found == 0 ? store.insert(key, value.length) : store.resize(found, hash_, value.length);
+  int32_t block = found == 0 ? store.insert(key, value.length, expiry(ttl) != 0) : store.resize(found, hash_, value.length);
   if (block != 0) {
     store.setRevision(block, change());
     memcpy(store.valueAt(block), value.words, static_cast<size_t>(wordsOf(value.length)) * 4);
@@ -581,10 +587,8 @@ void KvAtomic::clear() {
   store.seekKey(items_.key);
   int32_t block = store.keys.block();
   for (; isInside(block) && count < most; block = store.keys.block()) {
-    const bool isLease = isLeaseKey(store.key(block));
     remove(block, KvStore::hashOf(store.key(block)));
-    // Removing a lease also removes its keys, which moves the index cursor, so seek again.
-    if (isLease) store.seekKey(items_.key);
+    store.seekKey(items_.key);
     count += 1;
   }
   write(kOk, count, isInside(block) ? store.key(block) : Text{nullptr, 0});

@@ -22,8 +22,7 @@ class KvItems {
   void skip(int32_t count) {
     for (int32_t i = 0; i < count; i++) next();
   }
-  // Advances to the next item. Returns false if it is malformed.
-  bool next();
+  void next();
 
   int32_t checks = 0;
   int32_t operations = 0;
@@ -38,6 +37,7 @@ class KvItems {
   double ttl = 0;
 
  private:
+  bool checkNext();
   bool isKnown() const;
   bool isCheck() const;
 

@@ -7,6 +7,7 @@
 #include <cmath>
 #include <cstdint>
 #include <cstring>
+#include <string_view>
 
 namespace synod {
 
@@ -66,6 +67,16 @@ struct Text {
   const int32_t* words;
   int32_t length;
 };
+
+inline std::string_view bytesOf(const Text& text) { return {reinterpret_cast<const char*>(text.words), static_cast<size_t>(text.length)}; }
+
+// These take the words of a block.
+inline Text keyIn(const int32_t* block) { return {block + kBlockHeaderWords, (block[kSizesWord] >> 8) & 0x7fff}; }
+inline int32_t expiryWord(int32_t sizes) { return classWords(sizes & 0xff) - kExpiryWords; }
+inline double expiryIn(const int32_t* block) {
+  const int32_t sizes = block[kSizesWord];
+  return (sizes & kExpires) == 0 ? 0 : numberAt(block + expiryWord(sizes));
+}
 
 // Compares bytewise. The result is negative if `one` sorts before `other`, 0 if they are equal, and positive otherwise.
 inline int32_t compare(const Text& one, const Text& other) {

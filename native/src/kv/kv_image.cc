@@ -5,6 +5,7 @@ namespace {
 
 constexpr int64_t kChunkWords = 1 << 14;
 constexpr int32_t kRecordWords = 6;
+constexpr int32_t kLoadedTogether = 32;
 
 }  // namespace
 
@@ -29,9 +30,9 @@ KvImage::~KvImage() {
 
 void KvImage::beforeChange(int32_t block) {
   if (store_.revision(block) > revision_) return;
-  const std::string key = textOf(block);
+  const std::string_view key = textOf(block);
   if (key <= last_ || aside_.count(key) != 0) return;
-  Words& kept = aside_[key];
+  Words& kept = aside_[std::string(key)];
   write(block, &kept);
   bytesKept_ += static_cast<int64_t>(kept.size()) * 4;
 }
@@ -96,7 +97,7 @@ void KvImage::mergeKeys() {
     const int32_t own = nextUnchanged();
     const auto kept = aside_.begin();
     if (own == 0 && kept == aside_.end()) return;
-    const std::string key = own == 0 ? std::string() : textOf(own);
+    const std::string_view key = own == 0 ? std::string_view() : textOf(own);
     if (own != 0 && (kept == aside_.end() || key < kept->first)) {
       last_ = key;
       write(own, &chunk_);
@@ -118,12 +119,14 @@ int32_t KvImage::nextUnchanged() {
   return 0;
 }
 
-void KvImageLoader::begin(const int32_t* head) {
+bool KvImageLoader::begin(const int32_t* head) {
   records_.upgrade(head[0] - 1, numberAt(head + 4));
   records_.revision = numberAt(head + 2);
   records_.calendarOffset = numberOf(head[1], head[7]);
   historyBytes_ = head[6];
   keys_ = static_cast<int64_t>(numberAt(head + 8));
+  last_ = 0;
+  return records_.store.expect(keys_);
 }
 
 bool KvImageLoader::load(const int32_t* words, int64_t count) {
@@ -133,17 +136,26 @@ bool KvImageLoader::load(const int32_t* words, int64_t count) {
     return historyBytes_ >= 0;
   }
   KvStore& store = records_.store;
-  for (int64_t at = 0; at < count; keys_--) {
-    const int32_t* record = words + at;
-    const KvKey key = KvStore::keyOf(record + kRecordWords, record[0]);
-    const Text value{key.words + wordsOf(key.length), record[1]};
-    at += kRecordWords + wordsOf(key.length) + wordsOf(value.length);
-    int32_t block = store.insert(key, value.length);
-    if (block == 0) return false;
-    store.setRevision(block, numberAt(record + 4));
-    if (value.length > 0) copyText(value, store.valueAt(block));
-    block = store.setExpiry(block, key.hash, numberAt(record + 2));
-    if (block == 0) return false;
+  for (int64_t at = 0; at < count;) {
+    // The keys of a group are hashed first, so that the cache misses of their hash table slots overlap.
+    KvKey keys[kLoadedTogether];
+    int32_t size = 0;
+    for (; size < kLoadedTogether && at < count; size++) {
+      keys[size] = KvStore::keyOf(words + at + kRecordWords, words[at]);
+      store.prefetchSlot(keys[size].hash);
+      at += kRecordWords + wordsOf(words[at]) + wordsOf(words[at + 1]);
+    }
+    for (int32_t i = 0; i < size; i++, keys_--) {
+      const KvKey& key = keys[i];
+      const int32_t* record = key.words - kRecordWords;
+      const Text value{key.words + wordsOf(key.length), record[1]};
+      const bool isLast = last_ == 0 || compare(store.key(last_), key) < 0;
+      const int32_t block = store.load(key, value.length, numberAt(record + 2), isLast);
+      if (block == 0) return false;
+      if (isLast) last_ = block;
+      store.setRevision(block, numberAt(record + 4));
+      if (value.length > 0) copyText(value, store.valueAt(block));
+    }
   }
   return keys_ >= 0;
 }

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "kv_records.h"
@@ -38,10 +39,7 @@ class KvImage final : public BlockWatcher {
   // entry's address, or 0 if there is none.
   int32_t nextUnchanged();
   bool isUnchanged(int32_t block) const { return store_.revision(block) <= revision_ && (aside_.empty() || aside_.count(textOf(block)) == 0); }
-  std::string textOf(int32_t block) const {
-    const Text key = store_.key(block);
-    return {reinterpret_cast<const char*>(key.words), static_cast<size_t>(key.length)};
-  }
+  std::string_view textOf(int32_t block) const { return bytesOf(store_.key(block)); }
 
   KvStore& store_;
   // The machine's revision when the snapshot began. A key with a higher revision has changed since then.
@@ -51,7 +49,7 @@ class KvImage final : public BlockWatcher {
   bool isHeadRead_ = false;
   Words chunk_;
   // Copies of the old entries of keys that changed before the snapshot had read them, by key.
-  std::map<std::string, Words> aside_;
+  std::map<std::string, Words, std::less<>> aside_;
   int64_t bytesKept_ = 0;
   // The last key that was written to the snapshot, or empty if there is none yet.
   std::string last_;
@@ -65,8 +63,8 @@ class KvImage final : public BlockWatcher {
 class KvImageLoader {
  public:
   explicit KvImageLoader(KvRecords* records) : records_(*records) {}
-  // Loads the snapshot's first chunk, which is its header.
-  void begin(const int32_t* head);
+  // Loads the snapshot's first chunk, which is its header. Returns false if memory is exhausted.
+  bool begin(const int32_t* head);
   // Loads the snapshot's next chunk. Returns false if the snapshot has more data than its header declared, or if memory
   // is exhausted.
   bool load(const int32_t* words, int64_t count);
@@ -77,6 +75,8 @@ class KvImageLoader {
   // The history bytes and keys that remain to be loaded.
   int64_t historyBytes_ = 0;
   int64_t keys_ = 0;
+  // The entry with the highest key so far, or 0.
+  int32_t last_ = 0;
 };
 
 }  // namespace synod

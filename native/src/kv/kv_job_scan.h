@@ -78,7 +78,7 @@ class KvJobScan {
     char digits[24];
     const int count = snprintf(digits, sizeof(digits), "%" PRId64, attempt);
     const KvKey hashed = KvStore::keyOf(key.words, key.length);
-    int32_t block = records_.prepare(hashed, first + count + 1);
+    int32_t block = records_.prepare(hashed, first + count + 1, true);
     if (block == 0) return 0;
     auto* target = reinterpret_cast<uint8_t*>(store.valueAt(block));
     memcpy(target, bytes, static_cast<size_t>(first));

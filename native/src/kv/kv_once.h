@@ -50,6 +50,12 @@ class KvOnce {
     return at == length && numberAt(words + 8) <= kDurationMax;
   }
 
+  // The hash of the key that stores the reply to this ONCE or IDEMPOTENT command.
+  static int32_t hashOfId(const int32_t* words) {
+    const int32_t key[] = {kReservedWord, reservedWord(kReservedId), words[2], words[3], words[4], words[5]};
+    return KvStore::hashOf(Text{key, sizeof(key)});
+  }
+
   // If a reply is stored for the idempotency key of this ONCE or IDEMPOTENT command, answers the command and returns
   // true. Returns false if the key is new, in which case the command must be applied.
   bool find(const int32_t* words, double logTimeMs, Reply* reply) {
@@ -137,7 +143,7 @@ class KvOnce {
     const bool isEvicted = reply.length > kReplyBytesMax || reply.length > reply.capacity;
     const Text value{reply.words, isEvicted ? kReplyBytes : static_cast<int32_t>(reply.length)};
     records_.revision += 1;
-    const int32_t block = records_.prepare(key, 4 * headWords + value.length);
+    const int32_t block = records_.prepare(key, 4 * headWords + value.length, true);
     if (block == 0) return false;
     int32_t* to = std::copy_n(head, headWords, records_.store.valueAt(block));
     copyText(value, to);

@@ -1,170 +1,166 @@
-// A sorted index of the kv store's entries (blocks), with one cursor. It is an array of leaves, each of which holds the
-// addresses of up to 256 entries. Port of src/machine/kv/ordered-index.
+// An ordered index of the kv store's entries (blocks), with one cursor. It yields the same order as
+// src/machine/kv/ordered-index, but is a B+ tree, built so that a write reads no other entry's block:
+//
+//   branch  | common prefix | 8 further bytes of each separator | children with their counts | separators |
+//   leaf    | sorted addresses | addresses in order of arrival |
+//
+// Branches own their separators. `add` appends an address to its leaf, and `remove` searches the leaf for the address.
+// A leaf is sorted only when it splits or when the cursor enters it, and its blocks are then fetched together, so that
+// their cache misses overlap.
 #pragma once
-#include <algorithm>
 #include <cstdint>
-#include <memory>
-#include <vector>
+#include <string>
+#include <string_view>
+
+#include "kv_block.h"
 
 namespace synod {
 
 class KvOrder {
  public:
+  enum By { kByKey, kByExpiryAndKey };
+
+  explicit KvOrder(By by) : by_(by) {}
+  KvOrder(const KvOrder&) = delete;
+  KvOrder& operator=(const KvOrder&) = delete;
+  ~KvOrder();
+
+  // Empties the index. Addresses count 32-bit words from `memory`.
+  void clear(const int32_t* memory);
   int64_t count() const { return count_; }
 
-  // Moves the cursor to the first block at or after a key and returns true on an exact match. `compare(block)` is
-  // negative if the key sorts before the block.
-  template <class Compare>
-  bool seek(const Compare& compare) {
-    size_t low = 0;
-    size_t high = leaves_.size();
-    while (high - low > 1) {
-      const size_t middle = (low + high) / 2;
-      if (compare(leaves_[middle]->blocks[0]) < 0) high = middle;
-      else low = middle;
-    }
-    leaf_ = low;
-    const Leaf& leaf = *leaves_[leaf_];
-    int32_t first = 0;
-    int32_t last = leaf.size;
-    while (first < last) {
-      const int32_t middle = (first + last) / 2;
-      const double sign = compare(leaf.blocks[middle]);
-      if (sign == 0) {
-        index_ = middle;
-        return true;
-      }
-      if (sign < 0) last = middle;
-      else first = middle + 1;
-    }
-    index_ = first;
-    return false;
-  }
+  // These four invalidate the cursor. A block's key and expiry must not change while it is in the index.
+  void add(int32_t block);
+  // A faster `add` for a block that sorts after all others.
+  void append(int32_t block);
+  void remove(int32_t block);
+  // Replaces `block` with `moved`, which sorts in the same place.
+  void replace(int32_t block, int32_t moved);
 
-  void first() {
-    leaf_ = 0;
-    index_ = 0;
+  // Moves the cursor to the first block at or after a key, and returns true on an exact match. An index by key ignores
+  // `expiry`.
+  bool seek(const Text& key, double expiry = 0);
+  void first();
+  // Returns the first block, or 0 if there is none. It invalidates the cursor.
+  int32_t front() {
+    if (front_ == 0 && count_ > 0) {
+      first();
+      front_ = block();
+    }
+    return front_;
   }
-
   // Moves the cursor past the last block.
-  void last() {
-    leaf_ = leaves_.size() - 1;
-    index_ = leaves_[leaf_]->size;
+  void last();
+
+  // Returns the address of the entry at the cursor, or 0 at the end of the index.
+  int32_t block() { return index_ < size_ || nextLeaf() ? leaf_->blocks[index_] : 0; }
+  void next() {
+    index_ += 1;
+    if (index_ + kAhead < size_) prefetch(leaf_->blocks[index_ + kAhead]);
   }
-
-  // Returns the address of the entry at the cursor, or 0 at the end of the index. A cursor past the end of a leaf first
-  // advances to the next leaf.
-  int32_t block() {
-    if (index_ < leaves_[leaf_]->size) return leaves_[leaf_]->blocks[index_];
-    if (leaf_ + 1 >= leaves_.size()) return 0;
-    leaf_ += 1;
-    index_ = 0;
-    return leaves_[leaf_]->blocks[0];
-  }
-
-  void next() { index_ += 1; }
-
   // Moves the cursor back by one entry and returns that entry's address, or 0 if the cursor was at the start.
   int32_t previous() {
-    if (index_ == 0) {
-      if (leaf_ == 0) return 0;
-      leaf_ -= 1;
-      index_ = leaves_[leaf_]->size;
-    }
+    if (index_ == 0 && !previousLeaf()) return 0;
     index_ -= 1;
-    return leaves_[leaf_]->blocks[index_];
+    if (index_ >= kAhead) prefetch(leaf_->blocks[index_ - kAhead]);
+    return leaf_->blocks[index_];
   }
-
+  // Returns the address `distance` entries after the cursor, or 0 if that is in another leaf.
+  int32_t peek(int32_t distance) const { return index_ + distance < size_ ? leaf_->blocks[index_ + distance] : 0; }
   // The number of blocks before the cursor.
-  int64_t rank() const {
-    int64_t rank = index_;
-    for (size_t leaf = 0; leaf < leaf_; leaf++) rank += leaves_[leaf]->size;
-    return rank;
-  }
-
-  // Inserts a block at the cursor, after a `seek` that found no match.
-  void add(int32_t block) {
-    if (leaves_[leaf_]->size == kLeafBlocks) split();
-    Leaf& leaf = *leaves_[leaf_];
-    std::copy_backward(leaf.blocks + index_, leaf.blocks + leaf.size, leaf.blocks + leaf.size + 1);
-    leaf.blocks[index_] = block;
-    leaf.size += 1;
-    count_ += 1;
-  }
-
-  // Removes the block that `seek` found and leaves the cursor on the next one.
-  void drop() {
-    count_ -= 1;
-    Leaf& leaf = *leaves_[leaf_];
-    if (leaf.size == 1 && leaves_.size() > 1) {
-      leaves_.erase(leaves_.begin() + static_cast<std::ptrdiff_t>(leaf_));
-      index_ = 0;
-      if (leaf_ >= leaves_.size()) last();
-      return;
-    }
-    std::copy(leaf.blocks + index_ + 1, leaf.blocks + leaf.size, leaf.blocks + index_);
-    leaf.size -= 1;
-    if (leaf.size < kLeafBlocks / 4) merge();
-  }
-
-  // Updates the address of the block that `seek` found.
-  void replace(int32_t block) { leaves_[leaf_]->blocks[index_] = block; }
-
-  void clear() {
-    leaves_.clear();
-    leaves_.push_back(std::make_unique<Leaf>());
-    count_ = 0;
-    first();
-  }
+  int64_t rank() const;
 
  private:
-  static constexpr int32_t kLeafBlocks = 256;
+  // Tests build the index with tiny nodes, so that a few hundred keys make a deep tree.
+#if defined(SYNOD_SMALL_NODES)
+  static constexpr int32_t kLeafBlocks = 12;
+  static constexpr int32_t kChildren = 8;
+#else
+  static constexpr int32_t kLeafBlocks = 125;
+  static constexpr int32_t kChildren = 64;
+#endif
+  // Each further level takes kChildren / 2 times as many insertions, so no tree reaches this height.
+  static constexpr int32_t kHeightMax = 16;
+  // A scan prefetches the block that is this many entries ahead of the cursor.
+  static constexpr int32_t kAhead = 6;
+  static constexpr size_t kPrefixBytes = 56;
+
   struct Leaf {
-    int32_t size = 0;
+    // The number of leading addresses that are in order. The leaf's size is its count in the parent.
+    int32_t sorted = 0;
     int32_t blocks[kLeafBlocks];
   };
+  struct Branch;
+  struct Child {
+    union {
+      Leaf* leaf;
+      Branch* branch;
+    };
+    // The number of blocks below this child. It is 0 only in an empty index.
+    int32_t count;
+  };
+  // Child i holds the blocks whose sort keys are at or after separator i and before separator i + 1. Separator 0 is
+  // unused.
+  struct Branch {
+    int32_t size = 0;
+    // All separators share their first `skip` bytes. `prefix` has a copy of those if they fit, and `heads` has the
+    // next eight bytes of each separator as a big-endian number.
+    uint32_t skip = 0;
+    char prefix[kPrefixBytes];
+    uint64_t heads[kChildren];
+    Child children[kChildren];
+    std::string separators[kChildren];
 
-  // Splits a full leaf in half. If the insertion is at the very end of the index, the leaf stays full and an empty leaf
-  // is added instead. That halves the memory used when keys are inserted in sorted order.
-  void split() {
-    const bool isEnd = leaf_ + 1 == leaves_.size() && index_ == kLeafBlocks;
-    const int32_t kept = isEnd ? kLeafBlocks : kLeafBlocks / 2;
-    auto other = std::make_unique<Leaf>();
-    Leaf& leaf = *leaves_[leaf_];
-    std::copy(leaf.blocks + kept, leaf.blocks + kLeafBlocks, other->blocks);
-    other->size = kLeafBlocks - kept;
-    leaf.size = kept;
-    leaves_.insert(leaves_.begin() + static_cast<std::ptrdiff_t>(leaf_) + 1, std::move(other));
-    if (index_ < kept || (index_ == kept && !isEnd)) return;
-    leaf_ += 1;
-    index_ -= kept;
+    int32_t find(std::string_view key) const;
+    void insert(int32_t at, Child child, std::string separator);
+    void erase(int32_t at);
+    void updateHeads();
+  };
+  struct Step {
+    Branch* branch;
+    int32_t at;
+    Child& child() const { return branch->children[at]; }
+  };
+
+  __attribute__((always_inline)) void prefetch(int32_t block) const {
+    __builtin_prefetch(memory_ + block);
+    __builtin_prefetch(memory_ + block + kLineWords);
   }
+  double expiryOf(int32_t block) const { return by_ == kByKey ? 0 : expiryIn(memory_ + block); }
+  int32_t compareTo(const Text& key, double expiry, int32_t block) const;
+  std::string_view sortKey(const Text& key, double expiry);
+  std::string_view sortKey(int32_t block) { return sortKey(keyIn(memory_ + block), expiryOf(block)); }
 
-  // Merges a nearly empty leaf with a neighbour.
-  void merge() {
-    const int32_t size = leaves_[leaf_]->size;
-    if (leaf_ + 1 < leaves_.size() && size + leaves_[leaf_ + 1]->size <= kLeafBlocks / 2) {
-      join(leaf_);
-    } else if (leaf_ > 0 && leaves_[leaf_ - 1]->size + size <= kLeafBlocks / 2) {
-      index_ += leaves_[leaf_ - 1]->size;
-      leaf_ -= 1;
-      join(leaf_);
-    }
-  }
+  Child& descend(std::string_view key);
+  Child& descendEdge(int32_t level, bool isLast);
+  int32_t* locate(int32_t block);
+  void enter(const Child& child);
+  bool nextLeaf();
+  bool previousLeaf();
 
-  // Appends the entries of leaf `leaf + 1` to leaf `leaf`, and removes the emptied leaf.
-  void join(size_t leaf) {
-    Leaf& own = *leaves_[leaf];
-    const Leaf& next = *leaves_[leaf + 1];
-    std::copy(next.blocks, next.blocks + next.size, own.blocks + own.size);
-    own.size += next.size;
-    leaves_.erase(leaves_.begin() + static_cast<std::ptrdiff_t>(leaf) + 1);
-  }
+  int32_t lowerBound(const Leaf& leaf, const Text& key, double expiry) const;
+  bool sort(Leaf* leaf, int32_t size) const;
+  void push(int32_t block);
+  void split();
+  void shrink();
+  bool join(int32_t level, int32_t at);
+  static void destroy(Child child, int32_t height);
 
-  std::vector<std::unique_ptr<Leaf>> leaves_;
-  size_t leaf_ = 0;
-  int32_t index_ = 0;
+  const By by_;
+  const int32_t* memory_ = nullptr;
   int64_t count_ = 0;
+  // The first block, or 0 if it is not known. Every command asks for it, to find out whether a key has expired.
+  int32_t front_ = 0;
+  Branch* root_ = nullptr;
+  // The number of levels of branches.
+  int32_t height_ = 0;
+  // The cursor: the path from the root, the leaf at its end with that leaf's size, and a position in the leaf.
+  Leaf* leaf_ = nullptr;
+  int32_t size_ = 0;
+  int32_t index_ = 0;
+  Step path_[kHeightMax] = {};
+  // Holds the most recent sort key of an index by expiry.
+  std::string scratch_;
 };
 
 }  // namespace synod

@@ -1,5 +1,5 @@
 // Answers the kv machine's range, count, history and version queries. These queries change no data, but they do move
-// the cursors of the store's sorted indexes. Port of src/machine/kv/range.
+// the cursors of the store's ordered indexes and sort their leaves. Port of src/machine/kv/range.
 #pragma once
 #include <cstdint>
 

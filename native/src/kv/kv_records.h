@@ -80,9 +80,9 @@ class KvRecords {
 
   // Creates or resizes a key's entry for a value of `valueLength` bytes, and sets the entry's revision to the store's
   // current one. Returns the entry's address, or 0 if memory is exhausted.
-  int32_t prepare(const KvKey& key, int32_t valueLength) {
+  int32_t prepare(const KvKey& key, int32_t valueLength, bool willExpire = false) {
     const int32_t found = store.find(key);
-    const int32_t block = found == 0 ? store.insert(key, valueLength) : store.resize(found, key.hash, valueLength);
+    const int32_t block = found == 0 ? store.insert(key, valueLength, willExpire) : store.resize(found, key.hash, valueLength);
     if (block == 0) isOutOfMemory = true;
     else store.setRevision(block, revision);
     return block;
@@ -92,7 +92,7 @@ class KvRecords {
   // memory is exhausted.
   int32_t write(const Text& name, const Text& value, double expiry) {
     const KvKey key = KvStore::keyOf(name.words, name.length);
-    int32_t block = prepare(key, value.length);
+    int32_t block = prepare(key, value.length, expiry != 0);
     if (block == 0) return 0;
     copyText(value, store.valueAt(block));
     block = store.setExpiry(block, key.hash, expiry);
@@ -148,6 +148,7 @@ class KvRecords {
   void elapse(double logTimeMs) {
     for (int32_t i = 0; i < kExpiriesMax && dueMs() <= logTimeMs; i++) {
       const int32_t due = nextDue();
+      store.prefetchExpiring(due);
       // The keys bound to a lease are removed one by one before the lease's own key, so that a large lease does not
       // stall the shard.
       const double lease = leaseOf(due);
@@ -178,11 +179,9 @@ class KvRecords {
   // Returns the address of the entry that expires next, or 0 if there is none. Only keys with their own TTL or calendar
   // date count, and not those that expire with a lease.
   int32_t nextDue() {
-    store.expiries.first();
-    const int32_t timed = store.expiries.block();
+    const int32_t timed = store.expiries.front();
     if (store.bound.count() == 0) return timed;
-    store.bound.first();
-    const int32_t dated = store.bound.block();
+    const int32_t dated = store.bound.front();
     if (store.expiry(dated) >= -kLeaseIdMax) return timed;
     return timed != 0 && deadline(timed) <= deadline(dated) ? timed : dated;
   }
