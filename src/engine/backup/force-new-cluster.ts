@@ -22,6 +22,8 @@ import {
 } from '../../storage/datadir/offline-directory.ts';
 import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
+import { writeSnapshotFile } from '../capture/snapshot-file.ts';
+import { checkHistories, checkMembership } from './admission.ts';
 import { NewDirectory, rewriteImageForRestore, takeBackMove } from './new-directory.ts';
 import { enterEnvironment, OfflineReplica, type ShardReach } from './offline-replica.ts';
 import type { BackupProgress } from './take.ts';
@@ -38,7 +40,8 @@ export interface RecoverOptions {
   isTrial?: boolean;
   /**
    * The data directories of other surviving nodes, which must be stopped. Each shard is taken from the directory that
-   * has the most chosen slots of it, followed by the later votes of all directories.
+   * has the most chosen slots of it, followed by the later votes of all directories. A directory that is excluded or
+   * has another history is refused.
    */
   others?: readonly string[] | undefined;
   /**
@@ -76,12 +79,11 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
   let leaveEnvironment: (() => void) | undefined;
   try {
     for (const other of options.others ?? []) dataDirs.push(lockOfflineDirectory(other));
-    const foreign = dataDirs.find(({ clusterId }) => clusterId !== dataDir.clusterId);
-    if (foreign !== undefined)
-      throw mismatch(`${foreign.directory} belongs to another cluster than ${dataDir.directory}. Nothing was changed.`);
+    checkMembership(dataDirs);
     for (const one of dataDirs) await refuseQuorum(one, { ...one.addresses, ...options.addresses });
     leaveEnvironment = enterEnvironment(dataDir);
     const replicas = await Promise.all(dataDirs.map((one) => OfflineReplica.open(one, options.machine)));
+    checkHistories(replicas);
     const { directory, nodeId: node, voterIds: members, workedMs } = dataDir;
     const [{ machine }] = replicas;
     const damages = replicas.flatMap((replica) => replica.damages);
@@ -115,7 +117,12 @@ async function begin(
 ): Promise<void> {
   const [member] = replicas;
   const clusterId = restoredClusterId(mintId());
-  const dataDir = new NewDirectory(directory, clusterId, snapshotChecksum(loadNative('auto').binding), true);
+  const dataDir = new NewDirectory(directory, true);
+  const crc = snapshotChecksum(loadNative('auto').binding);
+  let bytes = 0;
+  const onWritten = (count: number): void => {
+    bytes += count;
+  };
   const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
   try {
     for (const { shard, held } of shards) {
@@ -126,12 +133,14 @@ async function begin(
       const steps = first.replay(shard, end, others);
       let step = steps.next();
       while (step.done !== true) {
-        onProgress?.({ done: shard, shards: shards.length, bytes: dataDir.bytes });
+        onProgress?.({ done: shard, shards: shards.length, bytes });
         await turn();
         step = steps.next();
       }
-      for (const _step of dataDir.add(shard, end, rewriteImageForRestore(step.value.image(), machine, leastRevision))) {
-        onProgress?.({ done: shard, shards: shards.length, bytes: dataDir.bytes });
+      const chunks = rewriteImageForRestore(step.value.image(), machine, leastRevision);
+      const name = { clusterId, group: shard, watermark: end };
+      for (const _step of writeSnapshotFile(dataDir.stage, name, crc, chunks, onWritten)) {
+        onProgress?.({ done: shard, shards: shards.length, bytes });
         await turn();
       }
     }

@@ -10,15 +10,12 @@
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { assert } from '../../base/assert.ts';
-import type { GroupId, Slot } from '../../base/types.ts';
 import { isKvHead } from '../../coordinator/rollout/detect-machine.ts';
 import { bumpRevisions } from '../../machine/kv/bump-revisions.ts';
 import { machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
 import { mismatch, prepareDirectory, syncDirectory } from '../../storage/datadir/files.ts';
 import { isRestored, type RestoredDirectory, writeRestored } from '../../storage/datadir/restored-directory.ts';
-import type { Crc } from '../../storage/snapshot/format.ts';
-import { writeSnapshotFile } from '../capture/snapshot-file.ts';
 
 const STAGE = 'restore.tmp';
 const SNAPSHOTS = 'snapshots';
@@ -31,36 +28,21 @@ const KEPT = /^(lock|.*\.log$|replaced-)/;
 
 export class NewDirectory {
   readonly directory: string;
-  readonly #stage: string;
+  /** The folder into which the caller writes the snapshots. */
+  readonly stage: string;
   readonly #wasThere: boolean;
-  readonly #crc: Crc;
-  readonly #clusterId: number;
   readonly #replaces: boolean;
-  bytes = 0;
 
   /** Throws ERR_SYNOD_DIRECTORY_MISMATCH if the directory is not empty, unless `replaces` is set. */
-  constructor(directory: string, clusterId: number, crc: Crc, replaces = false) {
+  constructor(directory: string, replaces = false) {
     this.#replaces = replaces;
     this.directory = resolve(directory);
-    this.#stage = join(this.directory, STAGE);
-    this.#clusterId = clusterId;
-    this.#crc = crc;
+    this.stage = join(this.directory, STAGE);
     this.#wasThere = existsSync(this.directory);
     if (this.#wasThere && !replaces) refuseUsed(this.directory);
     prepareDirectory(this.directory);
-    rmSync(this.#stage, { recursive: true, force: true });
-    mkdirSync(this.#stage);
-  }
-
-  /**
-   * Writes the snapshot of a shard to the staging folder, yielding after each chunk. The file is durable once the
-   * generator has finished.
-   */
-  add(group: GroupId, watermark: Slot, chunks: Iterable<Uint8Array>): Generator<void> {
-    const name = { clusterId: this.#clusterId, group, watermark };
-    return writeSnapshotFile(this.#stage, name, this.#crc, chunks, (bytes) => {
-      this.bytes += bytes;
-    });
+    rmSync(this.stage, { recursive: true, force: true });
+    mkdirSync(this.stage);
   }
 
   /**
@@ -68,9 +50,9 @@ export class NewDirectory {
    * then start in it.
    */
   finish(dataDir: RestoredDirectory): void {
-    syncDirectory(this.#stage);
+    syncDirectory(this.stage);
     if (this.#replaces) moveAside(this.directory);
-    renameSync(this.#stage, join(this.directory, SNAPSHOTS));
+    renameSync(this.stage, join(this.directory, SNAPSHOTS));
     writeRestored(this.directory, dataDir);
   }
 
@@ -78,7 +60,7 @@ export class NewDirectory {
   abandon(): void {
     // This comes first. Without the staging folder, `takeBackMove` would take the old snapshots for the new ones.
     if (this.#replaces) takeBackMove(this.directory);
-    rmSync(this.#stage, { recursive: true, force: true });
+    rmSync(this.stage, { recursive: true, force: true });
     if (!this.#wasThere) rmdirSync(this.directory);
   }
 }

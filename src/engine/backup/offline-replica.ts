@@ -24,12 +24,13 @@ import { ReplicaState } from '../../paxos/replica-state.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
 import { Applier, MachineFailure } from '../../replica/apply/applier.ts';
 import { SessionTable } from '../../replica/apply/session-table.ts';
+import { LogChain } from '../../replica/group/log-chain.ts';
 import { type Checkpoint, recoverRecord } from '../../replica/group/recovery.ts';
 import { SlotIndex } from '../../replica/group/slot-index.ts';
 import { ReplayCheck } from '../../replica/worker/replay-check.ts';
 import type { OfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
-import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
+import { type Crc, readSnapshot, readSnapshotChain, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { damageText, recoverWal } from '../../storage/wal/recovery.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
 import { machineInHead } from './format.ts';
@@ -65,6 +66,7 @@ interface ShardRecords {
   readonly index: SlotIndex;
   readonly log: FileSegmentReader;
   readonly checkpoints: Checkpoint[];
+  readonly chain: LogChain;
   recoverIndex(slot: Slot, position: LogPosition): void;
 }
 
@@ -93,6 +95,9 @@ function bestHolder(copies: readonly ShardRecords[], slot: Slot): ShardRecords |
   }
   return best;
 }
+
+const isDamagedSnapshot = (error: unknown): boolean =>
+  error instanceof SynodError && error.code === 'ERR_SYNOD_SNAPSHOT_DAMAGED';
 
 export class OfflineReplica {
   readonly home: OfflineDirectory;
@@ -146,7 +151,10 @@ export class OfflineReplica {
       recoverRecord(this.#of(record.group), record),
     );
     if (damage !== undefined) this.damages.push(damageText(damage));
-    for (const { groupId, replica } of here) {
+    for (const { groupId, replica, chain, index } of here) {
+      const { truncationPoint, commitWatermark } = replica.state;
+      chain.restart(index.startOf(truncationPoint, commitWatermark));
+      chain.extend(commitWatermark);
       const newest = listSnapshots(this.#snapshots(groupId)).at(-1) ?? 0;
       recoverCommit(replica.state, newest);
     }
@@ -172,6 +180,7 @@ export class OfflineReplica {
       index,
       log,
       checkpoints: [],
+      chain: new LogChain(),
       recoverIndex: (slot, position) => index.set(slot, position),
     };
   }
@@ -201,6 +210,24 @@ export class OfflineReplica {
   /** Returns the end of this member's chosen slots of a shard. */
   chosenIn(group: GroupId): Slot {
     return this.#of(group).replica.state.commitWatermark;
+  }
+
+  /** Returns the hashes of a shard's chosen values, from its log and its newest intact snapshot. */
+  historyOf(group: GroupId): LogChain {
+    const { chain } = this.#of(group);
+    for (const watermark of listSnapshots(this.#snapshots(group)).toReversed()) {
+      const source = openSnapshotFile(join(this.#snapshots(group), snapshotFileName(watermark)));
+      try {
+        for (const _chunk of readSnapshot(source, { clusterId: this.home.clusterId, group, watermark }, this.#crc));
+        chain.continueFrom(watermark, readSnapshotChain(source));
+        break;
+      } catch (error) {
+        if (!isDamagedSnapshot(error)) throw error;
+      } finally {
+        source.close();
+      }
+    }
+    return chain;
   }
 
   /** Returns how far a shard's log reaches if the votes of `others`, which have no more chosen slots, are added. */
@@ -266,7 +293,7 @@ export class OfflineReplica {
       yield* applier.restore(readSnapshot(source, name, this.#crc));
       return true;
     } catch (error) {
-      if (error instanceof SynodError && error.code === 'ERR_SYNOD_SNAPSHOT_DAMAGED') return false;
+      if (isDamagedSnapshot(error)) return false;
       throw error;
     } finally {
       source.close();

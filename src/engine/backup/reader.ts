@@ -24,6 +24,16 @@ const STANDARD_INPUT = 0;
 /** The pause before an empty pipe is read again. */
 const PIPE_MS = 5;
 
+/** A reader that has read only the head, in a form that can be sent to another thread. */
+export interface ReaderPosition {
+  head: BackupHead;
+  name: string;
+  file: number;
+  position: number;
+  /** The bytes after `position` that were already taken from the file. */
+  buffered: Uint8Array;
+}
+
 export class BackupReader {
   readonly head: BackupHead;
   readonly #name: string;
@@ -37,9 +47,16 @@ export class BackupReader {
 
   /**
    * Opens the backup at `path`, or standard input if `path` is '-'. Throws ERR_SYNOD_BACKUP if it is not a valid
-   * backup, or ERR_SYNOD_DIRECTORY if the file cannot be opened.
+   * backup, or ERR_SYNOD_DIRECTORY if the file cannot be opened. Given a position, it continues where another reader
+   * stopped.
    */
-  constructor(path: string) {
+  constructor(path: string | ReaderPosition) {
+    if (typeof path === 'object') {
+      [this.head, this.#name, this.#file, this.#position] = [path.head, path.name, path.file, path.position];
+      this.#buffer.set(path.buffered);
+      this.#end = path.buffered.length;
+      return;
+    }
     this.#name = path === '-' ? 'standard input' : path;
     this.#file = path === '-' ? STANDARD_INPUT : openFile(path);
     try {
@@ -49,6 +66,12 @@ export class BackupReader {
       this.close();
       throw error;
     }
+  }
+
+  /** Lets another thread read the shards, because standard input cannot be opened twice. This reader still closes the file. */
+  handOver(): ReaderPosition {
+    const buffered = this.#buffer.slice(this.#from, this.#end);
+    return { head: this.head, name: this.#name, file: this.#file, position: this.#position, buffered };
   }
 
   #readHead(): BackupHead {

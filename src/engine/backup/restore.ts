@@ -6,17 +6,14 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import { type Config, validateOptions } from '../../config/index.ts';
-import { loadNative } from '../../platform/addon/binding.ts';
+import { explainAllocation } from '../../platform/address-space.ts';
 import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
-import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
-import { checkDiskSpace } from '../resharding/disk-space.ts';
+import { runOnBuilder } from '../resharding/builder-thread.ts';
 import { type ImageOwner, loadImageOwner } from '../resharding/keyed-machine.ts';
 import { SINGLE_SHARD_WARNING } from '../resharding/refusals.ts';
-import { Repartition } from '../resharding/repartition.ts';
-import { StepRunner } from '../resharding/steps.ts';
-import type { BackupPart } from './format.ts';
-import { NewDirectory, rewriteImageForRestore } from './new-directory.ts';
+import { NewDirectory } from './new-directory.ts';
 import { BackupReader } from './reader.ts';
+import { type Staged, stageBackup } from './restore-stage.ts';
 import type { BackupProgress } from './take.ts';
 
 const US_PER_MS = 1000;
@@ -82,7 +79,7 @@ export async function restore(file: string, directory: string, options: RestoreO
     const named = options.machine === undefined ? undefined : config.machine;
     const owner =
       shards === reader.head.shards ? undefined : await ownerOf(reader.head.machine, named, config.machineOptions);
-    return await restoreAll(reader, directory, shards, owner, options);
+    return await restoreAll(reader, directory, config, owner, options);
   } finally {
     reader.close();
   }
@@ -126,70 +123,27 @@ async function ownerOf(inHead: string, named: string | undefined, machineOptions
 async function restoreAll(
   reader: BackupReader,
   directory: string,
-  shards: number,
+  config: Config,
   owner: ImageOwner | undefined,
-  { onProgress, minRevision = 0 }: RestoreOptions,
+  { onProgress = () => {}, minRevision = 0 }: RestoreOptions,
 ): Promise<Restored> {
   const { id, clusterId: oldId, shards: from, routesByTag, madeAt, timeZone } = reader.head;
-  let { machine } = reader.head;
-  // A shard may have switched to the user's machine during a backup whose head names the kv machine.
-  const onSwitched = (): void => {
-    machine = '';
-  };
+  const shards = owner === undefined ? from : config.shards;
   const clusterId = restoredClusterId(id, owner && shards);
-  const crc = snapshotChecksum(loadNative('auto').binding);
-  const dataDir = new NewDirectory(directory, clusterId, crc);
-  const repartition = owner && new Repartition({ from, to: shards, routesByTag }, owner);
+  const dataDir = new NewDirectory(directory);
   // New revisions start at the current time in microseconds. No shard sustains one revision per microsecond, so
   // revisions never repeat, even if the same backup is restored twice.
   const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
-  const progress = { done: 0, shards: from + (owner === undefined ? 0 : shards) };
-  const runner = new StepRunner(() => onProgress?.({ ...progress, bytes: dataDir.bytes }));
+  const task = { stage: dataDir.stage, clusterId, shards, owner, leastRevision };
   try {
-    let latestSlot = 0;
-    for (let part = reader.next(); part !== undefined; part = reader.next(), progress.done++) {
-      const chunks = rewritePartForRestore(reader, part, crc, leastRevision, onSwitched);
-      await runner.run(repartition?.read(part.shard, chunks) ?? dataDir.add(part.shard, part.slot, chunks));
-      latestSlot = Math.max(latestSlot, part.slot);
-    }
-    if (repartition !== undefined) {
-      repartition.check({ replicas: 1 });
-      checkDiskSpace(dataDir.directory, repartition.imageBytes, shards);
-      for (let shard = 0; shard < shards; shard++, progress.done++)
-        await runner.run(dataDir.add(shard, latestSlot, await runner.run(repartition.image(shard))));
-    }
-    onProgress?.({ ...progress, bytes: dataDir.bytes });
+    const { machine, bytes }: Staged = await (owner === undefined
+      ? stageBackup(reader, task, onProgress)
+      : runOnBuilder('restore', { ...task, backup: reader.handOver() }, { config, onProgress }));
     dataDir.finish({ clusterId, shards, routesByTag, timeZone, origin: { backup: id, clusterId: oldId, madeAt } });
+    const warning = from === 1 && shards > 1 ? { warning: SINGLE_SHARD_WARNING } : {};
+    return { directory: dataDir.directory, shards, madeAt, machine, bytes, ...warning };
   } catch (error) {
     dataDir.abandon();
-    throw isDamage(error) ? reader.damaged(error) : error;
+    throw explainAllocation(error);
   }
-  const warning = from === 1 && shards > 1 ? { warning: SINGLE_SHARD_WARNING } : {};
-  return { directory: dataDir.directory, shards, madeAt, machine, bytes: dataDir.bytes, ...warning };
-}
-
-/**
- * Yields a shard's serialized state, rewritten for the new cluster. Throws when it reaches a damaged block of the
- * backup.
- */
-function* rewritePartForRestore(
-  reader: BackupReader,
-  part: BackupPart,
-  crc: Crc,
-  leastRevision: number,
-  onSwitched: () => void,
-): Generator<Uint8Array> {
-  const { clusterId, machine } = reader.head;
-  const chunks = readSnapshot(reader.source(part), { clusterId, group: part.shard, watermark: part.slot }, crc);
-  yield* rewriteImageForRestore(chunks, machine, leastRevision, onSwitched);
-}
-
-/**
- * True if `error` is of a kind that a damaged backup causes, so that the caller should report the backup as damaged.
- */
-function isDamage(error: unknown): boolean {
-  return (
-    error instanceof SynodError &&
-    ['ERR_SYNOD_SNAPSHOT_DAMAGED', 'ERR_SYNOD_DIRECTORY_MISMATCH', 'ERR_SYNOD_INVARIANT'].includes(error.code)
-  );
 }

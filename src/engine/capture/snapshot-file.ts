@@ -3,6 +3,7 @@ import { closeSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
+import { explainAllocation } from '../../platform/address-space.ts';
 import { syncDirectory, unwritable, writeWhole } from '../../storage/datadir/files.ts';
 import { snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { type Crc, SnapshotEncoder, type SnapshotName } from '../../storage/snapshot/format.ts';
@@ -56,7 +57,8 @@ export function* writeSnapshotFile(
     fsyncSync(file);
     syncDirectory(folder);
   } catch (error) {
-    throw error instanceof SynodError ? error : unwritable(stage, error);
+    const explained = explainAllocation(error);
+    throw explained instanceof SynodError ? explained : unwritable(stage, error);
   } finally {
     if (file !== undefined) closeSync(file);
   }

@@ -3,6 +3,7 @@
  * buffers of up to four times their size. `malloc` would also keep such small buffers after they are freed, so the
  * process would still hold this copy of the state while the workers load theirs.
  */
+import { addressSpaceLimit, checkRoomForBuffers } from '../../platform/address-space.ts';
 
 /** A small state needs only the first buffer. */
 const FIRST_BYTES = 2 ** 20;
@@ -16,7 +17,9 @@ export class ChunkStore {
   /** Returns a copy of `chunk` that starts at a multiple of four bytes. */
   keep(chunk: Uint8Array): Uint8Array {
     if (this.#end + chunk.length > this.#buffer.length) {
-      this.#buffer = new Uint8Array(Math.max(chunk.length, this.#end === 0 ? FIRST_BYTES : BUFFER_BYTES));
+      const bytes = Math.max(chunk.length, this.#end === 0 ? FIRST_BYTES : BUFFER_BYTES);
+      if (bytes > FIRST_BYTES) checkRoomForBuffers(bytes, addressSpaceLimit());
+      this.#buffer = new Uint8Array(bytes);
       this.#end = 0;
     }
     const copy = this.#buffer.subarray(this.#end, this.#end + chunk.length);

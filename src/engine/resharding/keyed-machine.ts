@@ -1,12 +1,16 @@
 /**
  * Wraps a user machine's `exportByKey` and `importByKey` in one interface for resharding, whether the machine works on
- * bytes or was made by `defineMachine`. The methods run on temporary instances of the machine in the calling thread.
+ * bytes or was made by `defineMachine`. The methods run on temporary instances of the machine on the builder
+ * thread (builder-thread.ts).
  */
 import { types } from 'node:util';
+import { isMainThread } from 'node:worker_threads';
 import type { MachineIdentity } from '../../api/machine-identity.ts';
 import { BUILTIN_MACHINES, type StateMachine } from '../../api/state-machine.ts';
 import type { MachineDefinition } from '../../machine/define-machine.ts';
+import { installEnvironment } from '../../machine/determinism.ts';
 import { definitionOf, describeMachine, loadMachine } from '../../machine/load.ts';
+import type { PinnedCode } from '../../machine/pinned-code.ts';
 import { stepsOf } from '../../machine/restore-steps.ts';
 import { checkedChunk } from '../../replica/apply/image-chain.ts';
 import { cannotReshard } from './refusals.ts';
@@ -30,6 +34,12 @@ export interface KeyedMachine {
   create(shard: number): KeyedInstance;
 }
 
+interface OwnerModule {
+  path: string;
+  machineOptions: unknown;
+  code: PinnedCode | undefined;
+}
+
 /** What resharding must know about the state machine that wrote the snapshots. */
 export interface ImageOwner {
   /**
@@ -40,7 +50,9 @@ export interface ImageOwner {
   kind: 'kv' | 'store' | 'user';
   /** The name and version of the user machine, if the caller supplied its module. */
   identity?: MachineIdentity;
-  /** Exports and imports the machine's state by key. It is set only if `kind` is 'user'. */
+  /** The code that `hostImageOwner` loads. It is set only if `kind` is 'user'. */
+  module?: OwnerModule;
+  /** Exports and imports the machine's state by key. `hostImageOwner` sets it. */
   keyed?: KeyedMachine;
   /** True if a backup's first line names the machine. A shard may have switched to another after that was written. */
   isNamedByBackup?: boolean;
@@ -53,19 +65,39 @@ const METHODS = ['exportByKey', 'importByKey'] as const;
  */
 const LIBRARY = /\.(so|dylib)$/;
 
-/** Loads a machine for resharding. Rejects with ERR_SYNOD_RESHARD if its state cannot be split by key. */
-export async function loadImageOwner(path: string, machineOptions: unknown): Promise<ImageOwner> {
+/**
+ * Describes a machine for resharding, in a form that can be sent to another thread. Rejects with ERR_SYNOD_RESHARD if
+ * its state cannot be split by key. `running` is the code that the process has opened; any other code is then refused.
+ */
+export async function loadImageOwner(path: string, machineOptions: unknown, running?: PinnedCode): Promise<ImageOwner> {
   if (path === 'kv') return { kind: 'kv' };
   if (Object.hasOwn(BUILTIN_MACHINES, path) || LIBRARY.test(path))
     throw cannotReshard(`the machine '${path}' has no exportByKey and importByKey, so its state cannot be split.`);
-  const { identity } = await describeMachine(path, machineOptions);
+  const { identity, code } = await describeMachine(running?.url ?? path, machineOptions);
+  if (running !== undefined) await definitionOf(path, running);
   if (identity.kind === 'store') return { kind: 'store', identity };
-  const createMachine = await loadMachine(path);
+  const module = { path, machineOptions, code };
+  const { create, definition } = await loadModule(module);
+  checkMethods(path, definition ?? create(0));
+  return { kind: 'user', identity, module };
+}
+
+/** Gives this thread the environment of the cluster's workers, and loads the machine's code in it. */
+export async function hostImageOwner(owner: ImageOwner, timeZone: string | undefined): Promise<ImageOwner> {
+  const { module, identity } = owner;
+  if (module === undefined) return owner;
+  // Tests and simulators build in the main thread, whose globals are not ours.
+  if (!isMainThread) installEnvironment(timeZone);
+  const { create, definition } = await loadModule(module);
+  return { ...owner, keyed: keyedMachine(create, identity?.version ?? 0, definition, module.machineOptions) };
+}
+
+async function loadModule({ path, machineOptions, code }: OwnerModule) {
+  const definition = (await definitionOf(path, code)) as Definition | undefined;
+  const createMachine = await loadMachine(code?.url ?? path);
   const create = (groupId: number): StateMachine =>
     createMachine({ groupId, replicaIndex: 0, ...(machineOptions !== undefined && { machineOptions }) });
-  const definition = (await definitionOf(path)) as Definition | undefined;
-  checkMethods(path, definition ?? create(0));
-  return { kind: 'user', identity, keyed: keyedMachine(create, identity.version, definition, machineOptions) };
+  return { create, definition };
 }
 
 function checkMethods(path: string, machine: Definition | StateMachine): void {

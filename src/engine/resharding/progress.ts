@@ -44,6 +44,13 @@ export class ReshardProgress {
     this.#report();
   }
 
+  /** Notes how many shards of `step` are finished, and begins that step if it is a new one. */
+  advance(step: keyof typeof STEPS, done: number): void {
+    if (step !== this.#step) this.begin(step);
+    this.done = done;
+    this.tick();
+  }
+
   /** Logs the progress of resharding, unless it was already logged within the last second. */
   readonly tick = (): void => {
     if (performance.now() - this.#reportedMs >= REPORT_MS) this.#report();

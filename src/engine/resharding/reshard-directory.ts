@@ -15,12 +15,9 @@ import { storedShards } from '../../config/validate.ts';
 import type { Coordinator } from '../../coordinator/coordinator.ts';
 import { type MachineDeployment, prepareMachine } from '../../coordinator/rollout/machine-deployment.ts';
 import { workersAsked } from '../../coordinator/workers/topology.ts';
-import { loadNative } from '../../platform/addon/binding.ts';
-import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import { readStoredCluster, type StoredCluster } from '../../storage/datadir/cluster-directory.ts';
 import { type HeldDirectory, lockDirectory } from '../../storage/datadir/lock.ts';
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
-import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { loadImageOwner } from './keyed-machine.ts';
 import { changeGeneration } from './next-generation.ts';
 import { ReshardProgress } from './progress.ts';
@@ -49,8 +46,6 @@ export async function reshardDirectory(
     const needsLogs = stored !== undefined && workersAsked(config) > stored.logs;
     if (from === undefined || (from === config.shards && !needsLogs)) return;
     await reshard({ ...config, directory }, from, start, held, show);
-    // This thread's copy of the state must be gone before the workers load theirs.
-    freeDeadBuffers();
   } finally {
     held.release();
   }
@@ -82,9 +77,8 @@ async function reshard(
     })
     .finally(() => source.close());
   const old = readStoredCluster(directory) as StoredCluster;
-  const crc = snapshotChecksum(loadNative(config.native).binding);
   const next = { shards, logs: workersAsked(config) };
-  await changeGeneration({ directory, old, sources, ...next, owner, crc, progress, isLocked: held.isOurs }).catch(
+  await changeGeneration({ directory, old, sources, ...next, owner, config, progress, isLocked: held.isOurs }).catch(
     (error) => {
       const { activeVersion, isInstalled } = machine.announced;
       const hasSwitched = activeVersion !== before.activeVersion || isInstalled !== before.isInstalled;

@@ -10,9 +10,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { crc32c } from '../../../src/base/crc32c.ts';
 import { Prng } from '../../../src/base/prng.ts';
-import { changeGeneration } from '../../../src/engine/resharding/next-generation.ts';
+import { validateOptions } from '../../../src/config/index.ts';
+import { writeGeneration } from '../../../src/engine/resharding/generation-writer.ts';
+import { changeGeneration, type GenerationChange } from '../../../src/engine/resharding/next-generation.ts';
 import { ReshardProgress } from '../../../src/engine/resharding/progress.ts';
 import { kv, openCluster } from '../../../src/index.ts';
 import { readStoredCluster, type StoredCluster } from '../../../src/storage/datadir/cluster-directory.ts';
@@ -49,11 +50,12 @@ test.after(() => rmSync(root, { recursive: true, force: true }));
 /** Reshards the directory. By default it goes from two logs to one, so that a log directory is removed. */
 async function reshard(disk: ModelDisk, logs = 1): Promise<void> {
   using _mounted = disk.mount();
-  await changeGeneration({
+  const change: GenerationChange = {
     ...{ directory: ROOT, old: readStoredCluster(ROOT) as StoredCluster, sources, shards: NEW_SHARDS, logs },
-    ...{ owner: { kind: 'kv' }, crc: crc32c, isLocked: () => true },
+    ...{ owner: { kind: 'kv' }, config: validateOptions({ directory: ROOT, native: 'off' }), isLocked: () => true },
     progress: new ReshardProgress(undefined, OLD_SHARDS, NEW_SHARDS),
-  });
+  };
+  await changeGeneration(change, writeGeneration);
 }
 
 /** Completes or rolls back an interrupted resharding, as a start does, and returns the shard count. */

@@ -11,6 +11,7 @@ import { run as runSharedWorker } from '../../../src/replica/worker/task.ts';
 import { WORKER_DOORBELL_WORD, WORKER_STOP_WORD, WORKER_THREAD_ID_WORD } from '../../../src/rings/layout.ts';
 import { beginTask, noteLoaded } from '../../../src/rings/task-startup.ts';
 import { run as runTransportWorker } from '../../../src/transport/worker/task.ts';
+import { build, restore } from '../../../workers/reshard-worker.ts';
 import { publish } from '../../../workers/snapshot-worker.ts';
 import { type Resource, type SimEvent, Thread, type World } from './world.ts';
 
@@ -170,7 +171,7 @@ export class SimPool extends EventEmitter {
     });
   }
 
-  run(task: unknown, { filename = this.#entry } = {}): Promise<void> {
+  run(task: unknown, { filename = this.#entry, name = '' } = {}): Promise<void> {
     if (this.#isShared) return this.#runShared(task, filename);
     const world = this.#world;
     const data = clone(task) as { block?: SharedArrayBuffer };
@@ -182,7 +183,7 @@ export class SimPool extends EventEmitter {
       });
       this.threads.push(worker);
       const { process } = world.current;
-      if (data.block === undefined && process.failsThreadStart) {
+      if (this.#entry.includes('snapshot-worker') && process.failsThreadStart) {
         process.failsThreadStart = false;
         // As in piscina, the task stays queued.
         world.schedule(world.current, 1, () => this.emit('error', new Error(THREAD_FAILURE)));
@@ -191,7 +192,7 @@ export class SimPool extends EventEmitter {
       // The steps of one snapshot must stay in order, so only the long tasks start after a random delay.
       const startMs = data.block === undefined ? 1 : 1 + 30 * world.prng.float();
       world.schedule(worker.thread, startMs, () => {
-        this.#execute(data).then(
+        this.#execute(data, name).then(
           () => worker.exit(undefined),
           (error: unknown) => worker.exit(error),
         );
@@ -200,9 +201,10 @@ export class SimPool extends EventEmitter {
     });
   }
 
-  async #execute(data: unknown): Promise<void> {
+  async #execute(data: unknown, name: string): Promise<void> {
     if (this.#entry.includes('group-worker')) await runGroupWorker(data as WorkerData, this.#world, this.#waits);
     else if (this.#entry.includes('transport-worker')) await runTransportWorker(data as never);
+    else if (this.#entry.includes('reshard-worker')) await (name === 'build' ? build : restore)(data as never);
     else publish(data as never);
   }
 

@@ -1,5 +1,5 @@
 /** A forced recovery from several directories keeps every vote that may have been acknowledged, as a new leader would. */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -132,6 +132,44 @@ test('the votes of an earlier epoch are void, whatever their ballot', async ({ r
 test('of two copies of one node, the later one is used', async ({ root }) => {
   const later = [OPEN, A, B, { commit: 3 }];
   await expectKeys(root, [later, [OPEN, A]], ['a', 'b'], [1, 1]);
+});
+
+async function expectRefusal(directories: string[], message: RegExp): Promise<void> {
+  for (const [own, ...others] of [directories, directories.toReversed()]) {
+    const before = readdirSync(own);
+    const error = await forceNewCluster(own, { machine: 'kv', addresses: GONE, others }).catch((cause) => cause);
+    assert.equal([error.code, readdirSync(own)], ['ERR_SYNOD_DIRECTORY_MISMATCH', before]);
+    assert.match(error.message, message);
+  }
+}
+
+test('a survivor that has chosen another value is refused, even if its last slots agree', async ({ root }) => {
+  const forked = survivor(root, 2, [OPEN, { ...A, key: 'stale' }, B, C, { commit: 4 }]);
+  await expectRefusal([survivor(root, 1, [OPEN, A, B, { commit: 3 }]), forked], /histories differ.* shard 0/);
+});
+
+const EXCLUSION = { id: 2, incarnation: 1, decision: 7, isLifted: false, isFinal: true };
+const absent = (exclusion: object): object => ({ needed: 0, awaited: [], givenUp: [], shared: [exclusion] });
+const UNLISTED = { ...EXCLUSION, id: 3, known: [1, 3].map((id) => ({ id, incarnation: 0 })) };
+
+for (const [what, holder, name, content] of [
+  ['another survivor has excluded', 0, 'absent.json', absent(EXCLUSION)],
+  ['joined an abandoned history', 0, 'absent.json', absent(UNLISTED)],
+  ['has learned of its exclusion', 1, 'given-up.json', { by: 4 }],
+] as const) {
+  test(`a directory that ${what} is refused, but can be recovered alone`, async ({ root }) => {
+    const directories = [1, 2].map((id) => survivor(root, id, [OPEN, A]));
+    writeFileSync(join(directories[holder], name), JSON.stringify({ incarnation: 1, ...content }));
+    await expectRefusal(directories, /went on without/);
+    assert.is((await forceNewCluster(directories[1], { machine: 'kv', addresses: GONE })).shards[0].held, 2);
+  });
+}
+
+test("the exclusion of a member's earlier directory does not refuse its present one", async ({ root }) => {
+  const [own, other] = [survivor(root, 1, [OPEN, A]), survivor(root, 2, [OPEN, A, B])];
+  const file = { incarnation: 1, ...absent({ ...EXCLUSION, incarnation: 9 }) };
+  writeFileSync(join(own, 'absent.json'), JSON.stringify(file));
+  assert.is((await forceNewCluster(own, { machine: 'kv', addresses: GONE, others: [other] })).shards[0].held, 3);
 });
 
 test.run();

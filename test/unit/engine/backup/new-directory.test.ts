@@ -15,6 +15,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { NewDirectory, rewriteImageForRestore, takeBackMove } from '../../../../src/engine/backup/new-directory.ts';
+import { writeSnapshotFile } from '../../../../src/engine/capture/snapshot-file.ts';
 import { readRestored } from '../../../../src/storage/datadir/restored-directory.ts';
 import { CLUSTER, KvShard, SLOT, snapshotOf } from '../../../support/backup-kit.ts';
 
@@ -28,19 +29,20 @@ test.after.each(({ root }) => rmSync(root, { recursive: true }));
 
 function fill(home: NewDirectory): KvShard {
   const shard = new KvShard({ a: '1' });
-  for (const _step of home.add(0, SLOT, shard.chunks()));
+  const name = { clusterId: CLUSTER, group: 0, watermark: SLOT };
+  for (const _step of writeSnapshotFile(home.stage, name, crc32c, shard.chunks()));
   return shard;
 }
 
 test('a directory is valid only after finish(), and abandon() removes it', ({ root }) => {
   const directory = join(root, 'a', 'b');
-  const first = new NewDirectory(directory, CLUSTER, crc32c);
+  const first = new NewDirectory(directory);
   fill(first);
   assert.is(readRestored(directory, 1), undefined);
   first.abandon();
   assert.not(existsSync(directory));
   mkdirSync(join(directory, 'lost+found'), { recursive: true });
-  const second = new NewDirectory(directory, CLUSTER, crc32c);
+  const second = new NewDirectory(directory);
   const shard = fill(second);
   second.finish(HOME);
   assert.is(readRestored(directory, 1)?.clusterId, CLUSTER);
@@ -50,11 +52,11 @@ test('a directory is valid only after finish(), and abandon() removes it', ({ ro
 
 test('a directory that is not empty is refused, unless it is to be replaced', ({ root }) => {
   writeFileSync(join(root, 'node.json'), '{}');
-  assert.throws(() => new NewDirectory(root, CLUSTER, crc32c), /holds node.json\. .*Nothing was changed/);
+  assert.throws(() => new NewDirectory(root), /holds node.json\. .*Nothing was changed/);
   writeFileSync(join(root, 'lock'), '');
-  assert.throws(() => new NewDirectory(root, CLUSTER, crc32c), /is in use/);
+  assert.throws(() => new NewDirectory(root), /is in use/);
   mkdirSync(join(root, 'snapshots/group-0'), { recursive: true });
-  const home = new NewDirectory(root, CLUSTER, crc32c, true);
+  const home = new NewDirectory(root, true);
   fill(home);
   home.finish(HOME);
   const aside = readdirSync(root).find((name) => name.startsWith('replaced-')) as string;
@@ -70,7 +72,7 @@ test('an interrupted move of the old data is undone, and a completed one is not'
   takeBackMove(root);
   assert.equal(readdirSync(root).sort(), ['node.json', 'restore.tmp', 'stamp.json']);
   takeBackMove(root);
-  const home = new NewDirectory(root, CLUSTER, crc32c, true);
+  const home = new NewDirectory(root, true);
   fill(home);
   home.finish(HOME);
   takeBackMove(root);
@@ -85,7 +87,7 @@ test('a move of the old data that fails halfway is undone, and keeps the old sna
   const aside = join(root, 'replaced-2026');
   for (const path of [aside, dirname(old)]) mkdirSync(path, { recursive: true });
   for (const path of [old, join(root, 'node.json')]) writeFileSync(path, '');
-  const home = new NewDirectory(root, CLUSTER, crc32c, true);
+  const home = new NewDirectory(root, true);
   fill(home);
   renameSync(join(root, 'node.json'), join(aside, 'node.json'));
   home.abandon();
