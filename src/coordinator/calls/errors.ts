@@ -25,9 +25,11 @@ export function unknown(what: string): SynodError {
  * Returns the error for commands that were sent to a worker but not yet answered when their shard failed in this
  * process. Other replicas may still choose these commands. The error is therefore not retryable, because the HTTP
  * client would otherwise send the commands a second time.
+ *
+ * The exception is a machine that threw where no other node exists. The shard has then stopped everywhere.
  */
 export function publishedBefore(failure: SynodError): SynodError {
-  if (!failure.retryable) return failure;
+  if (failure.code === 'ERR_SYNOD_MACHINE_FAILED' && !failure.retryable) return failure;
   return new SynodError(
     'ERR_SYNOD_OUTCOME_UNKNOWN',
     'The shard stopped before the command was answered, so the command may or may not take effect. ' +

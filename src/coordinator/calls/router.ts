@@ -109,6 +109,7 @@ export class Router {
   readonly #host: RouterHost;
   readonly #hosted: readonly MemberIndex[];
   readonly #isWhole: boolean;
+  readonly #topology: Topology;
   readonly #changeCounter: Int32Array | undefined;
   readonly #workers: number;
   /**
@@ -128,6 +129,7 @@ export class Router {
     this.#workers = topology.workers;
     this.#hosted = topology.hosted;
     this.#isWhole = isWhole(topology);
+    this.#topology = topology;
     this.#quorum = Math.floor(status.length / 2) + 1;
     this.#groups = (status[0] ?? []).map((_, group) => ({
       statuses: status.map((replica) => new StatusReader(replica[group])),
@@ -351,9 +353,13 @@ export class Router {
     }
   }
 
-  /** The divergence of a node's replica says nothing about the other nodes, so a client may repeat its call there. */
+  /** The other nodes may run other code than one that has diverged or thrown, so a client may repeat its call there. */
   #offerOthers(error: SynodError): SynodError {
-    return !this.#isWhole && error.code === 'ERR_SYNOD_NONDETERMINISTIC' ? asRetryable(error) : error;
+    if (this.#isWhole) return error;
+    const hasOthers = this.#topology.nodeIds.filter((id) => id !== 0).length > 1;
+    const isLocal =
+      error.code === 'ERR_SYNOD_NONDETERMINISTIC' || (error.code === 'ERR_SYNOD_MACHINE_FAILED' && hasOthers);
+    return isLocal ? asRetryable(error) : error;
   }
 
   /** In one process, calls go to the leader, which can serve as long as a quorum is free of disputes. */

@@ -4,7 +4,8 @@
  *
  *   stop or dispute ─▶ record ─▶ restart ─▶ in doubt ─▶ a quorum agrees ─▶ snapshot ─▶ the record is removed
  *
- * The results that a stopped replica logged are known to be wrong, so other code may replay its log with other results.
+ * A replica gets a record when it is known to differ from another: it was outvoted, it is in a dispute, or it threw at a
+ * command that a peer has applied. Its logged results may be wrong, so other code may replay its log with other results.
  * Rolling a bad deployment back therefore repairs the replica, unless a snapshot already holds the wrong state.
  */
 import {
@@ -34,9 +35,9 @@ export class DivergenceRecord {
     this.#stored = readDivergence(directory);
   }
 
-  /** True if the replica has stopped in an earlier run, so that its logged results need not be reproduced. */
-  get hasStopped(): boolean {
-    return this.#stored !== undefined && this.#stored.evidence !== 'dispute';
+  /** True if the replica has differed from a peer in an earlier run, so that its logged results need not be reproduced. */
+  get hasDiffered(): boolean {
+    return this.#stored !== undefined;
   }
 
   /**

@@ -346,7 +346,7 @@ export class GroupBuilder {
     } catch (error) {
       if (error instanceof MachineFailure) return error;
       const isChanged = error instanceof SynodError && error.code === 'ERR_SYNOD_REPLAY_DIFFERS';
-      if (isChanged && record?.hasStopped === true) return record.resume(true);
+      if (isChanged && record?.hasDiffered === true) return record.resume(true);
       throw error;
     } finally {
       driver.checkpoints.length = 0;
@@ -482,7 +482,10 @@ export class GroupBuilder {
   stopped(group: GroupRunner, error: unknown): void {
     const status = this.#status.get(group.groupId) as StatusWriter;
     const slot = group.stoppedAt;
-    if (error instanceof MachineFailure) status.setFailureDetails(error.details);
+    if (error instanceof MachineFailure) {
+      status.setFailureDetails(error.details);
+      group.driver.onOvertaken = () => this.#divergences.get(group.groupId)?.note('replies');
+    }
     if (error instanceof MachineFailure) status.setError(GROUP_ERROR_MACHINE, slot, -1);
     else if (error instanceof LogFailure) status.setError(GROUP_ERROR_LOG, slot, -1);
     else if (error instanceof ForkError) status.setError(GROUP_ERROR_FORKED, slot, -1);

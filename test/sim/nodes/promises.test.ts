@@ -124,7 +124,8 @@ scripted(
     const hosts = leaderFirst(await startVoters(operator, 3));
     await propose(hosts[1], { type: 'before' });
     const error = (await propose(hosts[1], { type: 'poison' })) as SynodError;
-    assert.is(error.code, 'ERR_SYNOD_MACHINE_FAILED');
+    assert.is(error.code, 'ERR_SYNOD_OUTCOME_UNKNOWN');
+    assert.is(code(error.cause), 'ERR_SYNOD_MACHINE_FAILED');
     assert.match(error.message, /poisoned.*poison/s);
     await operator.until('a majority has stopped', () => hosts.filter((one) => shardAt(one).error).length >= 2);
     for (const host of hosts) await host.stop('close');

@@ -3,7 +3,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { tooLarge } from '../../../../src/api/command-size.ts';
-import { SynodError } from '../../../../src/base/errors.ts';
+import { asRetryable, SynodError } from '../../../../src/base/errors.ts';
 import { closed, publishedBefore, unknown } from '../../../../src/coordinator/calls/errors.ts';
 
 const test = suite('coordinator/calls/errors');
@@ -24,6 +24,9 @@ test('a command that was published before a failure is never reported as retryab
   assert.match(told.message, /may or may not take effect.*shard 3/);
   const machine = new SynodError('ERR_SYNOD_MACHINE_FAILED', 'It threw.');
   assert.is(publishedBefore(machine), machine);
+  assert.is(publishedBefore(asRetryable(machine)).code, 'ERR_SYNOD_OUTCOME_UNKNOWN');
+  for (const code of ['ERR_SYNOD_NONDETERMINISTIC', 'ERR_SYNOD_FORKED', 'ERR_SYNOD_INVARIANT'] as const)
+    assert.is(publishedBefore(new SynodError(code, 'It stopped.')).code, 'ERR_SYNOD_OUTCOME_UNKNOWN');
 });
 
 test.run();
