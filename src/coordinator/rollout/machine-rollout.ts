@@ -22,6 +22,7 @@ import type { ControlMessage } from '../../replica/worker/protocol.ts';
 import { closed } from '../calls/errors.ts';
 import { resolveTimeout, validateCallOptions } from '../calls/validate.ts';
 import type { MachineDeployment } from './machine-deployment.ts';
+import { StateChecks } from './machine-state-checks.ts';
 import { type ComparisonPorts, StateComparison } from './machine-state-comparison.ts';
 import { ZoneAgreement } from './machine-zone-agreement.ts';
 
@@ -50,6 +51,7 @@ export class MachineRollout {
   /** Determines which machine version a command requires. Undefined unless the machine was made by `defineMachine`. */
   readonly gate: CommandGate | undefined;
   readonly states: StateComparison;
+  readonly checks: StateChecks;
   readonly #deployment: MachineDeployment;
   readonly #ports: RolloutPorts;
   readonly #zone: ZoneAgreement;
@@ -77,6 +79,17 @@ export class MachineRollout {
     this.#active = new Array<number>(ports.shards).fill(this.#lowest);
     this.gate = definition && new CommandGate(definition, codecName);
     this.states = new StateComparison(ports, identity.version, (id) => this.#members.get(id) !== undefined);
+    const stopsIfDifferent = definition !== undefined && identity.kind === 'user' && identity.version > 0;
+    this.checks = new StateChecks({
+      shards: ports.shards,
+      canCompare: () =>
+        stopsIfDifferent && ports.others().length > 0 && deployment.setup.agreement.hasCurrentRules !== false,
+      askLocally: (groupId) => {
+        for (const worker of ports.workers()) worker.post({ kind: 'hash', groupId });
+      },
+      askOthers: (shard) => this.states.askOthers(shard),
+    });
+    this.states.listener = this.checks;
   }
 
   onHandshake(nodeId: number, machine: AnnouncedMachine): void {
@@ -91,6 +104,7 @@ export class MachineRollout {
       this.#adopt(machine).catch((error) => this.#warnUnrecorded(error));
     }
     this.update();
+    this.checks.onLink();
   }
 
   /**
@@ -222,6 +236,7 @@ export class MachineRollout {
   /** Rejects the commands that wait for a version switch. */
   close(): void {
     this.#isClosed = true;
+    this.checks.close();
     this.#release(closed());
   }
 

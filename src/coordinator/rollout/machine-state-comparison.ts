@@ -14,7 +14,20 @@ import { SEE_SAFE_CODE } from '../../machine/mistakes.ts';
 import type { StateReport } from '../../replica/worker/protocol.ts';
 
 export interface StateHashMessage {
-  stateHash: StateReport;
+  stateHash: StateReport | HashRequest;
+}
+
+/** Release 0.5 ignores a request, because it has no hash. */
+interface HashRequest {
+  groupId: number;
+  isRequest: true;
+}
+
+/** Learns the results of comparisons, and the requests of other nodes. */
+export interface ComparisonListener {
+  /** The local state at `watermark` was compared without being outvoted, or it cannot be compared. */
+  onCompared(shard: number, watermark: number): void;
+  onRequest(shard: number): void;
 }
 
 export interface ComparisonPorts {
@@ -34,6 +47,7 @@ const REPORTS_KEPT = 16;
 const RUNBOOK = 'Follow "Replicas have diverged" in recovery.md.';
 
 export class StateComparison {
+  listener: ComparisonListener | undefined;
   readonly #ports: ComparisonPorts;
   readonly #version: number;
   readonly #readsNotes: (nodeId: number) => boolean;
@@ -58,13 +72,20 @@ export class StateComparison {
 
   /** Repeats the latest hashes for a node that has connected. An idle shard would not be compared with it otherwise. */
   onLink(nodeId: number): void {
-    for (const byNode of this.#reports.values()) {
-      const latest = byNode.get(this.#ports.localIds[0])?.[0];
-      if (latest !== undefined) this.#send(nodeId, latest);
-    }
+    for (const shard of this.#reports.keys()) this.#sendLatest(nodeId, shard);
   }
 
-  #send(nodeId: number, stateHash: StateReport): void {
+  /** Asks the other nodes for a hash of the shard. */
+  askOthers(groupId: number): void {
+    for (const id of this.#ports.others()) this.#send(id, { groupId, isRequest: true });
+  }
+
+  #sendLatest(nodeId: number, shard: number): void {
+    const latest = this.#reports.get(shard)?.get(this.#ports.localIds[0])?.[0];
+    if (latest !== undefined) this.#send(nodeId, latest);
+  }
+
+  #send(nodeId: number, stateHash: StateReport | HashRequest): void {
     if (this.#readsNotes(nodeId)) this.#ports.send(nodeId, { stateHash });
   }
 
@@ -77,14 +98,21 @@ export class StateComparison {
 
   /** A malformed message is ignored, as if it had been lost. */
   onPeerMessage(nodeId: number, { stateHash }: StateHashMessage): void {
-    const numbers = [stateHash?.groupId, stateHash?.watermark, stateHash?.hash];
-    if (numbers.every(Number.isInteger)) this.#add(nodeId, stateHash);
+    if (!Number.isInteger(stateHash?.groupId)) return;
+    if ('isRequest' in stateHash) {
+      this.#sendLatest(nodeId, stateHash.groupId);
+      this.listener?.onRequest(stateHash.groupId);
+    } else if ([stateHash.watermark, stateHash.hash ?? 0].every(Number.isInteger)) this.#add(nodeId, stateHash);
   }
 
   #add(nodeId: number, report: StateReport): void {
     const { groupId: shard, watermark } = report;
     const { localIds, others } = this.#ports;
     const members = [...localIds, ...others()];
+    if (report.hash === undefined) {
+      if (localIds.includes(nodeId) || this.#voters.includes(nodeId)) this.listener?.onCompared(shard, watermark);
+      return;
+    }
     const byNode = this.#reports.get(shard) ?? new Map<number, StateReport[]>();
     this.#reports.set(shard, byNode.set(nodeId, [report, ...(byNode.get(nodeId) ?? [])].slice(0, REPORTS_KEPT)));
     const reports = new Map<number, StateReport>();
@@ -96,7 +124,7 @@ export class StateComparison {
     const own = localIds.map((id) => reports.get(id)).find((one) => one !== undefined);
     if (own === undefined) return;
     const hashes = new Map<number, number>();
-    for (const [id, other] of reports) if (!haveOtherLogs(own, other)) hashes.set(id, other.hash);
+    for (const [id, other] of reports) if (!haveOtherLogs(own, other)) hashes.set(id, other.hash as number);
     const right = this.#majorityHash(hashes);
     const isDifferent = new Set(hashes.values()).size > 1;
     const isSettled = this.#version > 0 ? right !== undefined : !isDifferent && hashes.size === members.length;
@@ -105,11 +133,17 @@ export class StateComparison {
       else if (isDifferent) this.#unsettled.set(shard, watermark);
     }
     if (isDifferent) this.#onDifference(shard, watermark, hashes, right);
+    const isFinal = right === undefined ? this.#voters.every((id) => hashes.has(id)) : right === own.hash;
+    if (isFinal) this.listener?.onCompared(shard, watermark);
+  }
+
+  get #voters(): number[] {
+    const standbys = this.#ports.standbys();
+    return [...this.#ports.localIds, ...this.#ports.others()].filter((id) => !standbys.includes(id));
   }
 
   #majorityHash(hashes: ReadonlyMap<number, number>): number | undefined {
-    const standbys = this.#ports.standbys();
-    const voters = [...this.#ports.localIds, ...this.#ports.others()].filter((id) => !standbys.includes(id));
+    const voters = this.#voters;
     const all = voters.flatMap((id) => hashes.get(id) ?? []);
     return all.find((hash) => 2 * all.filter((other) => other === hash).length > voters.length);
   }

@@ -5,8 +5,8 @@
  *
  * Replicas must take fingerprints at the same slots without coordinating. Each takes one after the first slot of each
  * period of log time, and when the shard becomes idle. Periods are powers of two that grow with the state, so replicas
- * with different periods still share the boundaries of the longer period. A small state is also hashed in between, only
- * for the replica's own checkpoints.
+ * with different periods still share the boundaries of the longer period. A replica that is asked for a hash
+ * uses the shortest period once. A small state is also hashed in between, only for the replica's own checkpoints.
  * @hot
  */
 import type { PlainState } from '../../api/state-machine.ts';
@@ -52,6 +52,8 @@ export class StateScanner {
   cost = 0;
   /** False if the last scan found a value that it cannot hash, such as a function. */
   isHashable = true;
+  /** True while a member waits for a hash of this state. */
+  isAsked = false;
 
   constructor(state: PlainState) {
     this.#state = state;
@@ -87,7 +89,13 @@ export class StateScanner {
    * between `times[from]` and `times[to]`.
    */
   beginsPeriod(times: Float64Array, from: number, to: number): boolean {
-    return Math.floor(times[from] / this.#periodMs) !== Math.floor(times[to] / this.#periodMs);
+    const periodMs = this.isAsked ? PERIOD_MS_MIN : this.#periodMs;
+    return Math.floor(times[from] / periodMs) !== Math.floor(times[to] / periodMs);
+  }
+
+  /** True if the state at `watermark` has been hashed for comparison. */
+  hasShared(watermark: Slot): boolean {
+    return watermark === this.#sharedAt;
   }
 
   /** Called on every tick. True if the shard has fallen idle and its state should be hashed. */
@@ -98,14 +106,14 @@ export class StateScanner {
       idle[1] = clockMs[0];
     }
     if (this.isBusy || watermark === this.#sharedAt || clockMs[0] - idle[1] < IDLE_MS) return false;
-    if (clockMs[0] - idle[2] < this.#periodMs / 2) return false;
+    if (!this.isAsked && clockMs[0] - idle[2] < this.#periodMs / 2) return false;
     idle[2] = clockMs[0];
     return true;
   }
 
   /** Starts hashing the state. The hash of a small state is complete when this call returns. */
   hash(watermark: Slot): void {
-    this.#sharedAt = watermark;
+    this.isAsked = false;
     this.#begin(this.#hash(watermark, true));
   }
 
@@ -132,6 +140,8 @@ export class StateScanner {
       // hash is simply skipped.
     } finally {
       this.hashedAt = watermark;
+      // A scan that a snapshot has displaced does not get here, and so is repeated.
+      if (isShared) this.#sharedAt = watermark;
     }
   }
 

@@ -81,6 +81,9 @@ export class ControlHandler {
       case 'advance':
         host.group(message.groupId)?.advanceLogTime(message.ms);
         break;
+      case 'hash':
+        this.#requestHash(message.groupId);
+        break;
       case 'deviates':
         this.#stop(message.groupId, message.slot);
         break;
@@ -132,6 +135,11 @@ export class ControlHandler {
     const group = this.#worker.host.group(groupId);
     if (isFinal) group?.driver.applier.beforeFinalSnapshot();
     group?.snapshots?.request();
+  }
+
+  #requestHash(groupId: number): void {
+    const scanner = this.#worker.host.group(groupId)?.driver.applier.scanner;
+    if (scanner !== undefined) scanner.isAsked = true;
   }
 
   #stop(groupId: number, slot: number): void {

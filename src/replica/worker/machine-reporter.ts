@@ -3,7 +3,7 @@
  * all of its state, and hashes of its state. It also requests the snapshots that spare changed code a replay.
  */
 import { VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
-import type { StateHash } from '../apply/state-scanner.ts';
+import type { StateHash, StateScanner } from '../apply/state-scanner.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { IdleSnapshots } from '../snapshot/idle-snapshots.ts';
 import type { SnapshotManager } from '../snapshot/manager.ts';
@@ -39,7 +39,12 @@ export class MachineReporter {
 
   /** True while the group must be ticked, although it may have quiesced. */
   get isWaiting(): boolean {
-    return this.#idle?.isPending === true;
+    const { applier, appliedWatermark } = this.#driver;
+    const { scanner } = applier;
+    if (this.#idle?.isPending === true) return true;
+    if (scanner === undefined) return false;
+    if (scanner.isAsked || scanner.result !== undefined) return true;
+    return applier.isComparable && !scanner.hasShared(appliedWatermark);
   }
 
   /**
@@ -69,6 +74,16 @@ export class MachineReporter {
     this.#wasHashable = scanner.isHashable;
     if (scanner.result !== undefined) this.#reportHash(scanner.result);
     scanner.result = undefined;
+    if (scanner.isAsked && !scanner.isBusy) this.#answerWithoutHashing(scanner);
+  }
+
+  /** Ends a request for a hash if the last one is current, or if there can be none. */
+  #answerWithoutHashing(scanner: StateScanner): void {
+    const { applier, appliedWatermark: watermark, groupId } = this.#driver;
+    if (applier.isRestoring || applier.isMigrating) return;
+    const hasNone = !applier.isComparable || !scanner.isHashable;
+    if (hasNone) this.#post({ kind: 'stateHash', groupId, watermark, hash: undefined });
+    if (hasNone || scanner.hasShared(watermark)) scanner.isAsked = false;
   }
 
   #reportHash({ watermark, hash }: StateHash): void {

@@ -15,6 +15,7 @@ import type { Host } from './host.ts';
 import type { Operator } from './operator.ts';
 import { code, launch, leaderFirst, propose, read, shardAt, startVoters } from './scene.ts';
 import { seedsFrom } from './simulate.ts';
+import { deploy, expectSum } from './sum-scene.ts';
 
 const test = suite('sim node divergence');
 
@@ -31,19 +32,6 @@ function scripted(title: string, kind: Kind, script: (operator: Operator) => Pro
     for (const url of [...[1, 2, 3].map((factor) => sum(kind, factor)), ...LATER]) await loadHostedMachine(url);
     await expectToPass(seedsFrom(1, effort(1, 4)), script, { shards: 1, machine: sum(kind, 1), ...more });
   });
-}
-
-async function deploy(operator: Operator, host: Host, machine: string): Promise<void> {
-  await host.stop('close');
-  await launch(operator, host, machine);
-  await operator.ready([host]);
-}
-
-async function expectSum(operator: Operator, hosts: readonly Host[], expected: number): Promise<void> {
-  for (const host of hosts) {
-    await operator.until(`node ${host.id} answers`, async () => typeof (await read(host)) === 'number');
-    assert.is(await read(host), expected);
-  }
 }
 
 for (const kind of ['store', 'plain'] as const) {

@@ -3,13 +3,16 @@ import { defineMachine } from '../../../src/machine/define-machine.ts';
 
 const query = new URL(import.meta.url).searchParams;
 const factor = Number(query.get('factor'));
-const identity = { name: 'sum', version: Number(query.get('version')) };
+const identity = { name: 'sum', ...(query.has('version') && { version: Number(query.get('version')) }) };
+/** A large state is hashed at long intervals, and takes no snapshot when idle. */
+const ballast = query.has('large') ? { ballast: Array.from({ length: 60_000 }, (_, i) => i) } : {};
 
 /** Replies nothing, so that only the state shows the factor. */
 const plain = () =>
   defineMachine<number, null, number | undefined, { sum: number }>({
-    ...{ ...identity, init: () => ({ sum: 0 }) },
+    ...{ ...identity, init: () => ({ sum: 0, ...structuredClone(ballast) }) },
     apply(state, amount) {
+      if (query.has('fails')) throw new Error('a failing command');
       state.sum += amount * factor;
       return undefined;
     },
@@ -17,7 +20,7 @@ const plain = () =>
     // Like most programs, it converts to its own version and not to `context.version`.
     migrate(state, from) {
       if (query.has('throws')) throw new Error('a failing migration');
-      return { sum: state.sum + 1000 * (identity.version - from) };
+      return { sum: state.sum + 1000 * (Number(identity.version) - from) };
     },
   });
 
