@@ -14,6 +14,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { inlineConstants } from './constants.ts';
+import { pruneDeclarations } from './declarations.ts';
 import { COMMAND, ENTRIES, MACHINES } from './entries.ts';
 import { shipLua } from './lua-package.ts';
 import { TRACED, tracedReference, tracedSource } from './traced.ts';
@@ -62,3 +63,7 @@ if (readFileSync(join(dist, `${COMMAND}.js`), 'utf8') !== linkOf(COMMAND)) {
   writeFileSync(join(joined, TRACED), tracedSource());
   for (const entry of ENTRIES) writeFileSync(join(dist, `${entry}.js`), linkOf(entry));
 }
+pruneDeclarations(
+  dist,
+  ENTRIES.filter((entry) => entry.startsWith('src/')),
+);

@@ -250,7 +250,7 @@ export interface StateMachine {
   importByKey?(key: string, entry: Uint8Array, shiftMs: number): void;
 }
 
-/** @internal A switch to another version of a machine. */
+/** A switch to another version of a machine. */
 export interface Migration {
   fromVersion: number;
   version: number;
@@ -265,7 +265,6 @@ export interface Migration {
   calendarMs: number;
 }
 
-/** @internal */
 export interface Migrated {
   /** A digest of the migration's writes, or 0. */
   digest: number;
@@ -274,7 +273,7 @@ export interface Migrated {
 }
 
 /**
- * @internal Extra operations of a machine whose state is a plain JavaScript value. The generator methods work in steps,
+ * Extra operations of a machine whose state is a plain JavaScript value. The generator methods work in steps,
  * and no command may be applied until a generator has finished.
  */
 export interface PlainState {
@@ -292,7 +291,6 @@ export interface PlainState {
   fingerprint(): Generator<void, Fingerprint>;
 }
 
-/** @internal */
 export interface Fingerprint {
   /** A hash of the machine's state, for comparison between replicas. Undefined if the state cannot be compared. */
   hash: number | undefined;

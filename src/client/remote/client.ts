@@ -115,10 +115,7 @@ export class Client implements ByteHost, AsyncDisposable {
     this.#transport = new Transport(this.#http);
   }
 
-  /**
-   * The parameters that map keys to shards. Until a node has reported them, this getter returns a promise.
-   * @internal
-   */
+  /** The parameters that map keys to shards. Until a node has reported them, this getter returns a promise. */
   get routing(): Routing | Promise<Routing> {
     if (this.#transport.routing !== undefined) return this.#transport.routing;
     this.#routingRequest ??= this.#fetchRouting(this.#limits()).finally(() => {
