@@ -13,7 +13,7 @@ import { Cluster } from '../engine/cluster.ts';
 import { reshardDirectory } from '../engine/resharding/reshard-directory.ts';
 import { type Opened, typedHandle } from '../engine/typed-handle.ts';
 import { refuseOpenInWorker } from '../machine/import-cycle.ts';
-import { definitionOf } from '../machine/load.ts';
+import { definitionOf, type HostingOptions } from '../machine/load.ts';
 import { type OpenedDirectory, openDirectory } from '../storage/datadir/cluster-directory.ts';
 import { mintId } from '../storage/datadir/files.ts';
 import type { HeldDirectory } from '../storage/datadir/lock.ts';
@@ -33,7 +33,15 @@ import { type StartProbes, withStartProbes } from './start-probes.ts';
  * @example
  * await using cluster = await openCluster({ directory: './data', shards: 8, reshard: true });
  */
-export async function openCluster<M = unknown>(options: ClusterOptions = {}): Promise<Opened<Cluster, M>> {
+export function openCluster<M = unknown>(options: ClusterOptions = {}): Promise<Opened<Cluster, M>> {
+  return openClusterWith<M>(options, {});
+}
+
+/** Opens a cluster whose workers make the additional checks of a test cluster. */
+export async function openClusterWith<M>(
+  options: ClusterOptions,
+  checks: Pick<HostingOptions, 'checksQueries'>,
+): Promise<Opened<Cluster, M>> {
   const config = pinDirectory(validateOptions(options));
   refuseOpenInWorker(config.machine);
   if (config.compileEarly) compileEarly();
@@ -41,7 +49,9 @@ export async function openCluster<M = unknown>(options: ClusterOptions = {}): Pr
   const cluster = await withStartProbes(config.monitorListen, async (probes) => {
     if (config.reshard) await reshardDirectory(config, startCluster, (text) => probes.show(text));
     probes.show('opening the data directory');
-    const opened = new Cluster(await startCluster(config, await prepareMachine(config, false), undefined, probes));
+    const machine = await prepareMachine(config, false);
+    Object.assign(machine.setup, checks);
+    const opened = new Cluster(await startCluster(config, machine, undefined, probes));
     return closeOnFailure(opened, async () => {
       await probes.close();
       await startClusterMonitor(opened, config);

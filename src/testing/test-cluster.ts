@@ -8,7 +8,7 @@ import { encodeAtomic, item } from '../machine/kv/protocol/encode.ts';
 import { DUE_RANGE } from '../machine/kv/protocol/reserved-keys.ts';
 import { KV_OK } from '../machine/kv/protocol/single-key.ts';
 import { definitionOf } from '../machine/load.ts';
-import { openCluster } from '../open/open-cluster.ts';
+import { openClusterWith } from '../open/open-cluster.ts';
 
 /** The methods that `openTestCluster` adds to a cluster, to control its time. */
 export interface TimeMachine {
@@ -23,7 +23,7 @@ export interface TimeMachine {
 }
 
 /**
- * Opens an in-memory cluster whose log time a test can advance.
+ * Opens an in-memory cluster whose log time a test can advance. It reports a query that changes a plain state.
  *
  * @param options Those of `openCluster`. The default is one replica and one shard, and `durability` is always 'memory'.
  * @example
@@ -34,7 +34,10 @@ export interface TimeMachine {
 export async function openTestCluster<M = unknown>(
   options: ClusterOptions = {},
 ): Promise<Opened<Cluster, M> & TimeMachine> {
-  const cluster = await openCluster<M>({ replicas: 1, shards: 1, ...options, durability: 'memory' });
+  const cluster = await openClusterWith<M>(
+    { replicas: 1, shards: 1, ...options, durability: 'memory' },
+    { checksQueries: true },
+  );
   const { inBytes = cluster } = cluster as { inBytes?: Cluster };
   const definition = (await definitionOf(String(options.machine ?? 'kv'))) as { onTimer?: unknown } | undefined;
   let advancedMs = 0;
