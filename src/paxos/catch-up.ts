@@ -436,6 +436,7 @@ export class CatchUp {
     assert(state.role !== LEADER, 'a leader must not lag behind another member');
     if (CONTRACTS) requires(watermark > state.commitWatermark, 'K5: an installed snapshot must advance the watermark');
     const promised = state.promisedBallot;
+    state.lacksImage = false;
     state.window.advance(watermark);
     this.published(watermark, bytes, watermark);
     this.#fetchWindow.begin();

@@ -112,6 +112,16 @@ export class Proposer {
   }
 
   /**
+   * Stops proposing, so that a successor can learn every slot before it takes over.
+   *
+   * ensures P22: nothing more is proposed until this replica is elected again
+   */
+  stopProposing(): void {
+    this.#state.lastLeadership = this.#state.leadershipSerial;
+    if (CONTRACTS) ensures(!this.isOpen, 'P22: a leader that is leaving must not propose');
+  }
+
+  /**
    * Starts a campaign with a ballot above all that this replica has seen.
    *
    * ensures P1: the ballot is above every promise and every ballot seen (I6)

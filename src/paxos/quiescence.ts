@@ -85,6 +85,11 @@ export class Quiescence {
     }
   }
 
+  /** Quiesces a replica before its first step, so that thousands of groups do not all hold elections at once. */
+  startQuiesced(): void {
+    this.#state.isQuiesced = true;
+  }
+
   /** Wakes the group and restarts its idle timer. */
   recordActivity(): void {
     this.wake();

@@ -16,6 +16,7 @@ import type { Election } from './election.ts';
 import type { LeaderHeartbeat } from './leader-heartbeat.ts';
 import type { Learner } from './learner.ts';
 import type { LeaseGrant } from './lease-grant.ts';
+import type { MemberSet } from './member-set.ts';
 import {
   ACCEPT,
   FETCH,
@@ -142,6 +143,29 @@ export class Reconfiguration {
     if (CONTRACTS)
       requires(next.epoch > this.#state.configuration.epoch, 'M13: the snapshot must belong to a later epoch');
     return this.#begin(next);
+  }
+
+  /**
+   * Supplies the members of the current epoch, whose number alone was recovered from the WAL.
+   *
+   * requires M27: the members are unknown, and `configuration` belongs to the current epoch
+   */
+  adopt(configuration: Configuration): void {
+    const { isKnown, epoch } = this.#state.configuration;
+    if (CONTRACTS) requires(!isKnown && configuration.epoch === epoch, 'M27: an epoch has only one configuration');
+    this.#state.adopt(configuration);
+  }
+
+  /**
+   * Takes from the current epoch's member set whether this node was removed, and the epoch's first slot if the set
+   * records it. `firstSlot` is too high if this replica entered the epoch through a snapshot or a truncated log.
+   *
+   * ensures M28: the replica has left exactly if the set lists its node as removed (M20)
+   */
+  noteMembers({ since, removed }: Pick<MemberSet, 'since' | 'removed'>): void {
+    const state = this.#state;
+    state.firstSlot = since ?? state.firstSlot;
+    state.hasLeft = removed.includes(state.configuration.nodeId);
   }
 
   /**

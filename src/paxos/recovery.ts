@@ -185,3 +185,56 @@ export function recoverSequence(state: ReplicaState, sequence: Sequence): void {
   if (sequence > state.lastSequence) state.lastSequence = sequence;
   state.persistedSequence = state.lastSequence;
 }
+
+/** The steps of recovery for callers outside the core, which have no writable state to pass to the functions above. */
+export class Recovery {
+  readonly #state: ReplicaState;
+
+  constructor(state: ReplicaState) {
+    this.#state = state;
+  }
+
+  commit(commit: Slot): void {
+    recoverCommit(this.#state, commit);
+  }
+
+  epoch(configuration: Configuration, first: Slot, ballot: Ballot, sequence: Sequence): void {
+    recoverEpoch(this.#state, configuration, first, ballot, sequence);
+  }
+
+  promise(ballot: Ballot, sequence: Sequence): void {
+    recoverPromise(this.#state, ballot, sequence);
+  }
+
+  mark(ballot: Ballot, truncationPoint: Slot, sequence: Sequence): void {
+    recoverMark(this.#state, ballot, truncationPoint, sequence);
+  }
+
+  value(slot: Slot, ballot: Ballot, sequence: Sequence, length: number, crc: number): void {
+    recoverValue(this.#state, slot, ballot, sequence, length, crc);
+  }
+
+  sequence(sequence: Sequence): void {
+    recoverSequence(this.#state, sequence);
+  }
+
+  lostState(): void {
+    recoverLostState(this.#state);
+  }
+
+  unverified(isRolledBack = false): void {
+    recoverUnverified(this.#state, isRolledBack);
+  }
+
+  /**
+   * Ends recovery. `leadershipSerial` is the last one that this member published before its worker restarted.
+   *
+   * ensures W6: every recovered record counts as durable, and the next leadership has a higher serial number
+   */
+  finish(leadershipSerial: number): void {
+    const state = this.#state;
+    recoverLearned(state);
+    state.persistedSequence = state.lastSequence;
+    state.leadershipSerial = leadershipSerial;
+  }
+}

@@ -1,7 +1,7 @@
 /**
  * The state that the parts of a replica (acceptor, proposer, learner and so on) share: the configuration, undecided
  * slots, outbox, promises, watermarks and WAL record counters. A name in brackets after a field's comment says which
- * part writes the field.
+ * part writes the field. Code outside the core gets only a `ReplicaView` of it.
  * @hot
  */
 import { assert } from '../base/assert.ts';
@@ -42,12 +42,25 @@ export interface Timing {
   quiesceTicks: number;
 }
 
+/** What a node knows about its membership that limits its replicas. `ReplicaState` documents the fields. */
+export interface EpochStatus {
+  announcedEpoch: number;
+  isHeld: boolean;
+  isAccepted?: boolean;
+  excludedMembers?: number;
+  awaitedStandbys?: number;
+}
+
 export interface ReplicaOptions {
   configuration: Configuration;
   timing: Timing;
   prng: Prng;
   /** The member that should lead when all are healthy. By default no member is preferred. */
   preferred?: MemberIndex;
+  /** The first values of what `Inputs` can change later. */
+  mayLead?: boolean;
+  payload?: number;
+  epochStatus?: EpochStatus | undefined;
   sameValue: SameValue;
   /** An outbox to reuse, taken from the replica object that this member had before it restarted. */
   outbox?: Outbox;
@@ -70,7 +83,7 @@ export class ReplicaState {
   tick: Tick = 0;
   /**
    * The last reading of the monotonic clock, in milliseconds. Only leases use it, because a paused process misses
-   * ticks. [driver]
+   * ticks. [inputs]
    */
   readonly clock = new Float64Array(1);
   /** True while the worker ticks this group QUIESCE_FACTOR times more slowly. [quiescence] */
@@ -81,7 +94,7 @@ export class ReplicaState {
   quiesceRound = 0;
   /** FOLLOWER, CANDIDATE or LEADER. [proposer] */
   role = FOLLOWER;
-  /** Incremented each time this replica becomes leader. [proposer] */
+  /** Incremented each time this replica becomes leader. [proposer, recovery] */
   leadershipSerial = 0;
   /** True if this replica leads because an operator transferred leadership to it. [election] */
   isAppointed = false;
@@ -108,17 +121,17 @@ export class ReplicaState {
   /** The attempt number of the last PREPARE sent. It is not reset between campaigns (rule I9). [proposer, rejoin] */
   lastAttempt = 0;
   #voting: VotingState = 'trusted';
-  /** The newest epoch that another node has announced, or 0. The worker sets it. */
+  /** The newest epoch that another node has announced, or 0. [inputs] */
   announcedEpoch = 0;
-  /** True while this replica must not lead, because its node's data may be outdated (rule T19). The worker sets it. */
+  /** True while this replica must not lead, because its node's data may be outdated (rule T19). [inputs] */
   isHeld = false;
   /**
    * True after `synod accept`, until the directory is verified. `excludedMembers` is then the mask of the members that
-   * the node has excluded (rule T16). The worker sets both.
+   * the node has excluded (rule T16). [inputs]
    */
   isAccepted = false;
   excludedMembers = 0;
-  /** The mask of the standbys that an unverified replica must catch up with (rule T21). The worker sets it. */
+  /** The mask of the standbys that an unverified replica must catch up with (rule T21). [inputs] */
   awaitedStandbys = 0;
   /** The mask of the members that have reported in this epoch that they lost their state. [rejoin] */
   lostMembers = 0;
@@ -126,35 +139,35 @@ export class ReplicaState {
   readonly reportedCommits: number[] = new Array<number>(MEMBERS_MAX).fill(-1);
   /**
    * True if the snapshot that covers the truncated part of the log is missing, so the state machine cannot be rebuilt.
-   * This replica then votes but does not lead. [recovery]
+   * This replica then votes but does not lead. [inputs, catch-up]
    */
   lacksImage = false;
   /**
    * True if this node has been removed from the cluster. It still serves its chosen values to others, but fetches no
-   * new ones (rule M20). [driver]
+   * new ones (rule M20). [reconfiguration]
    */
   hasLeft = false;
-  /** True while a snapshot is being restored into the state machine. [driver] */
+  /** True while a snapshot is being restored into the state machine. [inputs] */
   isRestoring = false;
-  /** True while the state is being migrated, which would delay this replica's replies as a leader. [driver] */
+  /** True while the state is being migrated, which would delay this replica's replies as a leader. [inputs] */
   isMigrating = false;
-  /** True if this replica's log is full or slow, so that another member should lead. It is only a hint. [worker] */
+  /** True if this replica's log is full or slow, so that another member should lead. It is only a hint. [inputs] */
   isBurdened = false;
   /**
    * False if the application forbids this replica to lead. It then does not campaign, and transfers any leadership.
-   * [worker]
+   * [inputs]
    */
   mayLead = true;
   /**
    * When this leader stops proposing in order to transfer leadership, this is set to the current `leadershipSerial`, so
-   * that the stop does not apply after a later election. Initially -1. [worker]
+   * that the stop does not apply after a later election. Initially -1. [proposer]
    */
   lastLeadership = -1;
-  /** The member that should lead when all are healthy, or -1. [worker] */
+  /** The member that should lead when all are healthy, or -1. [inputs] */
   preferred: MemberIndex = -1;
   /**
    * A number that the application sets for this member. It is sent with the member's promises and heartbeat responses.
-   * [worker]
+   * [inputs]
    */
   payload = 0;
   /**
@@ -172,7 +185,7 @@ export class ReplicaState {
 
   /** The serial number (persist sequence) of the last WAL record that this replica has emitted. */
   lastSequence: Sequence = 0;
-  /** All of this replica's WAL records with serial numbers up to this one are durable. [replica] */
+  /** All of this replica's WAL records with serial numbers up to this one are durable. [replica, recovery] */
   persistedSequence: Sequence = 0;
 
   /**
@@ -195,7 +208,7 @@ export class ReplicaState {
   stopSlot: Slot = -1;
   /** The first slot that is still in this replica's log. Earlier slots were deleted after a snapshot covered them. */
   truncationPoint: Slot = 0;
-  /** No applied slot from this one on switches the machine's version. */
+  /** No applied slot from this one on switches the machine's version. [inputs] */
   switchEnd: Slot = 0;
   /**
    * The newest durable snapshot covers all slots below `snapshotWatermark` and is `snapshotBytes` long. Both are 0 if
@@ -213,6 +226,14 @@ export class ReplicaState {
     this.timing = timing;
     this.sameValue = sameValue;
     this.selfBit = 1 << configuration.self;
+  }
+
+  takeEpochStatus(status: EpochStatus): void {
+    this.announcedEpoch = status.announcedEpoch;
+    this.isHeld = status.isHeld;
+    this.isAccepted = status.isAccepted ?? false;
+    this.excludedMembers = status.excludedMembers ?? 0;
+    this.awaitedStandbys = status.awaitedStandbys ?? 0;
   }
 
   /** Whether this replica may vote. [recovery, rejoin] */

@@ -5,7 +5,8 @@
  *   step(message) ─┐
  *   tick()         ├─▶ acceptor · proposer · learner · election · heartbeats · leases · reads · catch-up ─▶ outbox
  *   propose(…)     │
- *   persisted(q)   ┘
+ *   persisted(q)   │
+ *   inputs.…       ┘
  * @hot
  */
 
@@ -17,6 +18,7 @@ import { CatchUp } from './catch-up.ts';
 import type { Configuration } from './configuration.ts';
 import { Election } from './election.ts';
 import { FollowerHeartbeat } from './follower-heartbeat.ts';
+import { Inputs } from './inputs.ts';
 import { LeaderHeartbeat } from './leader-heartbeat.ts';
 import { Learner } from './learner.ts';
 import { Lease, NO_LEASE } from './lease.ts';
@@ -53,11 +55,15 @@ import { Proposer } from './proposer.ts';
 import { Quiescence } from './quiescence.ts';
 import { READ_BY_LEASE, ReadIndex } from './read-index.ts';
 import { Reconfiguration } from './reconfiguration.ts';
+import { Recovery } from './recovery.ts';
 import { Rejoin } from './rejoin.ts';
 import { FOLLOWER, LEADER, type ReplicaOptions, ReplicaState } from './replica-state.ts';
 
 export class Replica {
+  readonly #state: ReplicaState;
   readonly state: ReplicaState;
+  readonly inputs: Inputs;
+  readonly recovery: Recovery;
   readonly outbox: Outbox;
   readonly #acceptor: Acceptor;
   readonly #learner: Learner;
@@ -77,35 +83,41 @@ export class Replica {
 
   constructor(options: ReplicaOptions) {
     const { configuration, timing, sameValue, outbox, sibling, prng, lease: terms = NO_LEASE } = options;
-    this.state = new ReplicaState(configuration, timing, sameValue, outbox ?? new Outbox(sibling?.outbox.words));
-    this.outbox = this.state.outbox;
-    this.#acceptor = new Acceptor(this.state);
-    this.#learner = new Learner(this.state);
-    this.#proposer = new Proposer(this.state, this.#acceptor, this.#learner);
-    this.state.preferred = options.preferred ?? -1;
-    this.leasePromise = new LeaseGrant(this.state, terms);
-    this.#leaderHeartbeat = new LeaderHeartbeat(this.state, new Lease(this.state, terms));
-    this.#election = new Election(this.state, this.#proposer, this.#leaderHeartbeat, this.leasePromise, prng);
-    this.catchUp = new CatchUp(this.state);
-    this.#rejoin = new Rejoin(this.state, this.#acceptor, prng.fork('rejoin'));
-    this.reads = new ReadIndex(this.state, prng.fork('reads'));
-    this.preferredLeader = new PreferredLeader(this.state, this.#leaderHeartbeat, this.catchUp, prng.fork('place'));
-    this.quiescence = new Quiescence(this.state, {
+    this.#state = new ReplicaState(configuration, timing, sameValue, outbox ?? new Outbox(sibling?.outbox.words));
+    this.state = this.#state;
+    this.outbox = this.#state.outbox;
+    this.#acceptor = new Acceptor(this.#state);
+    this.#learner = new Learner(this.#state);
+    this.#proposer = new Proposer(this.#state, this.#acceptor, this.#learner);
+    this.#state.preferred = options.preferred ?? -1;
+    this.#state.mayLead = options.mayLead ?? true;
+    this.#state.payload = options.payload ?? 0;
+    if (options.epochStatus !== undefined) this.#state.takeEpochStatus(options.epochStatus);
+    this.leasePromise = new LeaseGrant(this.#state, terms);
+    this.#leaderHeartbeat = new LeaderHeartbeat(this.#state, new Lease(this.#state, terms));
+    this.#election = new Election(this.#state, this.#proposer, this.#leaderHeartbeat, this.leasePromise, prng);
+    this.catchUp = new CatchUp(this.#state);
+    this.#rejoin = new Rejoin(this.#state, this.#acceptor, prng.fork('rejoin'));
+    this.reads = new ReadIndex(this.#state, prng.fork('reads'));
+    this.preferredLeader = new PreferredLeader(this.#state, this.#leaderHeartbeat, this.catchUp, prng.fork('place'));
+    this.quiescence = new Quiescence(this.#state, {
       catchUp: this.catchUp,
       preferredLeader: this.preferredLeader,
       reads: this.reads,
     });
     const roles = { replica: this, proposer: this.#proposer, contact: this.#leaderHeartbeat, election: this.#election };
     const followers = { leasePromise: this.leasePromise, learner: this.#learner, rejoin: this.#rejoin };
-    this.#followerHeartbeat = new FollowerHeartbeat(this.state, this.#acceptor, {
+    this.#followerHeartbeat = new FollowerHeartbeat(this.#state, this.#acceptor, {
       ...followers,
       quiescence: this.quiescence,
     });
-    this.epochs = new Reconfiguration(this.state, { ...roles, ...followers });
+    this.epochs = new Reconfiguration(this.#state, { ...roles, ...followers });
+    this.inputs = new Inputs(this.#state, this.catchUp, this.quiescence);
+    this.recovery = new Recovery(this.#state);
   }
 
   get isLeader(): boolean {
-    return this.state.role === LEADER;
+    return this.#state.role === LEADER;
   }
 
   get canPropose(): boolean {
@@ -113,7 +125,7 @@ export class Replica {
   }
 
   get commitWatermark(): Slot {
-    return this.state.commitWatermark;
+    return this.#state.commitWatermark;
   }
 
   /**
@@ -121,7 +133,7 @@ export class Replica {
    * ready, because the message itself holds only their length and checksum.
    */
   step(message: Float64Array): void {
-    const state = this.state;
+    const state = this.#state;
     assert(this.outbox.count === 0, 'the outbox must have been drained');
     this.quiescence.recordMessage(message[M_KIND]);
     const from = message[M_FROM] as MemberIndex;
@@ -202,7 +214,7 @@ export class Replica {
         this.reads.onReply(message);
         break;
       case TRANSFER:
-        if (this.state.isRejoining) break;
+        if (this.#state.isRejoining) break;
         this.#followerHeartbeat.learnFinalCommit(message);
         this.#election.onTransfer(message);
         break;
@@ -218,10 +230,10 @@ export class Replica {
   #onPrepare(message: Float64Array): void {
     this.#noteCommit(message);
     if (this.#rejoin.isSilent(message) || this.catchUp.cannotHelp(message)) return;
-    const before = this.state.promisedBallot;
+    const before = this.#state.promisedBallot;
     const isFree = this.leasePromise.allows(message[M_FROM] as MemberIndex, message[PREPARE_RELEASED] as Ballot);
     if (!isFree && (message[M_BALLOT] as Ballot) > before) return;
-    if (this.#acceptor.onPrepare(message) && this.state.promisedBallot > before) this.#election.promised();
+    if (this.#acceptor.onPrepare(message) && this.#state.promisedBallot > before) this.#election.promised();
   }
 
   #onPromise(message: Float64Array): void {
@@ -236,7 +248,7 @@ export class Replica {
     this.catchUp.onAccept(message);
     const ballot = message[M_BALLOT] as Ballot;
     this.#noteCommit(message);
-    if (this.state.isRejoining || this.#rejoin.ignores(ballot)) return;
+    if (this.#state.isRejoining || this.#rejoin.ignores(ballot)) return;
     if (!this.#acceptor.onAccept(message)) return;
     this.#follow(message[M_FROM] as MemberIndex, ballot);
     this.#learner.recordLeaderCommit(ballot, message[M_COMMIT] as Slot);
@@ -244,7 +256,7 @@ export class Replica {
 
   /** Follows a live leader whose ballot is at or above this replica's promise, stepping down if necessary. */
   #follow(leader: MemberIndex, ballot: Ballot): void {
-    if (this.state.role !== FOLLOWER) {
+    if (this.#state.role !== FOLLOWER) {
       assert(ballot > this.#proposer.ballot, 'two members must never lead at the same ballot');
       this.#proposer.stepDown();
     }
@@ -262,13 +274,13 @@ export class Replica {
     const ballot = message[M_BALLOT] as Ballot;
     const from = message[M_FROM] as MemberIndex;
     this.#noteCommit(message);
-    if (!this.state.isRejoining && this.#rejoin.ignores(ballot)) return;
-    if (ballot < this.state.promisedBallot) {
+    if (!this.#state.isRejoining && this.#rejoin.ignores(ballot)) return;
+    if (ballot < this.#state.promisedBallot) {
       this.#followerHeartbeat.reject(from, ballot);
       return;
     }
     this.#follow(from, ballot);
-    if (this.state.isRejoining) this.#learner.maybeAdvance();
+    if (this.#state.isRejoining) this.#learner.maybeAdvance();
     else this.#followerHeartbeat.answer(message);
   }
 
@@ -300,7 +312,7 @@ export class Replica {
 
   /** If this replica has just become leader, resets its heartbeat state and sends the first heartbeat. */
   #afterStep(): void {
-    const state = this.state;
+    const state = this.#state;
     this.epochs.afterStep();
     if (state.role !== LEADER || state.leadershipSerial === this.#serialSeen) return;
     this.#serialSeen = state.leadershipSerial;
@@ -310,21 +322,25 @@ export class Replica {
     this.#election.heartbeat();
   }
 
-  /** Advances logical time by one tick. */
+  /**
+   * Advances logical time by one tick.
+   *
+   * ensures N2: a replica that is held or superseded is a follower (T19, M26)
+   */
   tick(): void {
     assert(this.outbox.count === 0, 'the outbox must have been drained');
-    this.state.tick += 1;
+    this.#state.tick += 1;
     this.quiescence.onTick(this.#leaderHeartbeat.roundSerial + 1);
     this.#proposer.onTick();
     this.epochs.onTick();
-    const { isSuperseded, isHeld } = this.state;
+    const { isSuperseded, isHeld } = this.#state;
     if (isSuperseded || isHeld) this.#proposer.stepDown();
     if (!isSuperseded) this.#rejoin.onTick(this.isLeader ? this.#proposer.recoveryEnd : -1);
-    if (!isSuperseded && !this.state.isRejoining) this.#election.onTick();
+    if (!isSuperseded && !this.#state.isRejoining) this.#election.onTick();
     // If a campaign is waiting for this replica to catch up, advance the commit watermark over slots that WAL recovery
     // restored as chosen. Nothing else would: such slots are not fetched again, and there is no leader whose messages
     // would move the watermark.
-    if (this.#election.campaignAt > 0 || this.state.lagsNonVoters) this.#learner.maybeAdvance();
+    if (this.#election.campaignAt > 0 || this.#state.lagsNonVoters) this.#learner.maybeAdvance();
     this.catchUp.onTick();
     this.reads.onTick();
     const successor = this.isLeader ? this.preferredLeader.onTick() : -1;
@@ -332,7 +348,9 @@ export class Replica {
     this.#afterStep();
     // If this tick made a quiesced follower send a message, the follower has lost its leader. It wakes up, so that the
     // election runs at normal speed.
-    if (this.state.isQuiesced && !this.isLeader && this.outbox.count > 0) this.quiescence.wake();
+    if (this.#state.isQuiesced && !this.isLeader && this.outbox.count > 0) this.quiescence.wake();
+    if (CONTRACTS)
+      ensures(!(isHeld || isSuperseded) || this.#state.role === FOLLOWER, 'N2: an outdated replica must not lead');
   }
 
   /**
@@ -345,9 +363,14 @@ export class Replica {
     return this.#proposer.propose(length, crc);
   }
 
+  /** Makes this leader propose nothing more, because it is about to transfer leadership (contract P22). */
+  stopProposing(): void {
+    this.#proposer.stopProposing();
+  }
+
   /** Tells the replica that all of its WAL records with serial numbers up to `sequence` are durable. */
   persisted(sequence: Sequence): void {
-    const state = this.state;
+    const state = this.#state;
     assert(this.outbox.count === 0, 'the outbox must have been drained');
     assert(sequence <= state.lastSequence, 'a durable persist sequence must have been issued');
     if (CONTRACTS) requires(sequence >= state.persistedSequence, 'the durable persist sequence must never decrease');
@@ -419,14 +442,14 @@ export class Replica {
   /** The read index for reads that arrive now: they may run once all slots below it are applied (rule S20). */
   get readIndex(): Slot {
     const end = this.#proposer.readFloor;
-    return this.state.commitWatermark > end ? this.state.commitWatermark : end;
+    return this.#state.commitWatermark > end ? this.#state.commitWatermark : end;
   }
 
   /**
    * Raises the read index, so that later reads under this leadership wait until every slot proposed so far is applied.
    */
   holdReads(): void {
-    this.#proposer.readFloor = this.state.window.nextSlot;
+    this.#proposer.readFloor = this.#state.window.nextSlot;
   }
 
   /** Requests a read index from the leader for the reads that are waiting. Returns the request's serial number. */
@@ -440,7 +463,7 @@ export class Replica {
     assert(this.outbox.count === 0, 'the outbox must have been drained');
     this.quiescence.recordActivity();
     if (this.isLeader) this.#leaderHeartbeat.transfer(this.#proposer.ballot, member, isAppointed);
-    if (this.state.isLeaving) this.#election.promised();
+    if (this.#state.isLeaving) this.#election.promised();
   }
 
   /**

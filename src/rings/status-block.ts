@@ -202,7 +202,7 @@ export class StatusWriter {
    * Stores, for each member, the application-defined number that the member last sent to this leader with a promise or
    * heartbeat response.
    */
-  setPayloads(payloads: Int32Array): void {
+  setPayloads(payloads: ArrayLike<number>): void {
     for (let m = 0; m < payloads.length; m++) this.words[STATUS_PAYLOADS_WORD + m] = payloads[m];
   }
 

@@ -4,6 +4,7 @@ import * as M from '../../src/paxos/message.ts';
 import * as O from '../../src/paxos/outbox.ts';
 import type { LeaseTerms } from '../../src/paxos/replica-state.ts';
 import { ReplicaState, type Timing } from '../../src/paxos/replica-state.ts';
+import type { ReplicaView } from '../../src/paxos/replica-view.ts';
 
 export const TIMING: Timing = {
   heartbeatTicks: 5,
@@ -22,6 +23,9 @@ export function makeState(self = 0, members = 3, isSame = (): boolean => true, t
   const nodeIds = Array.from({ length: members }, (_, i) => i + 1);
   return new ReplicaState(new Configuration(1, nodeIds, self), timing, isSame);
 }
+
+/** Returns a replica's writable state, for a test that sets up a situation without the steps that lead to it. */
+export const stateOf = (replica: { readonly state: ReplicaView }): ReplicaState => replica.state as ReplicaState;
 
 export interface Fields {
   from?: number;
