@@ -123,7 +123,7 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/snapshot/manager',
-    'state.switchEnd = watermark;',
+    'driver.replica.inputs.setSwitchEnd(watermark);',
     '',
     'after a restart, a short lag costs a whole snapshot (K12)',
     ['sim/nodes/cases'],

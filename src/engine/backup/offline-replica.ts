@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { NativeChecksum, softwareChecksum } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
+import { Prng } from '../../base/prng.ts';
 import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { hostingOptionsOf, timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
 import { makeReplyMemory } from '../../machine/command-batch.ts';
@@ -19,8 +20,7 @@ import { loadHostedMachine, type MachineFactory } from '../../machine/load.ts';
 import { nativeOpener } from '../../machine/native-machine.ts';
 import { BALLOT_CHOSEN } from '../../paxos/ballot.ts';
 import { Configuration } from '../../paxos/configuration.ts';
-import { recoverCommit } from '../../paxos/recovery.ts';
-import { ReplicaState } from '../../paxos/replica-state.ts';
+import { Replica } from '../../paxos/replica.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
 import { Applier, MachineFailure } from '../../replica/apply/applier.ts';
 import { SessionTable } from '../../replica/apply/session-table.ts';
@@ -62,7 +62,7 @@ export const enterEnvironment = ({ directory }: OfflineDirectory): (() => void) 
 /** The state of a shard, as recovered from its log records. */
 interface ShardRecords {
   readonly groupId: GroupId;
-  readonly replica: { readonly state: ReplicaState };
+  readonly replica: Replica;
   readonly index: SlotIndex;
   readonly log: FileSegmentReader;
   readonly checkpoints: Checkpoint[];
@@ -156,7 +156,7 @@ export class OfflineReplica {
       chain.restart(index.startOf(truncationPoint, commitWatermark));
       chain.extend(commitWatermark);
       const newest = listSnapshots(this.#snapshots(groupId)).at(-1) ?? 0;
-      recoverCommit(replica.state, newest);
+      replica.recovery.commit(newest);
     }
   }
 
@@ -167,16 +167,18 @@ export class OfflineReplica {
     // placeholder configuration for the first epoch.
     const configuration = place < 0 ? Configuration.unknown(1, 0, nodeId) : new Configuration(1, memberIds, place);
     // An offline replica never sends a message, so all shards can share one buffer for outgoing messages.
-    const state = new ReplicaState(
+    const sibling = this.#shards.find(Boolean)?.replica;
+    const replica = new Replica({
       configuration,
-      UNUSED_TUNING,
-      () => true,
-      this.#shards.find(Boolean)?.replica.state.outbox,
-    );
+      timing: UNUSED_TUNING,
+      prng: new Prng(1),
+      sameValue: () => true,
+      sibling,
+    });
     const index = new SlotIndex();
     return {
       groupId,
-      replica: { state },
+      replica,
       index,
       log,
       checkpoints: [],

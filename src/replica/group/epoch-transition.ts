@@ -112,7 +112,7 @@ export class EpochTransition {
     const known = [image, ...this.#found.filter(isHere).map((slot) => this.#read(slot))];
     const present = known.find((set) => set?.epoch === state.configuration.epoch);
     if (present === undefined) return;
-    state.adopt(this.#configurationOf(present));
+    replica.epochs.adopt(this.#configurationOf(present));
     this.#adopt(present);
   }
 
@@ -130,7 +130,7 @@ export class EpochTransition {
       index.cut(watermark);
       this.#adopt(image);
     } else if (!state.configuration.isKnown && image?.epoch === state.configuration.epoch) {
-      state.adopt(this.#configurationOf(image));
+      replica.epochs.adopt(this.#configurationOf(image));
       this.#adopt(image);
     }
   }
@@ -149,12 +149,8 @@ export class EpochTransition {
   }
 
   #adopt(set: MemberSet): void {
-    const { state } = this.#driver.replica;
     this.members = set;
-    // Take the epoch's first slot from the member set if the set records it. `state.firstSlot` is too high if this
-    // replica entered the epoch through a snapshot or a truncated log.
-    state.firstSlot = set.since ?? state.firstSlot;
-    state.hasLeft = set.removed.includes(state.configuration.nodeId);
+    this.#driver.replica.epochs.noteMembers(set);
     this.#onMembers(set);
   }
 

@@ -10,7 +10,7 @@
  */
 import type { Tick } from '../../base/types.ts';
 import { ACCEPTED_END, bytesOfValue, HEARTBEAT_ROUND, M_FROM, M_SLOT, M_VALUE_LENGTH } from '../../paxos/message.ts';
-import type { ReplicaState } from '../../paxos/replica-state.ts';
+import type { ReplicaView } from '../../paxos/replica-view.ts';
 
 /**
  * The leader may send an ACCEPT without waking a member whose vote it does not need. To bound that member's backlog, it
@@ -19,7 +19,7 @@ import type { ReplicaState } from '../../paxos/replica-state.ts';
 export const SPARED_SLOTS_MAX = 15;
 export const SPARED_BYTES_MAX = 2048;
 
-export type QuorumWakeupState = Pick<ReplicaState, 'tick' | 'commitWatermark' | 'configuration' | 'selfBit'>;
+export type QuorumWakeupState = Pick<ReplicaView, 'tick' | 'commitWatermark' | 'configuration' | 'selfBit'>;
 
 export class QuorumWakeup {
   /**

@@ -3,16 +3,8 @@ import { assert } from '../../base/assert.ts';
 import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { Configuration } from '../../paxos/configuration.ts';
 import { isStopSign } from '../../paxos/message.ts';
-import {
-  recoverCommit,
-  recoverEpoch,
-  recoverLostState,
-  recoverMark,
-  recoverPromise,
-  recoverSequence,
-  recoverValue,
-} from '../../paxos/recovery.ts';
-import type { ReplicaState } from '../../paxos/replica-state.ts';
+import type { Replica } from '../../paxos/replica.ts';
+import type { ReplicaView } from '../../paxos/replica-view.ts';
 import {
   KIND_EPOCH_MARK,
   KIND_FLOOR,
@@ -31,7 +23,7 @@ import type { RecoveredRecord } from '../../storage/wal/wal.ts';
  */
 const MARK_LOST_STATE = 1;
 
-export function markFlags({ voting }: ReplicaState): number {
+export function markFlags({ voting }: ReplicaView): number {
   return voting === 'lost' ? MARK_LOST_STATE : 0;
 }
 
@@ -50,7 +42,7 @@ export interface Checkpoint {
  */
 export interface Recovering {
   readonly groupId: GroupId;
-  readonly replica: { readonly state: ReplicaState };
+  readonly replica: Pick<Replica, 'state' | 'recovery'>;
   readonly index: { cut(from: Slot): void };
   /** Is told each slot that holds a stop-sign. A caller that does not need the group's members may omit it. */
   readonly border?: { note(slot: Slot): void };
@@ -60,12 +52,12 @@ export interface Recovering {
 }
 
 export function recoverRecord(driver: Recovering, record: RecoveredRecord): void {
-  const state = driver.replica.state;
+  const { state, recovery } = driver.replica;
   assert(record.group === driver.groupId, 'a recovered record must belong to this group');
   if (record.kind === KIND_FLOOR && record.slot > 0) {
     // This record is a checkpoint of the reply digest. When it was written, the replica had applied all slots below the
     // record's watermark, so those slots are known to be chosen.
-    if (record.epoch === state.configuration.epoch) recoverCommit(state, record.commitWatermark);
+    if (record.epoch === state.configuration.epoch) recovery.commit(record.commitWatermark);
     const stateHash = record.ballot === 0 ? undefined : (record.ballot - 1) | 0;
     driver.checkpoints?.push({ watermark: record.slot, digest: record.valueCrc, stateHash });
     return;
@@ -73,19 +65,19 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
   if (record.epoch > state.configuration.epoch) beginEpoch(driver, record);
   switch (record.kind) {
     case KIND_PROMISE:
-      recoverCommit(state, record.commitWatermark);
-      recoverPromise(state, record.ballot, record.sequence);
+      recovery.commit(record.commitWatermark);
+      recovery.promise(record.ballot, record.sequence);
       break;
     case KIND_MARK:
     case KIND_EPOCH_MARK:
-      recoverMark(state, record.ballot, record.slot, record.sequence);
-      recoverCommit(state, record.commitWatermark);
-      if (record.valueCrc === MARK_LOST_STATE) recoverLostState(state);
+      recovery.mark(record.ballot, record.slot, record.sequence);
+      recovery.commit(record.commitWatermark);
+      if (record.valueCrc === MARK_LOST_STATE) recovery.lostState();
       break;
     case KIND_VOTE:
     case KIND_VOTE_AGAIN:
     case KIND_LEARNED:
-      recoverCommit(state, record.commitWatermark);
+      recovery.commit(record.commitWatermark);
       recoverSlot(driver, record);
       break;
     case KIND_FLOOR:
@@ -93,7 +85,7 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
     default:
       assert(false, 'the kind of a recovered record must be known');
   }
-  recoverSequence(state, record.sequence);
+  recovery.sequence(record.sequence);
 }
 
 /**
@@ -101,9 +93,9 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
  * earlier epoch and are discarded. The members are determined once the whole WAL has been read (epoch-transition.ts).
  */
 function beginEpoch(driver: Recovering, { epoch, commitWatermark, ballot, sequence }: RecoveredRecord): void {
-  const { state } = driver.replica;
+  const { state, recovery } = driver.replica;
   const { self, nodeId } = state.configuration;
-  recoverEpoch(state, Configuration.unknown(epoch, self, nodeId), commitWatermark, ballot, sequence);
+  recovery.epoch(Configuration.unknown(epoch, self, nodeId), commitWatermark, ballot, sequence);
   driver.index.cut(commitWatermark);
 }
 
@@ -112,12 +104,12 @@ function beginEpoch(driver: Recovering, { epoch, commitWatermark, ballot, sequen
  * follows the gap, the replica must rejoin its group before it votes again.
  */
 export function recoverLoss(driver: Recovering): void {
-  recoverLostState(driver.replica.state);
+  driver.replica.recovery.lostState();
 }
 
 function recoverSlot(driver: Recovering, record: RecoveredRecord): void {
   const ballot = record.kind === KIND_LEARNED ? 0 : record.ballot;
-  recoverValue(driver.replica.state, record.slot, ballot, record.sequence, record.valueLength, record.valueCrc);
+  driver.replica.recovery.value(record.slot, ballot, record.sequence, record.valueLength, record.valueCrc);
   if (record.kind !== KIND_VOTE_AGAIN) driver.recoverIndex(record.slot, record.position);
   driver.chain?.note(record.slot, record.valueLength, record.valueCrc);
   if (isStopSign(record.valueLength)) driver.border?.note(record.slot);

@@ -237,7 +237,7 @@ export class SnapshotManager {
       if (watermark >= state.switchEnd) continue;
       const name = { clusterId, group: driver.groupId, watermark };
       if (readMachine(store, name, crc)?.version !== driver.applier.version.active) return;
-      state.switchEnd = watermark;
+      driver.replica.inputs.setSwitchEnd(watermark);
     }
   }
 

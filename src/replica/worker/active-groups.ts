@@ -86,7 +86,7 @@ export class ActiveGroups {
       this.#isAttended[group.groupId] = true;
       this.attended.push(group);
       group.driver.replica.quiescence.onUnquiesced = () => this.activate(group);
-      if (i >= AWAKE_AT_START) group.driver.replica.state.isQuiesced = true;
+      if (i >= AWAKE_AT_START) group.driver.replica.quiescence.startQuiesced();
     }
   }
 

@@ -49,7 +49,7 @@ export class ControlHandler {
         this.#transfer(message);
         break;
       case 'payload':
-        for (const { driver } of host.groups) driver.replica.state.payload = message.payload;
+        for (const { driver } of host.groups) driver.replica.inputs.setPayload(message.payload);
         break;
       case 'stir':
         host.group(message.groupId)?.driver.replica.quiescence.recordActivity();
@@ -59,7 +59,7 @@ export class ControlHandler {
         break;
       case 'handOver':
         for (const group of host.groups) {
-          group.driver.replica.state.isBurdened = true;
+          group.driver.replica.inputs.setBurdened(true);
           host.group(group.groupId)?.leave();
         }
         break;
@@ -70,10 +70,8 @@ export class ControlHandler {
         host.group(message.groupId)?.change?.want(message.set, message.isAsking);
         break;
       case 'epochStatus':
-        for (const { groupId, driver } of host.groups) {
-          Object.assign(driver.replica.state, message.epochStatus);
-          host.group(groupId)?.driver.replica.quiescence.recordActivity();
-        }
+        for (const { groupId } of host.groups)
+          host.group(groupId)?.driver.replica.inputs.setEpochStatus(message.epochStatus);
         break;
       case 'peer':
         this.#worker.addPeer(message.peer);
@@ -119,10 +117,8 @@ export class ControlHandler {
   }: Extract<ControlMessage, { kind: 'leading' }>): void {
     const driver = this.#worker.host.group(groupId)?.driver;
     if (driver === undefined) return;
-    const { state, quiescence, isLeader, preferredLeader } = driver.replica;
-    state.preferred = preferredMember;
-    state.mayLead = mayLead;
-    quiescence.recordActivity();
+    const { inputs, isLeader, preferredLeader } = driver.replica;
+    inputs.setLeaderPolicy(preferredMember, mayLead);
     if (isUrgent === true && isLeader && mayLead && preferredLeader.isMoving) driver.transfer(preferredMember);
   }
 

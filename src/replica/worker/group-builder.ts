@@ -14,7 +14,7 @@ import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.t
 import type { MachineFactory } from '../../machine/load.ts';
 import { NativeMachine, nativeOpener } from '../../machine/native-machine.ts';
 import { Configuration } from '../../paxos/configuration.ts';
-import type { ReplicaState, Timing } from '../../paxos/replica-state.ts';
+import type { ReplicaOptions, Timing } from '../../paxos/replica-state.ts';
 import type { MachineBinding } from '../../platform/addon/binding.ts';
 import { measureVolume, type VolumeSpace } from '../../platform/free-space.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
@@ -120,7 +120,7 @@ export interface SimulationPorts {
    * Returns an existing outbox (the Paxos core's buffer of pending actions) for the group to reuse instead of
    * allocating one.
    */
-  outboxOf?(groupId: GroupId): ReplicaState['outbox'];
+  outboxOf?(groupId: GroupId): NonNullable<ReplicaOptions['outbox']>;
   /**
    * Returns the observer of a group. `status` is the default observer, which keeps the group's status block up to date.
    */
@@ -253,6 +253,9 @@ export class GroupBuilder {
         prngOf?.(groupId) ??
         new Prng(data.seed).fork(`group ${groupId} member ${data.memberIndex} epoch ${data.ownerEpoch}`),
       preferred: group.preferredMember,
+      mayLead: group.mayLead,
+      payload: data.votePayload,
+      epochStatus: data.epochStatus,
       sibling: this.#sibling?.replica,
       transport: this.#transport,
       bulk: this.#bulk,
@@ -260,9 +263,6 @@ export class GroupBuilder {
       observer: observerOf?.(groupId, status) ?? status,
     });
     this.#sibling ??= driver;
-    driver.replica.state.mayLead = group.mayLead;
-    driver.replica.state.payload = data.votePayload;
-    Object.assign(driver.replica.state, data.epochStatus);
     return driver;
   }
 

@@ -8,7 +8,6 @@ import type { Checksum } from '../../base/crc32c.ts';
 import { NativeChecksum, softwareChecksum } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
-import { recoverUnverified } from '../../paxos/recovery.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
 import { measureVolume } from '../../platform/free-space.ts';
 import { WakeupBitmap } from '../../rings/wakeup-bitmap.ts';
@@ -73,8 +72,7 @@ export function openHostedLog(
   const log = recover(data, hosted, opened, binding, builder, drivers);
   const { isUnverified, isRolledBack = false, end = 0 } = hosted.log;
   const isShort = log.endPosition < end;
-  if (isUnverified || isShort)
-    for (const { replica } of drivers.values()) recoverUnverified(replica.state, isRolledBack);
+  if (isUnverified || isShort) for (const { replica } of drivers.values()) replica.recovery.unverified(isRolledBack);
   if (log.damage !== undefined) {
     const message =
       `${damageText(log.damage)}. Replica ${data.memberIndex} keeps the records before the damage, and does not ` +

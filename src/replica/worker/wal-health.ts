@@ -215,6 +215,6 @@ export class WalHealthMonitor {
     if (isBurdened === this.#isBurdened) return;
     this.#isBurdened = isBurdened;
     this.#handOverTick = this.#tick + HAND_OVER_TICKS;
-    for (const { driver } of this.#groups) driver.replica.state.isBurdened = isBurdened;
+    for (const { driver } of this.#groups) driver.replica.inputs.setBurdened(isBurdened);
   }
 }

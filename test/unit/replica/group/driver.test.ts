@@ -20,7 +20,7 @@ import {
 import { READ_BY_LEASE, READ_BY_ROUND } from '../../../../src/paxos/read-index.ts';
 import { recoverPromise } from '../../../../src/paxos/recovery.ts';
 import { LEADER } from '../../../../src/paxos/replica-state.ts';
-import { LEASE } from '../../../support/core.ts';
+import { LEASE, stateOf } from '../../../support/core.ts';
 import { batchOf, DriverKit, type SentFrame } from '../../../support/driver-kit.ts';
 
 const BALLOT = makeBallot(1, 2);
@@ -102,7 +102,7 @@ test('a heartbeat grants the lease from its arrival, however long the process wa
 
 test('a restarted member with an earlier promise supports no candidate for one lease period', () => {
   const kit = new DriverKit(0, 3);
-  recoverPromise(kit.driver.replica.state, BALLOT, 1);
+  recoverPromise(stateOf(kit.driver.replica), BALLOT, 1);
   kit.driver.finishRecovery(0);
   kit.receive(PREPARE, { from: 2, ballot: makeBallot(2, 3) });
   kit.flush();
@@ -340,7 +340,7 @@ test('a recovered replica answers from its records, at once, and applies what wa
   first.flush();
   first.receive(HEARTBEAT, { from: 1, ballot: BALLOT, commit: 1 });
   const second = new DriverKit(0, 3, first.fixture);
-  const state = second.driver.replica.state;
+  const state = stateOf(second.driver.replica);
   state.promisedBallot = BALLOT;
   state.lastSequence = 7;
   state.window.advance(1);

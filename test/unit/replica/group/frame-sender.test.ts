@@ -1,4 +1,5 @@
 /** Frames out of actions: to whom, with which value, and never before it is durable. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
@@ -19,6 +20,7 @@ import {
 import { ACTION_FIELDS } from '../../../../src/paxos/outbox.ts';
 import { type Applied, FrameSender } from '../../../../src/replica/group/frame-sender.ts';
 import { SlotIndex } from '../../../../src/replica/group/slot-index.ts';
+import { stateOf } from '../../../support/core.ts';
 import { DriverKit, FrameRecorder, GROUP } from '../../../support/driver-kit.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 import { appendVote, open } from '../../../support/log-fixture.ts';
@@ -107,7 +109,7 @@ test('a fetched value that is only on the disk is sent once it has been read, un
     send(LEARNED, { [M_SLOT]: slot, [M_TO]: 1, [M_VALUE_LENGTH]: -1 });
   }
   assert.equal([sender.sendLoaded(), transport.take()], [0, []]);
-  replica.state.truncationPoint = 1;
+  stateOf(replica).truncationPoint = 1;
   while (log.readAhead() === 0) sender.sendLoaded();
   sender.sendLoaded();
   assert.equal(

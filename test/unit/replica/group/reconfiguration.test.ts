@@ -1,4 +1,5 @@
 /** A group whose members change while it runs: three founders, and a fourth that was not there. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Configuration } from '../../../../src/paxos/configuration.ts';
@@ -15,6 +16,7 @@ import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
 import { ReconfigurationRequest } from '../../../../src/replica/group/reconfiguration.ts';
 import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import type { Transport } from '../../../../src/transport/transport.ts';
+import { stateOf } from '../../../support/core.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
 import { ListMachine } from '../../../support/lane-kit.ts';
 import { NodeClient } from '../../../support/node-clients.ts';
@@ -115,7 +117,7 @@ test('M18: a member that lost its votes does not count toward the quorum of a ne
   const cluster = make();
   const leader = cluster.leader();
   const follower = (leader + 1) % 3;
-  const { state } = (cluster.members[follower] as (typeof cluster.members)[0]).driver.replica;
+  const state = stateOf((cluster.members[follower] as (typeof cluster.members)[0]).driver.replica);
   // It learns on, and asks for its votes; the third member is away, so that nobody can give them back.
   recoverLostState(state);
   const pair = next(FIRST, leader + 1, follower + 1);

@@ -3,11 +3,12 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { makeBallot } from '../../../../src/paxos/ballot.ts';
 import * as M from '../../../../src/paxos/message.ts';
+import { Recovery } from '../../../../src/paxos/recovery.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
 import { isMovable, RecordRewriter } from '../../../../src/replica/group/record-rewriter.ts';
 import { recoverRecord } from '../../../../src/replica/group/recovery.ts';
 import { KIND_LEARNED, KIND_MARK, KIND_VOTE } from '../../../../src/storage/wal/format.ts';
-import { makeState } from '../../../support/core.ts';
+import { makeState, stateOf } from '../../../support/core.ts';
 import { batchOf, DriverKit, GROUP } from '../../../support/driver-kit.ts';
 import { type Kept, recover } from '../../../support/log-fixture.ts';
 import type { TestMedium } from '../../../support/test-device.ts';
@@ -45,7 +46,7 @@ function meaning(records: readonly Kept[]): unknown {
   const at = new Map(records.map((record) => [record.position, record.value]));
   const driver = {
     groupId: GROUP,
-    replica: { state },
+    replica: { state, recovery: new Recovery(state) },
     recoverIndex: (slot: number, position: number) => values.set(slot, at.get(position) as string),
   };
   for (const record of records) recoverRecord(driver as unknown as GroupDriver, record);
@@ -139,7 +140,8 @@ test('a record that does not match the state of the group is rejected', () => {
 test('a group that is mid-step, rejoining or without its state is not rewritten', () => {
   const { driver } = make();
   assert.ok(isMovable(driver));
-  const { state, outbox } = driver.replica;
+  const { outbox } = driver.replica;
+  const state = stateOf(driver.replica);
   state.onVotingEvent('loss');
   assert.not(isMovable(driver));
   state.onVotingEvent('verified');

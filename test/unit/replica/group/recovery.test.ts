@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { makeBallot } from '../../../../src/paxos/ballot.ts';
-import { recoverUnverified } from '../../../../src/paxos/recovery.ts';
+import { Recovery, recoverUnverified } from '../../../../src/paxos/recovery.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
 import { markFlags, recoverLoss, recoverRecord } from '../../../../src/replica/group/recovery.ts';
 import {
@@ -38,8 +38,13 @@ function record(kind: number, fields: Partial<RecoveredRecord> = {}): RecoveredR
 function make() {
   const state = makeState();
   const index: [number, number][] = [];
-  const driver = { groupId: 4, replica: { state }, recoverIndex: (slot: number, at: number) => index.push([slot, at]) };
-  return { state, index, recover: (found: RecoveredRecord) => recoverRecord(driver as unknown as GroupDriver, found) };
+  const replica = { state, recovery: new Recovery(state) };
+  const driver = { groupId: 4, replica, recoverIndex: (slot: number, at: number) => index.push([slot, at]) };
+  return {
+    ...replica,
+    index,
+    recover: (found: RecoveredRecord) => recoverRecord(driver as unknown as GroupDriver, found),
+  };
 }
 
 const test = suite('replica/group/recovery');

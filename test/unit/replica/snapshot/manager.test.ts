@@ -1,4 +1,5 @@
 /** Tests starting from snapshots, and scheduling new ones. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
@@ -18,6 +19,7 @@ import {
 } from '../../../../src/rings/layout.ts';
 import { SNAPSHOT_FAILED } from '../../../../src/storage/snapshot/store.ts';
 import { BatchWriter } from '../../../support/batch-writer.ts';
+import { stateOf } from '../../../support/core.ts';
 import { batchOf, DriverKit } from '../../../support/driver-kit.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 import { open } from '../../../support/log-fixture.ts';
@@ -127,7 +129,7 @@ test('S16: if the only snapshot is damaged midway and the log is complete, the l
   const late = bytes.length - 80;
   bytes[late] = bytes[late] ^ 1;
   const next = restart(kit, medium);
-  next.kit.driver.replica.state.truncationPoint = 0;
+  stateOf(next.kit.driver.replica).truncationPoint = 0;
   next.snapshots.start();
   assert.is(next.warnings.length, 1);
   next.kit.driver.applyChosen(10);
@@ -140,14 +142,14 @@ test('S16: the start fails if the log begins after every snapshot', () => {
   const { kit, medium } = lived();
   medium.shelf.clear();
   const next = restart(kit, medium);
-  next.kit.driver.replica.state.truncationPoint = 3;
+  stateOf(next.kit.driver.replica).truncationPoint = 3;
   assert.throws(() => next.snapshots.start(), /truncated, and no snapshot covers/);
 });
 
 test('S16: a replica without a usable snapshot votes, applies nothing, and asks its peers in turn until it gets one', () => {
   const kit = new DriverKit(0, 3);
   const { medium, snapshots, warnings } = make(kit);
-  const { state } = kit.driver.replica;
+  const state = stateOf(kit.driver.replica);
   state.window.advance(5);
   state.truncationPoint = 3;
   snapshots.start();
@@ -355,7 +357,7 @@ test('a damaged snapshot cancels the pending truncation until snapshotsKept inta
   kit.receive(SNAPSHOT_FETCH, { from: 2, slot: 6, aux: 0, aux2: FETCH_DOUBTED });
   snapshots.work(0);
   assert.equal([snapshots.writer.releasable, replica.state.snapshotWatermark], [0, 3]);
-  replica.state.tick += 1000;
+  stateOf(replica).tick += 1000;
   snapshots.work(Number.MAX_SAFE_INTEGER);
   assert.is(replica.state.truncationPoint, 5);
 });

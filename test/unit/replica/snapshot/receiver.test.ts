@@ -15,7 +15,7 @@ import {
 } from '../../../../src/replica/snapshot/sender.ts';
 import { SnapshotEncoder } from '../../../../src/storage/snapshot/format.ts';
 import { KIND_FLOOR, KIND_MARK } from '../../../../src/storage/wal/format.ts';
-import { message } from '../../../support/core.ts';
+import { message, stateOf } from '../../../support/core.ts';
 import { batchOf, DriverKit, GROUP } from '../../../support/driver-kit.ts';
 import { open, recover } from '../../../support/log-fixture.ts';
 import { MemorySnapshots, type MemoryTarget } from '../../../support/memory-snapshots.ts';
@@ -239,7 +239,7 @@ test('a transfer is abandoned if the log overtakes it', () => {
   offer();
   part(0, 8);
   assert.equal(receiver.progress.bytes, 8);
-  kit.driver.replica.state.window.advance(9);
+  stateOf(kit.driver.replica).window.advance(9);
   receiver.work();
   assert.equal([receiver.isBusy, receiver.progress.size], [false, 0]);
 });
@@ -269,7 +269,7 @@ test('V3, V4, S16: a complete snapshot is published, restored and installed, and
 test('V4: during a restore the replica votes and learns later slots, but does not apply, lead or request another snapshot', () => {
   const { kit, receiver, asked, offer, arrive } = make();
   arrive();
-  const { state } = kit.driver.replica;
+  const state = stateOf(kit.driver.replica);
   const questions = asked.length;
   receiver.work();
   assert.equal([receiver.isRestoring, state.hasState, state.commitWatermark, receiver.installed], [true, false, 9, 0]);

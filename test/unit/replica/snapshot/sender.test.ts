@@ -7,7 +7,7 @@ import { SNAPSHOT_FETCH } from '../../../../src/paxos/message.ts';
 import { FETCH_DOUBTED, FETCH_FROM, FETCH_ON, SnapshotSender } from '../../../../src/replica/snapshot/sender.ts';
 import { SnapshotThrottle } from '../../../../src/replica/snapshot/throttle.ts';
 import { SNAPSHOT_FAILED, SNAPSHOT_PUBLISHED, SNAPSHOT_PUBLISHING } from '../../../../src/storage/snapshot/store.ts';
-import { message } from '../../../support/core.ts';
+import { message, stateOf } from '../../../support/core.ts';
 import { DriverKit } from '../../../support/driver-kit.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 import { MemorySnapshots } from '../../../support/memory-snapshots.ts';
@@ -124,7 +124,7 @@ test('a request for a deleted snapshot is answered with an offer of the newest, 
   const { kit, fetch, drain } = make();
   fetch(1, 0, FETCH_FROM, 4);
   assert.equal(drain(), []);
-  kit.driver.replica.state.snapshotWatermark = 5;
+  stateOf(kit.driver.replica).snapshotWatermark = 5;
   fetch(1, 0, FETCH_FROM, 4);
   assert.equal(
     drain().map(({ to, kind, slot }) => [to, kind, slot]),
@@ -134,7 +134,7 @@ test('a request for a deleted snapshot is answered with an offer of the newest, 
 
 test('a newest snapshot that is missing is withdrawn and replaced, not offered again', () => {
   const { kit, medium, fetch, drain, damaged } = make();
-  kit.driver.replica.state.snapshotWatermark = 5;
+  stateOf(kit.driver.replica).snapshotWatermark = 5;
   medium.remove(5);
   fetch(1, 0);
   assert.equal([drain(), kit.driver.replica.state.snapshotWatermark, damaged], [[], 0, [0]]);
@@ -142,7 +142,7 @@ test('a newest snapshot that is missing is withdrawn and replaced, not offered a
 
 test('a suspect snapshot is verified in the background and not served meanwhile, and a damaged one is set aside', () => {
   const { kit, medium, fetch, drain, damaged } = make();
-  kit.driver.replica.state.snapshotWatermark = 5;
+  stateOf(kit.driver.replica).snapshotWatermark = 5;
   medium.soundness = SNAPSHOT_PUBLISHING;
   fetch(1, 0, FETCH_DOUBTED);
   fetch(2, 0);
@@ -159,7 +159,7 @@ test('a suspect snapshot is verified in the background and not served meanwhile,
 
 test('after a damaged snapshot the previous one is offered with its own size, but not one that is still unannounced', () => {
   const { kit, medium, fetch, drain, image } = make();
-  const { state } = kit.driver.replica;
+  const state = stateOf(kit.driver.replica);
   medium.shelf.set(3, image.subarray(0, 77));
   medium.shelf.set(9, image);
   state.snapshotWatermark = 5;

@@ -18,7 +18,11 @@ function make() {
       return this.quiet.length > 1 ? (this.quiet.shift() as boolean) : this.quiet[0];
     },
     driver: {
-      replica: { quiescence: { onUnquiesced: () => {} }, state: { isQuiesced: false, leaderHint: 1 }, isLeader: false },
+      replica: {
+        quiescence: { onUnquiesced: () => {}, startQuiesced: () => {} },
+        state: { isQuiesced: false, leaderHint: 1 },
+        isLeader: false,
+      },
     },
   }));
   const attention = new ActiveGroups(groups as unknown as GroupRunner[], new WakeupBitmap(block));
@@ -77,8 +81,11 @@ test('groups start quiesced and wake a few at a time, as do those that lose thei
   const woken: number[] = [];
   const groups = Array.from({ length: 2 * AWAKE_AT_START }, (_, groupId) => {
     const replica = {
-      quiescence: { onUnquiesced: () => {}, wake: () => {} },
+      quiescence: { onUnquiesced: () => {}, wake: () => {}, startQuiesced: () => {} },
       state: { isQuiesced: false, leaderHint: -1 },
+    };
+    replica.quiescence.startQuiesced = () => {
+      replica.state.isQuiesced = true;
     };
     replica.quiescence.wake = () => {
       woken.push(groupId);

@@ -40,7 +40,10 @@ function make() {
         isLeader: groupId === 8,
         preferredLeader: { successor: 2, isFit: (member: number) => member === 1 },
         quiescence: { recordActivity: () => calls.push(['stir', groupId]) },
-        state: { isBurdened: false, mayLead: true, preferred: 0, configuration: { self: 0 } },
+        inputs: {
+          setBurdened: (isBurdened: boolean) => calls.push(['burdened', groupId, isBurdened]),
+          setLeaderPolicy: (preferred: number, mayLead: boolean) => calls.push(['policy', groupId, preferred, mayLead]),
+        },
       },
       appliedWatermark: 40 + groupId,
       applier: new Applier(new TwiceMachine(), new SessionTable()),
@@ -126,27 +129,23 @@ test('a transfer with a last command is passed to its group', () => {
 });
 
 test('a group is told its preferred leader and whether it may lead', () => {
-  const { calls, groups, handle } = make();
+  const { calls, handle } = make();
   handle({ kind: 'leading', groupId: 3, preferredMember: 2, mayLead: false }, { kind: 'stir', groupId: 8 });
   assert.equal(calls, [
-    ['stir', 3],
+    ['policy', 3, 2, false],
     ['stir', 8],
-  ]);
-  const places = groups.map(({ driver }) => [driver.replica.state.preferred, driver.replica.state.mayLead]);
-  assert.equal(places, [
-    [2, false],
-    [0, true],
   ]);
 });
 
 test('a stopping worker transfers its leaderships and no longer campaigns', () => {
-  const { calls, groups, handle } = make();
+  const { calls, handle } = make();
   handle({ kind: 'handOver' });
   assert.equal(calls, [
+    ['burdened', 3, true],
     ['leave', 3],
+    ['burdened', 8, true],
     ['leave', 8],
   ]);
-  assert.ok(groups.every(({ driver }) => driver.replica.state.isBurdened));
 });
 
 test('a group whose replies diverge is stopped on this replica, with the slot', () => {

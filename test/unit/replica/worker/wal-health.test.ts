@@ -15,7 +15,8 @@ function make() {
   const log = { device, isFull: false, appendedPosition: 100, durablePosition: 100 };
   const groups = [true, false].map((isLeader) => {
     const state = { configuration: { self: 0 }, isBurdened: false, isQuiesced: false, window: { nextSlot: 10 } };
-    const replica = { isLeader, preferredLeader: { successor: 2 }, commitWatermark: 10, state };
+    const inputs = { setBurdened: (isBurdened: boolean) => Object.assign(state, { isBurdened }) };
+    const replica = { isLeader, preferredLeader: { successor: 2 }, commitWatermark: 10, state, inputs };
     const transfers: number[] = [];
     return { isRunning: true, transfers, driver: { replica, transfer: (to: number) => transfers.push(to) } };
   });
