@@ -58,10 +58,11 @@ import { Reconfiguration } from './reconfiguration.ts';
 import { Recovery } from './recovery.ts';
 import { Rejoin } from './rejoin.ts';
 import { FOLLOWER, LEADER, type ReplicaOptions, ReplicaState } from './replica-state.ts';
+import type { ReplicaView } from './replica-view.ts';
 
 export class Replica {
   readonly #state: ReplicaState;
-  readonly state: ReplicaState;
+  readonly state: ReplicaView;
   readonly inputs: Inputs;
   readonly recovery: Recovery;
   readonly outbox: Outbox;

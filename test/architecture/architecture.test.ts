@@ -68,7 +68,7 @@ test('no import cycles', () => none(importCycles(sources)));
 test('the core is pure', () => holds(inFolder('src/paxos/'), rules.coreViolations));
 test('hot files use no syntax that allocates', () => holds(programs, rules.hotViolations));
 test('messages of assertions are constant', () => holds(sources, rules.assertMessageViolations));
-test('sources have no index casts or retired nouns, and rings do not "commit"', () =>
+test('sources have no index casts or retired nouns, rings do not "commit", and the core is sealed', () =>
   holds(sources, rules.sourceViolations));
 test('tests do not sleep', () => holds(tests, rules.testViolations));
 test('no file has an unfinished-work marker, a private path or an unexplained suppression', () =>

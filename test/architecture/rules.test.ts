@@ -224,6 +224,12 @@ test('a link to a missing file or heading is reported', () => {
   );
 });
 
+test("code outside the core that could write the core's state is reported", () => {
+  const writes = ['(view as ReplicaState).isHeld = true;', 'Object.assign(driver.replica.state, status);'];
+  separates(rules.sourceViolations, 'src/replica/a.ts', writes, ['replica.inputs.setEpochStatus(status);']);
+  separates(rules.sourceViolations, 'src/paxos/a.ts', [], writes);
+});
+
 test.run();
 
 // Shows that the rule which ties contracts to tests can fail.

@@ -35,6 +35,14 @@ const RETIRED_NOUN: Ban = [
   'use the standard term of the field',
 ];
 
+/** The compiler keeps a `ReplicaView` read-only, unless it is cast or passed to `Object.assign`. */
+const SEAL_BANS: readonly Ban[] = [
+  [
+    /\bReplicaState\b|\bObject\.assign\([\w.#]*replica\.state\b/,
+    "only the core changes the core's state: add an input",
+  ],
+];
+
 const RING_BANS: readonly Ban[] = [[/\bcommit\w*\(/i, '"commit" means Paxos only: rings publish']];
 
 const TEST_BANS: readonly Ban[] = [[/setTimeout\((?:r|res|resolve|done|settle)\b/, 'do not sleep: wait for the event']];
@@ -55,6 +63,7 @@ export const textViolations = (file: SourceFile): string[] => banned(file, file.
 
 export function sourceViolations(file: SourceFile): string[] {
   const bans = [...SOURCE_BANS, RETIRED_NOUN];
+  if (!file.path.startsWith('src/paxos/')) bans.push(...SEAL_BANS);
   if (/^src\/(?:rings\/(?:.*ring|lane-)|replica\/requests\/)/.test(file.path)) bans.push(...RING_BANS);
   return banned(file, file.codeLines, bans);
 }

@@ -16,7 +16,7 @@ import { recoverCommit, recoverPromise, recoverSequence, recoverValue } from '..
 import { Replica } from '../../src/paxos/replica.ts';
 import type { LeaseTerms } from '../../src/paxos/replica-state.ts';
 import { CANDIDATE, LEADER } from '../../src/paxos/replica-state.ts';
-import { TIMING, toMessage } from '../support/core.ts';
+import { stateOf, TIMING, toMessage } from '../support/core.ts';
 import { checkBasic, checkDelta, snapshotOf } from '../support/invariants.ts';
 import { ChosenOracle } from './chosen-oracle.ts';
 import { describeBallot, describeMessage } from './describe.ts';
@@ -97,7 +97,7 @@ export class ScriptCluster {
       lease: this.#lease,
       sameValue: (slot) => this.member(index).values.get(slot) === this.#staged,
     });
-    replica.state.clock[0] = this.#clocks[index];
+    stateOf(replica).clock[0] = this.#clocks[index];
     return replica;
   }
 
@@ -116,7 +116,7 @@ export class ScriptCluster {
   /** The member's clock goes on by so many milliseconds. */
   passTime(index: MemberIndex, ms: number): void {
     this.#clocks[index] = this.#clocks[index] + ms;
-    this.member(index).replica.state.clock[0] = this.#clocks[index];
+    stateOf(this.member(index).replica).clock[0] = this.#clocks[index];
   }
 
   /** As if the leader had handed over: the shortest way to a campaign. */
@@ -184,7 +184,7 @@ export class ScriptCluster {
     member.values = new Map();
     member.replica = this.#makeReplica(index, member.lives);
     member.lives += 1;
-    const state = member.replica.state;
+    const state = stateOf(member.replica);
     for (const { op, ballot, slot, commit, sequence, value } of member.log) {
       recoverCommit(state, commit);
       if (op === O.PERSIST_PROMISE) {
@@ -210,10 +210,10 @@ export class ScriptCluster {
       this.#say(`  ${index} is down`);
       return;
     }
-    const before = snapshotOf(replica.state);
+    const before = snapshotOf(stateOf(replica));
     call(replica);
-    checkBasic(replica.state);
-    checkDelta(before, snapshotOf(replica.state));
+    checkBasic(stateOf(replica));
+    checkDelta(before, snapshotOf(stateOf(replica)));
     const { outbox } = replica;
     for (let action = 0; action < outbox.count; action++) {
       const at = outbox.at(action);

@@ -188,7 +188,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/replica',
-    'return this.state.commitWatermark > end ? this.state.commitWatermark : end;',
+    'return this.#state.commitWatermark > end ? this.#state.commitWatermark : end;',
     'return 0;',
     'the read index is below the commit watermark',
     SIM,

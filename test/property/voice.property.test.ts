@@ -13,7 +13,7 @@ import { ACCEPT, HEARTBEAT, LEARNED, M_VALUE_CRC, STATUS_REPLY } from '../../src
 import { recoverLostState, recoverUnverified } from '../../src/paxos/recovery.ts';
 import { Replica } from '../../src/paxos/replica.ts';
 import { command, followsModel } from '../support/commands.ts';
-import { drain, message, TIMING } from '../support/core.ts';
+import { drain, message, stateOf, TIMING } from '../support/core.ts';
 
 const MEMBERS = 4;
 
@@ -100,7 +100,7 @@ const learnNext = () =>
 
 function makeForgetful(): { model: WayBack; real: Replica } {
   const real = makeReplica();
-  recoverLostState(real.state);
+  recoverLostState(stateOf(real));
   real.tick();
   const nonce = drain(real.outbox).find(({ kind }) => kind === 'STATUS_QUERY')?.aux ?? -1;
   return { model: { nonce, told: new Map(), commit: 0, isDone: false }, real };
@@ -132,7 +132,7 @@ test('J4: an unverified member votes only after all others reported their promis
   fc.assert(
     fc.property(rounds, fc.integer({ min: 0, max: 3 }), fc.integer({ min: 1, max: 8 }), (told, answers, round) => {
       const replica = makeReplica();
-      recoverUnverified(replica.state);
+      recoverUnverified(stateOf(replica));
       replica.tick();
       const nonce = drain(replica.outbox).find(({ kind }) => kind === 'STATUS_QUERY')?.aux ?? -1;
       const ballots = told.map((one, n) => (one === 0 ? 0 : makeBallot(one, n + 2)));

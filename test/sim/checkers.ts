@@ -24,7 +24,7 @@
 import { MEMBERS_MAX } from '../../src/base/limits.ts';
 import type { Ballot, MemberIndex, Slot } from '../../src/base/types.ts';
 import { ACCEPTED, PROMISE } from '../../src/paxos/message.ts';
-import type { ReplicaState } from '../../src/paxos/replica-state.ts';
+import type { ReplicaView } from '../../src/paxos/replica-view.ts';
 
 export class AgreementChecker {
   readonly #digests = new Map<Slot, number>();
@@ -72,7 +72,7 @@ export class PersistenceChecker {
   /**
    * Checks that a restarted member has recovered every promise and vote that it acknowledged, unless it is rejoining.
    */
-  onRecovered(member: MemberIndex, state: ReplicaState): void {
+  onRecovered(member: MemberIndex, state: ReplicaView): void {
     if (state.isRejoining) {
       this.#promised[member] = 0;
       this.#votes[member] = new Map();
@@ -101,7 +101,7 @@ export class MonotonyChecker {
   #epoch = 0;
   violation = '';
 
-  onEvent(member: MemberIndex, state: ReplicaState): void {
+  onEvent(member: MemberIndex, state: ReplicaView): void {
     const { epoch } = state.configuration;
     if (epoch < this.#epoch) this.violation ||= `member ${member}: its epoch went back`;
     if (epoch > this.#epoch) this.#next = 0;

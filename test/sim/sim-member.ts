@@ -9,7 +9,6 @@ import { SynodError } from '../../src/base/errors.ts';
 import { FORWARD_RUN_BYTES, LOG_BLOCK_BYTES } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
-import { recoverUnverified } from '../../src/paxos/recovery.ts';
 import { LEADER } from '../../src/paxos/replica-state.ts';
 import type { GroupDriver } from '../../src/replica/group/driver.ts';
 import type { GroupObserver } from '../../src/replica/group/ports.ts';
@@ -180,7 +179,7 @@ export class SimMember {
       aheadOffset: LOG_BLOCK_BYTES,
     });
     this.isWiped = false;
-    if (this.#doubt) for (const driver of drivers) recoverUnverified(driver.replica.state, this.#doubt === 'refuted');
+    if (this.#doubt) for (const driver of drivers) driver.replica.recovery.unverified(this.#doubt === 'refuted');
     const living = drivers.map((driver, group): LifeGroup => {
       const host = assembly.start(group, log);
       for (const client of clients) if (client.group === group) addLanes(host, this.index, client);

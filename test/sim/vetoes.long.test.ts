@@ -4,7 +4,8 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { FOLLOWER, type ReplicaState } from '../../src/paxos/replica-state.ts';
+import { FOLLOWER } from '../../src/paxos/replica-state.ts';
+import type { ReplicaView } from '../../src/paxos/replica-view.ts';
 import { type FaultMix, MODERATE_FAULTS, NO_FAULTS } from './faults.ts';
 import type { SimMember } from './sim-member.ts';
 import { Simulator } from './simulator.ts';
@@ -36,20 +37,22 @@ class Application {
    * The vetoed replicas that have been seen as followers, and so must stay followers. Until then, a campaign from
    * before the veto may still succeed.
    */
-  readonly #barred = new Set<ReplicaState>();
+  readonly #barred = new Set<ReplicaView>();
 
   onTick(tick: number, members: readonly SimMember[]): void {
     if (tick % TERM_TICKS === 0 && tick <= TICKS) this.#nextTerm(members);
     for (const { index, replica } of replicasOf(members)) {
       const { state } = replica;
       const payload = this.#term * PER_TERM + index;
-      if (state.payload !== payload) replica.quiescence.recordActivity();
-      state.payload = payload;
-      state.mayLead = index !== this.#vetoed;
+      if (state.payload !== payload) replica.inputs.setLeaderPolicy(state.preferred, index !== this.#vetoed);
+      replica.inputs.setPayload(payload);
       if (!state.mayLead && state.role === FOLLOWER) this.#barred.add(state);
       if (this.#barred.has(state)) assert.is(state.role, FOLLOWER, `member ${index} stands against its veto`);
       const isOwn = (word: number, from: number): boolean => word === 0 || word % PER_TERM === from;
-      assert.ok(state.payloads.every(isOwn), `member ${index} holds a payload that its sender never attached`);
+      assert.ok(
+        Array.from(state.payloads).every(isOwn),
+        `member ${index} holds a payload that its sender never attached`,
+      );
     }
   }
 

@@ -25,7 +25,7 @@ import {
 } from '../../src/paxos/recovery.ts';
 import { Replica } from '../../src/paxos/replica.ts';
 import type { Timing } from '../../src/paxos/replica-state.ts';
-import { toMessage } from './core.ts';
+import { stateOf, toMessage } from './core.ts';
 import { EpochOracle } from './epoch-oracle.ts';
 import { checkAcross, checkBasic, checkDelta, snapshotOf } from './invariants.ts';
 
@@ -112,14 +112,14 @@ export class FaultyCore {
   /** Calls a replica, checks all invariants, and executes its outbox. */
   #act(index: number, call: (replica: Replica) => void): void {
     const member = this.#member(index);
-    const { state } = member.replica;
+    const state = stateOf(member.replica);
     const before = snapshotOf(state);
     call(member.replica);
     checkBasic(state);
     checkDelta(before, snapshotOf(state));
     this.leaderships += state.leadershipSerial - before.leadershipSerial;
     this.#drain(index % this.members.length, member);
-    checkAcross(this.members.map(({ replica }) => replica.state));
+    checkAcross(this.members.map(({ replica }) => stateOf(replica)));
   }
 
   #drain(index: number, member: Member): void {
@@ -291,7 +291,7 @@ export class FaultyCore {
     const serial = member.replica.state.leadershipSerial;
     member.replica = this.#makeReplica(self, member.lives);
     member.lives += 1;
-    const { state } = member.replica;
+    const state = stateOf(member.replica);
     state.leadershipSerial = serial;
     for (const record of member.records) this.#recover(member, record);
     checkBasic(state);
@@ -301,7 +301,7 @@ export class FaultyCore {
   }
 
   #recover({ replica, values }: Member, record: Float64Array): void {
-    const { state } = replica;
+    const state = stateOf(replica);
     if (record[O.A_OP] === FORGOTTEN) {
       recoverLostState(state);
       return;

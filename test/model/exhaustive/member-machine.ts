@@ -24,7 +24,7 @@ import {
 } from '../../../src/paxos/recovery.ts';
 import type { Replica } from '../../../src/paxos/replica.ts';
 import { CANDIDATE, FOLLOWER, LEADER, type Timing } from '../../../src/paxos/replica-state.ts';
-import { toMessage } from '../../support/core.ts';
+import { stateOf, toMessage } from '../../support/core.ts';
 import { checkBasic, checkDelta, snapshotOf } from '../../support/invariants.ts';
 import {
   asSet,
@@ -201,7 +201,8 @@ export class MemberMachine {
    * stop-sign.
    */
   #load(cells: Float64Array, stop: number): void {
-    const { state, outbox } = this.#replica;
+    const { outbox } = this.#replica;
+    const state = stateOf(this.#replica);
     this.#cells.load(cells);
     state.configuration = this.#configurationBehind(stop);
     outbox.epoch = state.configuration.epoch;
@@ -237,7 +238,7 @@ export class MemberMachine {
     if (event === CRASH) return this.#crash(state);
     const replica = this.#replica;
     const draft = { ...state };
-    const before = snapshotOf(replica.state);
+    const before = snapshotOf(stateOf(replica));
     if (event === PERSIST) this.#persist(draft);
     else if (event === PROPOSE) this.#propose(draft);
     else if (event === CAMPAIGN) this.#campaign(draft);
@@ -245,8 +246,8 @@ export class MemberMachine {
     else if (event === CHANGE) this.#change(draft);
     else if (event === ENTER) this.#enter(draft);
     else replica.step(this.#tables.messages.get(event).words);
-    checkBasic(replica.state);
-    checkDelta(before, snapshotOf(replica.state));
+    checkBasic(stateOf(replica));
+    checkDelta(before, snapshotOf(stateOf(replica)));
     this.#drain(draft);
     draft.cells = this.#cells.save();
     return this.#intern(draft);
@@ -289,7 +290,7 @@ export class MemberMachine {
 
   #jump(draft: Draft): void {
     draft.jumps += 1;
-    this.#replica.state.tick += JUMP_TICKS;
+    stateOf(this.#replica).tick += JUMP_TICKS;
     this.#replica.tick();
   }
 
@@ -300,7 +301,7 @@ export class MemberMachine {
   #crash(state: MemberState): number {
     const records = state.records.slice(0, state.durable);
     this.#load(this.#newborn, 0);
-    const replicaState = this.#replica.state;
+    const replicaState = stateOf(this.#replica);
     let stop = 0;
     for (const record of records) {
       const [ballot, sequence] = [record[M.M_BALLOT], record[M.M_SEQUENCE]];

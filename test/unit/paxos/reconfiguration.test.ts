@@ -23,7 +23,7 @@ import {
 import { Quorums } from '../../../src/paxos/quorum.ts';
 import { Replica } from '../../../src/paxos/replica.ts';
 import { FOLLOWER, LEADER } from '../../../src/paxos/replica-state.ts';
-import { type Action, drain, LEASE, message, sent, TIMING } from '../../support/core.ts';
+import { type Action, drain, LEASE, message, sent, stateOf, TIMING } from '../../support/core.ts';
 
 const BALLOT = makeBallot(3, 2);
 const NEXT = new Configuration(2, [1, 2, 3], 0, new Quorums(3, undefined, undefined, 0b101));
@@ -54,7 +54,7 @@ function persist(replica: Replica): Action[] {
 /** A leader of three, to whom member 1 has granted its lease. */
 function lead(): Replica {
   const replica = make();
-  replica.state.see(BALLOT);
+  stateOf(replica).see(BALLOT);
   step(replica, TRANSFER, { from: 1, ballot: BALLOT });
   persist(replica);
   const ballot = replica.state.promisedBallot;
@@ -159,7 +159,7 @@ test('M19: a lagging member takes chosen values from a later epoch in order, but
 test('M20: a removed member learns no slot of the next epoch, even if it had asked for it', () => {
   const replica = arrive();
   replica.epochs.enter(new Configuration(2, [0, 2, 3], 0, new Quorums(3, undefined, undefined, 0b110), 1));
-  replica.state.hasLeft = true;
+  stateOf(replica).hasLeft = true;
   persist(replica);
   assert.equal(step(replica, LEARNED, { from: 1, slot: 2, length: 8, commit: 9 }, 2), []);
   assert.is(replica.commitWatermark, 2);
@@ -181,7 +181,7 @@ test('M20: a standby without a leader polls the others, and never campaigns', ()
 test('M10: a removed member keeps polling until a slot of the next epoch is chosen', () => {
   const replica = arrive();
   replica.epochs.enter(new Configuration(2, [0, 2, 3], 0, new Quorums(3, undefined, undefined, 0b110), 1));
-  replica.state.hasLeft = true;
+  stateOf(replica).hasLeft = true;
   persist(replica);
   const ask = (): string[] => {
     const asked: string[] = [];

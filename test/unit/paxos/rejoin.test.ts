@@ -26,7 +26,7 @@ import { recoverLostState, recoverPromise, recoverUnverified, recoverValue } fro
 import { Rejoin } from '../../../src/paxos/rejoin.ts';
 import { Replica } from '../../../src/paxos/replica.ts';
 import { CANDIDATE } from '../../../src/paxos/replica-state.ts';
-import { drain, makeState, message, sent, TIMING } from '../../support/core.ts';
+import { drain, makeState, message, sent, stateOf, TIMING } from '../../support/core.ts';
 
 const OLD = makeBallot(3, 2);
 const NEW = makeBallot(4, 2);
@@ -39,7 +39,7 @@ function make(): Replica {
     preferred: 0,
     sameValue: () => true,
   });
-  recoverLostState(replica.state);
+  recoverLostState(stateOf(replica));
   return replica;
 }
 
@@ -130,8 +130,8 @@ test('J3: rejoining does not end in an epoch that is over', () => {
 
 test('J3: rejoining does not end at a ballot that was promised before the loss', () => {
   const replica = make();
-  recoverPromise(replica.state, NEW, 1);
-  recoverLostState(replica.state);
+  recoverPromise(stateOf(replica), NEW, 1);
+  recoverLostState(stateOf(replica));
   const { nonce } = ask(replica);
   replica.step(told(nonce, 1, OLD));
   replica.step(told(nonce, 2, OLD));
@@ -141,7 +141,7 @@ test('J3: rejoining does not end at a ballot that was promised before the loss',
 
 test('a leader takes a new ballot once when a rejoining member requests it', () => {
   const replica = make();
-  replica.state.onVotingEvent('verified');
+  stateOf(replica).onVotingEvent('verified');
   replica.tick();
   replica.outbox.clear();
   replica.step(message(STATUS_REPLY, { from: 1 }));
@@ -160,7 +160,7 @@ test('a leader takes a new ballot once when a rejoining member requests it', () 
 });
 
 test('records from before a loss keep their learned values but not their votes', () => {
-  const { state } = make();
+  const state = stateOf(make());
   recoverValue(state, 0, OLD, 1, 8, 1);
   recoverValue(state, 1, 0, 2, 9, 2);
   recoverLostState(state);
@@ -174,8 +174,8 @@ test('records from before a loss keep their learned values but not their votes',
 /** A member whose directory is a copy, with the floor or without. */
 function doubtful(floor = 0): { replica: Replica; nonce: number } {
   const replica = make();
-  replica.state.onVotingEvent('verified');
-  recoverUnverified(replica.state);
+  stateOf(replica).onVotingEvent('verified');
+  recoverUnverified(stateOf(replica));
   const { nonce } = ask(replica);
   if (floor === 0) return { replica, nonce };
   for (const from of [1, 2]) replica.step(told(nonce, from, floor));
@@ -247,7 +247,7 @@ test('I24: an unverified member under a leader queries the others at the heartbe
 });
 
 test('votes recovered from a copy are kept, and a log that reports a loss is believed', () => {
-  const { state } = make();
+  const state = stateOf(make());
   recoverUnverified(state);
   assert.not(state.isUnverified);
   state.onVotingEvent('verified');
@@ -258,7 +258,7 @@ test('votes recovered from a copy are kept, and a log that reports a loss is bel
 
 test('T10: a rolled-back member promises only while it is one of two voters, and does not campaign', () => {
   const replica = make();
-  const { state } = replica;
+  const state = stateOf(replica);
   const enter = (epoch: number, nodeIds: number[]): void => {
     replica.epochs.skipTo(new Configuration(epoch, nodeIds, 0));
     drain(replica.outbox);
@@ -288,7 +288,7 @@ test('T10: a rolled-back member promises only while it is one of two voters, and
 });
 
 test('T10: a rolled-back member that learns its voters only after recovery counts as one of two', () => {
-  const { state } = make();
+  const state = stateOf(make());
   state.onVotingEvent('verified');
   recoverUnverified(state, true);
   assert.is(state.isUnverified, false);
@@ -300,8 +300,8 @@ test('a sole voter does not lead while it is held, or in an epoch that is announ
   const leads = (isCopy: boolean, announcedEpoch: number, isHeld = false): boolean => {
     const configuration = new Configuration(1, [1], 0);
     const replica = new Replica({ configuration, timing: TIMING, prng: new Prng(1), sameValue: () => true });
-    Object.assign(replica.state, { announcedEpoch, isHeld });
-    if (isCopy) recoverUnverified(replica.state);
+    replica.inputs.setEpochStatus({ announcedEpoch, isHeld });
+    if (isCopy) recoverUnverified(stateOf(replica));
     for (let n = 0; n < 3 * TIMING.electionTimeoutTicks; n++) {
       replica.tick();
       drain(replica.outbox);
@@ -322,7 +322,7 @@ test('a single member is verified as soon as it leads', () => {
     preferred: 0,
     sameValue: () => true,
   });
-  recoverUnverified(replica.state);
+  recoverUnverified(stateOf(replica));
   for (let n = 0; n < 3 * TIMING.electionTimeoutTicks && replica.state.isUnverified; n++) {
     replica.tick();
     drain(replica.outbox);
@@ -340,7 +340,7 @@ test('I9: promises made to an earlier run elect no one, even if a copy reaches t
     return drain(replica.outbox).find(({ kind }) => kind === 'PREPARE');
   };
   const before = make();
-  before.state.onVotingEvent('verified');
+  stateOf(before).onVotingEvent('verified');
   const asked = prepareOf(before);
   const { replica } = doubtful(OLD);
   const again = prepareOf(replica);
@@ -373,7 +373,7 @@ function copyOf(members: number, voters: number, conditions: object): Replica {
   const quorums = new Quorums(members, undefined, undefined, voters);
   const configuration = new Configuration(1, [1, 2, 3, 4, 5].slice(0, members), 0, quorums);
   const replica = new Replica({ configuration, timing: TIMING, prng: new Prng(1), sameValue: () => true });
-  recoverUnverified(replica.state);
+  recoverUnverified(stateOf(replica));
   Object.assign(replica.state, conditions);
   return replica;
 }
@@ -396,7 +396,7 @@ test('T16: an accepted copy does without the excluded voters, and without no oth
 
 test('T16: the promise of an accepted copy counts once all voters but the excluded ones have promised', () => {
   const replica = copyOf(5, 0b11111, {});
-  replica.state.onVotingEvent('verified');
+  stateOf(replica).onVotingEvent('verified');
   assert.ok(campaigns(replica, { 1: 0, 2: 0 }));
   replica.persisted(replica.state.lastSequence);
   const { promisedBallot: ballot, lastAttempt: slot } = replica.state;

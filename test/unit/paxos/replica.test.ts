@@ -20,7 +20,7 @@ import {
 import { recoverValue } from '../../../src/paxos/recovery.ts';
 import { Replica } from '../../../src/paxos/replica.ts';
 import { CANDIDATE } from '../../../src/paxos/replica-state.ts';
-import { drain, message, sent, TIMING } from '../../support/core.ts';
+import { drain, message, sent, stateOf, TIMING } from '../../support/core.ts';
 
 function make(): Replica {
   return new Replica({
@@ -89,7 +89,7 @@ test('P12, I11: a leader steps down if it learns a value that it did not propose
 
 test('a member without its state neither campaigns nor delays a candidate that it cannot help', () => {
   const replica = make();
-  const { state } = replica;
+  const state = stateOf(replica);
   state.window.advance(9);
   state.truncationPoint = 9;
   state.lacksImage = true;
@@ -117,7 +117,7 @@ test('H2, S20: a heartbeat is answered at promise = ballot only, once that promi
 
 test('a reply reports an unhealthy log, and the leader does not transfer to that member', () => {
   const follower = make();
-  follower.state.isBurdened = true;
+  stateOf(follower).isBurdened = true;
   follower.step(message(HEARTBEAT, { ballot: makeBallot(3, 2), aux: 7 }));
   const answer = drain(follower.outbox).find(({ kind }) => kind === 'HEARTBEAT_REPLY');
   assert.is(answer?.aux2, REPLY_BURDENED);
@@ -154,7 +154,7 @@ test('I13, I15: the read index covers what phase 1 found', () => {
   const replica = make();
   replica.step(message(ACCEPT, { from: 1, ballot: makeBallot(1, 2), slot: 4, length: 8, crc: 1 }));
   drain(replica.outbox);
-  replica.state.leaderHint = -1;
+  stateOf(replica).leaderHint = -1;
   replica.suspect(1);
   for (let n = 0; n < 80 && !sent(drain(replica.outbox)).includes('STATUS_QUERY'); n++) replica.tick();
   replica.step(message(10, { from: 2 }));
@@ -168,7 +168,7 @@ test('I13, I15: the read index covers what phase 1 found', () => {
 
 test('a campaign that waits for a slot which is already known to be chosen starts without another message', () => {
   const replica = make();
-  recoverValue(replica.state, 0, 0, 1, 8, 0);
+  recoverValue(stateOf(replica), 0, 0, 1, 8, 0);
   replica.tick();
   drain(replica.outbox);
   replica.step(message(STATUS_REPLY, { from: 1, commit: 1 }));
