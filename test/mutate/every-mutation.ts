@@ -2,6 +2,7 @@
 import { CLIENT_MUTATIONS } from './client-mutations.ts';
 import { DISTANCE_MUTATIONS } from './distance-mutations.ts';
 import { EPOCH_MUTATIONS } from './epoch-mutations.ts';
+import { INPUT_MUTATIONS } from './input-mutations.ts';
 import { LINK_MUTATIONS } from './link-mutations.ts';
 import type { Mutation } from './mutation.ts';
 import { MUTATIONS } from './mutations.ts';
@@ -22,4 +23,5 @@ export const EVERY_MUTATION: readonly Mutation[] = [
   ...OUTDATED_MUTATIONS,
   ...STORY_MUTATIONS,
   ...RESHARD_MUTATIONS,
+  ...INPUT_MUTATIONS,
 ];

@@ -50,6 +50,8 @@ export class FaultCounts {
   powerCut = 0;
   misroute = 0;
   transfer = 0;
+  epochStatus = 0;
+  leaderPolicy = 0;
   suspicion = 0;
   falseSuspicion = 0;
   clog = 0;

@@ -10,6 +10,7 @@
 import type { Prng } from '../../src/base/prng.ts';
 import type { MemberIndex } from '../../src/base/types.ts';
 import type { FaultCounts } from './fault-counts.ts';
+import { NodeInputs } from './fault-inputs.ts';
 import type { FaultMix } from './faults.ts';
 import type { SimClient } from './sim-client.ts';
 import { Copies } from './sim-copies.ts';
@@ -72,6 +73,7 @@ export class FaultStrikes {
   readonly #replayPrng: Prng;
   readonly #deathPrng: Prng;
   readonly #copies: Copies;
+  readonly #inputs: NodeInputs;
   readonly #poisonPrng: Prng;
   readonly #withdrawalPrng: Prng;
   readonly #farewellPrng: Prng;
@@ -93,6 +95,7 @@ export class FaultStrikes {
     this.#replayPrng = prng.fork('replay');
     this.#deathPrng = prng.fork('client deaths');
     this.#copies = new Copies(struck, faults, prng.fork('copies'));
+    this.#inputs = new NodeInputs(struck, faults, prng.fork('inputs'));
     this.#poisonPrng = prng.fork('poison');
     this.#withdrawalPrng = prng.fork('withdrawals');
     this.#farewellPrng = prng.fork('farewells');
@@ -114,6 +117,7 @@ export class FaultStrikes {
     this.suspect(this.#suspicionPrng.pick(this.#struck.members), this.#faults.falseSuspicion);
     this.#strikeMedium();
     this.#copies.strike(!this.#struck.members.some(isUnsound));
+    this.#inputs.strike();
     this.#strikeSnapshots();
     this.#strikeClients();
   }

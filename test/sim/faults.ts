@@ -50,6 +50,9 @@ export interface FaultMix {
   misroute: number;
   /** Chance per tick of a leadership transfer. */
   transfer: number;
+  /** Chance per tick and member that its node gives it an epoch status or a leader policy, and for how long. */
+  nodeInput: number;
+  nodeInputTicks: number;
   /**
    * Chance per crash that the other members are notified, and chance per tick that a random member is reported dead.
    */
@@ -134,6 +137,8 @@ export const NO_FAULTS: FaultMix = {
   powerCut: 0,
   misroute: 0,
   transfer: 0,
+  nodeInput: 0,
+  nodeInputTicks: 0,
   suspicion: 0,
   falseSuspicion: 0,
   clientDeath: 0,
@@ -191,6 +196,8 @@ export const MODERATE_FAULTS: FaultMix = {
   powerCut: 0.0005,
   misroute: 0.002,
   transfer: 0.002,
+  nodeInput: 0.001,
+  nodeInputTicks: 60,
   suspicion: 0.5,
   falseSuspicion: 0.0005,
   clientDeath: 0.003,

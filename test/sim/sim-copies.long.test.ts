@@ -19,6 +19,8 @@ const FAULTS: FaultMix = {
   powerCut: 0.001,
   oldCopy: 0.006,
   move: 0.001,
+  nodeInput: 0.001,
+  nodeInputTicks: 60,
 };
 
 function run(seeds: number, counts = new FaultCounts()): string[] {

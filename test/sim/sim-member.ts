@@ -66,6 +66,8 @@ export class SimMember {
   #doubt: 'copy' | 'refuted' | undefined;
   /** True if the member may have lost votes and has not finished rejoining. */
   isForgetful = false;
+  /** True from when the directory is replaced by an old copy until the member is verified. */
+  hasOldCopy = false;
   #announcedEpoch = 0;
   /** The log position that must be durable before rejoining is complete. */
   #rejoinedAt = -1;
@@ -333,6 +335,7 @@ export class SimMember {
     this.disk.putBack(copy.segments);
     this.snapshots.putBack(copy.shelves);
     this.doubt(isRolledBack);
+    this.hasOldCopy = true;
     // The node learns the current epoch from its peers' probes before it may take part (rule T19).
     this.#announcedEpoch = this.seat.epoch;
   }
@@ -384,6 +387,7 @@ export class SimMember {
     if (host.log.durablePosition < this.#rejoinedAt) return;
     this.isForgetful = this.disk.damage.isComing;
     this.#doubt = undefined;
+    this.hasOldCopy = false;
   }
 
   /** Advances virtual time by one tick, scaled by the rate of the member's clock. */

@@ -87,7 +87,7 @@ test('without faults, every veto moves the leadership, and the next leader recei
 });
 
 test('under faults an ineligible member never campaigns, and the others make progress', () => {
-  const runs = Array.from({ length: 6 }, (_, index) => run(index + 1, MODERATE_FAULTS));
+  const runs = Array.from({ length: 6 }, (_, index) => run(index + 1, { ...MODERATE_FAULTS, nodeInput: 0 }));
   assert.ok(
     runs.some(({ heard }) => heard > 0),
     'leaders moved, and heard payloads',

@@ -16,6 +16,7 @@ import {
   CHANGE,
   CRASH,
   ENTER,
+  INPUT,
   JUMP,
   MemberMachine,
   OWN_EVENTS,
@@ -234,17 +235,21 @@ export class Explorer {
 
   /** Reports a violation, with the steps that lead to it from the initial state. */
   #fail(violation: string, parent: number, event: number, member: number): void {
-    const trace = [this.#describe(event, member)];
+    const trace = [this.#describe(parent, event, member)];
     const members = this.#machines.length;
     for (let at = parent; at > 0; at = this.#arena[at * this.#width + members]) {
       const base = at * this.#width + members;
-      trace.push(this.#describe(this.#arena[base + 1], this.#arena[base + 2]));
+      trace.push(this.#describe(this.#arena[base], this.#arena[base + 1], this.#arena[base + 2]));
     }
     this.#report.violation = violation;
     this.#report.trace = trace.reverse();
   }
 
-  #describe(event: number, member: number): string {
+  #describe(parent: number, event: number, member: number): string {
+    if (event === INPUT) {
+      const machine = this.#machines[member];
+      return `${member} ${machine.nextInput(machine.states.get(this.#arena[parent * this.#width + member]))}`;
+    }
     if (event < 0) return `${member} ${OWN_NAMES.get(event)}`;
     const { words } = this.#tables.messages.get(event);
     const fields = `ballot ${words[M_BALLOT]} slot ${words[M_SLOT]} aux ${words[M_AUX]}`;

@@ -37,6 +37,7 @@ import {
   VALUE_LENGTH,
 } from './effects.ts';
 import { Interner } from './interner.ts';
+import { INPUTS, type InputName, isBarred } from './node-inputs.ts';
 import { Cells, type ReplicaClass } from './open-core.ts';
 import type { Scope } from './scopes.ts';
 
@@ -48,7 +49,8 @@ export const CRASH = -4;
 export const JUMP = -5;
 export const CHANGE = -6;
 export const ENTER = -7;
-export const OWN_EVENTS: readonly number[] = [CAMPAIGN, PROPOSE, PERSIST, CRASH, JUMP, CHANGE, ENTER];
+export const INPUT = -8;
+export const OWN_EVENTS: readonly number[] = [CAMPAIGN, PROPOSE, PERSIST, CRASH, JUMP, CHANGE, ENTER, INPUT];
 
 const TIMING: Timing = {
   heartbeatTicks: 1,
@@ -97,6 +99,7 @@ export interface MemberState {
   crashes: number;
   jumps: number;
   changes: number;
+  inputs: number;
   /** The value of the stop-sign that began this member's epoch, or 0 in the first epoch. */
   stop: number;
   border: number;
@@ -160,6 +163,7 @@ export class MemberMachine {
       prng: steady,
       sameValue: () => true,
     });
+    if ((((scope.unverified ?? 0) >>> index) & 1) === 1) this.#replica.recovery.unverified();
     const limits = new Map([
       [ACCEPTOR_WINDOW_SLOTS, scope.slots],
       [MEMBERS_MAX, scope.members],
@@ -180,7 +184,7 @@ export class MemberMachine {
 
   /** Returns the id of the initial state, in which the log is empty. */
   begin(): number {
-    const used = { campaigns: 0, proposals: 0, crashes: 0, jumps: 0, changes: 0, stop: 0 };
+    const used = { campaigns: 0, proposals: 0, crashes: 0, jumps: 0, changes: 0, inputs: 0, stop: 0 };
     this.#load(this.#newborn, 0);
     return this.#intern({ cells: this.#newborn, records: [], durable: 0, held: [], sent: [], ...used });
   }
@@ -218,6 +222,11 @@ export class MemberMachine {
     return next;
   }
 
+  /** Returns the input that this member gets next in the given state, if any is left. */
+  nextInput({ inputs }: Pick<MemberState, 'inputs'>): InputName | undefined {
+    return this.#scope.inputs?.[this.#index][inputs];
+  }
+
   #isPossible(state: MemberState, event: number): boolean {
     const { slots, campaigns, proposals, crashes, jumps, next } = this.#scope;
     const self = this.#index;
@@ -226,6 +235,7 @@ export class MemberMachine {
     if (event === CRASH) return state.crashes < crashes[self];
     if (event === JUMP) return state.jumps < jumps[self];
     if (event === ENTER) return state.border !== 0;
+    if (event === INPUT) return this.nextInput(state) !== undefined;
     const isOpen = state.canPropose && state.nextSlot < slots;
     if (event === CHANGE) return isOpen && state.stop === 0 && state.changes === 0 && (next?.[self] ?? 0) !== 0;
     if (event !== PROPOSE) return true;
@@ -239,13 +249,16 @@ export class MemberMachine {
     const replica = this.#replica;
     const draft = { ...state };
     const before = snapshotOf(stateOf(replica));
+    const mustFollow = replica.state.role === FOLLOWER && isBarred(replica.state);
     if (event === PERSIST) this.#persist(draft);
     else if (event === PROPOSE) this.#propose(draft);
     else if (event === CAMPAIGN) this.#campaign(draft);
     else if (event === JUMP) this.#jump(draft);
     else if (event === CHANGE) this.#change(draft);
     else if (event === ENTER) this.#enter(draft);
+    else if (event === INPUT) this.#input(draft);
     else replica.step(this.#tables.messages.get(event).words);
+    if (mustFollow && replica.state.role !== FOLLOWER) throw new Error('a member campaigns although it may not lead');
     checkBasic(stateOf(replica));
     checkDelta(before, snapshotOf(stateOf(replica)));
     this.#drain(draft);
@@ -268,6 +281,11 @@ export class MemberMachine {
   #change(draft: Draft): void {
     draft.changes += 1;
     this.#replica.epochs.proposeStop(VALUE_LENGTH, STOP_VALUES + this.#index);
+  }
+
+  #input(draft: Draft): void {
+    INPUTS[this.nextInput(draft) as InputName](this.#replica.inputs);
+    draft.inputs += 1;
   }
 
   #enter(draft: Draft): void {
@@ -359,13 +377,13 @@ export class MemberMachine {
   }
 
   #intern(draft: Draft): number {
-    const { cells, records, durable, held, sent, campaigns, proposals, crashes, jumps, changes, stop } = draft;
-    const used = `${durable} ${campaigns} ${proposals} ${crashes} ${jumps} ${changes} ${stop}`;
+    const { cells, records, durable, held, sent, campaigns, proposals, crashes, jumps, changes, inputs, stop } = draft;
+    const used = `${durable} ${campaigns} ${proposals} ${crashes} ${jumps} ${changes} ${inputs} ${stop}`;
     const key = `${this.#fingerprint(cells, campaigns)}|${records.join(';')}|${held.join(';')}|${sent.join()}|${used}`;
     return this.states.idOf(key, () => {
       const { state } = this.#replica;
       return {
-        ...{ cells, records, durable, held, sent, campaigns, proposals, crashes, jumps, changes, stop },
+        ...{ cells, records, durable, held, sent, campaigns, proposals, crashes, jumps, changes, inputs, stop },
         border: state.nextEpochSlot,
         isLeader: state.role === LEADER,
         canPropose: this.#replica.canPropose,

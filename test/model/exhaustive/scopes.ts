@@ -1,5 +1,6 @@
 /** The bounded scenarios of the exhaustive search. Each limits which events may occur, and how often. */
 import type { Quorums } from '../../../src/paxos/quorum.ts';
+import type { InputName } from './node-inputs.ts';
 
 export interface Scope {
   name: string;
@@ -16,6 +17,10 @@ export interface Scope {
    * stop-sign.
    */
   next?: readonly number[];
+  /** For each member, the inputs that its node gives it, in this order and at any time. */
+  inputs?: readonly (readonly InputName[])[];
+  /** The mask of the members that start with an unverified directory. */
+  unverified?: number;
   /** The limits on crashes and time jumps, summed over all members. */
   crashesMax: number;
   jumpsMax: number;
@@ -142,5 +147,42 @@ export const SCOPES: readonly Scope[] = [
     jumps: [1, 1, 0],
     crashesMax: 0,
     jumpsMax: 1,
+  },
+  {
+    name: 'inputs',
+    members: 3,
+    slots: 1,
+    campaigns: [1, 1, 0],
+    proposals: [1, 1, 0],
+    inputs: [['is held', 'is released'], ['may not lead', 'may lead', 'loses its image'], []],
+    crashes: NONE,
+    jumps: NONE,
+    crashesMax: 0,
+    jumpsMax: 0,
+  },
+  {
+    name: 'restore',
+    members: 3,
+    slots: 1,
+    campaigns: [1, 1, 0],
+    proposals: [1, 1, 0],
+    inputs: [[], ['begins a restore', 'ends a restore'], []],
+    crashes: NONE,
+    jumps: NONE,
+    crashesMax: 0,
+    jumpsMax: 0,
+  },
+  {
+    name: 'accepted',
+    members: 3,
+    slots: 1,
+    campaigns: [1, 0, 0],
+    proposals: [1, 0, 0],
+    inputs: [['is accepted without member 2, and awaits member 1', 'is held'], [], []],
+    unverified: 0b001,
+    crashes: NONE,
+    jumps: [2, 0, 0],
+    crashesMax: 0,
+    jumpsMax: 2,
   },
 ];
