@@ -2,6 +2,7 @@
 import { CLIENT_MUTATIONS } from './client-mutations.ts';
 import { DISTANCE_MUTATIONS } from './distance-mutations.ts';
 import { EPOCH_MUTATIONS } from './epoch-mutations.ts';
+import { FOUND_MUTATIONS } from './found-mutations.ts';
 import { INPUT_MUTATIONS } from './input-mutations.ts';
 import { LINK_MUTATIONS } from './link-mutations.ts';
 import type { Mutation } from './mutation.ts';
@@ -24,4 +25,5 @@ export const EVERY_MUTATION: readonly Mutation[] = [
   ...STORY_MUTATIONS,
   ...RESHARD_MUTATIONS,
   ...INPUT_MUTATIONS,
+  ...FOUND_MUTATIONS,
 ];

@@ -53,7 +53,7 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
     ['unit/storage/snapshot/format'],
   ),
   m('replica/snapshot/receiver', 'return isDamage(error) ||', 'return', 'corruption during a restore stops the group', [
-    'sim',
+    'unit/replica/snapshot/receiver',
   ]),
   m(
     'storage/snapshot/format',

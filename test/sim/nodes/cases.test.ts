@@ -20,7 +20,6 @@ import { ROOT } from './disk.ts';
 import { acceptUntilItVotes, EPISODES, expectVote } from './episodes.ts';
 import { expectToPass } from './expect.ts';
 import { trouble } from './fragile-machine.ts';
-import { History } from './history.ts';
 import { DIRECTORY, type Host, KEYS } from './host.ts';
 import { type Account, urlOf } from './ledger.ts';
 import type { Operator } from './operator.ts';
@@ -243,23 +242,6 @@ for (const isLaterMember of [false, true]) {
     await operator.expectService(accepted);
   });
 }
-
-test('the checker reports two values at one revision unless accept lies between them', () => {
-  const failures: string[] = [];
-  const history = new History((text) => failures.push(text));
-  const [lost, survivor] = [history.beginWrite(1, 'a'), history.beginWrite(2, 'a')];
-  lost.onRevision(1);
-  history.beginEra(new Map(), true);
-  const later = history.beginWrite(3, 'a');
-  history.beginRead(2, 'a')({ value: survivor.value, revision: 1 });
-  assert.equal(failures, []);
-  history.beginRead(1, 'a')({ value: lost.value, revision: 1 });
-  later.onRevision(1);
-  assert.equal(failures, [
-    'node 1 has v1 at revision 1 of a, and another has v2',
-    'node 3 has v3 at revision 1 of a, and another has v1',
-  ]);
-});
 
 scripted('a start with the old members keeps the recovered state', async (operator) => {
   const [, , survivor] = await operator.bootstrap([1, 2, 3]);

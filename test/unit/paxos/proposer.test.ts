@@ -31,7 +31,7 @@ function make(members = 3) {
   };
   /** Member 1 answers with these votes: [slot, ballot, length]. */
   const promise = (votes: [number, number, number][] = [], commit = 0, claimed = votes.length): number => {
-    const attempt = 1;
+    const attempt = state.lastAttempt;
     for (const [slot, aux, length] of votes) {
       proposer.onPromiseVote(
         message(PROMISE_VOTE, { ballot: proposer.ballot, slot, aux, length, crc: length, commit: attempt }),
@@ -119,6 +119,17 @@ test('P6, I7: gaps get no-ops, reported values are fetched before they are propo
   assert.ok(actions.some(({ op, slot, flags }) => op === 'PERSIST_VOTE' && slot === 0 && flags === VALUE_NOOP));
   assert.ok(actions.some(({ kind, slot }) => kind === 'FETCH_VOTE' && slot === 1));
   assert.not(proposer.canPropose);
+});
+
+test('P6: a slot that an earlier leadership awaited gets a no-op, even if it lies above every reported vote', () => {
+  const { state, proposer, persist, promise } = lead([[1, makeBallot(1, 2), 8]]);
+  proposer.stepDown();
+  proposer.campaign();
+  persist();
+  drain(state.outbox);
+  promise();
+  const votes = drain(state.outbox).filter(({ op, slot }) => op === 'PERSIST_VOTE' && slot === 1);
+  assert.equal([votes.map(({ flags }) => flags), proposer.canPropose], [[VALUE_NOOP], true]);
 });
 
 test('P6: a locally held value of the highest reported ballot is proposed at once', () => {

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { validateNodeOptions } from '../../../../src/config/index.ts';
-import { joinCluster } from '../../../../src/coordinator/membership/join.ts';
+import { joinCluster, storedExclusions } from '../../../../src/coordinator/membership/join.ts';
 import { firstMembers, type MemberEntry, type MemberSet } from '../../../../src/paxos/member-set.ts';
-import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
+import { clusterIdOf, openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
 import type { JoinedCluster, OpenedNodeDirectory } from '../../../../src/storage/datadir/node-metadata.ts';
 import { Handshake } from '../../../../src/transport/connection/handshake.ts';
 import { Listener } from '../../../../src/transport/connection/listener.ts';
@@ -85,6 +85,24 @@ test('a node whose known members were all replaced finds the new ones through it
   opened.release();
   listener.close();
   rmSync(directory, { recursive: true });
+});
+
+test('a rejoining node keeps the exclusions that it was told, even if its first start ends after one write', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-join-'));
+  const memberIds = [1, 2, 3];
+  const open = (joined?: JoinedCluster): OpenedNodeDirectory =>
+    openNodeDirectory({
+      ...{ cluster: 'synod', id: 3, memberIds, shards: 1, workers: 1, directory },
+      ...{ joined, bootstrap: false, lostReplicas: 'rejoin' },
+    });
+  const exclusions = [{ id: 2, incarnation: 20, decision: 7, isLifted: false, isFinal: true }];
+  open({ clusterId: clusterIdOf('synod', memberIds), memberIds, shards: 1, isBack: 'founder', exclusions }).release();
+  const members = memberIds.map((id) => `${id}@127.0.0.1:${id}`);
+  const opened = await joinCluster(validateNodeOptions({ id: 3, members, directory }), undefined, open);
+  const stored = storedExclusions(opened);
+  opened.release();
+  rmSync(directory, { recursive: true });
+  assert.equal(stored, exclusions);
 });
 
 test.run();

@@ -74,6 +74,15 @@ test('a standby does not count toward the majority, and is not excluded if it co
   assert.equal(absent(3), [30]);
 });
 
+test('a former voter does not count toward the majority once a peer has reported the current voters', () => {
+  accept([1, 2, 3, 4], 4);
+  opened().review({ voters: [1, 3, 4], others: [2, 3, 4].map((id) => ({ id, incarnation: 10 * id })) });
+  meet(2);
+  assert.equal(absent(3, 4), []);
+  meet(4);
+  assert.equal(absent(3), [30]);
+});
+
 test('the directory of an absent standby is refused like that of a voter', () => {
   accept([1, 2, 3, 4], 4);
   meet(2);

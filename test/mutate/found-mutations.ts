@@ -1,0 +1,88 @@
+/**
+ * Faults that a simulator once found. Each has a scripted test, because the seed that found it plays another history
+ * after almost any change of the code.
+ */
+import { type Mutation, m } from './mutation.ts';
+
+/** A mutation of a simulator itself. */
+const simulator: typeof m = (file, ...rest) => ({ ...m(file, ...rest), file: `test/sim/${file}.js` });
+
+export const FOUND_MUTATIONS: readonly Mutation[] = [
+  m(
+    'paxos/proposer',
+    'occupied > this.#ledger.end ? occupied : this.#ledger.end',
+    'this.#ledger.end',
+    'found: a slot that an earlier leadership awaited is never proposed again (P6)',
+    ['unit/paxos/proposer'],
+  ),
+  m(
+    'replica/snapshot/writer',
+    'withdraw() {',
+    'withdraw() { return;',
+    'found: the log is truncated up to a snapshot that was set aside (S16)',
+    ['unit/replica/snapshot/manager'],
+  ),
+  m(
+    'coordinator/membership/join',
+    '(unknown.length > 0 || config.members.length !== ids.length)',
+    'ids.some((id) => config.members.every((member) => member.id !== id))',
+    'found: a copy from the first epoch asks only the added members',
+    ['sim/nodes/cases.test'],
+  ),
+  m(
+    'storage/datadir/node-directory',
+    'exclusions.length > 0 &&',
+    'false &&',
+    'found: a power cut in its first start makes a node forget the exclusions (T16)',
+    ['unit/coordinator/membership/join'],
+  ),
+  m(
+    'storage/datadir/excluded-members',
+    'one.id === ownId && ',
+    '',
+    'found: an exclusion also hits another node with the same incarnation (T16)',
+    ['unit/storage/datadir/excluded-members'],
+  ),
+  m(
+    'storage/datadir/excluded-members',
+    ' && hasSameRoles',
+    '',
+    'found: an accepted copy counts a former voter toward the majority (T16)',
+    ['unit/storage/datadir/excluded-members'],
+  ),
+  m(
+    'coordinator/identity/stamp-exchange',
+    '!this.#described.has(id)',
+    'false',
+    'found: an accepted copy counts a handshake before it knows the members (T16)',
+    ['unit/coordinator/identity/stamp-exchange'],
+  ),
+  m(
+    'paxos/voting-state',
+    "twoVoters: 'pairAsking', ",
+    '',
+    'found: one of two voters waits after a rollback for a leader that needs its vote (T10)',
+    ['unit/paxos/rejoin'],
+  ),
+  simulator(
+    'member-changes',
+    'other.index !== index && ',
+    '',
+    'found: the simulator counts a member as linked to itself',
+    ['sim/member-changes'],
+  ),
+  simulator(
+    'nodes/episodes',
+    'accepted.failure !== undefined && namesNoPeer',
+    'false',
+    'found: the simulated operator keeps settings that name no peer',
+    ['sim/nodes/after-accept'],
+  ),
+  simulator(
+    'nodes/history',
+    'this.#values.clear();',
+    '',
+    'found: the checker reports a revision that accept issues again as a fork',
+    ['sim/nodes/after-accept'],
+  ),
+];
