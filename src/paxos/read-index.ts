@@ -158,14 +158,14 @@ export class ReadIndex {
   /**
    * Handles the leader's response to a read index request.
    *
-   * requires R1: the response names a request that was sent
-   * ensures  R2: each request sent since startup is answered once, and its response does not count for a later request
+   * requires X1: the response names a request that was sent
+   * ensures  X2: each request sent since startup is answered once, and its response does not count for a later request
    */
   onReply(message: Float64Array): void {
     const mode = message[READ_INDEX_MODE];
     if ((mode !== READ_BY_ROUND && mode !== READ_BY_LEASE) || message[READ_INDEX_NONCE] !== this.#nonce) return;
     const serial = message[READ_INDEX_SERIAL];
-    if (CONTRACTS) requires(serial <= this.#asked[mode], 'R1: a response must match a request');
+    if (CONTRACTS) requires(serial <= this.#asked[mode], 'X1: a response must match a request');
     if (serial <= this.#answered[mode]) return;
     if (this.#isAwaited(mode) && serial >= this.#wanted[mode])
       this.#tookTicks[mode] = this.#state.tick - this.#sinceTick[mode];
@@ -176,7 +176,7 @@ export class ReadIndex {
       this.#begin(mode);
       this.#sinceTick[mode] = this.#state.tick;
     }
-    if (CONTRACTS) ensures(this.#answered[mode] === serial, 'R2: a response must not cover more than was requested');
+    if (CONTRACTS) ensures(this.#answered[mode] === serial, 'X2: a response must not cover more than was requested');
   }
 
   /** Repeats a request if it has timed out or the leader has changed. */
@@ -199,14 +199,14 @@ export class ReadIndex {
    * and the response waits until a quorum has answered that round. If `round` is 0, the leader holds a lease and
    * responds at once.
    *
-   * requires R3: this replica leads
-   * ensures  R4: the index is taken after the request arrived, and is sent only under a lease or after a later
+   * requires X3: this replica leads
+   * ensures  X4: the index is taken after the request arrived, and is sent only under a lease or after a later
    *          round is confirmed (S20)
    */
   onRequest(message: Float64Array, index: Slot, round: number): void {
     const state = this.#state;
-    if (CONTRACTS) requires(state.role === LEADER, 'R3: only a leader may compute the read index');
-    if (CONTRACTS) ensures(index >= state.commitWatermark, 'R4: the read index must cover every slot chosen so far');
+    if (CONTRACTS) requires(state.role === LEADER, 'X3: only a leader may compute the read index');
+    if (CONTRACTS) ensures(index >= state.commitWatermark, 'X4: the read index must cover every slot chosen so far');
     const from = message[M_FROM] as MemberIndex;
     const mode = message[READ_INDEX_MODE] === READ_BY_LEASE ? READ_BY_LEASE : READ_BY_ROUND;
     if (round === 0) {
@@ -246,7 +246,7 @@ export class ReadIndex {
   /**
    * Answers the stored read index requests that were waiting for heartbeat round `confirmed` or an earlier one.
    *
-   * ensures R5: each request with a confirmed round is answered once, and no other request is (S20)
+   * ensures X5: each request with a confirmed round is answered once, and no other request is (S20)
    */
   onConfirmed(confirmed: number): void {
     if (this.#pending === 0) return;
@@ -282,7 +282,7 @@ export class ReadIndex {
    * Relays the request of a member that cannot reach the leader. This follower requests a read index of its own, and
    * passes the leader's response on to that member.
    *
-   * ensures R6: the index is taken after the request arrived (S20)
+   * ensures X6: the index is taken after the request arrived (S20)
    */
   passOn(message: Float64Array): void {
     assert(this.#state.role !== LEADER, 'a leader must not forward a read index request');

@@ -18,7 +18,7 @@ import { ANSWERED_BEFORE_RESTART, type ReplicaState } from './replica-state.ts';
  * Restores the commit watermark from a WAL record. Values below `truncationPoint` are not checked for a stop-sign,
  * because an installed snapshot replaced them and they may never have been chosen (rule S16).
  *
- * ensures W4: if the last slot below the watermark holds a stop-sign, the epoch is known to have ended (M4)
+ * ensures Y4: if the last slot below the watermark holds a stop-sign, the epoch is known to have ended (M4)
  */
 export function recoverCommit(state: ReplicaState, commit: Slot, truncationPoint = state.truncationPoint): void {
   const { window } = state;
@@ -30,7 +30,7 @@ export function recoverCommit(state: ReplicaState, commit: Slot, truncationPoint
   if (CONTRACTS)
     ensures(
       state.nextEpochSlot === 0 || state.nextEpochSlot === commit,
-      'W4: no slot of an epoch may be learned after its stop-sign',
+      'Y4: no slot of an epoch may be learned after its stop-sign',
     );
 }
 
@@ -48,7 +48,7 @@ export function recoverLearned(state: ReplicaState): void {
  * Replays the WAL record that starts an epoch. `ballot` stays promised. If the replica lost its state earlier, it still
  * may not vote until it has rejoined (rule M16).
  *
- * ensures W5: no vote of an earlier epoch remains, and the new epoch starts at `first` (M5, M13)
+ * ensures Y5: no vote of an earlier epoch remains, and the new epoch starts at `first` (M5, M13)
  */
 export function recoverEpoch(
   state: ReplicaState,
@@ -65,14 +65,14 @@ export function recoverEpoch(
   if (CONTRACTS)
     ensures(
       state.window.base === first && state.window.nextSlot === first,
-      'W5: an epoch must begin with an empty slot window',
+      'Y5: an epoch must begin with an empty slot window',
     );
 }
 
 /**
  * Restores the promise of `ballot` from a promise or vote record.
  *
- * ensures W1: the promise is at least the ballot of every promise and vote recovered so far, and no
+ * ensures Y1: the promise is at least the ballot of every promise and vote recovered so far, and no
  *         PREPARE for the promised ballot is answered again (I1, I9)
  */
 export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Sequence): void {
@@ -94,7 +94,7 @@ function restorePromise(state: ReplicaState, ballot: Ballot, sequence: Sequence)
     const isClosed = state.answeredBallot === state.promisedBallot && state.answeredAttempt > 0;
     ensures(
       state.promisedBallot >= ballot && isClosed,
-      'W1: the highest recovered promise must be kept and marked as answered',
+      'Y1: the highest recovered promise must be kept and marked as answered',
     );
   }
 }
@@ -114,7 +114,7 @@ export function recoverMark(state: ReplicaState, ballot: Ballot, truncationPoint
  * Learned values are kept and votes are dropped. If a promise record follows in the WAL, the rejoin had completed,
  * because a replica makes no promise while it rejoins.
  *
- * ensures W2: no vote remains, and only learned values stay recorded (I21)
+ * ensures Y2: no vote remains, and only learned values stay recorded (I21)
  */
 export function recoverLostState(state: ReplicaState): void {
   const window = state.window;
@@ -122,7 +122,7 @@ export function recoverLostState(state: ReplicaState): void {
     const i = window.index(slot);
     window.voteBallot[i] = 0;
     window.recorded[i] = window.learned[i];
-    if (CONTRACTS) ensures(window.voteBallot[i] === 0, 'W2: a member that lost its state must have no votes');
+    if (CONTRACTS) ensures(window.voteBallot[i] === 0, 'Y2: a member that lost its state must have no votes');
   }
   state.onVotingEvent('loss');
 }
@@ -142,7 +142,7 @@ export function recoverUnverified(state: ReplicaState, isRolledBack = false): vo
 /**
  * Replays a WAL record that holds a vote at `ballot`, or a chosen value fetched from a peer if `ballot` is 0.
  *
- * ensures W3: the slot's in-memory state reflects the record, and a vote's ballot is at most the promise (I2, I20)
+ * ensures Y3: the slot's in-memory state reflects the record, and a vote's ballot is at most the promise (I2, I20)
  */
 export function recoverValue(
   state: ReplicaState,
@@ -172,7 +172,7 @@ export function recoverValue(
     const isHeld = window.recorded[i] === 1 && window.nextSlot > slot;
     ensures(
       isHeld && (window.voteBallot[i] as Ballot) <= state.promisedBallot,
-      'W3: a recovered vote must be stored and must not exceed the promise',
+      'Y3: a recovered vote must be stored and must not exceed the promise',
     );
   }
 }
@@ -229,7 +229,7 @@ export class Recovery {
   /**
    * Ends recovery. `leadershipSerial` is the last one that this member published before its worker restarted.
    *
-   * ensures W6: every recovered record counts as durable, and the next leadership has a higher serial number
+   * ensures Y6: every recovered record counts as durable, and the next leadership has a higher serial number
    */
   finish(leadershipSerial: number): void {
     const state = this.#state;

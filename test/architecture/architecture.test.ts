@@ -10,7 +10,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { contractViolations } from './contracts.ts';
 import { dependencyViolations, importCycles, outboxViolations } from './dependencies.ts';
-import { linkViolations, pathViolations, ruleNumberViolations } from './references.ts';
+import { ambiguousRuleViolations, linkViolations, pathViolations, ruleNumberViolations } from './references.ts';
 import * as rules from './rules.ts';
 import { listFiles, loadTree, parse, type SourceFile } from './source-file.ts';
 
@@ -75,6 +75,8 @@ test('no file has an unfinished-work marker, a private path or an unexplained su
   holds(texts, rules.textViolations));
 
 test('every cited rule number is defined', () => none(ruleNumberViolations(documented)));
+test('no rule number is defined in two files', () =>
+  none(ambiguousRuleViolations(documented.filter(({ path }) => !path.startsWith('test/')))));
 test('every cited source path exists', () => none(pathViolations(documented, paths)));
 test('every Markdown link leads to a file and a heading', () => none(linkViolations(ROOT, documented)));
 

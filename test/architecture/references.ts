@@ -25,6 +25,20 @@ export function ruleNumberViolations(files: readonly SourceFile[]): string[] {
   return findInProse(files, RULE_NUMBER, (name) => known.has(name), 'is not a defined rule');
 }
 
+/** A comment that states a rule, as opposed to an assertion message that cites one. */
+const RULE_STATEMENT = /^ *(?:\/\/|\/?\*+) +(?:(?:ensures|requires) +([A-Z]\d+):|([A-Z]\d+) {2})/gm;
+
+/** Reports each rule number that the comments of two files state, so that a citation could mean either. */
+export function ambiguousRuleViolations(files: readonly SourceFile[]): string[] {
+  const homes = new Map<string, Set<string>>();
+  for (const { path, text } of files)
+    for (const [, contract, rule] of text.matchAll(RULE_STATEMENT))
+      homes.set(contract ?? rule, (homes.get(contract ?? rule) ?? new Set<string>()).add(path));
+  return [...homes]
+    .filter(([, paths]) => paths.size > 1)
+    .map(([name, paths]) => `${name} is defined in ${[...paths].join(' and ')}: use a free letter of PROTOCOL.md`);
+}
+
 /** A cited path may omit its leading folders and its extension. An example file can be written as `./name.ts`. */
 export function pathViolations(files: readonly SourceFile[], tree: readonly string[]): string[] {
   const paths = ['README.md', 'CHANGELOG.md', ...tree].map((path) => `/${path}\n`).join('');

@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { contractViolations } from './contracts.ts';
 import { dependencyViolations, importCycles, outboxViolations } from './dependencies.ts';
-import { linkViolations, pathViolations, ruleNumberViolations } from './references.ts';
+import { ambiguousRuleViolations, linkViolations, pathViolations, ruleNumberViolations } from './references.ts';
 import * as rules from './rules.ts';
 import { parse } from './source-file.ts';
 
@@ -201,6 +201,16 @@ test('a rule number without a definition is reported', () => {
     'src/a.ts',
     ['// see S2', '/** Waits (S1, P7). */'],
     ['// see S1', '// ensures P7: votes are durable\n// see P7', "f('S2'); // V8"],
+  );
+});
+
+test('a rule number that two files define is reported', () => {
+  const home = parse('src/b.ts', ' * ensures P7: votes are durable');
+  separates(
+    (file) => ambiguousRuleViolations([home, file]),
+    'src/a.ts',
+    ['// P7  Another rule.', ' * requires P7: something else'],
+    ['// P8  Another rule.', '// see P7', "ensures(a, 'P7: votes must be durable');"],
   );
 });
 

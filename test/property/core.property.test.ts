@@ -3,9 +3,9 @@
  * and uneven clocks. After every call, all checks of invariants.ts must hold, and every applied value must be chosen
  * according to the disks. Once the faults end, all replicas must converge and choose new values.
  *
- * Elections must satisfy C1, C2, C3 and C4, and every recovery W1, W2 and W3. The members change meanwhile. Each epoch
- * has one configuration (I25), begins after the first stop-sign (L7, P19, W4) with an empty window and its own phase 1
- * (M5, M7, M14, M17, W5), and takes only chosen values from other epochs (M19). A leader that proposed a stop-sign
+ * Elections must satisfy C1, C2, C3 and C4, and every recovery Y1, Y2 and Y3. The members change meanwhile. Each epoch
+ * has one configuration (I25), begins after the first stop-sign (L7, P19, Y4) with an empty window and its own phase 1
+ * (M5, M7, M14, M17, Y5), and takes only chosen values from other epochs (M19). A leader that proposed a stop-sign
  * confirms no read (M11, H3, Q4). An idle replica quiesces only when it has caught up (Z1, Z2, Z4).
  */
 import fc from 'fast-check';

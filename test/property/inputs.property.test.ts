@@ -70,7 +70,7 @@ const STEPS: Record<string, (replica: Replica, model: Model, flag: boolean, n: n
   'N3, N9: campaign'(replica, model) {
     assert.is(invite(replica) === CANDIDATE, mayCampaign(model));
   },
-  'P22, W6: leadership'(replica, model, stops) {
+  'P22, Y6: leadership'(replica, model, stops) {
     if (!mayCampaign(model)) return;
     elect(replica);
     if (stops) replica.stopProposing();

@@ -1,6 +1,6 @@
 /**
  * Compares a leader's heartbeat rounds with a list of all responses: Q2 (confirmed rounds), Q3 (contact), Q5 (payloads)
- * and R5 (read requests that wait for a round).
+ * and X5 (read requests that wait for a round).
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -84,7 +84,7 @@ class Ledger {
 
 const test = suite('property: leader-contact');
 
-test('Q2, Q3, R5: a quorum that answers a heartbeat round or a later one confirms it, contact lasts one timeout, and reads wait for their round', () => {
+test('Q2, Q3, X5: a quorum that answers a heartbeat round or a later one confirms it, contact lasts one timeout, and reads wait for their round', () => {
   let confirmations = 0;
   let replies = 0;
   fc.assert(
@@ -122,7 +122,7 @@ test('Q2, Q3, R5: a quorum that answers a heartbeat round or a later one confirm
         assert.equal(
           answered,
           ledger.settle().map((member) => 1 << member),
-          'R5',
+          'X5',
         );
         confirmations += ledger.confirmed > ledger.first ? 1 : 0;
         replies += answered.length;

@@ -1,7 +1,7 @@
 /**
  * Checks leases against real time. While the leader holds one, no other member can get a prepare quorum, for any
  * message timing and any clock drift within the bound (B2, B3, G2, G3, G4). It also compares read indexes with a model
- * of requests and rounds (R2, R4).
+ * of requests and rounds (X2, X4).
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -170,7 +170,7 @@ test('G3: a replica that restarts with the same lease settings waits until every
   );
 });
 
-test('R2, R4: a read index covers everything that was chosen before its reads arrived', () => {
+test('X2, X4: a read index covers everything that was chosen before its reads arrived', () => {
   let answered = 0;
   fc.assert(
     fc.property(
@@ -206,7 +206,7 @@ test('R2, R4: a read index covers everything that was chosen before its reads ar
           take(leader, READ_INDEX_REPLY);
           const done = waiting.filter(({ serial }) => serial <= asking.answered(READ_BY_ROUND));
           for (const read of done) {
-            assert.ok(asking.indexOf(READ_BY_ROUND) >= read.needs, 'R2, R4');
+            assert.ok(asking.indexOf(READ_BY_ROUND) >= read.needs, 'X2, X4');
             waiting.splice(waiting.indexOf(read), 1);
             answered += 1;
           }

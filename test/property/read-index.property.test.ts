@@ -1,6 +1,6 @@
 /**
  * Tests read indexes under any order of requests, losses and responses. A read must never use the response to an
- * earlier request (R2, R6).
+ * earlier request (X2, X6).
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -12,7 +12,7 @@ import { drain, makeState, message } from '../support/core.ts';
 
 const test = suite('property: read-index');
 
-test('R2, R6: local and relayed reads get an index that the leader issued after they arrived', () => {
+test('X2, X6: local and relayed reads get an index that the leader issued after they arrived', () => {
   const step = fc.tuple(fc.constantFrom('read', 'pass on', 'answer', 'answer', 'lose', 'wait'), fc.nat(9));
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
@@ -28,7 +28,7 @@ test('R2, R6: local and relayed reads get an index that the leader issued after 
       const take = (): void => {
         for (const { kind, aux, aux2, commit } of drain(state.outbox)) {
           if (kind === 'READ_INDEX') underWay.push({ serial: aux, nonce: aux2 });
-          else assert.ok(commit > (passedAt.get(aux) ?? Number.POSITIVE_INFINITY), 'R6');
+          else assert.ok(commit > (passedAt.get(aux) ?? Number.POSITIVE_INFINITY), 'X6');
         }
       };
       for (const [verb, which] of steps) {
@@ -52,7 +52,7 @@ test('R2, R6: local and relayed reads get an index that the leader issued after 
         }
         take();
         for (const { serial, at } of own)
-          if (reads.answered(READ_BY_ROUND) >= serial) assert.ok(reads.indexOf(READ_BY_ROUND) > at, 'R2');
+          if (reads.answered(READ_BY_ROUND) >= serial) assert.ok(reads.indexOf(READ_BY_ROUND) > at, 'X2');
       }
     }),
     { numRuns: 300 },

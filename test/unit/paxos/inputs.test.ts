@@ -101,7 +101,7 @@ test('N9: during a restore a replica votes, but does not campaign', () => {
   assert.is(invite(replica), CANDIDATE);
 });
 
-test('P22, W6: a leader that stopped proposing proposes again in its next leadership, whose serial is higher', () => {
+test('P22, Y6: a leader that stopped proposing proposes again in its next leadership, whose serial is higher', () => {
   const replica = loneReplica();
   replica.recovery.promise(makeBallot(1, 1), 4);
   replica.recovery.finish(7);

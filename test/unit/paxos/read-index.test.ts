@@ -64,7 +64,7 @@ test('reads that arrive while a request is pending share the next one (S20)', ()
   assert.ok(reads.answered(READ_BY_ROUND) >= second);
 });
 
-test('R2: each request of this run is answered once, for the reads that were waiting when it was sent', () => {
+test('X2: each request of this run is answered once, for the reads that were waiting when it was sent', () => {
   const { state, reads, asked, reply } = make();
   const first = reads.request(READ_BY_ROUND);
   reply(first, 9, READ_BY_ROUND, NONCE + 1);
@@ -82,7 +82,7 @@ test('R2: each request of this run is answered once, for the reads that were wai
   reply(first, 10);
   reply(second, 12);
   assert.is(reads.indexOf(READ_BY_ROUND), 11, 'once');
-  assert.throws(() => reply(second + 1, 12), /R1/);
+  assert.throws(() => reply(second + 1, 12), /X1/);
 });
 
 test('at any distance from the leader, reads take one round trip, and later reads send one request', () => {
@@ -152,7 +152,7 @@ test('serials after a restart are higher than those before it', () => {
   assert.ok(next.request(READ_BY_ROUND) > last);
 });
 
-test('I23, R4, R5: a leader responds with the index of a round that began after the request, once it is confirmed', () => {
+test('I23, X4, X5: a leader responds with the index of a round that began after the request, once it is confirmed', () => {
   const { reads, ask, answers } = leader();
   ask(1, 5, 30, 8);
   ask(2, 6, 31, 9, READ_BY_LEASE);
@@ -187,7 +187,7 @@ test('a retried request does not prevent the response to the first', () => {
   assert.equal(answers(), [[0b010, 9, 36, READ_BY_ROUND]]);
 });
 
-test('R6: a relaying member requests an index for both, and passes on the response', () => {
+test('X6: a relaying member requests an index for both, and passes on the response', () => {
   const { state, reads, reply } = make();
   const questions = () => drain(state.outbox).map(({ kind, to, aux, commit }) => [kind, to, aux, commit]);
   const own = reads.request(READ_BY_ROUND);
@@ -245,12 +245,12 @@ test('pending requests of a leadership are freed once another member leads', () 
   );
 });
 
-test('R3: a follower knows no read index; R4: an index is never below the chosen slots', () => {
+test('X3: a follower knows no read index; X4: an index is never below the chosen slots', () => {
   const { state, ask } = leader();
   state.window.advance(3);
-  assert.throws(() => ask(1, 5, 2, 8), /R4/);
+  assert.throws(() => ask(1, 5, 2, 8), /X4/);
   state.role = 1;
-  assert.throws(() => ask(1, 5, 30, 8), /R3/);
+  assert.throws(() => ask(1, 5, 30, 8), /X3/);
 });
 
 test.run();

@@ -31,14 +31,14 @@ test('I20: the promise, votes, watermark and sequences are recovered from the re
   assert.equal([state.window.voteBallot[1], state.window.valueLength[1], state.window.nextSlot], [7, 9, 2]);
 });
 
-test('W3: a vote implies the promise of its ballot', () => {
+test('Y3: a vote implies the promise of its ballot', () => {
   const state = makeState();
   recoverPromise(state, 7, 1);
   recoverValue(state, 0, 9, 2, 8, 1);
   assert.is(state.promisedBallot, 9);
 });
 
-test('W1: a lower promise after a higher one changes nothing', () => {
+test('Y1: a lower promise after a higher one changes nothing', () => {
   const state = makeState();
   recoverPromise(state, 9, 1);
   recoverPromise(state, 7, 2);
@@ -61,7 +61,7 @@ test('a marker restores hard state but is not a new promise, so lost state stays
   assert.equal([state.promisedBallot, state.truncationPoint, state.lastSequence], [7, 5, 2]);
 });
 
-test('W2: a member that lost its state has no votes, and keeps its learned values', () => {
+test('Y2: a member that lost its state has no votes, and keeps its learned values', () => {
   const state = makeState();
   recoverValue(state, 0, 7, 1, 8, 1);
   recoverValue(state, 1, 0, 2, 9, 2);
@@ -86,7 +86,7 @@ test('I6: the next ballot is higher than every recovered ballot', () => {
   assert.is(state.persistedSequence, 12);
 });
 
-test('W4, M4: a watermark past a stop-sign means that the epoch has ended', () => {
+test('Y4, M4: a watermark past a stop-sign means that the epoch has ended', () => {
   const state = makeState();
   recoverValue(state, 0, 7, 1, 8, 1);
   recoverValue(state, 1, 7, 2, STOP_SIGN + 8, 2);
@@ -96,7 +96,7 @@ test('W4, M4: a watermark past a stop-sign means that the epoch has ended', () =
   assert.is(state.nextEpochSlot, 2);
 });
 
-test('W4, S16: a void stop-sign below a snapshot ends no epoch', () => {
+test('Y4, S16: a void stop-sign below a snapshot ends no epoch', () => {
   const [snapshot, marked] = [makeState(), makeState()];
   for (const state of [snapshot, marked]) recoverValue(state, 1, 7, 2, STOP_SIGN + 8, 2);
   recoverCommit(snapshot, 2, 2);
@@ -105,7 +105,7 @@ test('W4, S16: a void stop-sign below a snapshot ends no epoch', () => {
   assert.equal([snapshot.nextEpochSlot, marked.nextEpochSlot, marked.commitWatermark], [0, 0, 2]);
 });
 
-test('W5, M5, M14, M16: an epoch record voids older votes, but keeps the promise and any loss of state', () => {
+test('Y5, M5, M14, M16: an epoch record voids older votes, but keeps the promise and any loss of state', () => {
   const state = makeState();
   recoverValue(state, 0, 7, 1, STOP_SIGN + 8, 1);
   recoverValue(state, 1, 7, 2, 8, 2);
