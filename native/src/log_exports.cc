@@ -7,7 +7,6 @@
 #include <napi.h>
 #include <set>
 #include <sys/mman.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "exports.h"
@@ -47,8 +46,6 @@ bool takesSyncedStores(int fd) {
 Napi::Value ProbePath(const Napi::CallbackInfo& info) {
   const std::string path = stringAt(info, 0);
   Napi::Object result = Napi::Object::New(info.Env());
-  struct statfs fs {};
-  const bool isKnown = statfs(path.c_str(), &fs) == 0;
   const std::string probe = path + "/probe.tmp";
   const int fd = open(probe.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
   const bool isVolatile = fd >= 0 && isVolatileFile(fd);
@@ -58,7 +55,6 @@ Napi::Value ProbePath(const Napi::CallbackInfo& info) {
   result.Set("dax", takesStores && persistMeans() != nullptr);
   result.Set("volatile", isVolatile);
   result.Set("locks", DirectoryLock(path).isKnown());
-  result.Set("freeBytes", isKnown ? static_cast<double>(fs.f_bavail) * fs.f_bsize : 0);
   unlink(probe.c_str());
   return result;
 }

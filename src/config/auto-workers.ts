@@ -1,6 +1,4 @@
-/** Chooses the number of worker threads per replica for `workers: 'auto'`. */
-import { addressSpaceLimit } from '../platform/address-space.ts';
-import { workersWithin } from './memory-budget.ts';
+/** The rule of `workers: 'auto'` for spending the cores. layout-plan.ts adds the limits of memory and volume. */
 
 export const WORKERS_MAX = 64;
 
@@ -13,37 +11,35 @@ export const WORKERS_MAX = 64;
 const CORES_PER_KV_WORKER = 4;
 /** The built-in machines, all of which are about as cheap as kv. */
 const BUILT_IN: readonly string[] = ['kv', 'counter', 'audit'];
-/** Threads and their WAL caches take memory from the state, so a new directory gives them at most this share. */
-const MEMORY_SHARE = 1 / 4;
 
 export interface WorkerDemand {
   machine: string;
   shards: number;
   /** The number of replicas of an in-process cluster, or undefined for a node. */
   replicas: number | undefined;
-  /** The number of WALs that the directory has and will keep, or undefined if they are yet to be created. */
-  logs: number | undefined;
+  /** True if the directory has WALs and will keep them. */
+  hasLogs: boolean;
+  /** The most workers that the memory and the volume allow, and no more than the WALs that are kept. */
+  affordable: number;
   cores: number;
-  /** The memory that the process may use, or 0 for no limit. */
-  budgetBytes: number;
+  /** The limit of `ulimit -v`, or Infinity. */
+  addressBytes: number;
 }
 
 /**
- * An existing directory gets one worker per WAL if the cores allow it, because a worker with several WALs syncs them
+ * An existing directory gets one worker per WAL if the host allows it, because a worker with several WALs syncs them
  * one after another. It never gets more, so a larger host alone does not make `reshard: true` move any data.
  */
-export function autoWorkers(demand: WorkerDemand, addressBytes = addressSpaceLimit()): number {
-  const { machine, shards, replicas, logs, cores, budgetBytes } = demand;
+export function autoWorkers(demand: WorkerDemand): number {
+  const { machine, shards, replicas, hasLogs, affordable, cores, addressBytes } = demand;
   // Each worker reserves address space for every replica, so under `ulimit -v` more of them could make opening fail.
   if (replicas !== undefined && Number.isFinite(addressBytes)) return 1;
   // The replicas of a cluster share the cores, and leave one to the application.
   const usable = replicas === undefined ? cores : Math.floor((cores - 1) / replicas);
-  const most = Math.max(1, Math.min(usable, shards, WORKERS_MAX));
-  if (logs !== undefined && replicas === undefined) return Math.max(1, Math.min(most, logs));
-  const affordable = Math.min(most, workersWithin(MEMORY_SHARE * budgetBytes, replicas ?? 1));
-  if (logs !== undefined) return Math.max(1, Math.min(affordable, logs));
+  const most = Math.max(1, Math.min(usable, shards, affordable, WORKERS_MAX));
+  if (hasLogs) return most;
   if (replicas !== undefined && BUILT_IN.includes(machine)) return 1;
-  const wanted = machine === 'kv' ? Math.min(affordable, Math.ceil(cores / CORES_PER_KV_WORKER)) : affordable;
+  const wanted = machine === 'kv' ? Math.min(most, Math.ceil(cores / CORES_PER_KV_WORKER)) : most;
   // The worker with the most shards sets the pace, so three workers are no faster for four shards than two.
   return Math.ceil(shards / Math.ceil(shards / wanted));
 }

@@ -2,6 +2,7 @@
 export { type AccessEntry, ROLES, type Role, readAccessFile } from './access-file.ts';
 export { type Address, checkMembers, formatAddress, formatMember, isLoopback, type Member } from './addresses.ts';
 export { withClusterLimit } from './command-limit.ts';
+export { type LayoutPlan, planLayout, requestedWorkers, type StoredLayout } from './layout-plan.ts';
 export { type ConfigSources, type LoadedConfig, loadConfig, loadNodeConfig } from './load.ts';
 export { elsewhereIn, hiddenWarning, movedWarning } from './loopback-warnings.ts';
 export { type MemoryPlan, planMemory, replyBudgetBytes } from './memory-budget.ts';

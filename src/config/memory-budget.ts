@@ -79,7 +79,7 @@ export function planMemory(
     };
   const chunkOfEachLog = replicas * logs * LOG_SEGMENT_BYTES;
   const logChunks = clamp(Math.floor((CACHE_SHARE_MAX * budget) / chunkOfEachLog), CHUNKS_MIN, ENTRY_CHUNKS);
-  const base = PROCESS_BYTES + (config.machine === 'kv' ? 0 : MACHINE_BYTES);
+  const base = baseBytes(config.machine);
   const fixed = base + logChunks * chunkOfEachLog + replicas * (workers * WORKER_BYTES + config.shards * SHARD_BYTES);
   const included = (replicas * Math.min(config.shards, SHARDS_INCLUDED) * BUFFER_BYTES) / 2;
   const allBuffers = replicas * config.shards * BUFFER_BYTES - included;
@@ -112,6 +112,15 @@ function describeShortage(budget: number, busyBytes: number, counts: Record<stri
 export function budgetFor(stateBytes: number, workers: number): number {
   const fixed = PROCESS_BYTES + workers * (WORKER_BYTES + ENTRY_CHUNKS * LOG_SEGMENT_BYTES);
   return (fixed + DURABLE_FACTOR * stateBytes) / (1 - BUFFER_SHARE_MAX);
+}
+
+/** Returns the budget below which this many workers, each with the smallest WAL cache, cannot hold a durable state. */
+export function leastBudgetFor(machine: string, workers: number, stateBytes: number): number {
+  return baseBytes(machine) + workers * (WORKER_BYTES + CHUNKS_MIN * LOG_SEGMENT_BYTES) + DURABLE_FACTOR * stateBytes;
+}
+
+function baseBytes(machine: string): number {
+  return PROCESS_BYTES + (machine === 'kv' ? 0 : MACHINE_BYTES);
 }
 
 /** Returns how many workers per replica fit in `bytes` with their WAL caches, but at least one. 0 means no limit. */

@@ -19,7 +19,15 @@ import { show } from './value-types.ts';
 export interface Given {
   value: unknown;
   source: string;
+  /** True if the value is the count that `workers: 'auto'` chose. */
+  isChosen?: boolean;
 }
+
+/**
+ * The key under which complete settings repeat the count that `workers: 'auto'` chose. They are copied to other threads
+ * and validated again as options, and only a count that the user wrote may make resharding lower the number of logs.
+ */
+export const CHOSEN_WORKERS = 'chosenWorkers';
 
 export type Layer = ReadonlyMap<string, Given>;
 
@@ -55,7 +63,7 @@ function readFrom({ name, allowed, read, expectedFor }: Setting, given: Given | 
   if (given?.value === undefined) return undefined;
   const value = read(given.value);
   if (value === undefined) fail(name, given.source, given.value, expectedFor?.(given.value) ?? allowed);
-  return { value, source: given.source };
+  return { ...given, value };
 }
 
 /**
@@ -84,6 +92,9 @@ export function layerOfObject(
     }
   };
   enter(given, []);
+  const workers = layer.get('workers');
+  if (workers?.value !== undefined && workers.value === layer.get(CHOSEN_WORKERS)?.value) workers.isChosen = true;
+  layer.delete(CHOSEN_WORKERS);
   return layer;
 }
 

@@ -7,12 +7,10 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { usableCores } from '../platform/cores.ts';
 import { type Address, formatMember, isLoopback, isUnspecified, type Member } from './addresses.ts';
-import { autoWorkers } from './auto-workers.ts';
 import { defaultLimit, laneBytesFor } from './command-limit.ts';
-import { budgetBytes } from './memory-budget.ts';
-import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
+import { type LayoutSettings, planLayout } from './layout-plan.ts';
+import { CHOSEN_WORKERS, fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
 import { type Setting, settingsOf } from './settings.ts';
 import type { ClusterOptions, Config, NodeConfig, NodeOptions, TlsFiles } from './types.ts';
 
@@ -78,22 +76,18 @@ export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
 
 /** Returns the values of these settings, keyed by name. */
 function pick(resolved: Resolved, settings: readonly Setting[]): Record<string, unknown> {
-  return Object.fromEntries(settings.map(({ name }) => [name, get(resolved, name)]));
+  const values = Object.fromEntries(settings.map(({ name }) => [name, get(resolved, name)]));
+  return resolved.get('workers')?.isChosen ? { ...values, [CHOSEN_WORKERS]: values['workers'] } : values;
 }
 
-function defaultWorkers(resolved: Resolved): number {
-  const shards = get<number>(resolved, 'shards');
+function chooseWorkers(resolved: Resolved): void {
   const directory = usedDirectory(resolved);
-  // Another shard count either creates the WALs again or is refused.
-  const keepsLogs = directory !== undefined && storedShards(directory) === shards;
-  return autoWorkers({
-    machine: get(resolved, 'machine'),
-    shards,
-    replicas: get(resolved, 'replicas'),
-    logs: keepsLogs ? storedCount(directory, 'logs') : undefined,
-    cores: usableCores(),
-    budgetBytes: budgetBytes(get(resolved, 'memoryBytesMax')),
-  });
+  const [shards, logs] = (['shards', 'logs'] as const).map((field) =>
+    directory === undefined ? undefined : storedCount(directory, field),
+  );
+  const stored = shards === undefined || logs === undefined ? undefined : { shards, logs };
+  const plan = planLayout(pick(resolved, CLUSTER_SETTINGS) as unknown as LayoutSettings, stored);
+  resolved.set('workers', { value: plan.logs, source: resolved.get('workers')?.source ?? '', isChosen: true });
 }
 
 function usedDirectory(resolved: Resolved): string | undefined {
@@ -112,7 +106,7 @@ function takeStoredShards(resolved: Resolved): void {
  * commands and of the request buffer.
  */
 function complete(resolved: Resolved): void {
-  if (get(resolved, 'workers') === 'auto') replace(resolved, 'workers', defaultWorkers(resolved));
+  if (get(resolved, 'workers') === 'auto') chooseWorkers(resolved);
   if (get(resolved, 'leaseMs') === 'auto') replace(resolved, 'leaseMs', electionTimeoutMs(resolved) >> 1);
   if (get(resolved, 'seed') === undefined) replace(resolved, 'seed', randomBytes(4).readUInt32LE());
   if (resolved.get('payloadBytesMax')?.source === 'default')

@@ -67,7 +67,7 @@ async function checkSpace(options: DemoOptions, demand: SpaceDemand): Promise<nu
   const needed = bytesNeeded(demand);
   if (options.durability === 'memory') return commandsThatFit(Math.min(needed, freeMemoryBytes()), demand);
   const place = options.directory ?? '.';
-  const missing = missingSpace(needed, await freeDiskBytes(place), place);
+  const missing = missingSpace(needed, freeDiskBytes(place), place);
   if (missing !== undefined) {
     throw new DirectoryError(`${missing}; use fewer --seconds, fewer --replicas or a smaller --payload`);
   }

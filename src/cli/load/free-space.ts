@@ -3,11 +3,9 @@
  * is truncated, so that every replica keeps every command. The same estimate limits the number of commands, so a run
  * cannot use more space than was checked.
  */
-import { existsSync } from 'node:fs';
-import { statfs } from 'node:fs/promises';
 import { freemem } from 'node:os';
-import { dirname, resolve } from 'node:path';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
+import { measureFutureVolume } from '../../platform/free-space.ts';
 
 /**
  * The command rate that the space estimate assumes. On a faster machine, the load reaches its command limit and ends
@@ -50,12 +48,9 @@ export function commandsThatFit(bytes: number, { payload, replicas, logsPerRepli
   return Math.max(0, Math.floor(perReplica / (payload + OVERHEAD_BYTES)));
 }
 
-/** Returns the free bytes on the file system of `directory`, which need not exist. */
-export async function freeDiskBytes(directory: string): Promise<number> {
-  let path = resolve(directory);
-  while (!existsSync(path) && dirname(path) !== path) path = dirname(path);
-  const { bavail, bsize } = await statfs(path);
-  return bavail * bsize;
+/** Returns the free bytes on the file system of `directory`, which need not exist, or Infinity if they are unknown. */
+export function freeDiskBytes(directory: string): number {
+  return measureFutureVolume(directory)?.freeBytes ?? Number.POSITIVE_INFINITY;
 }
 
 /** Returns the bytes that all in-memory logs together may use. */

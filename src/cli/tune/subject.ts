@@ -3,9 +3,8 @@
  * takes precedence over the file of `--config`, and that over the directory of `--directory`.
  */
 import { SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
-import { autoWorkers } from '../../config/auto-workers.ts';
 import { type ClusterOptions, type Config, validateOptions } from '../../config/index.ts';
-import { budgetBytes } from '../../config/memory-budget.ts';
+import { measureHost, planLayout } from '../../config/layout-plan.ts';
 import { FlagError } from '../args/flags.ts';
 import { readMeasuredConfig } from '../load/measured-config.ts';
 import { EXAMPLE_COMMAND, machineCommands } from '../load/user-commands.ts';
@@ -65,15 +64,18 @@ export async function readSubject(flags: SubjectFlags, cores: number): Promise<S
     ...{ config, isNode, existing, unused: Object.keys(file?.others ?? {}) },
     members: isNode ? (members ?? flags.replicas ?? MEMBERS_DEFAULT) : config.replicas,
     baseline(shardsMin) {
-      const count = Math.max(config.shards, shardsMin);
-      if (workers !== 'auto')
-        return { shards: count, workers: workers === 'per-group' ? count : Math.min(workers, count) };
-      const logs = count === existing?.shards && Number.isFinite(existing.logs) ? existing.logs : undefined;
-      const host = { cores, budgetBytes: budgetBytes(config.memoryBytesMax) };
-      const replicas = isNode ? undefined : config.replicas;
+      const settings = {
+        ...config,
+        shards: Math.max(config.shards, shardsMin),
+        workers,
+        replicas: isNode ? undefined : config.replicas,
+        durability: options.durability ?? 'auto',
+        directory: flags.directory ?? '.',
+      };
+      const stored = Number.isFinite(existing?.logs) ? existing : undefined;
       return {
-        shards: count,
-        workers: autoWorkers({ machine: config.machine, shards: count, replicas, logs, ...host }),
+        shards: settings.shards,
+        workers: planLayout(settings, stored, { ...measureHost(settings), cores }).logs,
       };
     },
   };

@@ -6,8 +6,7 @@
  */
 import { join } from 'node:path';
 import { GROUPS_MAX, PAYLOAD_BYTES_SMALL, SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
-import { WORKERS_MAX } from '../../config/auto-workers.ts';
-import { budgetBytes, workersWithin } from '../../config/memory-budget.ts';
+import { planLayout } from '../../config/index.ts';
 import { usableCores } from '../../platform/cores.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
@@ -44,8 +43,6 @@ const TRIAL_MS = 8000;
 const WARM_SHARE = 5 / 8;
 const MEASURE_SHARE = 2 / 8;
 const FIRST_RUN_MS = 1000;
-/** The workers of a trial may take this share of the memory budget. */
-const MEMORY_SHARE = 1 / 2;
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 
 const FLAGS: readonly FlagSetting[] = [
@@ -148,7 +145,7 @@ async function tune(subject: Subject, flags: Flags, cores: number, home: string,
   const say = (text: string): void => {
     if (!flags.json) console.log(text);
   };
-  const workersMax = await workersToTry(subject, flags, cores);
+  const workersMax = workersToTry(subject, flags, home);
   say(subjectText(subject, cores));
   // The first run also warms up this thread, which would otherwise be cold only for the baseline.
   const firstMs = Math.min(FIRST_RUN_MS, (flags.seconds ?? SECONDS_MAX) * 50);
@@ -200,17 +197,13 @@ function planFor(subject: Subject, { keys, seconds }: Flags, bytesPerKey: number
 }
 
 /** Returns the number of cores, or fewer if the memory or the disk cannot hold that many workers for each replica. */
-async function workersToTry({ load, config }: Subject, flags: Flags, cores: number): Promise<number> {
+function workersToTry({ load, config }: Subject, flags: Flags, home: string): number {
   const { replicas } = config;
-  let workers = Math.min(
-    cores,
-    WORKERS_MAX,
-    workersWithin(MEMORY_SHARE * budgetBytes(config.memoryBytesMax), replicas),
-  );
+  let workers = planLayout({ ...config, durability: load.options.durability ?? 'auto', directory: home }).workersMax;
   if (load.options.durability === 'memory') return workers;
   // Each trial deletes its files, so the space is needed for only one trial.
   const seconds = flags.seconds === undefined ? TRIAL_MS / 1000 : flags.seconds / trialsMax(1);
-  const free = await freeDiskBytes('.');
+  const free = freeDiskBytes('.');
   const missing = (): string | undefined =>
     missingSpace(bytesNeeded({ seconds, payload: load.payload, replicas, logsPerReplica: workers }), free, '.');
   while (workers > 1 && missing() !== undefined) workers >>= 1;

@@ -9,7 +9,7 @@
 import type { Routing } from '../../api/routing.ts';
 import { KV_MACHINES } from '../../api/state-machine.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
-import type { CommonConfig } from '../../config/index.ts';
+import { type CommonConfig, planLayout, requestedWorkers } from '../../config/index.ts';
 
 export function routingOf({ shards, machine }: Pick<CommonConfig, 'shards' | 'machine'>, byTag: boolean): Routing {
   return { shards, byTag, isKvBeside: !KV_MACHINES.includes(machine) };
@@ -53,7 +53,7 @@ export function isWhole({ nodeIds, hosted, isNode }: Topology): boolean {
 
 /**
  * Returns the number of the WAL that stores a group's records. It never changes, because the number of WALs is fixed
- * when the directory is created (rule S15).
+ * until resharding replaces them all (rule S15).
  */
 export function logOfGroup(groupId: GroupId, logs: number): number {
   return groupId % logs;
@@ -97,8 +97,8 @@ export function preferredMember(
 }
 
 /** Returns the number of workers that the settings request, but at most one per group. */
-export function workersAsked({ workers, shards }: CommonConfig): number {
-  return workers === 'per-group' ? shards : Math.min(workers, shards);
+export function workersAsked(config: CommonConfig): number {
+  return requestedWorkers(config);
 }
 
 /**
@@ -107,21 +107,12 @@ export function workersAsked({ workers, shards }: CommonConfig): number {
  * workers would have nothing to do.
  */
 export function hostingOf(config: CommonConfig, logs: number): Hosting {
-  const asked = workersAsked(config);
   // reason: this runs once, at startup.
-  const warn = (fields: Record<string, number>, text: string): void => {
+  const plan = planLayout(config, logs === 0 ? undefined : { shards: config.shards, logs });
+  // reason: this runs once, at startup.
+  for (const { fields, text } of plan.warnings) {
     if (config.logger === undefined) process.emitWarning(text, 'SynodWarning');
     else config.logger.warn(fields, text);
-  };
-  const { workers, shards } = config;
-  if (workers !== 'per-group' && workers > shards) {
-    const text = `Only ${shards} of ${workers} workers can run, because each needs a shard. Lower workers, or raise shards; an existing directory also needs reshard: true.`;
-    warn({ shards, workers }, text);
   }
-  if (logs === 0) return { logs: asked, workers: asked };
-  if (asked > logs) {
-    const text = `The directory has logs for only ${logs} of ${asked} workers, so the others do not run. To add logs, start the cluster, or all of its nodes, with reshard: true.`;
-    warn({ logs, workers: asked }, text);
-  }
-  return { logs, workers: Math.min(asked, logs) };
+  return { logs: logs || plan.logs, workers: plan.workers };
 }

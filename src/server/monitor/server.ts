@@ -4,10 +4,10 @@
  *
  *   timer, engine events ─▶ Monitor ─▶ EventStreams ─▶ browsers
  */
-import { statfs } from 'node:fs/promises';
 import type { Level, Order, Overview } from '../../api/overview.ts';
 import { nameOf, renderMetrics, type Sample } from '../../api/prometheus.ts';
 import type { Address } from '../../config/index.ts';
+import { measureVolumeAsync } from '../../platform/free-space.ts';
 import { HttpServer } from '../http/server.ts';
 import type { ClientTarget } from '../target.ts';
 import { Monitor, type MonitorSource } from './monitor.ts';
@@ -105,14 +105,9 @@ export function watchFreeSpace(directory: string | undefined): () => number | nu
     const now = performance.now();
     if (directory !== undefined && now - askedAt >= DISK_MS) {
       askedAt = now;
-      statfs(directory).then(
-        ({ bavail, bsize }) => {
-          free = bavail * bsize;
-        },
-        () => {
-          free = null;
-        },
-      );
+      void measureVolumeAsync(directory).then((space) => {
+        free = space?.freeBytes ?? null;
+      });
     }
     return free;
   };

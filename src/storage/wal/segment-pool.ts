@@ -10,6 +10,7 @@
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { LOG_SEGMENT_BYTES, LOG_SPARE_SEGMENTS_MAX } from '../../base/limits.ts';
+import { headroomOf } from '../../base/log-space.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { measureVolume } from '../../platform/free-space.ts';
 import { DIRECTORY_FLUSH_FLAGS } from '../../platform/os.ts';
@@ -124,10 +125,7 @@ export class SegmentPool {
   }
 }
 
-/** Returns the bytes of a volume that WALs leave free, because snapshots need space before they can free any log. */
-export function headroomOf(volumeBytes: number): number {
-  return Math.min(volumeBytes / 16, 2 * LOG_SEGMENT_BYTES);
-}
+export { headroomOf };
 
 /** Throws ENOSPC if allocating `bytes` under `directory` would take the headroom. */
 export function keepHeadroom(directory: string, bytes: number, space = measureVolume(directory)): void {

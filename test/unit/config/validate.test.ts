@@ -60,7 +60,7 @@ test('every setting is present in the result under its name, with its default', 
     assert.ok(name in config, name);
     if (!drawn.includes(name)) assert.is(config[name], preset, name);
   }
-  assert.is(Object.keys(config).length, CLUSTER_SETTINGS.length);
+  assert.equal(Object.keys(config), [...CLUSTER_SETTINGS.map(({ name }) => name), 'chosenWorkers']);
 });
 
 test('automatic workers follow the cores for a new directory or count, and otherwise the logs', () => {
@@ -190,7 +190,7 @@ test('a node listens on its own member address and has no client endpoint by def
   assert.equal(config.resp, { listen: undefined, connectionsMax: 10_000 });
   assert.match(nodeRefusal({ resp: { listen: '0.0.0.0:6379' } }), /^resp.listen.*TLS is off/);
   const plain = NODE_SETTINGS.filter(({ name }) => !name.includes('.')).map(({ name }) => name);
-  assert.equal(Object.keys(config).sort(), [...plain, 'tls', 'client', 'resp'].sort());
+  assert.equal(Object.keys(config).sort(), [...plain, 'tls', 'client', 'resp', 'chosenWorkers'].sort());
 });
 
 test('the settings of a node are deeply frozen', () => {

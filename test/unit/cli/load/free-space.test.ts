@@ -41,8 +41,9 @@ test('the message about missing space names both sizes and the directory', () =>
   assert.match(missingSpace(2e9, 1e9, './x') as string, /2\.00 GB, \.\/x has 1\.00 GB free/);
 });
 
-test('free space is found for a folder that does not exist yet', async () => {
-  assert.ok((await freeDiskBytes('./not/there/yet')) > 0);
+test('free space is found for a folder that does not exist yet', () => {
+  assert.ok(freeDiskBytes('./not/there/yet') > 0);
+  assert.ok(Number.isFinite(freeDiskBytes('./not/there/yet')));
   assert.ok(freeMemoryBytes() > 0);
 });
 

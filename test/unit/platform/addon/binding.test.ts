@@ -54,7 +54,6 @@ test('the layout version changes with a value, a name, or the assignment of valu
 
 (binding === undefined ? test.skip : test)('probes a path: what it takes, and what survives there', () => {
   const here = binding!.probePath('.');
-  assert.ok(here.freeBytes > 0);
   assert.is(typeof here.direct, 'boolean');
   assert.ok(here.locks);
   assert.not(here.volatile && here.direct, 'direct writes to what forgets are not offered');
