@@ -5,6 +5,7 @@
 import { open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { DIRECTORY_FLUSH_FLAGS, renameOver } from '../../platform/os.ts';
+import { dataFileMode } from '../../platform/private-files.ts';
 import { writeDurably } from './files.ts';
 
 /** Produces the content from the descriptor of the new file. */
@@ -32,7 +33,7 @@ export class AtomicJsonFile<T extends object> {
     const writes = ++this.#writes;
     const beside = `${this.#path}.next`;
     try {
-      const content = await writeBeside(beside, contentOf);
+      const content = await writeBeside(beside, dataFileMode(this.#path), contentOf);
       if (writes !== this.#writes || !isOurs()) return false;
       renameOver(beside, this.#path);
       onNamed(content);
@@ -44,8 +45,8 @@ export class AtomicJsonFile<T extends object> {
   }
 }
 
-async function writeBeside<T extends object>(path: string, contentOf: ContentOf<T>): Promise<T> {
-  const file = await open(path, 'w');
+async function writeBeside<T extends object>(path: string, mode: number, contentOf: ContentOf<T>): Promise<T> {
+  const file = await open(path, 'w', mode);
   try {
     const content = contentOf(file.fd);
     await file.writeFile(`${JSON.stringify(content)}\n`);

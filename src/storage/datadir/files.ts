@@ -7,16 +7,20 @@ import {
   accessSync,
   closeSync,
   constants,
+  fchownSync,
   fsyncSync,
-  mkdirSync,
   openSync,
   readdirSync,
   readFileSync,
+  rmSync,
+  statSync,
   writeSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import { DIRECTORY_FLUSH_FLAGS, renameOver } from '../../platform/os.ts';
+import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
+import { explainDenial } from './ownership.ts';
 
 /** Returns a random positive integer below 2^53, for use as an id such as a cluster id. */
 export function mintId(): number {
@@ -35,13 +39,16 @@ export function prepareDirectory(directory: string): void {
       (cause as NodeJS.ErrnoException).code === 'ERR_ACCESS_DENIED'
         ? `Run Node.js without --permission (${(cause as Error).message})`
         : 'Check its path and permissions';
-    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be created or written. ${remedy}.`, { cause });
+    throw (
+      explainDenial(directory, cause, directory) ??
+      new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be created or written. ${remedy}.`, { cause })
+    );
   }
 }
 
 /** Creates a directory and any missing parents, and syncs each parent so that the new names are durable. */
 export function makeDirectory(path: string, sync = syncDirectory): void {
-  const first = mkdirSync(path, { recursive: true });
+  const first = makeDataDirectory(path);
   if (first === undefined) return;
   const top = dirname(first);
   for (let parent = dirname(path); parent.length > top.length; parent = dirname(parent)) sync(parent);
@@ -61,7 +68,10 @@ export function readJson<T>(path: string): T {
   try {
     return JSON.parse(readFileSync(path, 'utf8')) as T;
   } catch (cause) {
-    throw new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be read. Restore it from a backup.`, { cause });
+    throw (
+      explainDenial(path, cause, dirname(path)) ??
+      new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be read. Restore it from a backup.`, { cause })
+    );
   }
 }
 
@@ -71,7 +81,7 @@ export function readJson<T>(path: string): T {
  */
 export function writeDurably(directory: string, path: string, content: object | ((file: number) => object)): void {
   try {
-    const descriptor = openSync(`${path}.tmp`, 'w');
+    const descriptor = createTemporary(path);
     try {
       writeWhole(
         descriptor,
@@ -86,6 +96,25 @@ export function writeDurably(directory: string, path: string, content: object | 
   } catch (cause) {
     throw unwritable(path, cause);
   }
+}
+
+/**
+ * Opens the file that will replace `path`. If root writes it, as in `sudo synod accept`, it goes to the directory's
+ * owner, who could not read it otherwise.
+ */
+function createTemporary(path: string): number {
+  const temporary = `${path}.tmp`;
+  const owner = process.geteuid?.() === 0 ? statSync(dirname(path)) : undefined;
+  if (!owner?.uid) return openSync(temporary, 'w', dataFileMode(path));
+  // The file must be new, or a link with its name would give its target to that user.
+  rmSync(temporary, { force: true });
+  const descriptor = openSync(temporary, 'wx', dataFileMode(path));
+  try {
+    fchownSync(descriptor, owner.uid, owner.gid);
+  } catch {
+    // reason: root may lack that right, as in a container. The owner's next start then names the file.
+  }
+  return descriptor;
 }
 
 export function unwritable(path: string, cause: unknown): SynodError {

@@ -11,8 +11,9 @@
  * its usual layout. The staging directory is inside `snapshots`, and WAL directories are emptied in place, because each
  * of those directories may be on a disk of its own.
  */
-import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { makeDataDirectory } from '../../platform/private-files.ts';
 import { makeDirectory, syncDirectory } from './files.ts';
 import { linkOrCopy } from './restored-directory.ts';
 
@@ -39,7 +40,7 @@ export function* shareStage(from: string, to: string): Generator<void> {
   makeDirectory(to);
   const groups = readdirSync(from);
   for (const group of groups) {
-    mkdirSync(join(to, group));
+    makeDataDirectory(join(to, group));
     for (const name of readdirSync(join(from, group))) linkOrCopy(join(from, group, name), join(to, group, name));
     yield;
   }
@@ -67,7 +68,7 @@ export function installStage(dataDir: string, clusterId: number, logs: number, {
   for (const group of readdirSync(cleared)) renameSync(join(cleared, group), join(snapshots, group));
   syncDirectory(snapshots);
   syncDirectory(cleared);
-  for (let log = 0; log < logs; log++) mkdirSync(join(dataDir, `log-${log}`), { recursive: true });
+  for (let log = 0; log < logs; log++) makeDataDirectory(join(dataDir, `log-${log}`));
   syncDirectory(dataDir);
   return true;
 }

@@ -12,6 +12,7 @@
 import {
   closeSync,
   constants,
+  existsSync,
   linkSync,
   openSync,
   readFileSync,
@@ -20,13 +21,14 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isMainThread, threadId } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
 import { HOLD_FLAGS, statField } from '../../platform/os.ts';
 import { unwritable } from './files.ts';
 import { hasHeartbeat, LOCK_HEARTBEAT_MS, LockHeartbeat, type LockOwner } from './lock-heartbeat.ts';
+import { checkAccess, explainDenial } from './ownership.ts';
 
 const LOCK_ATTEMPTS = 3;
 /** pm2 stops the old process up to 3 s after it has started the new one, and kills it 1.6 s later. */
@@ -55,9 +57,22 @@ export interface HeldDirectory {
   release(): void;
 }
 
-/** Locks the directory. Throws ERR_SYNOD_DIRECTORY_LOCKED if a running process holds it. */
+/**
+ * Locks the directory. Throws ERR_SYNOD_DIRECTORY_LOCKED if a running process holds it, and ERR_SYNOD_DIRECTORY if this
+ * process may not use its files. The lock file holds no data, so it is not private: any user can learn the holder.
+ */
 export function lockDirectory(directory: string, watchMs?: number, holdFlags = HOLD_FLAGS): HeldDirectory {
-  if (holdFlags !== undefined) return holdDirectory(directory, holdFlags);
+  const lock = holdFlags === undefined ? createLock(directory, watchMs) : holdDirectory(directory, holdFlags);
+  try {
+    checkAccess(directory);
+  } catch (error) {
+    lock.release();
+    throw error;
+  }
+  return lock;
+}
+
+function createLock(directory: string, watchMs: number | undefined): HeldDirectory {
   const path = join(directory, 'lock');
   const own = `${path}.${process.pid}${isMainThread ? '' : `-${threadId}`}`;
   const content = ownContent();
@@ -71,7 +86,8 @@ export function lockDirectory(directory: string, watchMs?: number, holdFlags = H
     if (cause instanceof SynodError) throw cause;
     throw unmakeable(path, cause);
   } finally {
-    rmSync(own, { force: true });
+    // In a directory that this user may not search, even the removal of a missing file fails.
+    if (existsSync(own)) rmSync(own, { force: true });
   }
   throw new SynodError('ERR_SYNOD_DIRECTORY_LOCKED', `${directory} was just locked by another process.`);
 }
@@ -171,10 +187,13 @@ function holdDirectory(directory: string, flags: number): HeldDirectory {
 function unmakeable(path: string, cause: unknown): SynodError {
   const { code } = cause as NodeJS.ErrnoException;
   if (code === 'ENOSPC' || code === 'EDQUOT') return unwritable(path, cause);
-  return new SynodError(
-    'ERR_SYNOD_DIRECTORY',
-    `${path} cannot be created (${code ?? String(cause)}). Check the permissions of the directory.`,
-    { cause },
+  return (
+    explainDenial(path, cause, dirname(path)) ??
+    new SynodError(
+      'ERR_SYNOD_DIRECTORY',
+      `${path} cannot be created (${code ?? String(cause)}). Check the permissions of the directory.`,
+      { cause },
+    )
   );
 }
 

@@ -2,6 +2,7 @@
 
 import { appendFileSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { dataFileMode } from '../../platform/private-files.ts';
 import { directoryState } from './directory-state.ts';
 import { mismatch } from './files.ts';
 import { lockDirectory } from './lock.ts';
@@ -80,5 +81,6 @@ function describeNonNodeDirectory(directory: string): string {
 
 /** Appends a line to the audit log of manual operations on the directory. */
 export function appendAuditLine(directory: string, name: string, text: string): void {
-  appendFileSync(join(directory, `${name}.log`), `${new Date().toISOString()} ${text}\n`);
+  const path = join(directory, `${name}.log`);
+  appendFileSync(path, `${new Date().toISOString()} ${text}\n`, { mode: dataFileMode(path) });
 }

@@ -8,7 +8,6 @@
 import {
   closeSync,
   fstatSync,
-  mkdirSync,
   openSync,
   readdirSync,
   readSync,
@@ -21,6 +20,7 @@ import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
+import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
 import {
   type OpenSnapshot,
   SNAPSHOT_FAILED,
@@ -154,7 +154,7 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   create(watermark: Slot): SnapshotTarget {
-    mkdirSync(this.#directory, { recursive: true });
+    makeDataDirectory(this.#directory);
     const temporary = `${this.#path(watermark)}.${this.#nextId()}.tmp`;
     return new FileTarget(watermark, temporary, (part, settled) => this.#request(part, settled));
   }
@@ -239,7 +239,7 @@ class FileTarget implements SnapshotTarget {
     this.watermark = watermark;
     this.#temporary = temporary;
     this.#request = request;
-    this.#file = openSync(temporary, 'w');
+    this.#file = openSync(temporary, 'w', dataFileMode(temporary));
   }
 
   append(bytes: Uint8Array): void {

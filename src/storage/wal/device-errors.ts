@@ -5,7 +5,7 @@
 import { constants } from 'node:os';
 import { SynodError } from '../../base/errors.ts';
 
-const { EBUSY, EDQUOT, EFBIG, EIO, EMFILE, ENFILE, ENOMEM, ENOSPC } = constants.errno;
+const { EACCES, EBUSY, EDQUOT, EFBIG, EIO, EMFILE, ENFILE, ENOMEM, ENOSPC } = constants.errno;
 
 /**
  * Returns true if a storage call that failed with `errno` may succeed later and has left earlier writes intact. Any
@@ -48,7 +48,8 @@ export function deviceError(directory: string, what: string, errno: number, caus
   }
   const outOfFiles = 'too many files are open in this process or system: raise the limit (ulimit -n, LimitNOFILE)';
   const tooLarge = 'the size of files is limited: raise the limit (ulimit -f, LimitFSIZE) or remove it';
-  const remedies = { [EMFILE]: outOfFiles, [ENFILE]: outOfFiles, [EFBIG]: tooLarge };
+  const denied = 'permission is denied: give the data directory and all its files to this user (chown -R)';
+  const remedies = { [EACCES]: denied, [EMFILE]: outOfFiles, [ENFILE]: outOfFiles, [EFBIG]: tooLarge };
   const remedy = remedies[errno] ?? 'check the disk, then restart this process';
   return new SynodError('ERR_SYNOD_LOG_FAILED', `${directory}: cannot ${what} the log (errno ${errno}): ${remedy}.`, {
     cause,

@@ -10,6 +10,7 @@ import { SynodError } from '../../base/errors.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { FSYNC_STRATEGY, type FsyncStrategy } from '../../platform/os.ts';
+import { dataFileMode } from '../../platform/private-files.ts';
 import { deviceError, errnoOf, isTransient } from './device-errors.ts';
 import { FILL_NAME, type FileCalls, keepHeadroom, SegmentPool, syncDirectory } from './segment-pool.ts';
 import { segmentFileName } from './segment-reader.ts';
@@ -163,7 +164,7 @@ export class FsDevice implements WalDevice {
   }
 
   #zero(path: string, flags: number, from: number, end: number): void {
-    const file = this.#fs.openSync(path, flags, 0o644);
+    const file = this.#fs.openSync(path, flags, dataFileMode(path));
     try {
       // The small first segment of a start may use any space.
       const isWhole = end === LOG_SEGMENT_BYTES;

@@ -3,10 +3,11 @@
  *
  *   auto: dax (MAP_SYNC works) → direct (O_DIRECT works) → buffered; fs without the addon
  */
-import { mkdirSync, statfsSync } from 'node:fs';
+import { statfsSync } from 'node:fs';
 import { SynodError } from '../../base/errors.ts';
 import { linuxPart, type NativeBinding, type PathProbe } from '../../platform/addon/binding.ts';
 import { FSYNC_STRATEGY } from '../../platform/os.ts';
+import { makeDataDirectory } from '../../platform/private-files.ts';
 import { FsDevice } from './fs-device.ts';
 import { NativeDevice, type NativeMode } from './native-device.ts';
 import type { WalDevice } from './wal.ts';
@@ -46,7 +47,7 @@ export function openDevice(options: DeviceOptions): OpenedDevice {
       durable: false,
       reason: 'set by the durability option: nothing is written to disk',
     };
-  mkdirSync(directory, { recursive: true });
+  makeDataDirectory(directory);
   const durable = !isVolatile(directory);
   const where = durable ? '' : '; the file system is volatile';
   if (durability === 'fs' || (durability === 'auto' && binding === undefined)) {

@@ -8,6 +8,7 @@
  */
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { dataFileMode } from '../../platform/private-files.ts';
 import { FIRST_STEP_BYTES } from './segment-opener.ts';
 import { FILL_NAME } from './segment-pool.ts';
 
@@ -34,7 +35,7 @@ export class StartReserve {
   /** Creates the reserve if the disk has space for it. */
   keep(): void {
     try {
-      writeFileSync(this.#path, ZEROS);
+      writeFileSync(this.#path, ZEROS, { mode: dataFileMode(this.#path) });
     } catch {
       // reason: the WAL works without a reserve, and the next start tries again.
       rmSync(this.#path, { force: true });
