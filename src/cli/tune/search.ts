@@ -5,7 +5,8 @@
  *
  *   every pair once ─▶ the finalists and the baseline again, in turns ─▶ a winner, or the baseline
  *
- * The fastest of many single trials is partly luck, so a finalist is judged only by its later trials.
+ * The fastest of many single trials is partly luck, so a finalist is judged only by its later trials. One trial that is
+ * far off from the others of its pair is ignored, because even an idle host is disturbed now and then.
  */
 
 export interface Layout {
@@ -37,6 +38,8 @@ const GAIN_MIN = 1.08;
 const BASELINE_TRIALS = 3;
 const FINALISTS_MAX = 2;
 const FINAL_ROUNDS = 3;
+/** An outlier is off by more than this power of every other trial's factor. */
+const OUTLIER_EXPONENT = 2;
 const SHARDS_PER_WORKER = [1, 4];
 const PERCENT = 100;
 
@@ -74,9 +77,13 @@ export function* search(baseline: Layout, candidates: readonly Layout[]): Genera
 
   const finalists = finalistsOf(others, base);
   for (const finalist of finalists) finalist.rates = [];
-  for (let round = 0; round < FINAL_ROUNDS && finalists.length > 0; round++)
+  // Three trials cannot tell an outlier from noise, so a baseline that varies is measured again even without a rival.
+  const needsFinals = finalists.length > 0 || (others.length > 0 && noiseOf(base) > GAIN_MIN);
+  for (let round = 0; round < FINAL_ROUNDS && needsFinals; round++)
     for (const { layout, rates } of [...finalists, base]) rates.push(yield layout);
 
+  const reasons = others.map((entry) => describe(entry, base));
+  dropOutlier([base, ...finalists]);
   const noise = noiseOf(base);
   const [smaller, larger] = finalists.filter(
     (entry) => gainOf(entry, base) > noise && Math.min(...entry.rates) > Math.max(...base.rates),
@@ -90,7 +97,7 @@ export function* search(baseline: Layout, candidates: readonly Layout[]): Genera
   return {
     best: (winner ?? base).layout,
     verdict: winner !== undefined ? 'faster' : isNoisy ? 'noisy' : 'unchanged',
-    reasons: others.map((entry) => describe(entry, base)),
+    reasons,
     noisePercent: Math.round(((isNoisy ? widest : noise) - 1) * PERCENT),
   };
 }
@@ -104,6 +111,18 @@ function finalistsOf(others: readonly Entry[], base: Entry): Entry[] {
   const [fastest, second] = [...promising].sort((a, b) => median(b.rates) - median(a.rates));
   const smallest = promising.find((entry) => gainOf(fastest, entry) <= Math.min(noiseOf(base), GAIN_MIN * GAIN_MIN));
   return promising.filter((entry) => entry === fastest || entry === (smallest === fastest ? second : smallest));
+}
+
+/** Removes the trial that is furthest from its pair's median, if all other trials are much closer to theirs. */
+function dropOutlier(entries: readonly Entry[]): void {
+  const trials = entries.flatMap(({ rates }) =>
+    rates.map((rate, index) => {
+      const ratio = Math.max(1, rate) / Math.max(1, median(rates));
+      return { rates, index, factor: Math.max(ratio, 1 / ratio) };
+    }),
+  );
+  const [worst, next] = trials.sort((a, b) => b.factor - a.factor);
+  if (worst.factor > next.factor ** OUTLIER_EXPONENT) worst.rates.splice(worst.index, 1);
 }
 
 function bySize(a: Layout, b: Layout): number {

@@ -73,6 +73,28 @@ test('a host that becomes faster during the search changes nothing', () => {
   assert.equal([best, verdict], [BASELINE, 'noisy']);
 });
 
+/** Runs a search whose trials vary by a few percent, and in which the trial `position` is off by `factor`. */
+function runWithOutlier(rate: Rate, position: number, factor: number): Found {
+  let trial = -1;
+  return run(2, (layout) => rate(layout) * (1 + 0.01 * (++trial % 5)) * (trial === position ? factor : 1));
+}
+
+test('one slow or fast trial does not void the finding that no pair is faster', () => {
+  for (const factor of [0.7, 1.36])
+    for (let position = 0; position < trialsMax(3); position++)
+      assert.is(runWithOutlier(() => 1e5, position, factor).verdict, 'unchanged', `trial ${position} × ${factor}`);
+});
+
+test('one slow or fast trial of the baseline or of a finalist does not void a gain', () => {
+  const rate: Rate = ({ shards }) => (shards === 2 ? 1.25e5 : 1e5);
+  // Trial 3 is the only one of this pair before the finals.
+  for (const factor of [0.7, 1.36])
+    for (const position of [0, 1, 2, 4, 5, 6, 7, 8, 9, 10, 11]) {
+      const { best, noisePercent } = runWithOutlier(rate, position, factor);
+      assert.equal([best, noisePercent], [{ shards: 2, workers: 2 }, 8], `trial ${position} × ${factor}`);
+    }
+});
+
 for (const cores of [2, 16, 64]) {
   test(`${cores} cores: with 5 % of noise, the advice is within 15 % of the best pair for light and heavy machines`, () => {
     for (const applyUs of [0.5, 4, 100]) {
