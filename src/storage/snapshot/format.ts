@@ -195,9 +195,15 @@ function blockCrc(crc: Crc, bytes: Uint8Array, at: number, size: number, chained
 
 /**
  * Yields a snapshot's chunks in order. Throws ERR_SYNOD_SNAPSHOT_DAMAGED at the first damaged block, and
- * ERR_SYNOD_DIRECTORY_MISMATCH if the snapshot is valid but belongs to another cluster or shard.
+ * ERR_SYNOD_DIRECTORY_MISMATCH if the snapshot is valid but belongs to another cluster or shard. If `isBorrowed` is
+ * set, each chunk is valid only until the next is requested.
  */
-export function* readSnapshot(source: SnapshotSource, name: SnapshotName, crc: Crc): Generator<Uint8Array> {
+export function* readSnapshot(
+  source: SnapshotSource,
+  name: SnapshotName,
+  crc: Crc,
+  isBorrowed = false,
+): Generator<Uint8Array> {
   const scratch = takeScratch();
   try {
     const blocks = new BlockReader(source, name, crc, scratch);
@@ -215,7 +221,7 @@ export function* readSnapshot(source: SnapshotSource, name: SnapshotName, crc: C
       yield chunk.subarray(0, length);
       // Start a new buffer for the next chunk. The state machine may keep a reference to the yielded chunk, so reusing
       // its memory could corrupt the restored state.
-      chunk = NOTHING;
+      if (!isBorrowed) chunk = NOTHING;
       length = 0;
     }
     if (length > 0 || !blocks.isEnd()) throw blocks.damaged('it ends too early');
@@ -277,10 +283,12 @@ function readFirstBlock(source: SnapshotSource): Int32Array | undefined {
 
 /**
  * Returns a copy of `chunk` that can hold `length` bytes. Extra capacity is added only if more data will be appended
- * (`isLast` is false), because most chunks are small and are complete after one snapshot block.
+ * (`isLast` is false), because most chunks are small and are complete after one snapshot block. A chunk of
+ * the kv store usually ends just after its first block.
  */
 function grown(chunk: Uint8Array<ArrayBuffer>, length: number, isLast: boolean): Uint8Array<ArrayBuffer> {
-  const larger = new Uint8Array(isLast ? length : Math.max(4 * SNAPSHOT_BLOCK_BYTES, 2 * length));
+  const spare = length <= PAYLOAD_MAX ? PAYLOAD_MAX >> 4 : length;
+  const larger = new Uint8Array(isLast ? length : length + spare);
   larger.set(chunk);
   return larger;
 }
