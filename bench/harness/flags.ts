@@ -15,15 +15,32 @@ import {
   parseCall,
 } from '../../src/cli/args/flags.ts';
 import type { ClusterOptions, NodeOptions } from '../../src/index.ts';
-import { HEADLINE } from '../suites/headline/cases.ts';
-import { SUITE_LIST } from '../suites/list.ts';
 
-export const SUITES: readonly string[] = [HEADLINE, ...Object.keys(SUITE_LIST)];
+/** The suite of the default run. */
+export const HEADLINE = 'headline';
+/** The suites, in the order in which `all` runs them. */
+export const SUITES = [
+  HEADLINE,
+  ...(['calls', 'ring', 'paxos', 'apply', 'log', 'recovery', 'transport', 'limits', 'engine', 'nodes'] as const),
+  ...([
+    'shards',
+    'reshard',
+    'snapshots',
+    'growth',
+    'store',
+    'recipes',
+    'machines',
+    'examples',
+    'model',
+    'peers',
+  ] as const),
+] as const;
+export type SuiteName = (typeof SUITES)[number];
 const ALL = 'all';
 export const DURABILITIES: readonly string[] = ['auto', 'dax', 'direct', 'buffered', 'fs', 'memory'];
 
 export interface Settings {
-  suites: readonly string[];
+  suites: readonly SuiteName[];
   /** Selects the cases whose name contains this text. */
   only: string;
   seconds: number;
@@ -190,7 +207,7 @@ export function parseFlags(args: readonly string[]): Settings {
 }
 
 function suitesOf(words: readonly string[], given: readonly string[]): readonly string[] {
-  const unknown = words.find((word) => word !== ALL && !SUITES.includes(word));
+  const unknown = words.find((word) => word !== ALL && !SUITES.includes(word as SuiteName));
   if (unknown !== undefined)
     throw new FlagError(unknown, `unknown suite; the suites are ${[ALL, ...SUITES].join(', ')}`);
   const own = given.find((name) => ONLY_DEFAULT.includes(name));

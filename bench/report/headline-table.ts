@@ -1,6 +1,8 @@
 /** Formats the results of the default run as one table, followed by what its columns mean. */
+
+import { HEADLINE } from '../harness/flags.ts';
 import type { Row } from '../harness/row.ts';
-import { FLOORS, type Floor, HEADLINE, PEERS } from '../suites/headline/cases.ts';
+import { FLOORS, type Floor, PEERS } from '../suites/headline/cases.ts';
 import { cell, rounded, table, timesText, timeText } from './text.ts';
 
 export function headlineTable(rows: readonly Row[]): string[] {

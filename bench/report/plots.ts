@@ -1,6 +1,8 @@
 /** Turns the rows of a run into the Chart.js configurations of the page's three plots. */
+
+import { HEADLINE } from '../harness/flags.ts';
 import type { Row } from '../harness/row.ts';
-import { HEADLINE, PEERS } from '../suites/headline/cases.ts';
+import { PEERS } from '../suites/headline/cases.ts';
 
 export interface Plot {
   title: string;

@@ -1,17 +1,25 @@
 /**
- * The list of suites, in the order in which `all` runs them. To add a suite, give it a folder and an entry here. Suites
- * are imported on demand, so that a run loads only the modules that it needs.
+ * The list of suites. To add a suite, give it a folder, an entry here and a name in `SUITES`. Suites are imported on
+ * demand, so that a run loads only the modules that it needs.
  */
-import type { Settings } from '../harness/flags.ts';
+import type { Settings, SuiteName } from '../harness/flags.ts';
 import type { BenchCase } from '../harness/harness.ts';
+import type { Step } from '../harness/step.ts';
 
-export interface Suite {
+/** A suite has independent cases, or else steps whose cases share their clusters. */
+export type Suite = {
   /** What the suite measures, for `--list`. */
   about: string;
-  cases(settings: Settings): Promise<BenchCase[]>;
-}
+} & (
+  | { cases(settings: Settings): Promise<BenchCase[]> }
+  | { steps(settings: Settings, isSelected: (name: string) => boolean): Promise<Step[]> }
+);
 
-export const SUITE_LIST: Readonly<Record<string, Suite>> = {
+export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
+  headline: {
+    about: 'the calls that users choose between; the default',
+    steps: async (...args) => (await import('./headline/headline.bench.ts')).headlineSteps(...args),
+  },
   calls: {
     about: 'more calls of the store: large values, expiry, an HTTP server, latency under load, and a start',
     cases: async () => (await import('./calls/calls.bench.ts')).callsCases(),

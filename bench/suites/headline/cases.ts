@@ -1,7 +1,5 @@
 /** The cases of the default run, in the order of its table, and what each is compared with. */
 
-export const HEADLINE = 'headline';
-
 /** Where a load runs. The cases of one setup share a cluster, and so its warm-up. */
 export type Setup = 'store' | 'nodes' | 'machine' | 'machine-nodes';
 export type Load = 'put-alone' | 'put' | 'put-many' | 'lanes' | 'get' | 'propose' | 'propose-many';

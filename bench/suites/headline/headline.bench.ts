@@ -8,14 +8,14 @@ import { basename, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { FlagError } from '../../../src/cli/args/flags.ts';
 import { failureOf, middle } from '../../harness/compare.ts';
-import type { Settings } from '../../harness/flags.ts';
+import { HEADLINE, type Settings } from '../../harness/flags.ts';
 import { type Context, withScratch } from '../../harness/harness.ts';
 import { watchMachine } from '../../harness/machine.ts';
-import { durationText, type Step } from '../../harness/plan.ts';
 import { type Figures, failedRow, makeRow } from '../../harness/row.ts';
 import { spreadPercent } from '../../harness/statistics.ts';
+import { durationText, type Step } from '../../harness/step.ts';
 import { buildsOf, type Closers, closing, ROUNDS, warmUp, windowMs } from '../calls/setup.ts';
-import { HEADLINE, HEADLINE_CASES, type HeadlineCase, LOAD_TITLES, PEERS, type Setup } from './cases.ts';
+import { HEADLINE_CASES, type HeadlineCase, LOAD_TITLES, PEERS, type Setup } from './cases.ts';
 import { openSetup, type Reading, type Round, type Version } from './synod-loads.ts';
 import { commandsOf } from './user-machine.ts';
 import { openFloor, openPeer } from './yardsticks.ts';
@@ -41,9 +41,17 @@ interface Contender {
 type Field = Map<string, Contender>;
 type Progress = (text: string) => void;
 
-export async function headlineStep(cases: readonly HeadlineCase[], settings: Settings): Promise<Step> {
+export async function headlineSteps(settings: Settings, isSelected: (name: string) => boolean): Promise<Step[]> {
+  const cases = HEADLINE_CASES.filter(
+    ({ name, setup }) => (setup !== 'machine-nodes' || settings.machine !== 'kv') && isSelected(name),
+  );
+  if (cases.length === 0) return [];
   // A machine or a command that is invalid is reported before anything starts.
   await commandsOf(settings);
+  return [stepOf(cases, settings)];
+}
+
+function stepOf(cases: readonly HeadlineCase[], settings: Settings): Step {
   return {
     suite: HEADLINE,
     names: cases.map(({ name }) => name),

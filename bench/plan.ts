@@ -1,22 +1,11 @@
 /** Turns the flags into the steps of a run: which cases, in which order, and about how long each takes. */
 
-import { suggestName } from '../../src/base/suggest.ts';
-import { FlagError } from '../../src/cli/args/flags.ts';
-import { HEADLINE, HEADLINE_CASES } from '../suites/headline/cases.ts';
-import { SUITE_LIST } from '../suites/list.ts';
-import type { Settings } from './flags.ts';
-import { type BenchCase, runCase } from './harness.ts';
-import type { Machine } from './machine.ts';
-import type { Row } from './row.ts';
-
-/** One case, or all selected headline cases, whose rounds alternate with each other. */
-export interface Step {
-  suite: string;
-  names: readonly string[];
-  /** The estimated duration on an idle machine. */
-  seconds: number;
-  run(machine: Machine, progress: (text: string) => void): Promise<Row[]>;
-}
+import { suggestName } from '../src/base/suggest.ts';
+import { FlagError } from '../src/cli/args/flags.ts';
+import { HEADLINE, type Settings, type SuiteName } from './harness/flags.ts';
+import { type BenchCase, runCase } from './harness/harness.ts';
+import { durationText, type Step, secondsOf } from './harness/step.ts';
+import { SUITE_LIST } from './suites/list.ts';
 
 /** A smoke run skips these cases, because each differs little from another case. */
 const VARIANTS = [
@@ -36,10 +25,7 @@ export async function planOf(settings: Settings): Promise<Step[]> {
     known.push(name);
     return name.includes(only) && (!smoke || name === only || !VARIANTS.includes(name));
   };
-  for (const suite of suites) {
-    if (suite === HEADLINE) steps.push(...(await headlineSteps(settings, isSelected)));
-    else steps.push(...(await stepsOf(suite, settings, isSelected)));
-  }
+  for (const suite of suites) steps.push(...(await stepsOf(suite, settings, isSelected)));
   if (steps.length === 0) {
     const near = suggestName(only, known);
     const hint = near === undefined ? '--list shows the names' : `did you mean ${near}?`;
@@ -56,15 +42,9 @@ export async function planOf(settings: Settings): Promise<Step[]> {
   return steps;
 }
 
-async function headlineSteps(settings: Settings, isSelected: (name: string) => boolean): Promise<Step[]> {
-  const cases = HEADLINE_CASES.filter(
-    ({ name, setup }) => (setup !== 'machine-nodes' || settings.machine !== 'kv') && isSelected(name),
-  );
-  if (cases.length === 0) return [];
-  return [await (await import('../suites/headline/headline.bench.ts')).headlineStep(cases, settings)];
-}
-
-async function stepsOf(suite: string, settings: Settings, isSelected: (name: string) => boolean): Promise<Step[]> {
+async function stepsOf(suite: SuiteName, settings: Settings, isSelected: (name: string) => boolean): Promise<Step[]> {
+  const entry = SUITE_LIST[suite];
+  if ('steps' in entry) return entry.steps(settings, isSelected);
   const stepOf = (one: BenchCase): Step => ({
     suite,
     names: [one.name],
@@ -72,26 +52,18 @@ async function stepsOf(suite: string, settings: Settings, isSelected: (name: str
     run: async (machine) => [await runCase(one, settings, machine)],
   });
   try {
-    return (await SUITE_LIST[suite].cases(settings)).filter(({ name }) => isSelected(name)).map(stepOf);
+    return (await entry.cases(settings)).filter(({ name }) => isSelected(name)).map(stepOf);
   } catch (error) {
     // A suite that cannot be loaded is one failing case, so that the other suites still run.
     return [stepOf({ suite, name: 'load', run: () => Promise.reject(error) })];
   }
 }
 
-export const secondsOf = (steps: readonly Step[]): number => steps.reduce((sum, { seconds }) => sum + seconds, 0);
-
-/** Rounds a duration as a person would, such as "about 2 minutes". */
-export function durationText(seconds: number): string {
-  if (seconds < 88) return `about ${Math.max(5, 5 * Math.round(seconds / 5))} seconds`;
-  return `about ${Math.max(2, Math.round(seconds / 60))} minutes`;
-}
-
 /** Formats the steps for `--list`: each suite with its purpose and duration, and then its cases. */
 export function listLines(steps: readonly Step[]): string[] {
   return [...new Set(steps.map(({ suite }) => suite))].flatMap((suite) => {
     const own = steps.filter((step) => step.suite === suite);
-    const about = suite === HEADLINE ? 'the calls that users choose between; the default' : SUITE_LIST[suite].about;
+    const { about } = SUITE_LIST[suite as SuiteName];
     const names = own.flatMap((step) => step.names).join(' ');
     const wrapped = names.match(/\S.{0,110}(?= |$)/g) ?? [];
     return [`${suite}: ${about} (${durationText(secondsOf(own))})`, ...wrapped.map((line) => `    ${line}`)];
