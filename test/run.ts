@@ -141,11 +141,16 @@ function findFiles({ root, filters, scope }: Options): string[] {
     path.endsWith(LONG_SUFFIX) || readFileSync(join(root, path), 'utf8').includes(EFFORT);
   const isInScope = (path: string): boolean =>
     path.endsWith(RELEASE_SUFFIX) === (scope === 'release') && (scope !== 'short' || !path.endsWith(LONG_SUFFIX));
+  // A part that ends with a slash names a folder, whose long files run only if the scope has them.
+  const isSelected = (path: string): boolean =>
+    filters.length === 0
+      ? isInScope(path)
+      : filters.some((part) => path.includes(part) && (!part.endsWith('/') || isInScope(path)));
   const rank = (path: string): number => (FIRST.some((folder) => path.startsWith(folder)) ? 0 : 1);
   return readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.test.js') && !isStale(join(root, path)))
     .map((path) => path.split(sep).join('/'))
-    .filter((path) => (filters.length === 0 ? isInScope(path) : filters.some((part) => path.includes(part))))
+    .filter(isSelected)
     .filter((path) => scope !== 'long' || hasMore(path))
     .sort()
     .sort((a, b) => rank(a) - rank(b))

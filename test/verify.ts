@@ -1,5 +1,6 @@
 /** `npm run verify -- <name> [flags]`: runs one of the checks that take too long for `npm test`. */
 import { spawnSync } from 'node:child_process';
+import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 
 interface Check {
@@ -26,6 +27,11 @@ const CHECKS: Readonly<Record<string, Check>> = {
     command: ['sim/nodes/main.js'],
     nodeFlags: ['--single-threaded-gc', '--max-semi-space-size=64', '--min-semi-space-size=64'],
     contracts: true,
+  },
+  cores: {
+    summary: 'runs the integration tests, including the tutorial, with 16 cores reported',
+    command: ['run.js', 'integration/', `--jobs=${availableParallelism()}`],
+    env: { NODE_OPTIONS: `--import=${new URL('support/many-cores.js', import.meta.url)}` },
   },
   endurance: {
     summary: 'runs one long simulation and watches its memory',

@@ -35,7 +35,8 @@ export function startCli(args: readonly string[], options: CliOptions = {}): Chi
 }
 
 function environmentOf({ environment }: CliOptions): Record<string, string> {
-  return { PATH: process.env['PATH'] ?? '', ...environment };
+  const { PATH = '', NODE_OPTIONS } = process.env;
+  return { PATH, ...(NODE_OPTIONS !== undefined && { NODE_OPTIONS }), ...environment };
 }
 
 /** These commands handle signals or change process-wide settings. */

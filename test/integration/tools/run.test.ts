@@ -92,6 +92,12 @@ test('arguments filter by part of the path; long files run only when named', ({ 
   assert.is(run(root, fixtures, 'one', 'three').last, '2 passed, 0 failed');
 });
 
+test('a folder selects only its files of the scope', ({ root }) => {
+  const fixtures = { 'a/one.test.js': PASSING, 'a/two.long.test.js': PASSING, 'b/one.test.js': PASSING };
+  assert.is(run(root, fixtures, 'a/').last, '1 passed, 0 failed');
+  assert.is(run(root, {}, 'a/', '--all').last, '2 passed, 0 failed');
+});
+
 test('the files of the release check run only with --release', ({ root }) => {
   const fixtures = { 'one.test.js': PASSING, 'two.long.test.js': PASSING, 'three.release.test.js': PASSING };
   assert.is(run(root, fixtures, '--all').last, '2 passed, 0 failed');

@@ -68,7 +68,8 @@ class Resharding {
     const { prng, around, members } = operator;
     this.#operator = operator;
     this.#from = around.settings.shards as number;
-    const addsWorker = this.#from > 1 && operator.counts['resharding adds a worker'] === undefined && prng.chance(0.3);
+    const hasOneWorker = around.settings.workers === 1 && operator.counts['resharding adds a worker'] === undefined;
+    const addsWorker = this.#from > 1 && hasOneWorker && prng.chance(0.3);
     const shards = addsWorker ? this.#from : prng.pick([1, 2, 3].filter((count) => count !== this.#from));
     if (addsWorker) operator.count('resharding adds a worker');
     this.#request = { shards, reshard: true, ...(addsWorker && { workers: 2 }) };
@@ -125,7 +126,8 @@ class Resharding {
   }
 
   get #isDone(): boolean {
-    const { shards, workers = 1 } = this.#request;
+    const { shards, workers: asked = this.#operator.around.settings.workers } = this.#request;
+    const workers = asked === 'per-group' ? shards : Math.min(Number(asked), Number(shards));
     return this.#operator.members.every(({ node }) => {
       const status = node?.status();
       return status?.shards.length === shards && status?.workers.length === workers;

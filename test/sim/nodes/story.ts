@@ -46,6 +46,9 @@ const SHARES: Readonly<Record<string, number>> = {
   ...{ timers: 0.5, 'rejoin setting': 0.2 },
 };
 
+/** The settings for `workers`. A node has at most one worker per shard. */
+const WORKERS = [1, 2, 'per-group'] as const;
+
 /** The numbers of voters and standbys at the start. */
 const SHAPES = [
   [1, 0],
@@ -137,7 +140,7 @@ export function canOverlap(one: string, other: string): boolean {
 export interface StoryOptions {
   /** By default, the seed draws the number. */
   episodes?: number | undefined;
-  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine` and `standbys`. */
+  /** The parts to leave out: features, episodes by name or by number, `overlaps`, `machine`, `standbys` and `workers`. */
   without?: readonly string[];
   /** The episodes to draw from, whenever one of them is possible. */
   only?: readonly string[] | undefined;
@@ -145,7 +148,9 @@ export interface StoryOptions {
 
 /** True if `StoryOptions.without` can name `part`. */
 export const isPart = (part: string): boolean =>
-  /^(\d+|overlaps|machine|standbys)$/.test(part) || Object.hasOwn(SHARES, part) || Object.hasOwn(STORY_EPISODES, part);
+  /^(\d+|overlaps|machine|standbys|workers)$/.test(part) ||
+  Object.hasOwn(SHARES, part) ||
+  Object.hasOwn(STORY_EPISODES, part);
 
 export function createStage(operator: Operator, coverage: Coverage, features: ReadonlySet<string>, prng: Prng): Stage {
   const clients = new Clients(operator, coverage, features);
@@ -204,6 +209,8 @@ export class Story {
       operator.machine = urlOf({ kind, version: 1, defect: 'none' });
       operator.hasMachine = true;
     }
+    const workers = this.#prng.fork('workers').pick(WORKERS);
+    if (workers !== 1 && this.#uses('workers')) around.settings.workers = workers;
     const stage = createStage(operator, this.coverage, features, this.#prng.fork('workloads'));
     const { workloads } = stage;
     this.closeClients = () => stage.clients.closeRemote();
@@ -214,6 +221,7 @@ export class Story {
     const standbyCount = standbys > 0 && this.#uses('standbys') ? standbys : 0;
     this.summary.push(
       `A cluster with ${voters} voters, ${standbyCount} standbys and ${around.settings.shards} shards runs ${operator.hasMachine ? `a ${kind} machine` : 'the store alone'}.`,
+      `Its setting for workers is ${around.settings.workers}.`,
       ...(around.callInstead === undefined ? [] : ['The store is unused until the first backup.']),
       `In the background: ${[...features].join(', ')}.`,
     );
