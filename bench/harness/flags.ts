@@ -21,6 +21,7 @@ export const HEADLINE = 'headline';
 /** The suites, in the order in which `all` runs them. */
 export const SUITES = [
   HEADLINE,
+  'workloads',
   ...(['calls', 'ring', 'paxos', 'apply', 'log', 'recovery', 'transport', 'limits', 'engine', 'nodes'] as const),
   ...([
     'shards',
@@ -113,7 +114,7 @@ const NO_VALUE: Body = { allowed: 'no value' };
 export const FLAGS: readonly Flag[] = [
   flag('list', false, 'show the suites and their cases, and run nothing', NO_VALUE),
   flag('config', undefined, 'default run: the configuration file of a cluster or node to measure', anyText('a path')),
-  flag('machine', 'kv', 'default run: your state machine, in place of the ledger', anyText('a path or URL')),
+  flag('machine', 'kv', 'default run: your state machine, in place of the wallet', anyText('a path or URL')),
   flag(
     'command',
     undefined,
@@ -133,7 +134,7 @@ export const FLAGS: readonly Flag[] = [
   flag(
     'workers',
     1,
-    'workers per replica; headline uses auto if it runs alone',
+    'workers per replica; headline and workloads use auto if they run alone',
     orWord('auto', orWord('per-group', integerIn(1, 64))),
   ),
   flag('payload', 64, 'bytes per command', multipleOf(8, integerIn(PAYLOAD_MIN, 64 * KIB))),
@@ -141,7 +142,7 @@ export const FLAGS: readonly Flag[] = [
   flag(
     'inFlight',
     16_384,
-    'commands in flight over all lanes; the promise cases use 10000',
+    'commands in flight over all lanes; the promise cases use 10000, and workloads 256',
     integerIn(1, IN_FLIGHT_MAX),
   ),
   flag('durability', 'auto', 'log device of the durable cases', oneOf(DURABILITIES)),
@@ -164,7 +165,7 @@ export const FLAGS: readonly Flag[] = [
     parse: (text) => (countsOf(text).includes(undefined) ? undefined : text),
   }),
   flag('directory', '.synod-bench', 'directory for the logs', anyText('a path')),
-  flag('base', '', 'a built checkout that the default run, calls and machines alternate with', {
+  flag('base', '', 'a built checkout that the default run, workloads, calls and machines alternate with', {
     allowed: 'a path',
     parse: (text) => text,
   }),
@@ -197,7 +198,7 @@ export function parseFlags(args: readonly string[]): Settings {
   );
   const given = Object.keys(values).filter((name) => values[name] !== undefined);
   const suites = suitesOf(words, given);
-  if (suites.join() === HEADLINE) values['workers'] ??= 'auto';
+  if ([HEADLINE, 'workloads'].includes(suites.join())) values['workers'] ??= 'auto';
   for (const { name, default: preset } of FLAGS)
     values[name] ??= (given.includes('smoke') ? SMOKE[name] : undefined) ?? preset;
   if (given.includes('json') && given.includes('compare'))

@@ -2,13 +2,16 @@
 import type { Machine } from './machine.ts';
 import type { Row } from './row.ts';
 
+/** Tells the person who waits what is being measured. */
+export type Progress = (text: string) => void;
+
 /** One case, or several that share their clusters. */
 export interface Step {
   suite: string;
   names: readonly string[];
   /** The estimated duration on an idle machine. */
   seconds: number;
-  run(machine: Machine, progress: (text: string) => void): Promise<Row[]>;
+  run(machine: Machine, progress: Progress): Promise<Row[]>;
 }
 
 export const secondsOf = (steps: readonly Step[]): number => steps.reduce((sum, { seconds }) => sum + seconds, 0);

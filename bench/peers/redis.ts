@@ -34,19 +34,29 @@ export function runRedis(directory: string, load: PeerLoad): Promise<PeerRun> {
 
 /** Starts a Redis server that fsyncs every write, calls `use` with its port, and stops the server afterwards. */
 export async function withRedis<T>(directory: string, use: (port: string) => Promise<T>): Promise<T> {
+  const { port, stop } = await startRedis(directory);
+  return use(port).finally(stop);
+}
+
+/** Starts a Redis server that fsyncs every write. */
+export async function startRedis(directory: string): Promise<{ port: string; stop(): Promise<unknown> }> {
   mkdirSync(directory, { recursive: true });
   const [port] = (await freePorts(1)).map(String) as [string];
   const durable = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
   const place = ['--bind', '127.0.0.1', '--port', port, '--dir', directory];
   const server = spawn(SERVER, [...place, ...durable], { stdio: ['ignore', 'pipe', 'inherit'] });
   const ended = once(server, 'exit');
+  const stop = (): Promise<unknown> => {
+    server.kill();
+    return ended;
+  };
   try {
     await ready(server.stdout);
-    return await use(port);
-  } finally {
-    server.kill();
-    await ended;
+  } catch (error) {
+    await stop();
+    throw error;
   }
+  return { port, stop };
 }
 
 /** Runs `redis-benchmark` for about `seconds`, after a trial that also warms the server up. */

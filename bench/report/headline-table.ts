@@ -54,7 +54,8 @@ function legend(rows: readonly Row[]): string[] {
   ];
 }
 
-function warnings(rows: readonly Row[]): string[] {
+/** Returns the lines that say why figures are missing or should not be trusted. */
+export function warnings(rows: readonly Row[]): string[] {
   const lines = rows.flatMap((row) => [
     ...[{ key: 'base', title: 'The base build' }, ...PEERS].flatMap(({ key, title }) => {
       const [missing, failed] = [row[`${key}Missing`], row[`${key}Failed`]];

@@ -20,6 +20,10 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     about: 'the calls that users choose between; the default',
     steps: async (...args) => (await import('./headline/headline.bench.ts')).headlineSteps(...args),
   },
+  workloads: {
+    about: "an application's loads on three nodes and in one process, beside Redis and BullMQ doing the same work",
+    steps: async (...args) => (await import('./workloads/workloads.bench.ts')).workloadsSteps(...args),
+  },
   calls: {
     about: 'more calls of the store: large values, expiry, an HTTP server, latency under load, and a start',
     cases: async () => (await import('./calls/calls.bench.ts')).callsCases(),

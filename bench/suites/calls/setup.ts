@@ -8,6 +8,7 @@ import * as synod from '../../../src/index.ts';
 import { compare, type Measure, type Others, type Rounds } from '../../harness/compare.ts';
 import type { Settings } from '../../harness/flags.ts';
 import type { Context } from '../../harness/harness.ts';
+import { ROUNDS, windowMs } from '../../harness/rounds.ts';
 import type { Figures } from '../../harness/row.ts';
 import { warmUp as untilCompiled } from '../../harness/thread-time.ts';
 import { buildRaft, type PeerLoad, type PeerRun, runRaft } from '../../peers/c-raft.ts';
@@ -15,7 +16,6 @@ import { missingRedis, runRedis } from '../../peers/redis.ts';
 
 export type Build = typeof synod;
 
-export const ROUNDS = 7;
 const FILL_CALLS = 4096;
 
 /**
@@ -34,6 +34,18 @@ export function keysOf(count: number, prefix = 'key-'): { all: string[]; at(n: n
 export async function buildsOf({ base }: Settings): Promise<Build[]> {
   if (base === '') return [synod];
   return [synod, await import(pathToFileURL(resolve(base, 'dist/src/index.js')).href)];
+}
+
+/** A build of Synod, and the URL of its `dist` folder. */
+export interface Version {
+  build: Build;
+  dist: URL;
+}
+
+/** Returns the builds of `buildsOf` with their folders. */
+export async function versionsOf(settings: Settings): Promise<Version[]> {
+  const folders = [new URL('../../../', import.meta.url), pathToFileURL(`${resolve(settings.base, 'dist')}/`)];
+  return (await buildsOf(settings)).map((build, index) => ({ build, dist: folders[index] }));
 }
 
 /**
@@ -98,8 +110,6 @@ export function peersOf(
     redis: missingRedis() ?? (async (ms) => (await runRedis(scratch(), loadOf(ms)))[figure]),
   };
 }
-
-export const windowMs = ({ seconds }: Settings): number => (1000 * seconds) / ROUNDS;
 
 /**
  * Runs each load for the measured time, in which the leaders settle, and then for at most four times as long until V8

@@ -6,10 +6,11 @@ import type { Store } from '../../../src/index.ts';
 import { RawDisk } from '../../floors/raw-medium.ts';
 import { type Measure, middle, type Others } from '../../harness/compare.ts';
 import type { Context } from '../../harness/harness.ts';
+import { ROUNDS, windowMs } from '../../harness/rounds.ts';
 import type { Figures } from '../../harness/row.ts';
 import { latencyChart } from './chart.ts';
 import { type Call, closedLoop, fixedRate, medianAlone, promiseFloor, type RatePoint } from './load.ts';
-import { buildsOf, type Closers, inRounds, keysOf, openStore, peersOf, ROUNDS, textOf, windowMs } from './setup.ts';
+import { buildsOf, type Closers, inRounds, keysOf, openStore, peersOf, textOf } from './setup.ts';
 
 export type CallsCase = (context: Context, stack: Closers) => Promise<Figures>;
 

@@ -2,7 +2,7 @@
 
 /** Where a load runs. The cases of one setup share a cluster, and so its warm-up. */
 export type Setup = 'store' | 'nodes' | 'machine' | 'machine-nodes';
-export type Load = 'put-alone' | 'put' | 'put-many' | 'lanes' | 'get' | 'propose' | 'propose-many';
+export type Load = keyof typeof LOAD_TITLES;
 /** What the same work costs without Synod. */
 export type Floor = 'disk' | 'promises' | 'ring' | 'map';
 
@@ -15,11 +15,15 @@ export interface HeadlineCase {
 }
 
 export const CALLERS = 4096;
+/** With more callers, most of the skewed mix would wait for a few keys. */
+export const SKEWED_CALLERS = 256;
 export const BATCH = 256;
 
 export const HEADLINE_CASES: readonly HeadlineCase[] = [
   { name: 'put-alone', setup: 'store', load: 'put-alone', beside: { floor: 'disk' } },
   { name: 'put-4096', setup: 'store', load: 'put', beside: { floor: 'promises' } },
+  { name: 'new-keys', setup: 'store', load: 'put-new', beside: { floor: 'promises' } },
+  { name: 'skewed-mix', setup: 'store', load: 'skewed', beside: { floor: 'promises' } },
   { name: 'put-many', setup: 'store', load: 'put-many', beside: { floor: 'promises' } },
   { name: 'lanes', setup: 'store', load: 'lanes', beside: { floor: 'ring' } },
   { name: 'get', setup: 'store', load: 'get', beside: { floor: 'map' } },
@@ -28,17 +32,21 @@ export const HEADLINE_CASES: readonly HeadlineCase[] = [
   { name: 'nodes-put-many', setup: 'nodes', load: 'put-many', beside: { inProcess: 'put-many' } },
   { name: 'nodes-lanes', setup: 'nodes', load: 'lanes', beside: { inProcess: 'lanes' } },
   { name: 'machine-4096', setup: 'machine', load: 'propose', beside: { floor: 'promises' } },
+  { name: 'machine-ids', setup: 'machine', load: 'propose-id', beside: { floor: 'promises' } },
   { name: 'machine-many', setup: 'machine', load: 'propose-many', beside: { floor: 'promises' } },
   { name: 'machine-nodes', setup: 'machine-nodes', load: 'propose', beside: { inProcess: 'machine-4096' } },
 ];
 
-export const LOAD_TITLES: Readonly<Record<Load, string>> = {
+export const LOAD_TITLES = {
   'put-alone': 'put, one at a time',
   put: 'put, 4,096 at a time',
+  'put-new': 'put of new keys, 4,096 at a time',
+  skewed: `get and update, skewed, ${SKEWED_CALLERS} at a time`,
   'put-many': `putMany, ${BATCH} entries each`,
   lanes: 'lanes (raw bytes, no promises)',
   get: 'get, one at a time',
   propose: 'propose, 4,096 at a time',
+  'propose-id': 'propose with ids, 4,096 at a time',
   'propose-many': `proposeMany, ${BATCH} commands each`,
 };
 

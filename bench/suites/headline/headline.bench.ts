@@ -4,47 +4,32 @@
  *
  *   open ─▶ warm up ─▶ round 1: put-alone, its floor, its peers, put-4096, … ─▶ round 2 ─▶ … ─▶ medians
  */
-import { basename, resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { basename } from 'node:path';
 import { FlagError } from '../../../src/cli/args/flags.ts';
-import { failureOf, middle } from '../../harness/compare.ts';
+import { failureOf } from '../../harness/compare.ts';
 import { HEADLINE, type Settings } from '../../harness/flags.ts';
 import { type Context, withScratch } from '../../harness/harness.ts';
 import { watchMachine } from '../../harness/machine.ts';
+import { type Contender, figuresBeside, ROUNDS, runRounds, SETTLE_MS, windowMs } from '../../harness/rounds.ts';
 import { type Figures, failedRow, makeRow } from '../../harness/row.ts';
-import { spreadPercent } from '../../harness/statistics.ts';
-import { durationText, type Step } from '../../harness/step.ts';
-import { buildsOf, type Closers, closing, ROUNDS, warmUp, windowMs } from '../calls/setup.ts';
+import type { Progress, Step } from '../../harness/step.ts';
+import { type Closers, closing, type Version, versionsOf, warmUp } from '../calls/setup.ts';
 import { HEADLINE_CASES, type HeadlineCase, LOAD_TITLES, PEERS, type Setup } from './cases.ts';
-import { openSetup, type Reading, type Round, type Version } from './synod-loads.ts';
+import { openSetup } from './synod-loads.ts';
 import { commandsOf } from './user-machine.ts';
 import { openFloor, openPeer } from './yardsticks.ts';
 
-/** A load runs this long before each of its rounds, so that the round does not begin with sleeping threads. */
-const SETTLE_MS = 100;
 /** For the estimate: the seconds to open a cluster, the length of a warm-up in `--seconds`, and a peer's start. */
 const [OPEN_SECONDS, WARM_UP_TIMES, PEER_START_SECONDS] = [2, 5, 1];
 
-/** Anything that takes a turn in each round. */
-interface Contender {
-  /** If it is undefined, the contender cannot run or has failed permanently. */
-  round: Round | undefined;
-  /** A peer restarts in each round, and so continues after a failure. */
-  isPeer?: boolean;
-  /** The result of each round. A failed round leaves a hole. */
-  readings: (Reading | undefined)[];
-  missing?: string;
-  failure?: string;
-}
-
 /** The contenders by name. Those of the base build, the floors and the peers have a prefix. */
 type Field = Map<string, Contender>;
-type Progress = (text: string) => void;
 
 export async function headlineSteps(settings: Settings, isSelected: (name: string) => boolean): Promise<Step[]> {
-  const cases = HEADLINE_CASES.filter(
-    ({ name, setup }) => (setup !== 'machine-nodes' || settings.machine !== 'kv') && isSelected(name),
-  );
+  // A user's machine gets a row on nodes in place of the row with ids, which only a store-backed machine can keep.
+  const isOffered = ({ name }: HeadlineCase): boolean =>
+    name !== (settings.machine === 'kv' ? 'machine-nodes' : 'machine-ids');
+  const cases = HEADLINE_CASES.filter((one) => isOffered(one) && isSelected(one.name));
   if (cases.length === 0) return [];
   // A machine or a command that is invalid is reported before anything starts.
   await commandsOf(settings);
@@ -83,7 +68,7 @@ const besideOf = ({ beside }: HeadlineCase): string => ('floor' in beside ? `flo
 
 /** Returns the writes that a peer has in flight beside this case, or undefined if no peer runs beside it. */
 function peerLoadOf({ load }: HeadlineCase, { smoke, inFlight }: Settings): number | undefined {
-  if (smoke || load === 'get') return undefined;
+  if (smoke || load === 'get' || load === 'skewed') return undefined;
   return load === 'put-alone' ? 1 : inFlight;
 }
 
@@ -115,11 +100,6 @@ async function measure(cases: HeadlineCase[], context: Context, stack: Closers, 
   await addYardsticks(field, cases, context, stack);
   await runRounds(turnsOf(cases, field, settings), settings, progress);
   return field;
-}
-
-async function versionsOf(settings: Settings): Promise<Version[]> {
-  const folders = [new URL('../../../', import.meta.url), pathToFileURL(`${resolve(settings.base, 'dist')}/`)];
-  return (await buildsOf(settings)).map((build, index) => ({ build, dist: folders[index] }));
 }
 
 /** Opens and warms up the cluster that `cases` share. If that fails, they have failed, and the others still run. */
@@ -154,7 +134,7 @@ async function addYardsticks(field: Field, cases: HeadlineCase[], context: Conte
     const peer = openPeer(key, context);
     for (const inFlight of loads) {
       const state = typeof peer === 'string' ? { round: undefined, missing: peer } : { round: peer(inFlight) };
-      field.set(`${key}/${inFlight}`, { ...state, isPeer: true, readings: [] });
+      field.set(`${key}/${inFlight}`, { ...state, restarts: true, readings: [] });
     }
   }
 }
@@ -172,31 +152,12 @@ function turnsOf(cases: readonly HeadlineCase[], field: Field, settings: Setting
   return [...new Set(names)].flatMap((name) => field.get(name) ?? []);
 }
 
-async function runRounds(turns: readonly Contender[], settings: Settings, progress: Progress): Promise<void> {
-  const rounds = settings.smoke ? 1 : ROUNDS;
-  const ms = windowMs(settings);
-  const start = performance.now();
-  for (let index = 0; index < rounds; index++) {
-    const secondsLeft = ((rounds - index) * (performance.now() - start)) / (1000 * index);
-    progress(`round ${index + 1} of ${rounds}${index === 0 ? '' : `, ${durationText(secondsLeft)} left`}`);
-    for (const contender of turns) {
-      try {
-        if (contender.isPeer !== true) await contender.round?.(Math.min(ms, SETTLE_MS));
-        contender.readings[index] = await contender.round?.(ms);
-      } catch (error) {
-        contender.failure = failureOf(error);
-        if (contender.isPeer !== true) contender.round = undefined;
-      }
-    }
-  }
-}
-
 function setupTitle(setup: Setup, { replicas, machine, nodeOptions }: Settings): string {
   const what =
     setup === 'store' || setup === 'nodes'
       ? 'The store'
       : machine === 'kv'
-        ? "A user's machine (a ledger)"
+        ? "A user's machine (store-backed wallets)"
         : basename(machine);
   if (setup === 'store' || setup === 'machine')
     return `${what}, ${replicas} ${replicas === 1 ? 'replica' : 'replicas'} in one process`;
@@ -207,43 +168,21 @@ function titlesOf({ setup, load }: HeadlineCase, settings: Settings): Figures {
   return { setup: setupTitle(setup, settings), title: LOAD_TITLES[load] };
 }
 
-function valuesOf(contender: Contender | undefined, name: keyof Reading): number[] {
-  return contender?.readings.flatMap((reading) => reading?.[name] ?? []) ?? [];
-}
-
 function figuresOf(one: HeadlineCase, field: Field, settings: Settings): Figures {
-  const own = field.get(one.name);
   const isInProcess = one.setup === 'store' || one.setup === 'machine';
-  const figures: Figures = {
+  const others = {
+    ['floor' in one.beside ? 'floor' : 'inProcess']: field.get(besideOf(one)),
+    base: field.get(`base/${one.name}`),
+    ...Object.fromEntries(PEERS.map(({ key }) => [key, field.get(`${key}/${peerLoadOf(one, settings)}`)])),
+  };
+  return {
     ...titlesOf(one, settings),
     ...{ replicas: isInProcess ? settings.replicas : 3, shards: settings.shards, workers: settings.workers },
     ...{ payloadBytes: settings.payload, keys: settings.keys, durability: settings.durability },
     ...{ peerInFlight: peerLoadOf(one, settings), command: settings.command },
     options: JSON.stringify({ ...settings.options, ...settings.nodeOptions }),
-    machine: one.setup.startsWith('machine') ? settings.machine.replace(/^kv$/, 'ledger') : 'kv',
-    opsPerSecond: middle(valuesOf(own, 'perSecond')),
-    spreadPercent: spreadPercent(valuesOf(own, 'perSecond')) ?? null,
-    p50Us: middle(valuesOf(own, 'p50Us')),
-    p99Us: middle(valuesOf(own, 'p99Us')),
-    rejectedShare: Math.max(0, ...valuesOf(own, 'rejectedShare')),
+    machine: one.setup.startsWith('machine') ? settings.machine.replace(/^kv$/, 'wallet') : 'kv',
     ...('floor' in one.beside && { floor: one.beside.floor }),
+    ...figuresBeside(field.get(one.name) as Contender, others),
   };
-  const others = {
-    ['floor' in one.beside ? 'floor' : 'inProcess']: besideOf(one),
-    base: `base/${one.name}`,
-    ...Object.fromEntries(PEERS.map(({ key }) => [key, `${key}/${peerLoadOf(one, settings)}`])),
-  };
-  for (const [prefix, name] of Object.entries(others)) {
-    const other = field.get(name);
-    if (other?.missing !== undefined) figures[`${prefix}Missing`] = other.missing;
-    if (other?.failure !== undefined) figures[`${prefix}Failed`] = other.failure;
-    const ratios = (other?.readings ?? []).flatMap((theirs, round) =>
-      theirs === undefined ? [] : (own?.readings[round]?.perSecond ?? 0) / theirs.perSecond,
-    );
-    if (ratios.length === 0) continue;
-    figures[`${prefix}PerSecond`] = middle(valuesOf(other, 'perSecond'));
-    figures[`${prefix}Times`] = middle(ratios);
-    figures[`${prefix}TimesSpreadPercent`] = spreadPercent(ratios) ?? null;
-  }
-  return figures;
 }

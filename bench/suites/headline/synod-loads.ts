@@ -1,6 +1,8 @@
 /** Opens the clusters of the headline cases, and creates the loads that run on them. */
+import { randomUUID } from 'node:crypto';
 import { groupOfKey } from '../../../src/api/routing.ts';
 import { Histogram } from '../../../src/base/histogram.ts';
+import { Prng } from '../../../src/base/prng.ts';
 import { EncodedCommands } from '../../../src/cli/load/command-table.ts';
 import {
   awaitAnswers,
@@ -14,36 +16,21 @@ import {
 import type { Cluster, Store } from '../../../src/index.ts';
 import type { Settings } from '../../harness/flags.ts';
 import type { Context } from '../../harness/harness.ts';
+import type { Reading, Round } from '../../harness/rounds.ts';
 import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
-import { NodesUnderLoad } from '../../loads/nodes-under-load.ts';
+import { type NodesPlan, NodesUnderLoad } from '../../loads/nodes-under-load.ts';
+import { zipfian } from '../../loads/zipfian.ts';
 import { type Call, closedLoop } from '../calls/load.ts';
-import { type Build, type Closers, fillStore, keysOf, textOf } from '../calls/setup.ts';
-import { BATCH, CALLERS, type Load, type Setup } from './cases.ts';
+import { type Closers, fillStore, keysOf, textOf, type Version } from '../calls/setup.ts';
+import { BATCH, CALLERS, type Load, type Setup, SKEWED_CALLERS } from './cases.ts';
 import { commandsOf, firstCommandError, machineOf } from './user-machine.ts';
-
-/** The result of one round. */
-export interface Reading {
-  perSecond: number;
-  p50Us?: number;
-  p99Us?: number;
-  /** The share of the calls that a user's machine rejected. */
-  rejectedShare?: number;
-}
-
-/** Runs a load for about `ms` milliseconds, and leaves nothing in flight. */
-export type Round = (ms: number) => Promise<Reading>;
-
-/** A build of Synod, and the URL of its `dist` folder. */
-export interface Version {
-  build: Build;
-  dist: URL;
-}
 
 type Handle = Pick<Cluster, 'lane' | 'propose' | 'proposeMany'>;
 
 const REPLY_MS_MAX = 30_000;
 /** The store's keys differ from those of the lanes, whose commands expect values of their own. */
 const KEY_PREFIX = 'entry-';
+const NEW_PREFIX = 'new/';
 
 /** Opens a setup, and returns a function that creates each of its loads. */
 export async function openSetup(
@@ -54,7 +41,7 @@ export async function openSetup(
 ): Promise<(load: Load) => Round> {
   const { settings } = context;
   const isStore = setup === 'store' || setup === 'nodes';
-  const machine = isStore ? 'kv' : machineOf(settings, new URL('src/index.js', version.dist).href);
+  const machine = isStore ? 'kv' : machineOf(settings, version.dist);
   const open = setup === 'store' || setup === 'machine' ? openInProcess : openNodes;
   const handle = await open(machine, version, context, stack);
   if (!isStore) return machineLoads(handle, settings);
@@ -67,7 +54,12 @@ function optionsOf(machine: string, { options, machineOptions }: Settings): Sett
   return { ...options, machine, ...(machine !== 'kv' && machineOptions !== undefined && { machineOptions }) };
 }
 
-async function openInProcess(machine: string, { build }: Version, context: Context, stack: Closers): Promise<Handle> {
+export async function openInProcess(
+  machine: string,
+  { build }: Version,
+  context: Context,
+  stack: Closers,
+): Promise<Handle> {
   const { replicas, shards, workers, durability } = context.settings;
   const cluster = await build.openCluster({
     ...(durability !== 'memory' && { directory: context.scratch() }),
@@ -78,12 +70,18 @@ async function openInProcess(machine: string, { build }: Version, context: Conte
   return cluster;
 }
 
-/** The calling node leads every shard, as C raft's does, so that no leader moves between the rounds. */
-async function openNodes(machine: string, { dist }: Version, context: Context, stack: Closers): Promise<Handle> {
+/** By default the calling node leads every shard, as C raft's does, so that no leader moves between the rounds. */
+export async function openNodes(
+  machine: string,
+  { dist }: Version,
+  context: Context,
+  stack: Closers,
+  leader: NodesPlan['leader'] = 'here',
+): Promise<Handle> {
   const { settings, scratch } = context;
   const options = { ...optionsOf(machine, settings), ...settings.nodeOptions };
   const plan = { settings, directory: scratch(), durability: settings.durability, options, dist };
-  const nodes = await NodesUnderLoad.open({ ...plan, leader: 'here' });
+  const nodes = await NodesUnderLoad.open({ ...plan, leader });
   stack.push(() => nodes.close());
   return nodes.node;
 }
@@ -91,6 +89,8 @@ async function openNodes(machine: string, { dist }: Version, context: Context, s
 function storeLoad(load: Load, store: Store, settings: Settings): Round {
   const [{ at }, value] = [keysOf(settings.keys, KEY_PREFIX), textOf(settings.payload)];
   if (load === 'get') return calls((n) => store.get(at(n)), 1, { timedEach: 16 });
+  if (load === 'put-new') return newKeys(store, value);
+  if (load === 'skewed') return skewedMix(store, settings);
   if (load !== 'put-many') return calls((n) => store.put(at(n), value), load === 'put' ? CALLERS : 1);
   return batches<readonly [string, string]>(
     (entries) => store.putMany(entries),
@@ -99,14 +99,31 @@ function storeLoad(load: Load, store: Store, settings: Settings): Round {
   );
 }
 
+/** Each round ends by deleting its keys, so that the other cases of the cluster do not run on a growing store. */
+function newKeys(store: Store, value: string): Round {
+  const round = calls(() => store.put(NEW_PREFIX + randomUUID(), value), CALLERS);
+  return (ms) => round(ms).finally(() => store.clear(NEW_PREFIX, { timeout: REPLY_MS_MAX }));
+}
+
+/** Half of the calls read and half update, as in mix F of the YCSB benchmark. */
+function skewedMix(store: Store, { keys, seed }: Settings): Round {
+  const [{ at }, rankAt] = [keysOf(keys, KEY_PREFIX), zipfian(keys, new Prng(seed))];
+  const change = (value = ''): string => (value[0] === 'v' ? 'w' : 'v') + value.slice(1);
+  const call: Call = (n) => (n % 2 === 0 ? store.get(at(rankAt(n))) : store.update(at(rankAt(n)), change));
+  return calls(call, SKEWED_CALLERS, { timedEach: 7 });
+}
+
 async function machineLoads(handle: Handle, settings: Settings): Promise<(load: Load) => Round> {
   const commandAt = await commandsOf(settings);
   const entries = keysOf(settings.keys).all.map((key, n) => [key, commandAt(n) as Uint8Array] as const);
   await handle.propose(...entries[0]).catch((error) => Promise.reject(firstCommandError(settings, error)));
   const at = (n: number): (typeof entries)[number] => entries[(n * 7919) % entries.length];
   const propose: Call = (n) => handle.propose(at(n)[0], at(n)[1]);
+  const proposeOnce: Call = (n) => handle.propose(at(n)[0], at(n)[1], { id: randomUUID() });
   return (load) =>
-    load === 'propose' ? calls(propose, CALLERS) : batches((some) => handle.proposeMany(some), at, settings);
+    load === 'propose-many'
+      ? batches((some) => handle.proposeMany(some), at, settings)
+      : calls(load === 'propose' ? propose : proposeOnce, CALLERS);
 }
 
 /** A closed loop of calls. A call that the machine rejects has been replicated and applied, so it counts. */

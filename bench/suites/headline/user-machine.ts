@@ -1,4 +1,4 @@
-/** The state machine of the headline cases and its commands: those of `--machine` and `--command`, or else a ledger. */
+/** The state machine of the headline cases and its commands: those of `--machine` and `--command`, or else a wallet. */
 import type { FlagError } from '../../../src/cli/args/flags.ts';
 import {
   type CommandAt,
@@ -8,29 +8,22 @@ import {
   machineCommands,
 } from '../../../src/cli/load/user-commands.ts';
 import type { Settings } from '../../harness/flags.ts';
+import { DEPOSIT, walletFor } from '../../loads/wallet.ts';
 
-/** Returns the `machine` option. `entry` is the URL of the Synod build that will run it. */
-export function machineOf({ machine }: Settings, entry: string): string {
-  if (machine !== 'kv') return machine;
-  const source = `import { defineMachine } from ${JSON.stringify(entry)};
-    export default defineMachine({
-      init: () => new Map(),
-      apply(accounts, { from, to, amount }) {
-        const balance = accounts.get(from) ?? 0;
-        if (amount <= 0 || (from !== 'cash' && balance < amount)) return { ok: false, balance };
-        accounts.set(from, balance - amount).set(to, (accounts.get(to) ?? 0) + amount);
-        return { ok: true, balance: balance - amount };
-      },
-      query: (accounts, name) => accounts.get(name) ?? 0,
-    });`;
-  return `data:text/javascript,${encodeURIComponent(source)}`;
+/** Returns the `machine` option. `dist` is the URL of the folder of the Synod build that will run it. */
+export function machineOf({ machine }: Settings, dist: URL): string {
+  return machine === 'kv' ? walletFor(dist) : machine;
 }
+
+const templateOf = ({ machine, command }: Settings): string =>
+  command ?? (machine === 'kv' ? JSON.stringify(DEPOSIT) : EXAMPLE_COMMAND);
 
 /** Throws if the machine cannot be loaded or the command is not what it takes. */
-export async function commandsOf({ machine, command = EXAMPLE_COMMAND }: Settings): Promise<CommandAt> {
-  return machine === 'kv' ? jsonCommands(command) : machineCommands(machine, command);
+export async function commandsOf(settings: Settings): Promise<CommandAt> {
+  const { machine } = settings;
+  return machine === 'kv' ? jsonCommands(templateOf(settings)) : machineCommands(machine, templateOf(settings));
 }
 
-export function firstCommandError({ command = EXAMPLE_COMMAND }: Settings, error: unknown): FlagError {
-  return commandError(command, error);
+export function firstCommandError(settings: Settings, error: unknown): FlagError {
+  return commandError(templateOf(settings), error);
 }

@@ -2,6 +2,7 @@
 import { LOG_BLOCK_BYTES } from '../../../src/base/limits.ts';
 import { RawDisk } from '../../floors/raw-medium.ts';
 import type { Context } from '../../harness/harness.ts';
+import type { Round } from '../../harness/rounds.ts';
 import { sampleRate } from '../../harness/sampling.ts';
 import { buildRaft, type PeerLoad, type PeerRun, runRaft } from '../../peers/c-raft.ts';
 import { missingRedis, runRedis } from '../../peers/redis.ts';
@@ -9,7 +10,6 @@ import { closedLoop, promiseFloor } from '../calls/load.ts';
 import { type Closers, keysOf, textOf } from '../calls/setup.ts';
 import { openRawRing } from '../limits/limits.bench.ts';
 import { CALLERS, type Floor } from './cases.ts';
-import type { Round } from './synod-loads.ts';
 
 const RING_COMMANDS = 16_384;
 
