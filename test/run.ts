@@ -13,6 +13,7 @@ import { availableParallelism } from 'node:os';
 import { dirname, join, relative, resolve, sep } from 'node:path';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
+import { LONG_STORIES } from './long-stories.ts';
 import { EVENTS_FD, type RunEvent } from './run-files.ts';
 
 /**
@@ -22,7 +23,7 @@ import { EVENTS_FD, type RunEvent } from './run-files.ts';
 const SUITE_MS_MAX = 600_000;
 /** How long a child may take to exit after its last result. It is then killed and named, but its results count. */
 const EXIT_MS_MAX = 20_000;
-/** Files with this suffix run only with `--long` or `--all`, or if an argument names them. */
+/** Files with this suffix, and the LONG_STORIES, run only with `--long` or `--all`, or if an argument names them. */
 const LONG_SUFFIX = '.long.test.js';
 /** Files with this suffix run only with `--release`, or if an argument names them. */
 const RELEASE_SUFFIX = '.release.test.js';
@@ -137,10 +138,10 @@ function parseArguments(args: string[]): Options {
 }
 
 function findFiles({ root, filters, scope }: Options): string[] {
-  const hasMore = (path: string): boolean =>
-    path.endsWith(LONG_SUFFIX) || readFileSync(join(root, path), 'utf8').includes(EFFORT);
+  const isLong = (path: string): boolean => path.endsWith(LONG_SUFFIX) || LONG_STORIES.includes(path);
+  const hasMore = (path: string): boolean => isLong(path) || readFileSync(join(root, path), 'utf8').includes(EFFORT);
   const isInScope = (path: string): boolean =>
-    path.endsWith(RELEASE_SUFFIX) === (scope === 'release') && (scope !== 'short' || !path.endsWith(LONG_SUFFIX));
+    path.endsWith(RELEASE_SUFFIX) === (scope === 'release') && (scope !== 'short' || !isLong(path));
   // A part that ends with a slash names a folder, whose long files run only if the scope has them.
   const isSelected = (path: string): boolean =>
     filters.length === 0

@@ -1,11 +1,12 @@
 /** The runner itself, in child processes on fixture suites: every way to fail must be counted and named. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { LONG_STORIES } from '../../long-stories.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../run.js', import.meta.url));
 const HEAD = `import { suite } from ${JSON.stringify(import.meta.resolve('uvu'))};\nconst s = suite('fixture');\n`;
@@ -90,6 +91,13 @@ test('arguments filter by part of the path; long files run only when named', ({ 
   assert.is(run(root, fixtures).last, '2 passed, 0 failed');
   assert.is(run(root, fixtures, 'two').last, '1 passed, 0 failed');
   assert.is(run(root, fixtures, 'one', 'three').last, '2 passed, 0 failed');
+});
+
+test('the listed long stories exist, and run like long files', ({ root }) => {
+  for (const path of LONG_STORIES) assert.ok(existsSync(new URL(`../../${path}`, import.meta.url)), path);
+  assert.is(run(root, { 'one.test.js': PASSING, [LONG_STORIES[0]]: PASSING }).last, '1 passed, 0 failed');
+  assert.match(run(root, {}, '--long').output, LONG_STORIES[0]);
+  assert.is(run(root, {}, '--all').last, '2 passed, 0 failed');
 });
 
 test('a folder selects only its files of the scope', ({ root }) => {
