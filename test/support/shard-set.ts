@@ -25,6 +25,15 @@ export function imageOf(logTimeMs: number, machineChunks: Iterable<Uint8Array>, 
   return [head, ...copyChunks({ [Symbol.iterator]: () => new SessionTable().image() }), ...copyChunks(machineChunks)];
 }
 
+/** Yields copies of the chunks, and spoils each when the next is requested, as a reader that reuses its buffer does. */
+export function* lent(chunks: Iterable<Uint8Array>): Generator<Uint8Array> {
+  for (const chunk of chunks) {
+    const copy = chunk.slice();
+    yield copy;
+    copy.fill(0xee);
+  }
+}
+
 export class TestShard {
   readonly machine = new KvMachine();
   logTimeMs = 0;
@@ -77,7 +86,7 @@ export class ShardSet {
     const { shards: from, byTag } = this.routing;
     const repartition = new Repartition({ from, to, routesByTag: byTag }, { kind: 'kv' });
     for (const [index, { logTimeMs, machine }] of this.shards.entries())
-      finish(repartition.read(index, imageOf(logTimeMs, machine.snapshot()).values()));
+      finish(repartition.read(index, lent(imageOf(logTimeMs, machine.snapshot()))));
     repartition.check(limits);
     const next = new ShardSet(to, 1, byTag);
     for (const [index, shard] of next.shards.entries()) {

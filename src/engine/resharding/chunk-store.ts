@@ -1,7 +1,6 @@
 /**
- * Keeps the chunks of old snapshots in a few large buffers during resharding. As they are read, the chunks lie in
- * buffers of up to four times their size. `malloc` would also keep such small buffers after they are freed, so the
- * process would still hold this copy of the state while the workers load theirs.
+ * Keeps the chunks of old snapshots in a few large buffers during resharding. `malloc` would keep small buffers after
+ * they are freed, so the process would still hold this copy of the state while the workers load theirs.
  */
 import { addressSpaceLimit, checkRoomForBuffers } from '../../platform/address-space.ts';
 

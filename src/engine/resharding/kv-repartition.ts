@@ -71,6 +71,7 @@ export class KvRepartition {
   readonly #sources = new Map<number, KvSource>();
   readonly #store = new ChunkStore();
   readonly #chunks: Int32Array[] = [];
+  readonly #output = new OutputChunk();
   /**
    * `#routed` has one list of kv records per new shard. `#unrouted` holds the internal records whose new shard cannot
    * be determined: list i has the records of all old shards whose number modulo `Placement.classes` is i, and is copied
@@ -174,7 +175,7 @@ export class KvRepartition {
       Int32Array.of(this.#version, offset, ...revisions, 0, highWord(offset), keys, highWord(keys)).buffer,
     );
     const merge = new RecordMerge(this.#chunks, [this.#routed[shard], this.#unroutedOf(shard)]);
-    const chunk = new OutputChunk();
+    const chunk = this.#output;
     while (merge.current !== undefined) {
       this.#fill(chunk, merge, logTimeMs);
       yield chunk.take();
@@ -204,15 +205,11 @@ export class KvRepartition {
    * one is kept; it is returned through the `kept` argument.
    */
   #takeNext(merge: RecordMerge, kept: SourceRecord): void {
-    let next = merge.current;
-    for (let isFirst = true; next !== undefined && (isFirst || compareRecords(kept, next) === 0); isFirst = false) {
-      if (isFirst || this.#supersedes(next, kept)) {
-        kept.source = next.source;
-        kept.words = next.words;
-        kept.at = next.at;
-      }
+    copyRecord(merge.current as SourceRecord, kept);
+    merge.advance();
+    for (let next = merge.current; next !== undefined && haveSameKey(kept, next); next = merge.current) {
+      if (this.#supersedes(next, kept)) copyRecord(next, kept);
       merge.advance();
-      next = merge.current;
     }
   }
 
@@ -258,6 +255,16 @@ export class KvRepartition {
   }
 }
 
+function copyRecord(from: SourceRecord, to: SourceRecord): void {
+  to.source = from.source;
+  to.words = from.words;
+  to.at = from.at;
+}
+
+/** The keys within one old shard are distinct, so they need no comparison. */
+const haveSameKey = (one: SourceRecord, other: SourceRecord): boolean =>
+  one.source !== other.source && compareRecords(one, other) === 0;
+
 function noteExpiredLease(source: KvSource, words: Int32Array, at: number): void {
   const expiry = numberAt(words, at + RECORD_EXPIRY);
   if (expiry > 0 && expiry <= source.logTimeMs && reservedKind(keyOfRecord(words, at)) === RESERVED_LEASE)
@@ -275,9 +282,12 @@ function shiftRate(words: Int32Array, at: number, shiftMs: number): Int32Array {
   return record;
 }
 
-/** Collects whole records into one chunk of a new shard's serialized state. The buffer is reused for every chunk. */
+/**
+ * Collects whole records into one chunk of a new shard's serialized state. The buffer is reused for every chunk. It is
+ * shared memory, because only then can the addon compute its checksum.
+ */
 class OutputChunk {
-  words = new Int32Array(64);
+  words: Int32Array = new Int32Array(new SharedArrayBuffer(2 * IMAGE_CHUNK_BYTES));
   size = 0;
 
   /**
@@ -285,9 +295,10 @@ class OutputChunk {
    * words.
    */
   append(words: Int32Array, at: number): number {
-    const [to, count] = [this.size, recordWords(words, at)];
+    const to = this.size;
+    const count = recordWords(words, at);
     if (to + count > this.words.length) {
-      const grown = new Int32Array(2 * (to + count));
+      const grown = new Int32Array(new SharedArrayBuffer(8 * (to + count)));
       grown.set(this.words);
       this.words = grown;
     }

@@ -35,7 +35,7 @@ export function* openKvImage(
   first: Uint8Array,
   rest: Iterator<Uint8Array>,
 ): Generator<void, { head: KvHead; chunks: Iterator<Uint8Array> }> {
-  const words = wordsOf(first);
+  const words = wordsOf(new Uint8Array(first));
   const [version] = words;
   if (version === DUMP_VERSION) {
     const upgraded = yield* upgradeDump(first, rest);
@@ -60,17 +60,14 @@ function* upgradeDump(first: Uint8Array, rest: Iterator<Uint8Array>): Generator<
     yield first;
     for (;;) yield nextChunk(rest);
   }
-  yield* machine.restore(dump());
+  yield* machine.restore(copies(dump()));
   const bytes = new Uint8Array(encodeUpgrade());
   const command = { ...emptyCommand(), bytes, words: wordsOf(bytes), length: bytes.length };
   machine.apply(command, emptyReply(new Uint8Array(KV_REPLY_BYTES)));
-  return copies(machine.snapshot());
+  return machine.snapshot()[Symbol.iterator]();
 }
 
-/**
- * Yields an exact-size copy of each chunk. The caller keeps all chunks in memory, and the machine's own buffers are
- * twice as large as their contents.
- */
+/** Yields a copy of each chunk, because a machine may keep the chunks from which it restores. */
 function* copies(chunks: Iterable<Uint8Array>): Generator<Uint8Array> {
   for (const chunk of chunks) yield chunk.slice();
 }

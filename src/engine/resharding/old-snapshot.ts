@@ -47,12 +47,14 @@ export class OldSnapshot {
     }
   }
 
+  /** Each chunk is valid only until the next is requested. */
   *use(crc: Crc, work: (chunks: Generator<Uint8Array>) => Generator<void>): Generator<void> {
     const file = openSnapshotFile(this.#path);
     const chunks = readSnapshot(
       file,
       { clusterId: this.#clusterId, group: this.#group, watermark: this.watermark },
       crc,
+      true,
     );
     try {
       yield* work(chunks);

@@ -29,6 +29,9 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
 
+/** The conversions let V8 divide integers. A hash above 2^31 would otherwise take the much slower floating-point path. */
+const remainder = (hash: number, count: number): number => ((hash >>> 0) % (count >>> 0)) | 0;
+
 export class Placement {
   readonly plan: ReshardPlan;
   /**
@@ -69,7 +72,7 @@ export class Placement {
    */
   ofStoredKey(source: number, bytes: Uint8Array, from: number, to: number): number {
     const hash = this.#prefixIsRoute ? -1 : hashOfAsciiKey(bytes, from, to, this.plan.routesByTag);
-    if (hash % this.plan.from === source && hash >= 0) return hash % this.plan.to;
+    if (hash >= 0 && remainder(hash, this.plan.from) === source) return remainder(hash, this.plan.to);
     const key = bytes.subarray(from, to);
     const kind = reservedKind(key);
     if (kind === RESERVED_PARKED && key.length > PARKED_PREFIX_BYTES)

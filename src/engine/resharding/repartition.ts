@@ -75,8 +75,8 @@ export class Repartition {
   }
 
   /**
-   * Reads the whole serialized state of an old shard, yielding regularly. The chunks are kept, so the caller must not
-   * reuse their memory.
+   * Reads the whole serialized state of an old shard, yielding regularly. The caller may reuse the memory of a chunk
+   * once the next is requested.
    */
   *read(shard: number, chunks: Iterator<Uint8Array>): Generator<void> {
     const logTimeMs = this.#readHead(nextChunk(chunks));
@@ -89,8 +89,8 @@ export class Repartition {
     const own: Uint8Array[] = [];
     if (isMarked || isKvOnly)
       yield* this.#kv.read(shard, logTimeMs, isMarked ? nextChunk(chunks) : (first as Uint8Array), chunks);
-    else if (first !== undefined) own.push(first);
-    for (let next = chunks.next(); next.done !== true; next = chunks.next()) own.push(next.value);
+    else if (first !== undefined) own.push(new Uint8Array(first));
+    for (let next = chunks.next(); next.done !== true; next = chunks.next()) own.push(new Uint8Array(next.value));
     if (this.#own === undefined && own.length > 0) {
       throw cannotReshard(
         'the data holds the state of a user machine, which only its exportByKey and importByKey can split. Name its module with the machine option (--machine).',
@@ -187,7 +187,9 @@ export class Repartition {
   }
 
   #summed(chunk: Uint8Array): Uint8Array {
-    if (this.#crc !== undefined) this.checksum = this.#crc(chunk, 0, chunk.length, this.checksum);
+    // The addon registers the first view of a buffer that it is given, so that view must cover the whole buffer.
+    if (this.#crc !== undefined)
+      this.checksum = this.#crc(new Uint8Array(chunk.buffer), chunk.byteOffset, chunk.length, this.checksum);
     return chunk;
   }
 }

@@ -13,7 +13,9 @@ import { readInfo, readInspection } from '../../../../src/machine/kv/protocol/de
 import { encodeInfo, encodeOnce, encodeUpgrade, item, leased } from '../../../../src/machine/kv/protocol/encode.ts';
 import { leaseKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
 import { KV_NOT_FOUND, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { copyChunks, finish, imageOf, ShardSet } from '../../../support/shard-set.ts';
+import { loadNative } from '../../../../src/platform/addon/binding.ts';
+import { type Crc, snapshotChecksum } from '../../../../src/storage/snapshot/format.ts';
+import { copyChunks, finish, imageOf, lent, ShardSet } from '../../../support/shard-set.ts';
 
 const test = suite('engine/resharding/repartition');
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -109,7 +111,7 @@ function moveTimes(changes: Partial<Times>, { to = 3, states = STATES, identitie
     { kind: 'user', identity: { kind: 'user', name: 'times', version }, keyed },
   );
   for (const [shard, state] of states.entries())
-    finish(repartition.read(shard, imageOf(100 * shard, [bytes(JSON.stringify(state))], identities[shard]).values()));
+    finish(repartition.read(shard, lent(imageOf(100 * shard, [bytes(JSON.stringify(state))], identities[shard]))));
   repartition.check({ replicas: 1 });
   return Array.from({ length: to }, (_, shard) => {
     const [first, , image] = copyChunks(finish(repartition.image(shard)));
@@ -153,9 +155,9 @@ test('the state of a user machine whose module was not named is refused', () => 
   refuses(() => finish(repartition.read(0, imageOf(0, [bytes('{}')]).values())), /--machine/);
 });
 
-function checksumOf(owner: ImageOwner, chunks: Iterable<Uint8Array>, identity = ''): number {
-  const repartition = new Repartition({ from: 1, to: 2, routesByTag: true }, owner, crc32c);
-  finish(repartition.read(0, imageOf(0, chunks, identity).values()));
+function checksumOf(owner: ImageOwner, chunks: Iterable<Uint8Array>, identity = '', crc: Crc = crc32c): number {
+  const repartition = new Repartition({ from: 1, to: 2, routesByTag: true }, owner, crc);
+  finish(repartition.read(0, lent(imageOf(0, chunks, identity))));
   for (const shard of [0, 1]) copyChunks(finish(repartition.image(shard)));
   return repartition.checksum;
 }
@@ -178,6 +180,15 @@ test('the checksum follows the values of a plain state, but not their sharing or
   assert.is(withPlans([plan, { price: 9 }]), withPlans([plan, plan]));
   assert.is(withPlans([plan], head(0, { readsTime: true })), withPlans([plan]));
   assert.is.not(withPlans([plan, { price: 8 }]), withPlans([plan, plan]));
+});
+
+test('nodes with and without the addon compute the same checksum, whatever the sizes of the chunks', () => {
+  const [shard] = new ShardSet(1).shards;
+  for (let n = 0; n < 150; n++) shard.call('apply', kv.put(`key-${n + 100}`, 'x'.repeat(n === 149 ? 150_000 : 50 * n)));
+  const [native, software] = [loadNative('auto').binding, undefined].map((binding) =>
+    checksumOf({ kind: 'kv' }, shard.machine.snapshot(), '', snapshotChecksum(binding)),
+  );
+  assert.is(native, software);
 });
 
 test('the checksum follows the keys of the store and the bytes of a raw machine', () => {
