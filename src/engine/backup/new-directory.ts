@@ -7,11 +7,12 @@
  * A forced recovery first moves the old data to `replaced-<time>/`, starting with `node.json`. If that move is
  * interrupted, the next attempt undoes it.
  */
-import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { isKvHead } from '../../coordinator/rollout/detect-machine.ts';
 import { bumpRevisions } from '../../machine/kv/bump-revisions.ts';
+import { makeDataDirectory } from '../../platform/private-files.ts';
 import { machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
 import { mismatch, prepareDirectory, syncDirectory } from '../../storage/datadir/files.ts';
@@ -42,7 +43,7 @@ export class NewDirectory {
     if (this.#wasThere && !replaces) refuseUsed(this.directory);
     prepareDirectory(this.directory);
     rmSync(this.stage, { recursive: true, force: true });
-    mkdirSync(this.stage);
+    makeDataDirectory(this.stage);
   }
 
   /**
@@ -74,7 +75,7 @@ function refuseUsed(directory: string): void {
 
 function moveAside(directory: string): void {
   const aside = join(directory, `${REPLACED}${new Date().toISOString().replaceAll(':', '-')}`);
-  mkdirSync(aside);
+  makeDataDirectory(aside);
   syncDirectory(directory);
   const names = readdirSync(directory).filter((name) => !NOTHING.has(name) && !KEPT.test(name));
   for (const name of [IDENTITY, ...names.filter((name) => name !== IDENTITY)])

@@ -7,6 +7,7 @@ import { pipeline } from 'node:stream/promises';
 import { inspect } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
 import { renameOver } from '../../platform/os.ts';
+import { dataFileMode } from '../../platform/private-files.ts';
 import { mintId, syncDirectory, unwritable } from '../../storage/datadir/files.ts';
 import { cutShort, endOf, LINE_BYTES_MAX } from './format.ts';
 
@@ -78,7 +79,7 @@ async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promis
   let file: FileHandle | undefined;
   try {
     // A backup holds all the data, so it must not be more readable than the file that it replaces.
-    file = await open(unfinished, 'w', statSync(path, { throwIfNoEntry: false })?.mode);
+    file = await open(unfinished, 'w', dataFileMode(path));
     for await (const part of parts) await file.writeFile(part);
     await file.sync();
     await file.close();

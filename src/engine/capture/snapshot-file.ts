@@ -1,9 +1,10 @@
 /** Writes snapshot files without a worker, for backups and resharding. */
-import { closeSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
+import { closeSync, fsyncSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import { explainAllocation } from '../../platform/address-space.ts';
+import { dataFileMode, makeDataDirectory } from '../../platform/private-files.ts';
 import { syncDirectory, unwritable, writeWhole } from '../../storage/datadir/files.ts';
 import { snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { type Crc, SnapshotEncoder, type SnapshotName } from '../../storage/snapshot/format.ts';
@@ -48,8 +49,9 @@ export function* writeSnapshotFile(
   const folder = join(stage, `group-${name.group}`);
   let file: number | undefined;
   try {
-    mkdirSync(folder);
-    file = openSync(join(folder, snapshotFileName(name.watermark)), 'w');
+    makeDataDirectory(folder);
+    const path = join(folder, snapshotFileName(name.watermark));
+    file = openSync(path, 'w', dataFileMode(path));
     yield* encodeImage(name, crc, chunks, (block) => {
       writeWhole(file as number, block);
       onWritten?.(block.length);

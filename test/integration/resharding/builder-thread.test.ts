@@ -1,5 +1,5 @@
 /** Resharding runs the user's machine on a thread of its own, in the cluster's environment and with a limited heap. */
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -85,6 +85,17 @@ for (const [what, onImport, exported] of [
     assert.is(await cluster.read('order', null), new Date(LATE_ON_JANUARY_1).getDate());
   });
 }
+
+test('backups, restored copies and new shards are private to their owner', async () => {
+  await createOrders();
+  await restore(at('backup'), at('restored'), { shards: 2, machine: at('orders.mjs') });
+  await (await open({ shards: 2, reshard: true })).close();
+  const paths = readdirSync(root, { recursive: true }).map((name) => at(String(name)));
+  assert.equal(
+    paths.filter((path) => (statSync(path).mode & 0o077) !== 0),
+    [at('orders.mjs')],
+  );
+});
 
 test('a machine that ends its thread fails the restore, which leaves no directory', async () => {
   await createOrders('process.exit(1)');
