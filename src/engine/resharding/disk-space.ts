@@ -1,6 +1,6 @@
 /** Checks for disk space before new snapshots are written, so that resharding does not fill the disk in vain. */
-import { statfsSync } from 'node:fs';
 import { SynodError } from '../../base/errors.ts';
+import { measureVolume } from '../../platform/free-space.ts';
 import { megabytes } from './refusals.ts';
 
 /**
@@ -11,13 +11,12 @@ const SHARD_OVERHEAD_BYTES = 8192;
 
 /** Throws ERR_SYNOD_DISK_FULL unless `directory` has room for `bytes` in the snapshots of `shards` shards. */
 export function checkDiskSpace(directory: string, bytes: number, shards: number): void {
-  const { bavail, bsize, blocks } = statfsSync(directory);
+  // The free space of some network and virtual file systems is unknown.
+  const free = measureVolume(directory)?.freeBytes ?? Number.POSITIVE_INFINITY;
   const needed = bytes + shards * SHARD_OVERHEAD_BYTES;
-  // Some network and virtual file systems report a size of 0 blocks. Their free space is unknown, so the check is
-  // skipped.
-  if (blocks === 0 || bavail * bsize >= needed) return;
+  if (free >= needed) return;
   throw new SynodError(
     'ERR_SYNOD_DISK_FULL',
-    `Changing the shard count needs ${megabytes(needed)} in ${directory}, and ${megabytes(bavail * bsize)} are free. Free some space and try again. Nothing was changed.`,
+    `Changing the shard count needs ${megabytes(needed)} in ${directory}, and ${megabytes(free)} are free. Free some space and try again. Nothing was changed.`,
   );
 }

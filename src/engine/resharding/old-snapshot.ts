@@ -8,6 +8,12 @@ import { type Crc, readSnapshot, readSnapshotMembers } from '../../storage/snaps
 
 export type SnapshotAddress = [dataDir: string, clusterId: number, group: number, watermark: Slot];
 
+/** Estimates the size of a replica's state from the newest snapshot of each shard. */
+export function storedStateBytes(dataDir: string, shards: number): number {
+  const snapshots = Array.from({ length: shards }, (_, group) => new OldSnapshot(dataDir, 0, group));
+  return snapshots.reduce((sum, snapshot) => sum + (snapshot.exists ? snapshot.bytes : 0), 0);
+}
+
 /** A snapshot of an old shard in one replica. */
 export class OldSnapshot {
   readonly watermark: Slot;

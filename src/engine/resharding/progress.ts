@@ -72,7 +72,8 @@ export class ReshardProgress {
   #log(step: string, text: string): void {
     const fields = { from: this.#from, to: this.#to, step, done: this.done, total: this.#total };
     this.#reportedMs = performance.now();
-    const change = this.#from === this.#to ? 'to add workers' : `from ${this.#from} to ${this.#to} shards`;
+    const change =
+      this.#from === this.#to ? 'to change the number of workers' : `from ${this.#from} to ${this.#to} shards`;
     const line = `Resharding ${change}: ${text}.`;
     this.#show(line);
     try {

@@ -10,16 +10,16 @@
 import { resolve } from 'node:path';
 import { machineLabel } from '../../api/machine-identity.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { Config } from '../../config/index.ts';
+import { type Config, planLayout } from '../../config/index.ts';
 import { storedShards } from '../../config/validate.ts';
 import type { Coordinator } from '../../coordinator/coordinator.ts';
 import { type MachineDeployment, prepareMachine } from '../../coordinator/rollout/machine-deployment.ts';
-import { workersAsked } from '../../coordinator/workers/topology.ts';
-import { readStoredCluster, type StoredCluster } from '../../storage/datadir/cluster-directory.ts';
+import { readStoredCluster, replicaDirectoryOf, type StoredCluster } from '../../storage/datadir/cluster-directory.ts';
 import { type HeldDirectory, lockDirectory } from '../../storage/datadir/lock.ts';
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
 import { loadImageOwner } from './keyed-machine.ts';
 import { changeGeneration } from './next-generation.ts';
+import { storedStateBytes } from './old-snapshot.ts';
 import { ReshardProgress } from './progress.ts';
 import { afterSwitch, SINGLE_SHARD_WARNING } from './refusals.ts';
 import { SourceCluster } from './source-cluster.ts';
@@ -43,17 +43,25 @@ export async function reshardDirectory(
   try {
     const stored = readStoredCluster(directory);
     const from = stored?.shards ?? (isRestored(directory) ? storedShards(directory) : undefined);
-    const needsLogs = stored !== undefined && workersAsked(config) > stored.logs;
-    if (from === undefined || (from === config.shards && !needsLogs)) return;
-    await reshard({ ...config, directory }, from, start, held, show);
+    if (from === undefined || (stored === undefined && from === config.shards)) return;
+    const stateBytes = storedStateBytes(stored === undefined ? directory : replicaDirectoryOf(directory, 0), from);
+    const { change, refusal, workers, logs } = planLayout(config, {
+      shards: from,
+      logs: stored?.logs ?? 1,
+      stateBytes,
+    });
+    if (change === undefined) return;
+    if (refusal !== undefined) throw refusal;
+    await reshard({ ...config, directory }, { from, workers, logs }, start, held, show);
   } finally {
     held.release();
   }
 }
 
+/** `from` and `workers` are the counts with which the old shards are opened, and `logs` is the new number of WALs. */
 async function reshard(
   config: Config & { directory: string },
-  from: number,
+  { from, workers, logs }: { from: number; workers: number; logs: number },
   start: StartCluster,
   held: HeldDirectory,
   show: (text: string) => void,
@@ -64,8 +72,6 @@ async function reshard(
   const owner = from === shards ? undefined : await loadImageOwner(config.machine, config.machineOptions);
   const progress = new ReshardProgress(logger, from, shards, show);
   progress.begin('recover');
-  const logs = readStoredCluster(directory)?.logs ?? 1;
-  const workers = Math.min(logs, workersAsked(config));
   // Open the cluster with its old shard count. The user's `canLead` is disabled because it expects the new shard
   // numbers, and the monitor is off so that no request reaches the old shards.
   const oldConfig: Config = { ...config, shards: from, workers, monitorListen: 'off', canLead: undefined };
@@ -77,16 +83,23 @@ async function reshard(
     })
     .finally(() => source.close());
   const old = readStoredCluster(directory) as StoredCluster;
-  const next = { shards, logs: workersAsked(config) };
-  await changeGeneration({ directory, old, sources, ...next, owner, config, progress, isLocked: held.isOurs }).catch(
-    (error) => {
-      const { activeVersion, isInstalled } = machine.announced;
-      const hasSwitched = activeVersion !== before.activeVersion || isInstalled !== before.isInstalled;
-      throw hasSwitched && error instanceof SynodError
-        ? afterSwitch(error, machineLabel(machine.machine.identity))
-        : error;
-    },
-  );
+  await changeGeneration({
+    directory,
+    old,
+    sources,
+    shards,
+    logs,
+    owner,
+    config,
+    progress,
+    isLocked: held.isOurs,
+  }).catch((error) => {
+    const { activeVersion, isInstalled } = machine.announced;
+    const hasSwitched = activeVersion !== before.activeVersion || isInstalled !== before.isInstalled;
+    throw hasSwitched && error instanceof SynodError
+      ? afterSwitch(error, machineLabel(machine.machine.identity))
+      : error;
+  });
   progress.begin('done');
   if (from === 1 && shards > 1) source.reporter.warn(SINGLE_SHARD_WARNING);
 }

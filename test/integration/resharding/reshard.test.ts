@@ -222,6 +222,19 @@ test('more workers take effect without another count, for any machine, and sessi
   assert.is((await cluster.session({ token: session.token })).lastApplied, 1);
 });
 
+test('fewer workers lower the number of logs, and workers that do not fit are refused', async () => {
+  const logs = (): string[] => readdirSync(join(data(), 'replica-0')).filter((name) => name.startsWith('log-'));
+  {
+    await using before = await open({ shards: 16, workers: 2 });
+    await Promise.all(KEYS.map((key) => kv(before).put(key, key)));
+  }
+  const tooMany = open({ workers: 16, reshard: true, memoryBytesMax: 512 * 2 ** 20 });
+  await rejects(tooMany, 'ERR_SYNOD_CONFIG', /Resharding to 16 workers needs .* of memory/);
+  assert.equal(logs(), ['log-0', 'log-1']);
+  await using cluster = await open({ workers: 1, reshard: true });
+  assert.equal([logs(), await kv(cluster).count('key-')], [['log-0'], KEYS.length]);
+});
+
 test('keys under another routing key are refused, and the directory keeps its count and data', async () => {
   const [route, key] = keysOfShards({ shards: 2, byTag: true });
   const before = await open({ shards: 2 });
