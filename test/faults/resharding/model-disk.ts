@@ -148,6 +148,7 @@ export class ModelDisk {
     const calls = {
       existsSync: (path: string) => this.#find(path) !== undefined,
       statfsSync: () => ({ bavail: this.freeBytes, bsize: 1, blocks: 2 ** 40 }),
+      statSync: (path: string) => (calls.existsSync(path) ? { uid: 0, mode: 0o700 } : undefined),
       readFileSync: (path: string) => this.#bytes(this.#get(path)).toString(),
       readdirSync: (path: string, options?: { withFileTypes?: boolean }) =>
         [...(this.#live.get(this.#get(path)) ?? [])].map(([name, inode]) =>
