@@ -64,7 +64,8 @@ test('the tree was found', () => {
 
 test('every file imports only what its area may', () => holds(sources, dependencyViolations));
 test('only the group driver reads the Outbox', () => holds(sources, outboxViolations));
-test('no import cycles', () => none(importCycles(sources)));
+test('no import cycles', () =>
+  none(importCycles([...sources, ...programs.filter(({ path }) => path.startsWith('bench/'))])));
 test('the core is pure', () => holds(inFolder('src/paxos/'), rules.coreViolations));
 test('hot files use no syntax that allocates', () => holds(programs, rules.hotViolations));
 test('messages of assertions are constant', () => holds(sources, rules.assertMessageViolations));
