@@ -3,8 +3,8 @@
  * truncated before it fills the disk. The free space also reflects other processes on the same volume.
  */
 import { LOG_SEGMENT_BYTES, SNAPSHOT_LOG_BYTES_DEFAULT } from '../../base/limits.ts';
+import { bytesForLogs } from '../../base/log-space.ts';
 import type { VolumeSpace } from '../../platform/free-space.ts';
-import { headroomOf } from '../../storage/wal/segment-pool.ts';
 
 const MIB = 2 ** 20;
 /** The WALs, each with one interval per retained snapshot and the current one, may take this share of the free space. */
@@ -13,11 +13,6 @@ const FREE_SHARE = 1 / 4;
 const INTERVAL_BYTES_MIN = LOG_SEGMENT_BYTES / 4;
 /** However full the disk is, snapshots write at most this many bytes for each byte of log. */
 const AMPLIFICATION_MAX = 4;
-/**
- * At the shortest interval, a WAL needs two segments in use, two that are prepared, one that fast writes fill while the
- * snapshots are written, and the reserve for a start.
- */
-const LOG_BYTES_MIN = 5 * LOG_SEGMENT_BYTES + 4 * MIB;
 
 export interface VolumeUse {
   /** The setting `snapshotLogBytes`. */
@@ -40,7 +35,7 @@ export function volumeWarning(use: VolumeUse, directory: string, space: VolumeSp
   if (space === undefined) return undefined;
   const { everyBytes, logs } = use;
   const volume = `The volume of ${directory}`;
-  const neededBytes = logs * LOG_BYTES_MIN + headroomOf(space.totalBytes);
+  const neededBytes = bytesForLogs(logs, space.totalBytes);
   if (space.totalBytes < neededBytes) {
     const need = logs === 1 ? 'the log needs' : `${logs} logs (one per replica and worker) need`;
     return (
