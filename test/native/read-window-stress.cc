@@ -92,6 +92,15 @@ struct Replica {
   }
 };
 
+// Counts the keys from "0" to ":", which are the added ones. A count moves the index's cursor and sorts its leaves.
+void count(const ShardReader& reader) {
+  const int32_t query[] = {8 | 2 << 8, 0, 1, 1, '0', ':'};
+  int32_t answer[16];
+  int64_t position = 0;
+  if (reader.query(kv, reinterpret_cast<const uint8_t*>(query), sizeof(query), reinterpret_cast<uint8_t*>(answer), sizeof(answer), &position) >= 0)
+    check(answer[1] == position * kKeysPerSlot, "W2: a range covers whole slots");
+}
+
 void readUntilOver(const ShardReader& reader) {
   const std::string query = encode(2, 0, "hot", "");
   alignas(8) uint8_t answer[64];
@@ -106,6 +115,7 @@ void readUntilOver(const ShardReader& reader) {
     check(std::string(answer + 16, answer + length) == std::to_string(position), "W2: a reader sees whole slots");
     check(position >= floor, "W3: a reader sees what was acknowledged or read before");
     last = position;
+    count(reader);
     reads.fetch_add(1, std::memory_order_relaxed);
   }
 }
