@@ -33,7 +33,15 @@ export interface Call {
 const REMOVALS_MAX = 1000;
 const PAGE_KEYS = 40;
 const NOTHING = new Uint8Array(0);
-const PREFIXES = ['\0', 'a', 'a\0', 'a\0\0\0\0\0\0\0\0', 'session/', '\xfe\xff', ...[55, 57, 300].map((n) => 'p'.repeat(n))];
+const PREFIXES = [
+  '\0',
+  'a',
+  'a\0',
+  'a\0\0\0\0\0\0\0\0',
+  'session/',
+  '\xfe\xff',
+  ...[55, 57, 300].map((n) => 'p'.repeat(n)),
+];
 const SUFFIXES: readonly ((n: number) => string)[] = [
   (n) => String(n).padStart(6, '0'),
   (n) => (Math.imul(n, 0x9e3779b1) >>> 0).toString(16),

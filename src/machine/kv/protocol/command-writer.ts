@@ -7,7 +7,17 @@ import { type Field, StagingBuffer } from '../../../api/staging-buffer.ts';
 import { highWord } from '../../../base/bits.ts';
 import { SynodError } from '../../../base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../base/limits.ts';
-import { ATOMIC_HEADER_BYTES, ITEM_HEADER_BYTES, ITEM_PUT, KV_ATOMIC, KV_RANGE } from './layout.ts';
+import {
+  ATOMIC_HEADER_BYTES,
+  IDEMPOTENT_HEADER_BYTES,
+  ITEM_HEADER_BYTES,
+  ITEM_PUT,
+  KV_ATOMIC,
+  KV_IDEMPOTENT,
+  KV_RANGE,
+  ONCE_HEADER_BYTES,
+  ONCE_ID_BYTES,
+} from './layout.ts';
 import { KV_HEADER_BYTES } from './single-key.ts';
 
 /**
@@ -23,6 +33,7 @@ export interface InlineItem {
 }
 
 const RANGE_HEADER_BYTES = 16;
+const KEPT_MS_WORD = 8;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
 export class CommandWriter {
@@ -69,6 +80,17 @@ export class CommandWriter {
     this.#begin(KV_RANGE | (flags << 8), limit, from.length, to.length);
     const at = out.pad(RANGE_HEADER_BYTES + out.write(from, RANGE_HEADER_BYTES));
     return out.view(out.pad(at + out.write(to, at)));
+  }
+
+  /** Wraps a command with an id; see `encodeIdempotent`. The command must not lie in this writer's buffer. */
+  idempotent(id: Uint8Array, fingerprint: Uint8Array, keptMs: number, command: Uint8Array, flags: number): Uint8Array {
+    const out = this.#out;
+    this.#begin(KV_IDEMPOTENT | flags, 0, 0, 0);
+    out.bytes.set(id, ONCE_HEADER_BYTES - ONCE_ID_BYTES);
+    out.bytes.set(fingerprint, ONCE_HEADER_BYTES);
+    out.words[KEPT_MS_WORD] = keptMs;
+    out.words[KEPT_MS_WORD + 1] = highWord(keptMs);
+    return out.view(IDEMPOTENT_HEADER_BYTES + out.write(command, IDEMPOTENT_HEADER_BYTES));
   }
 
   #begin(first: number, second: number, third: number, fourth: number): void {
