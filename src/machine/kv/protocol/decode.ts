@@ -63,6 +63,9 @@ export interface HistoryAnswer {
  */
 const STRETCH_BYTES = 1024;
 
+/** The results of writes share this value, because an empty array takes some 200 bytes. */
+const NO_VALUE = new Uint8Array();
+
 const padded = (length: number): number => (length + 3) & ~3;
 
 class Words {
@@ -107,8 +110,9 @@ export function readAtomic(reply: Uint8Array, offset = 0, size = reply.length): 
   const results: ItemResult[] = [];
   if (status !== KV_OK && status !== KV_CONFLICT) return { status, revision, failed: [], results };
   while (words.at + ITEM_RESULT_BYTES <= offset + size) {
-    const [one, length] = [words.word(), words.word()];
-    results.push({ status: one, revision: words.number(), value: words.bytes(length) });
+    const one = words.word();
+    const length = words.word();
+    results.push({ status: one, revision: words.number(), value: length === 0 ? NO_VALUE : words.bytes(length) });
   }
   return { status, revision, failed, results };
 }
