@@ -1,10 +1,31 @@
 /**
- * Mutations of the configuration, client endpoint, command line and placement that would grant access or report wrong
+ * Mutations of the store, configuration, client endpoint, command line and placement that would grant access or report wrong
  * results.
  */
 import { type Mutation, m } from './mutation.ts';
 
 export const CLIENT_MUTATIONS: readonly Mutation[] = [
+  m(
+    'client/store/transaction',
+    'this.#failure !== undefined',
+    'false',
+    'a transaction commits without its late writes',
+    ['client/store/transaction'],
+  ),
+  m(
+    'client/store/update',
+    'base.sentAt > startedAt',
+    'true',
+    'an update throws for a value that was replaced before it began',
+    ['client/store/update'],
+  ),
+  m(
+    'client/store/update',
+    'itemOf(CHECK_EQUALS, name, base.value)',
+    'itemOf(17, name)',
+    'a chained update overwrites that of another handle',
+    ['client/store/contention'],
+  ),
   m(
     'server/http/server',
     'if (!isLoopback(host))',

@@ -8,6 +8,7 @@ import { lock } from '../../../src/client/recipes/lock.ts';
 import { queue } from '../../../src/client/recipes/queue.ts';
 import { kv } from '../../../src/client/store/open.ts';
 import type { Expected, Store } from '../../../src/client/store/types.ts';
+import { appendByTransaction, appendByUpdate } from '../../support/append-history.ts';
 import type { LedgerCommand } from './ledger.ts';
 
 export const CALL_MS = 1000;
@@ -134,6 +135,9 @@ const CALLS = {
       return moved;
     }, options),
 
+  appendByUpdate: ({ store, key, value, options }: Context) => appendByUpdate(store, key, value, options),
+  appendByTransaction: ({ store, key, value, options }: Context) => appendByTransaction(store, key, value, options),
+
   watch: ({ store, key, after, count = 0 }: Context) =>
     within(CALL_MS, async (signal) => {
       const changes: unknown[] = [];
@@ -180,7 +184,7 @@ const CALLS = {
           await store.put(key + value, '1', { timeout });
           done.push(value);
         },
-        { ttlMs: HOLD_MS, concurrency: 4, signal, timeout },
+        { ttlMs: HOLD_MS, concurrency: 4, signal, timeout, onError: () => {} },
       ),
     );
     return done;

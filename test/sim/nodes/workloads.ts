@@ -7,6 +7,7 @@ import type { Prng } from '../../../src/base/prng.ts';
 import type { Entry, KeyedEntry } from '../../../src/client/store/types.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import type { Clients } from './clients.ts';
+import { ContentionWorkload } from './contention-workload.ts';
 import { type Host, Killed } from './host.ts';
 import { LedgerWorkload } from './ledger-workload.ts';
 import { LargeValues, LeaseWorkload, LockWorkload, MassExpiry, QueueWorkload, StaleReads } from './recipe-workloads.ts';
@@ -69,6 +70,7 @@ export class Workloads {
     const byFeature: Record<string, Workload> = {
       store: new StoreWorkload(clients, prng.fork('store')),
       'machine calls': this.ledger,
+      transactions: new ContentionWorkload(clients, prng.fork('contention')),
       locks: new LockWorkload(clients),
       queues: new QueueWorkload(clients, prng.fork('queue')),
       leases: new LeaseWorkload(clients),
