@@ -67,7 +67,16 @@ export function aborted(signal: AbortSignal): SynodError {
  * Runs `wait` with an abort signal that fires when the caller's `signal` does or when `timeout` passes. If the timeout
  * ends the wait, the promise rejects with ERR_SYNOD_TIMEOUT.
  */
-export async function withDeadline<Result>(
+export function withDeadline<Result>(
+  calls: KvCalls,
+  options: ProposeOptions,
+  wait: (signal: AbortSignal | undefined) => Promise<Result>,
+): Promise<Result> {
+  const hasLimits = options.timeout !== undefined || options.signal !== undefined;
+  return hasLimits ? waitWithLimits(calls, options, wait) : wait(undefined);
+}
+
+async function waitWithLimits<Result>(
   calls: KvCalls,
   options: ProposeOptions,
   wait: (signal: AbortSignal | undefined) => Promise<Result>,

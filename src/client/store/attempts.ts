@@ -2,7 +2,11 @@
 import { type Limits, onAbort, optionsWithin, timedOutUnsent } from '../../api/deadline.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
+import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
+import type { Command } from './commit.ts';
+import type { StoreContext } from './context.ts';
 import { type KvCalls, limitOptions } from './kv-calls.ts';
+import type { Lock } from './types.ts';
 
 const PAUSE_MS_MAX = 64;
 const NO_LIMITS: Limits = { deadline: Number.POSITIVE_INFINITY };
@@ -26,6 +30,21 @@ export class Attempts {
     this.#deadline = this.limits.deadline;
     this.#hasClock = (options?.timeout ?? 0) > 0;
     if (this.#hasClock) this.#idleSince = performance.now();
+  }
+
+  /** True if the call has neither a timeout nor a signal, so that its steps need not go through `wait`. */
+  get isUnlimited(): boolean {
+    return this.#options === undefined;
+  }
+
+  /** Sends the write of an attempt. */
+  commit(store: StoreContext, route: string, command: Command, held: Lock | undefined): Promise<AtomicAnswer> {
+    if (this.isUnlimited && held === undefined) return store.guarded(route, command, undefined);
+    return this.#commitWithin(store, route, command, held);
+  }
+
+  #commitWithin(store: StoreContext, route: string, command: Command, held: Lock | undefined): Promise<AtomicAnswer> {
+    return this.wait((step) => store.guarded(route, command, held === undefined ? step : { ...step, held }));
   }
 
   /** Runs one step that waits for the cluster, and gives it the time that is left. */

@@ -8,6 +8,7 @@
  */
 
 import { isUtf8 } from 'node:buffer';
+import { copyBytes } from '../../api/calls.ts';
 import { type Routing, tagOf } from '../../api/routing.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -63,9 +64,10 @@ const BOUNDS = ['from', 'to'];
 
 /** Returns the smallest key that sorts after all keys with this prefix, or an empty array if there is no such key. */
 function prefixEnd(prefix: Uint8Array): Uint8Array {
-  const last = prefix.findLastIndex((byte) => byte < 0xff);
+  let last = prefix.length - 1;
+  while (last >= 0 && prefix[last] === 0xff) last -= 1;
   if (last < 0) return NOTHING;
-  const next = prefix.slice(0, last + 1);
+  const next = copyBytes(prefix, 0, last + 1);
   next[last] = next[last] + 1;
   return next;
 }

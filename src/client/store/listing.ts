@@ -16,15 +16,23 @@ import { type AnyKey, type KeyRange, keyAfter } from './keyspace.ts';
 import { keysOfShards, limitOptions } from './kv-calls.ts';
 import { decodeValue } from './operations.ts';
 import { isRerouted, onEveryShard } from './rerouting.ts';
-import type { Keys, ListOptions } from './types.ts';
+import type { Keys } from './types.ts';
 
-type Options = Omit<ListOptions<AnyKey>, 'after'> & { after: AnyKey | undefined; limit: number; keysOnly?: boolean };
+interface Options {
+  /** The timeout, signal and consistency of the queries. */
+  reading: ReadOptions | undefined;
+  after: AnyKey | undefined;
+  limit: number;
+  reverse: boolean | undefined;
+  keysOnly: boolean | undefined;
+}
 /** Returns the options of the next query. */
 type Steps = () => ReadOptions | undefined;
 type Listed = { key: AnyKey; value?: unknown; revision: number };
 
 /** The largest value that fits in the `limit` field of a range query, in which 0 means no limit. */
 const LIMIT_MAX = 2 ** 31 - 1;
+const SHARE_DEVIATIONS = 1.5;
 
 /** Returns one routing key for each shard that may hold some of `keys`. */
 export function routesOf(store: StoreContext, keys: Keys<AnyKey>, routing: Routing): string[] {
@@ -41,6 +49,15 @@ function rest({ from, to }: KeyRange, after: Uint8Array, isReverse: boolean): Ke
 }
 
 const isEmpty = ({ from, to }: KeyRange): boolean => to.length > 0 && Buffer.compare(from, to) >= 0;
+
+/**
+ * The number of entries that a listing first asks of each shard. Keys are spread by their hash, so a shard rarely holds
+ * more than its share of the first `limit` keys plus a few standard deviations. If it does, it is asked for the rest.
+ */
+function firstPageLimit(limit: number, shards: number): number {
+  const share = limit / shards;
+  return Math.min(limit, Math.ceil(share + SHARE_DEVIATIONS * Math.sqrt(share)) + 1);
+}
 
 /** Reads the entries of one shard for a listing, one page at a time. */
 class Pages {
@@ -63,8 +80,18 @@ class Pages {
     return this.#page === undefined && this.#ranges.length > 0;
   }
 
-  async fill(next: Steps): Promise<void> {
-    while (this.isDue) await this.#fetch(next());
+  /** Fetches up to `limit` entries, unless there are none left. */
+  async fill(limit: number, next: Steps): Promise<void> {
+    const store = this.#store;
+    const { reverse, keysOnly } = this.#options;
+    const flags = (reverse ? RANGE_REVERSE : 0) | (keysOnly ? RANGE_KEYS : 0);
+    while (this.isDue) {
+      const { from, to } = this.#ranges[0];
+      const asked = { from, to, limit: limit > LIMIT_MAX ? 0 : limit, flags };
+      const page = await store.calls.page(this.#route, asked, store.reading(next()));
+      if (page.isAtEnd) this.#ranges = this.#ranges.slice(1);
+      else this.#page = page;
+    }
   }
 
   /** The current page, positioned at the next entry. Undefined if no page is loaded, as at the end of the listing. */
@@ -79,22 +106,10 @@ class Pages {
   }
 
   #leave(page: RangePage): void {
-    const [range, ...others] = this.#ranges as [KeyRange, ...KeyRange[]];
+    const ranges = this.#ranges;
     const { reverse = false } = this.#options;
-    this.#ranges = page.hasMore ? [rest(range, page.key, reverse), ...others] : others;
+    this.#ranges = page.hasMore ? ranges.with(0, rest(ranges[0], page.key, reverse)) : ranges.slice(1);
     this.#page = undefined;
-  }
-
-  async #fetch(options: ReadOptions | undefined): Promise<void> {
-    const { limit, reverse = false } = this.#options;
-    const asked = {
-      ...(this.#ranges[0] as KeyRange),
-      limit: limit > LIMIT_MAX ? 0 : limit,
-      flags: (reverse ? RANGE_REVERSE : 0) | (this.#options.keysOnly ? RANGE_KEYS : 0),
-    };
-    const page = await this.#store.calls.page(this.#route, asked, this.#store.reading(options));
-    if (page.isAtEnd) this.#ranges = this.#ranges.slice(1);
-    else this.#page = page;
   }
 }
 
@@ -112,7 +127,7 @@ class Merged {
    * Node `i` holds the number of the shard that wins among its children `2i` and `2i + 1`. The leaves follow the inner
    * nodes, and node 1 is the root. It is empty until the first pages have arrived.
    */
-  #tree = new Int32Array(0);
+  readonly #tree: number[] = [];
 
   private constructor(store: StoreContext, shards: readonly Pages[], options: Options, routing: Routing) {
     this.routing = routing;
@@ -122,22 +137,33 @@ class Merged {
     this.#isKeysOnly = options.keysOnly === true;
   }
 
-  static async open(store: StoreContext, wanted: Keys<AnyKey>, options: Options, next: Steps): Promise<Merged> {
+  static open(store: StoreContext, wanted: Keys<AnyKey>, options: Options, next: Steps): Merged | Promise<Merged> {
     const { reverse = false, after } = options;
     const { keys } = store;
     const all = keys.ranges(wanted);
     const remaining = after === undefined ? all : all.map((range) => rest(range, keys.encode(after), reverse));
     const ranges = (reverse ? remaining.reverse() : remaining).filter((range) => !isEmpty(range));
-    const routing = await store.calls.routing(next());
-    const shards = routesOf(store, wanted, routing).map((route) => new Pages(store, route, ranges, options));
-    return new Merged(store, shards, options, routing);
+    const merge = (routing: Routing): Merged => {
+      const shards = routesOf(store, wanted, routing).map((route) => new Pages(store, route, ranges, options));
+      return new Merged(store, shards, options, routing);
+    };
+    const routing = store.calls.routing(next());
+    return routing instanceof Promise ? routing.then(merge) : merge(routing);
   }
 
-  /** Fetches the next page of every shard whose current page is used up. Returns undefined if no shard needs a page. */
-  fill(next: Steps): Promise<unknown> | undefined {
-    if (this.#tree.length === 0) return Promise.all(this.#shards.map((pages) => pages.fill(next)));
-    const taken = this.#shards[this.#tree[1]];
-    return taken.isDue ? taken.fill(next) : undefined;
+  /**
+   * Fetches the next page of every shard whose current page is used up. Returns undefined if no shard needs a page.
+   *
+   * @param left The number of entries that the listing may still deliver.
+   */
+  fill(left: number, next: Steps): Promise<unknown> | undefined {
+    const shards = this.#shards;
+    if (this.#tree.length === 0 && shards.length > 1) {
+      const limit = firstPageLimit(left, shards.length);
+      return Promise.all(shards.map((pages) => pages.fill(limit, next)));
+    }
+    const taken = shards[this.#tree.length === 0 ? 0 : this.#tree[1]];
+    return taken.isDue ? taken.fill(left, next) : undefined;
   }
 
   /** Plays all matches at first, and later only those of the shard whose entry was taken last. */
@@ -145,7 +171,7 @@ class Merged {
     const { length } = this.#shards;
     if (this.#tree.length > 0) for (let node = (length + this.#tree[1]) >> 1; node > 0; node >>= 1) this.#play(node);
     else {
-      this.#tree = Int32Array.from({ length: 2 * length }, (_, node) => node - length);
+      for (let node = 0; node < 2 * length; node++) this.#tree.push(node - length);
       for (let node = length - 1; node > 0; node--) this.#play(node);
     }
     return this.#shards[this.#tree[1]];
@@ -194,44 +220,40 @@ export class MergedListing implements AsyncIterable<Listed> {
 
   /** The timeout applies to each page, because the loop's own time must not count. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Listed> {
-    const options = this.#readOptions();
-    const next = () => options;
-    let merged = await Merged.open(this.#store, this.#keys, this.#options, next);
+    const next = () => this.#options.reading;
+    const { host } = this.#store.calls;
+    let merged = await this.#open(undefined, next);
     let last: Listed | undefined;
     for (let left = this.#options.limit; left > 0; left--) {
-      const pages = merged.fill(next);
-      if (pages !== undefined) merged = await this.#filled(merged, pages, last, next);
+      for (let pages = merged.fill(left, next); pages !== undefined; pages = merged.fill(left, next)) {
+        await pages;
+        if (!isRerouted(host, merged.routing)) break;
+        merged = await this.#open(last, next);
+      }
       last = merged.take();
       if (last === undefined) return;
       yield last;
     }
   }
 
-  #readOptions(): ReadOptions {
-    const { consistency } = this.#options;
-    return { ...limitOptions(this.#options), ...(consistency === undefined ? {} : { consistency }) };
-  }
-
-  /**
-   * Waits for the pages that are being fetched. If the shard count has changed meanwhile, returns a new listing over
-   * the new shards that continues after `last`, the entry most recently delivered.
-   */
-  async #filled(merged: Merged, pages: unknown, last: Listed | undefined, next: Steps): Promise<Merged> {
-    await pages;
-    if (!isRerouted(this.#store.calls.host, merged.routing)) return merged;
-    const options = { ...this.#options, ...(last && { after: last.key }) };
-    const reopened = await Merged.open(this.#store, this.#keys, options, next);
-    return this.#filled(reopened, reopened.fill(next), last, next);
+  /** Starts the listing. If the shard count changes, it starts again after `last`, the entry most recently delivered. */
+  #open(last: Listed | undefined, next: Steps): Merged | Promise<Merged> {
+    const options = last === undefined ? this.#options : { ...this.#options, after: last.key };
+    return Merged.open(this.#store, this.#keys, options, next);
   }
 
   async toArray(): Promise<Listed[]> {
-    const next = this.#store.calls.steps(this.#readOptions());
-    let merged = await Merged.open(this.#store, this.#keys, this.#options, next);
-    const { limit } = this.#options;
+    const { calls } = this.#store;
+    const next = calls.steps(this.#options.reading);
+    const opened = this.#open(undefined, next);
+    let merged = opened instanceof Promise ? await opened : opened;
     const entries: Listed[] = [];
-    while (entries.length < limit) {
-      const pages = merged.fill(next);
-      if (pages !== undefined) merged = await this.#filled(merged, pages, entries.at(-1), next);
+    for (let left = this.#options.limit; left > 0; left--) {
+      for (let pages = merged.fill(left, next); pages !== undefined; pages = merged.fill(left, next)) {
+        await pages;
+        if (!isRerouted(calls.host, merged.routing)) break;
+        merged = await this.#open(entries.at(-1), next);
+      }
       const entry = merged.take();
       if (entry === undefined) break;
       entries.push(entry);

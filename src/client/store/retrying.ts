@@ -17,12 +17,21 @@ export interface RetryLimits {
   isBackground?: boolean;
 }
 
+/** An object literal with a getter would be many times slower to create. */
+class Condition {
+  readonly #holds: () => boolean;
+
+  constructor(holds: () => boolean) {
+    this.#holds = holds;
+  }
+
+  get aborted(): boolean {
+    return this.#holds();
+  }
+}
+
 /** Turns a condition into a `signal` for `retry`. */
-export const abortedIf = (isOver: () => boolean): { readonly aborted: boolean } => ({
-  get aborted() {
-    return isOver();
-  },
-});
+export const abortedIf = (isOver: () => boolean): { readonly aborted: boolean } => new Condition(isOver);
 
 /** True for a transient error. An unknown outcome counts as one, so use this only for calls that are safe to repeat. */
 export function isPassing(error: unknown): error is SynodError {

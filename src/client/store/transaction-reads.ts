@@ -7,7 +7,7 @@
  * other read that does not overlap is repeated with such checks. If a check fails, the attempt is abandoned before the
  * function sees the value.
  */
-import type { Decode } from '../../api/calls.ts';
+import { type Decode, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import { fromWords, wordAt } from '../../base/bits.ts';
@@ -15,7 +15,7 @@ import { SynodError } from '../../base/errors.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { commandWriter, type InlineItem } from '../../machine/kv/protocol/command-writer.ts';
 import { CHECK_REVISION, ITEM_GET, ITEM_RESULT_BYTES } from '../../machine/kv/protocol/layout.ts';
-import { KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../../machine/kv/protocol/single-key.ts';
+import { KV_MALFORMED, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../../machine/kv/protocol/single-key.ts';
 import type { Attempts } from './attempts.ts';
 import { binaryText, keyAfter } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
@@ -55,17 +55,38 @@ function numberAt(bytes: Uint8Array, at: number): number {
   return fromWords(wordAt(bytes, at), wordAt(bytes, at + 4));
 }
 
-function decodeRead(codec: Codec<unknown>): Decode<Read> {
-  return (bytes, offset) => {
-    const readAt = numberAt(bytes, offset + KV_REPLY_REVISION_BYTE);
-    const result = offset + KV_REPLY_BYTES;
-    if (bytes[offset] !== KV_OK) return { value: undefined, revision: 0, readAt, failed: wordAt(bytes, result) };
-    if (bytes[result] !== KV_OK) return { value: undefined, revision: 0, readAt, failed: -1 };
-    const from = result + ITEM_RESULT_BYTES;
-    const value = fieldAt(codec, bytes, from, from + wordAt(bytes, result + 4));
-    return { value, revision: numberAt(bytes, result + KV_REPLY_REVISION_BYTE), readAt, failed: -1 };
-  };
+function decodeRead(codec: Codec<unknown>, bytes: Uint8Array, offset: number): Read {
+  const readAt = numberAt(bytes, offset + KV_REPLY_REVISION_BYTE);
+  const result = offset + KV_REPLY_BYTES;
+  if (bytes[offset] !== KV_OK) return { value: undefined, revision: 0, readAt, failed: wordAt(bytes, result) };
+  if (bytes[result] !== KV_OK) return { value: undefined, revision: 0, readAt, failed: -1 };
+  const from = result + ITEM_RESULT_BYTES;
+  const value = fieldAt(codec, bytes, from, from + wordAt(bytes, result + 4));
+  return { value, revision: numberAt(bytes, result + KV_REPLY_REVISION_BYTE), readAt, failed: -1 };
 }
+
+/** A read in flight. It needs a promise only if it is not answered at once, on the calling thread. */
+interface Fetch {
+  reads: TransactionReads;
+  target: Target;
+  checked: number;
+  outcome: Read | Promise<Read> | undefined;
+  resolve: Resolve<Read> | undefined;
+}
+
+function settle(fetch: Fetch, outcome: Read | Promise<Read>): void {
+  if (fetch.resolve === undefined) fetch.outcome = outcome;
+  else fetch.resolve(outcome);
+}
+
+const FETCH_RECEIVER: Receiver<Fetch> = {
+  reply(fetch, bytes, offset) {
+    const { reads, target, checked } = fetch;
+    const isUpgraded = bytes[offset] !== KV_MALFORMED;
+    settle(fetch, isUpgraded ? decodeRead(target.codec, bytes, offset) : reads.query(target, checked));
+  },
+  fail: (fetch, error) => settle(fetch, Promise.reject(error)),
+};
 
 const bytesOf = (name: Field): Uint8Array => (typeof name === 'string' ? encodeUtf8(name) : name);
 
@@ -95,16 +116,36 @@ export class TransactionReads {
   }
 
   /** Reads a key and, atomically with that read, verifies the first `checked` earlier reads. */
-  fetch({ name, route, codec }: Target, checked: number): Promise<Read> {
-    const checks = checked === 0 ? NO_ITEMS : this.checks.slice(0, checked);
-    const encode = () => commandWriter.atomic(checks, [itemOf(ITEM_GET, name)], NO_ITEMS);
-    return this.#attempts.wait((step) => this.#calls.query(route, encode, decodeRead(codec), step));
+  fetch(target: Target, checked: number): Read | Promise<Read> {
+    if (!this.#attempts.isUnlimited) return this.query(target, checked);
+    const fetch: Fetch = { reads: this, target, checked, outcome: undefined, resolve: undefined };
+    this.#calls.sendQuery(target.route, this.#encode(target, checked), FETCH_RECEIVER, fetch);
+    if (fetch.outcome !== undefined) return fetch.outcome;
+    const read = newPromise<Read>();
+    fetch.resolve = takeResolve<Read>();
+    return read;
+  }
+
+  /** Like `fetch`, but within the limits of the transaction, and the shard is upgraded if necessary. */
+  query(target: Target, checked: number): Promise<Read> {
+    const encode = () => this.#encode(target, checked);
+    const decode: Decode<Read> = (bytes, offset) => decodeRead(target.codec, bytes, offset);
+    return this.#attempts.wait((step) => this.#calls.query(target.route, encode, decode, step));
+  }
+
+  #encode({ name }: Target, checked: number): Uint8Array {
+    const checks = checked === this.checks.length ? this.checks : this.checks.slice(0, checked);
+    return commandWriter.atomic(checks, [itemOf(ITEM_GET, name)], NO_ITEMS);
   }
 
   /** Adds the result of `fetch` to the snapshot, and returns it or a newer one. Throws if the attempt must restart. */
   join(target: Target, read: Read, checked: number): Read | Promise<Read> {
     if (read.failed >= 0) this.outdated ??= this.checks[read.failed];
     if (this.#revalidations === 0 && this.#tryAdd(target, read, checked)) return read;
+    return this.#queueRevalidation(target, read);
+  }
+
+  #queueRevalidation(target: Target, read: Read): Promise<Read> {
     this.#revalidations += 1;
     const joined = Promise.resolve(this.#revalidating).then(() => this.#revalidate(target, read));
     const end = (): void => void this.#revalidations--;

@@ -10,7 +10,7 @@ import { ProcessWarnings } from '../../base/process-warnings.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { Attempts } from './attempts.ts';
 import type { StoreContext } from './context.ts';
-import { KeyTurn, LOSSES_BEFORE_CLAIM } from './key-turn.ts';
+import { KeyTurn, LOSSES_BEFORE_CLAIM, turnIsFree } from './key-turn.ts';
 import { idOfKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import { BufferedTransaction, TransactionAttempt } from './transaction.ts';
@@ -33,6 +33,7 @@ const warnings = new ProcessWarnings();
 
 interface ContendedKey {
   readonly id: string;
+  readonly route: string;
   readonly queue: TurnQueue;
   readonly turn: KeyTurn;
   members: number;
@@ -51,7 +52,7 @@ class Place {
     this.#keys = keysOfHandles.get(calls) ?? new Map();
     keysOfHandles.set(calls, this.#keys);
     const id = idOfKey(key);
-    this.key = this.#keys.get(id) ?? { id, queue: new TurnQueue(), turn: new KeyTurn(calls, route), members: 0 };
+    this.key = this.#keys.get(id) ?? { id, route, queue: new TurnQueue(), turn: new KeyTurn(calls, route), members: 0 };
     this.#keys.set(id, this.key);
     this.key.members += 1;
   }
@@ -79,6 +80,12 @@ function queuedKeyOf(calls: KvCalls, attempt: TransactionAttempt): ReadCheck | u
   return attempt.reads.checks.find(({ key }) => keys.has(idOfKey(key)) && attempt.hasWritten(key));
 }
 
+/** Picks one of the reads whose checks failed, if possible of a key that the attempt has written. */
+function causeOf(attempt: TransactionAttempt, failed: readonly number[]): ReadCheck | undefined {
+  const outdated = failed.flatMap((index) => attempt.reads.checks[index] ?? []);
+  return outdated.find(({ key }) => attempt.hasWritten(key)) ?? outdated[0];
+}
+
 export async function runTransaction<Result>(
   store: StoreContext,
   work: (tx: BufferedTransaction) => Promise<Result> | Result,
@@ -99,12 +106,11 @@ export async function runTransaction<Result>(
         while (!attempt.isIdle);
         if (place === undefined) reads.outdated ??= queuedKeyOf(calls, attempt);
         if (reads.outdated === undefined) {
-          const turn = place?.key.turn;
-          const answer = await attempt.commit(held, turn?.isHeld === false ? turn.absence : undefined);
+          const turnCheck = place?.key.turn.isHeld === false ? turnIsFree(calls, place.key.route) : undefined;
+          const answer = await attempt.commit(held, turnCheck);
           if (answer === undefined || answer.status === KV_OK) return result;
-          const failed = answer.failed.flatMap((index) => reads.checks[index] ?? []);
-          reads.outdated = failed.find(({ key }) => attempt.hasWritten(key)) ?? failed[0];
-          isTurnTaken = failed.length < answer.failed.length;
+          reads.outdated = causeOf(attempt, answer.failed);
+          isTurnTaken = answer.failed.includes(reads.checks.length);
         }
       } catch (error) {
         if (reads.outdated === undefined) throw error;

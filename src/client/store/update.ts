@@ -11,6 +11,7 @@
 import { callQuery, PromiseReceiver } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
 import { waitWithin } from '../../api/deadline.ts';
+import type { ProposeOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import { fromWords, wordAt } from '../../base/bits.ts';
 import type { SynodError } from '../../base/errors.ts';
@@ -20,7 +21,7 @@ import { CHECK_EQUALS, CHECK_REVISION } from '../../machine/kv/protocol/layout.t
 import { KV_GET, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../../machine/kv/protocol/single-key.ts';
 import { Attempts } from './attempts.ts';
 import type { StoreContext } from './context.ts';
-import { KeyTurn, LOSSES_BEFORE_CLAIM } from './key-turn.ts';
+import { KeyTurn, LOSSES_BEFORE_CLAIM, turnIsFree } from './key-turn.ts';
 import { type AnyKey, fieldOfKey, idOfKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import { itemOf, putField } from './operations.ts';
@@ -47,7 +48,8 @@ interface Version {
 
 /** What the pending updates of one key and handle share. */
 class Chain {
-  readonly turn: KeyTurn;
+  /** Undefined until the chain first claims the key's turn. */
+  turn: KeyTurn | undefined;
   members = 0;
   /** Orders the starts of calls, reads and writes. */
   clock = 0;
@@ -58,10 +60,6 @@ class Chain {
   conditionLengthMax = CONDITION_LENGTH_MAX;
   /** The calls that wait for the turn or for a revision. */
   queue: TurnQueue | undefined;
-
-  constructor(calls: KvCalls, route: string) {
-    this.turn = new KeyTurn(calls, route);
-  }
 
   get isContested(): boolean {
     return this.losses >= LOSSES_BEFORE_CLAIM;
@@ -129,7 +127,7 @@ export class Update {
     const id = idOfKey(this.#name);
     let chain = chains.get(id);
     if (chain === undefined) {
-      chain = new Chain(calls, this.#route);
+      chain = new Chain();
       chains.set(id, chain);
     }
     this.#chain = chain;
@@ -150,7 +148,8 @@ export class Update {
         if (read !== undefined) this.#offer(read, sentAt, freshAfter);
         while (!chain.isReady) await this.#prepareTip();
         const base = chain.tip as Version;
-        let [field, value]: [Field, unknown] = ['', undefined];
+        let field: Field;
+        let value: unknown;
         try {
           field = encodeChanged(this.#codec, base.value, change);
           // The result is decoded before the write, because ERR_SYNOD_VALUE means that nothing was written.
@@ -170,7 +169,7 @@ export class Update {
         } catch (error) {
           this.#onFailure(version, error);
         }
-        chain.turn.release();
+        chain.turn?.release();
         if (answer?.status === KV_OK) {
           chain.losses = 0;
           version.revision = answer.revision;
@@ -184,17 +183,19 @@ export class Update {
       this.#leaveQueue();
       chain.members -= 1;
       if (chain.members === 0) {
-        chain.turn.release();
+        chain.turn?.release();
         this.#chains.delete(idOfKey(this.#name));
       }
     }
   }
 
   #read(): Promise<Version> {
-    const receiver = readReceiver(this.#codec);
-    return this.#attempts.wait((step) =>
-      callQuery(this.#store.calls, this.#route, commandWriter.singleKey(KV_GET, this.#name, ''), receiver, step),
-    );
+    return this.#attempts.isUnlimited ? this.#get(undefined) : this.#attempts.wait(this.#get.bind(this));
+  }
+
+  #get(options: ProposeOptions | undefined): Promise<Version> {
+    const query = commandWriter.singleKey(KV_GET, this.#name, '');
+    return callQuery(this.#store.calls, this.#route, query, readReceiver(this.#codec), options);
   }
 
   /** Starts a new chain from a read, unless another call has done so meanwhile. */
@@ -218,7 +219,10 @@ export class Update {
     }
     if (chain.tip !== undefined) return this.#settled(chain.tip);
     if (chain.losses > LOSSES_BEFORE_CLAIM) await attempts.backOff(chain.losses - LOSSES_BEFORE_CLAIM);
-    if (chain.isContested) await chain.turn.claim(attempts);
+    if (chain.isContested) {
+      chain.turn ??= new KeyTurn(this.#store.calls, this.#route);
+      await chain.turn.claim(attempts);
+    }
     const sentAt = ++chain.clock;
     this.#offer(await this.#read(), sentAt, 0);
   }
@@ -243,14 +247,9 @@ export class Update {
       base.revision === undefined
         ? itemOf(CHECK_EQUALS, name, base.value)
         : itemOf(CHECK_REVISION, name, undefined, base.revision);
-    const checks = this.#isBare || chain.turn.isHeld ? [condition] : [condition, chain.turn.absence];
-    const written = this.#attempts.wait((step) =>
-      this.#store.guarded(
-        this.#route,
-        { checks, operations },
-        options?.held === undefined ? step : { ...step, held: options.held },
-      ),
-    );
+    const checks =
+      this.#isBare || chain.turn?.isHeld ? [condition] : [condition, turnIsFree(this.#store.calls, this.#route)];
+    const written = this.#attempts.commit(this.#store, this.#route, { checks, operations }, options?.held);
     chain.tip = { value, revision: undefined, sentAt: ++chain.clock, origin: base.origin, written };
     this.#leaveQueue();
     return chain.tip;

@@ -1,6 +1,6 @@
 /**
- * Answers single-key gets on the calling thread, by reading the memory of a native kv machine in this process
- * (native/src/read_window.h). If no replica can be read at that instant, the get is sent to a worker through the usual
+ * Answers gets and short listings on the calling thread, by reading the memory of a native kv machine in this process
+ * (native/src/read_window.h). If no replica can be read at that instant, the query is sent to a worker through the usual
  * shared-memory channel (the lane).
  *
  * A local read sees the state between two log slots. That state is at least as new as the highest applied position that
@@ -20,7 +20,17 @@
 import { types } from 'node:util';
 import type { Receiver } from '../../api/calls.ts';
 import type { ProposeOptions } from '../../api/options.ts';
+import { wordAt } from '../../base/bits.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import {
+  ATOMIC_HEADER_BYTES,
+  CHECK_REVISION,
+  ITEM_GET,
+  ITEM_HEADER_BYTES,
+  KV_ATOMIC,
+  KV_RANGE,
+  RANGE_COUNT,
+} from '../../machine/kv/protocol/layout.ts';
 import { KV_GET, KV_HEADER_BYTES } from '../../machine/kv/protocol/single-key.ts';
 import type { NativeBinding, NativeReader } from '../../platform/addon/binding.ts';
 import { LEASE_END, LEASE_INDEX, loadLease } from '../../rings/lane-lease.ts';
@@ -42,6 +52,10 @@ const ANSWER_BYTES = 1 << 15;
  * sent to the worker, so that a loop that polls a key cannot starve timers and replies.
  */
 const READS_PER_TURN = 2048;
+/** An answer counts as one more read for each this many bytes. */
+const BYTES_PER_READ = 1024;
+/** A replica cannot apply commands while it is being read, so a longer listing is left to its worker. */
+const RANGE_ENTRIES_MAX = 32;
 
 export class LocalReads {
   readonly #addon: NativeBinding;
@@ -67,7 +81,7 @@ export class LocalReads {
   }
 
   /**
-   * Returns a wrapper of `lane` that answers single-key gets on this thread if it can, and sends all other queries
+   * Returns a wrapper of `lane` that answers short queries on this thread if it can, and sends all other queries
    * through `lane`.
    */
   calleeFor(lane: Proposals): Callee {
@@ -110,16 +124,31 @@ export class LocalReads {
   }
 
   #tryRead<C>(reader: NativeReader, query: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): boolean {
-    if (this.#readsLeft === 0 || !types.isUint8Array(query)) return false;
-    if (query[0] !== KV_GET || query.length > QUERY_BYTES || (options !== undefined && !allowsRead(options)))
-      return false;
+    if (this.#readsLeft <= 0 || !types.isUint8Array(query)) return false;
+    if (query.length > QUERY_BYTES || !isShort(query) || (options !== undefined && !allowsRead(options))) return false;
     this.#bytes.set(query);
     const length = this.#addon.readerQuery(reader, query.length);
     if (length < 0) return false;
-    if (this.#readsLeft-- === READS_PER_TURN) setImmediate(this.#refill);
+    if (this.#readsLeft === READS_PER_TURN) setImmediate(this.#refill);
+    this.#readsLeft -= 1 + Math.floor(length / BYTES_PER_READ);
     to.reply(context, this.#bytes, QUERY_BYTES, length);
     return true;
   }
+}
+
+/** True for a get, a short page of a range, and a transaction that only gets keys and checks their revisions. */
+function isShort(query: Uint8Array): boolean {
+  if (query[0] === KV_GET) return true;
+  if (query[0] === KV_RANGE) {
+    const limit = wordAt(query, 4);
+    return (query[1] & RANGE_COUNT) === 0 && limit > 0 && limit <= RANGE_ENTRIES_MAX;
+  }
+  if (query[0] !== KV_ATOMIC) return false;
+  for (let at = ATOMIC_HEADER_BYTES; at < query.length; ) {
+    if ((query[at] !== ITEM_GET && query[at] !== CHECK_REVISION) || wordAt(query, at + 4) !== 0) return false;
+    at += ITEM_HEADER_BYTES + (((wordAt(query, at) >>> 8) + 3) & ~3);
+  }
+  return true;
 }
 
 /**

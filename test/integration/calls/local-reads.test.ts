@@ -7,6 +7,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Cluster, type Consistency, kv, type Node, openCluster, openPort } from '../../../src/index.ts';
+import { commandWriter } from '../../../src/machine/kv/protocol/command-writer.ts';
+import { encodeAtomic, item } from '../../../src/machine/kv/protocol/encode.ts';
+import { RANGE_COUNT } from '../../../src/machine/kv/protocol/layout.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
 import { openTestCluster } from '../../../src/testing/index.ts';
 import { judgeUniqueWrites, type RegisterOperation } from '../../sim/linearizability.ts';
@@ -45,6 +48,32 @@ withAddon('the first get of each lane goes to a worker, and later ones are answe
     assert.is(await later.value, 1);
   }
 });
+
+withAddon(
+  'short pages and the reads of transactions are answered at once, but no query of unbounded cost',
+  async () => {
+    await using cluster = await openTestCluster({ shards: 1 });
+    const store = kv(cluster);
+    const sizes = [10, 20_000, 20_000, 60_000, 10];
+    await store.putMany(sizes.map((size, at) => [`k${at}`, 'x'.repeat(size)]));
+    const listed = await store.list('k', { limit: 9 }).toArray();
+    assert.equal(
+      listed.map(({ value }) => value.length),
+      sizes,
+    );
+    const isLocal = (query: Uint8Array): boolean => {
+      let isAnswered = false;
+      cluster.sendQuery('k0', query, { reply: () => (isAnswered = true), fail() {} }, 0);
+      return isAnswered;
+    };
+    const [from, to] = [Buffer.from('k0'), Buffer.from('k1')];
+    await until(() => isLocal(commandWriter.range(from, to, 10)));
+    await until(() => isLocal(encodeAtomic([item.revision(to, 1)], [item.get(from)])));
+    assert.not(isLocal(commandWriter.range(from, to, 0)));
+    assert.not(isLocal(commandWriter.range(from, to, 10, RANGE_COUNT)));
+    assert.not(isLocal(encodeAtomic([item.uniform(from, to)], [item.get(from)])));
+  },
+);
 
 test('a get honours expiry, an aborted signal, a large value and a closed handle', async () => {
   const cluster = await openTestCluster();

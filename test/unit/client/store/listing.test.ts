@@ -32,6 +32,32 @@ test('list merges the pages of all shards in key order, in both directions', asy
   }
 });
 
+test('a listing with a limit copies little more than that, also if one shard has all its keys', async () => {
+  const host = new KvCluster(4).process();
+  const store = kv(host);
+  const value = 'v'.repeat(1000);
+  await store.putMany(all.flatMap((key) => [key, `{one}${key}`].map((one): [string, string] => [one, value])));
+  const read = host.read.bind(host);
+  let copied = 0;
+  host.read = async (...query) => {
+    const reply = await read(...query);
+    copied += Math.floor(reply.length / value.length);
+    return reply;
+  };
+  for (const [prefix, copiedMax] of [
+    ['', 80],
+    ['{one}', 52],
+  ] as const) {
+    copied = 0;
+    const entries = await store.list({ from: prefix + name(9), to: `${prefix}l` }, { limit: 50 }).toArray();
+    assert.equal(
+      entries.map(({ key }) => key),
+      all.slice(9, 59).map((key) => prefix + key),
+    );
+    assert.ok(copied <= copiedMax, `${copied} values`);
+  }
+});
+
 test('an invalid limit is rejected', () => {
   const store = kv(new KvCluster().process());
   for (const limit of [-1, Number.NaN]) assert.throws(() => store.list('', { limit }), /Invalid limit/);

@@ -190,7 +190,8 @@ test('a transaction that waits for its turn keeps its own signal, and a nested o
     stop.abort();
     await nested;
   };
-  const calls = [add(), add({}, nesting), add({ signal: stop.signal })];
+  const { signal } = new AbortController();
+  const calls = [add({ signal }), add({ signal }, nesting), add({ signal: stop.signal })];
   assert.equal(await Promise.all(calls.map(codeOf)), ['none', 'none', 'ERR_SYNOD_ABORTED']);
   assert.is((await store.get('n'))?.value, 3);
 });
