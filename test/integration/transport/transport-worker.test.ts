@@ -16,7 +16,7 @@ import { until } from '../../support/until.ts';
 
 const test = suite('integration/transport/transport-worker');
 const ENTRY = new URL(
-  `../../workers/transport-worker${import.meta.url.endsWith('.ts') ? '.ts' : '.js'}`,
+  `../../../workers/transport-worker${import.meta.url.endsWith('.ts') ? '.ts' : '.js'}`,
   import.meta.url,
 );
 
