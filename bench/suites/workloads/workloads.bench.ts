@@ -9,7 +9,7 @@ import { failureOf, middle } from '../../harness/compare.ts';
 import type { Settings } from '../../harness/flags.ts';
 import { type Context, withScratch } from '../../harness/harness.ts';
 import { watchMachine } from '../../harness/machine.ts';
-import { type Contender, figuresBeside, ROUNDS, ratiosOf, runRounds, SETTLE_MS } from '../../harness/rounds.ts';
+import { type Contender, figuresBeside, ROUNDS, ratiosOf, runRounds } from '../../harness/rounds.ts';
 import { type Figures, failedRow, makeRow } from '../../harness/row.ts';
 import type { Progress, Step } from '../../harness/step.ts';
 import { missingRedis, startRedis } from '../../peers/redis.ts';
@@ -22,10 +22,13 @@ import { synodBackend } from './synod-backend.ts';
 
 const SUITE = 'workloads';
 const CALLERS = 256;
-/** The warm-up of a new cluster's first case, and of each later case, as multiples of `--seconds`. */
+/**
+ * The warm-up of a group's first case, and of each later case, as multiples of `--seconds`. Nodes get twice as long at
+ * first, because V8 compiles in three processes, and their leaders take some seconds to settle.
+ */
 const [FIRST_WARM_UP_TIMES, LATER_WARM_UP_TIMES] = [1.5, 0.3];
-/** For the estimate: the seconds to open and fill one backend. */
-const OPEN_SECONDS = 2;
+/** For the estimate: the seconds to open and fill one backend, and those that a turn takes besides its measured time. */
+const [OPEN_SECONDS, TURN_SECONDS] = [2, 0.25];
 
 export function workloadsSteps(settings: Settings, isSelected: (name: string) => boolean): Step[] {
   return GROUPS.flatMap((group): Step[] => {
@@ -49,8 +52,8 @@ export function workloadsSteps(settings: Settings, isSelected: (name: string) =>
 }
 
 function estimate(cases: number, { base, seconds }: Settings): number {
-  const warmUp = seconds * (FIRST_WARM_UP_TIMES + (cases - 1) * LATER_WARM_UP_TIMES);
-  return (base === '' ? 3 : 4) * (OPEN_SECONDS + warmUp + cases * (seconds + (ROUNDS * SETTLE_MS) / 1000));
+  const warmUp = seconds * (1.5 * FIRST_WARM_UP_TIMES + (cases - 1) * LATER_WARM_UP_TIMES);
+  return (base === '' ? 3 : 4) * (OPEN_SECONDS + warmUp + cases * (seconds + ROUNDS * TURN_SECONDS));
 }
 
 /** Returns the backends by the prefix of their figures. The nodes place their leaders as they do by default. */
@@ -100,8 +103,9 @@ async function measure(
     const sides: Record<string, Contender> = {};
     for (const { side, callOf } of loads) {
       const round = calls(callOf[name], callers, { timedEach: 7 });
-      if (!settings.smoke)
-        await round(1000 * settings.seconds * (index === 0 ? FIRST_WARM_UP_TIMES : LATER_WARM_UP_TIMES));
+      const isOnNodes = side === 'nodes' || side === 'base';
+      const times = index > 0 ? LATER_WARM_UP_TIMES : FIRST_WARM_UP_TIMES * (isOnNodes ? 2 : 1);
+      if (!settings.smoke) await round(1000 * settings.seconds * times);
       sides[side] = { round, readings: [] };
     }
     await runRounds(Object.values(sides), settings);
