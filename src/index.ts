@@ -34,6 +34,7 @@ export type {
   NodeShardStatus,
   NodeStatus,
   ReplicaStatus,
+  ReshardStatus,
   ShardStatus,
   SnapshotStatus,
   StageStatus,

@@ -27,7 +27,10 @@ export async function run({ block, ownerEpoch, control, config }: NodeTaskData):
     // A caller must not spin for a reply that only this same thread can produce.
     const node = await openNode({ ...config, logger, spinUs: 0 });
     post({ kind: 'ready', opened: describeOpened(node) });
-    await new Promise((resolve) => control.once('message', resolve));
+    await new Promise((resolve, reject) => {
+      control.once('message', resolve);
+      node.onFailure = reject;
+    });
     await node.close().then(
       () => post({ kind: 'closed' }),
       (error: unknown) => post({ kind: 'closed', failure: String(error) }),

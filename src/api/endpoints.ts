@@ -12,6 +12,10 @@ export interface NodeEndpoint {
   reloadTls(): Promise<void>;
   /** Returns the listeners' counters as Prometheus text. */
   metrics(): string;
+  /** Closes the connections that speak RESP, as `close` does, and refuses new ones until `resume`. */
+  suspend(withinMs: number): Promise<void>;
+  /** Accepts such connections again, and forgets the shard count. */
+  resume(): void;
   close(withinMs: number): Promise<void>;
 }
 

@@ -289,6 +289,27 @@ export interface NodeStatus {
   isExcluded?: boolean;
   /** The latency of this handle's calls. */
   calls?: CallStatus;
+  /** Present while a member's settings ask for resharding. During the pause, the other fields keep their last values. */
+  reshard?: ReshardStatus;
+}
+
+/** A change of the shard count, or of the number of workers, that is pending or under way. */
+export interface ReshardStatus {
+  /** True while this node holds back calls and moves its data. */
+  isPaused: boolean;
+  /** The members whose directories differ from their settings. */
+  wishes: {
+    /** The member's id. */
+    node: number;
+    /** Its `shards` setting. */
+    shards: number;
+    /** Its `workers` setting. */
+    workers: number | string;
+  }[];
+  /** The ids of the members for which the change waits. */
+  awaited: number[];
+  /** Says in words why it waits for them, or which step is running. */
+  detail: string;
 }
 
 /** The latency of a handle's calls. */

@@ -45,6 +45,7 @@ import {
   withMethods,
   wordOr,
   yesOrNo,
+  yesOrNoOr,
   zeroOr,
 } from './value-types.ts';
 
@@ -129,8 +130,8 @@ export const SETTINGS: readonly Setting[] = [
   both(
     'reshard',
     false,
-    yesOrNo(),
-    'move the data at startup if the directory has another shard count, or fewer logs than workers',
+    yesOrNoOr('rolling'),
+    'move the data if shards or workers differs from the directory; with rolling, a node serves until all members agree',
   ),
   both(
     'workers',

@@ -160,11 +160,11 @@ export interface CommonConfig {
    */
   lostReplicas: 'refuse' | 'rejoin';
   /**
-   * Allows startup to redistribute the stored data if the data directory was created with a different shard count, or
-   * has fewer write-ahead logs than there are workers. A node then waits until every member has started with it.
-   * Default: false.
+   * Allows moving the stored data if `shards` or `workers` differs from the data directory. With `'rolling'`, a node
+   * serves its present shards until every member has the new settings. With `true`, it waits for them before it opens.
+   * An in-process cluster moves its data while it opens. Default: false.
    */
-  reshard: boolean;
+  reshard: boolean | 'rolling';
   /** Seed for all internal randomness; random by default. */
   seed: number;
   /** Returns whether `node` may lead `shard`. It is called once per second. By default every node may. */

@@ -129,6 +129,11 @@ export function yesOrNo(): Range {
   };
 }
 
+export function yesOrNoOr(word: string): Range {
+  const range = yesOrNo();
+  return { ...range, allowed: `true, false or ${word}`, read: (value) => (value === word ? word : range.read(value)) };
+}
+
 /** Accepts an object that has all the given methods. Such a setting cannot come from a flag, a variable or a file. */
 export function withMethods(...methods: string[]): Range {
   const has = (value: unknown, method: string): boolean =>

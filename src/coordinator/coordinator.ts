@@ -84,6 +84,8 @@ export class Coordinator implements DispatcherHost, PeersHost {
   readonly #crashes = new WorkerCrashes();
   readonly #inspections = new Inspections();
   readonly #allocations = new Allocations();
+  /** The number of backups that are being read. */
+  backups = 0;
   #hasStarted = false;
   #closing: Promise<void> | undefined;
 
@@ -195,7 +197,11 @@ export class Coordinator implements DispatcherHost, PeersHost {
 
   /** Returns a port through which one other thread can open lanes. */
   port(): MessagePort {
-    return this.#threads.open(Promise.resolve(this.routing()).then((routing) => this.#threadInit(routing)));
+    const routing = this.routing();
+    // The first message must precede those of a pause.
+    return this.#threads.open(
+      routing instanceof Promise ? routing.then((known) => this.#threadInit(known)) : this.#threadInit(routing),
+    );
   }
 
   #threadInit(routing: Routing): ThreadInit {
@@ -362,6 +368,32 @@ export class Coordinator implements DispatcherHost, PeersHost {
     const status = this.calls.router.statusOf(shard, leader);
     const others = this.topology.nodeIds.map((id, member): [number, number] => [id, status.payloadOf(member)]);
     return new Map(others.filter(([id], member) => id !== 0 && member !== this.topology.hosted[leader]));
+  }
+
+  // --- resharding ---------------------------------------------------------------------------------------------------
+
+  /**
+   * Makes the handles of all threads hold back new calls, waits until the deadline for those in flight, and takes their
+   * lanes away. A worker has dropped those lanes before it serves a later one, so a read through a new lane sees every
+   * command that this node has acknowledged (rule R1 in engine/resharding/agreement.ts).
+   */
+  async retire(deadline: number): Promise<void> {
+    this.calls.retire();
+    this.#threads.post({ kind: 'pause' });
+    await Promise.all([this.calls.settle(deadline), this.#threads.settle(deadline - performance.now())]);
+    this.#threads.evict();
+    this.calls.evict();
+  }
+
+  /** Takes over the ports and the vote payload of a retired coordinator. */
+  succeed(retired: Coordinator, routing: Routing): void {
+    this.#threads.adopt(retired.#threads, this.#threadInit(routing));
+    if (retired.parts.leading.payload !== 0) this.setVotePayload(retired.parts.leading.payload);
+  }
+
+  /** Closes the handles of other threads, if this coordinator is retired and gets no successor. */
+  dismissThreads(): void {
+    this.#threads.dismiss();
   }
 
   // --- closing ------------------------------------------------------------------------------------------------------

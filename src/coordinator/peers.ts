@@ -69,6 +69,7 @@ export class Peers implements StampedNode {
     stateHash: ({ id }, message) => this.#host.rollout?.states.onPeerMessage(id, message),
     status: () => {},
   };
+  onLinkUp: () => void = () => {};
   readonly #parts: PeersParts;
   readonly #host: PeersHost;
   readonly #transport: TransportSupervisor;
@@ -235,8 +236,8 @@ export class Peers implements StampedNode {
     if (isUp && rollout?.lacksKvVersion(change.node) === true) this.sendAt(memberIndex, { kvVersion: 4 });
     if (isUp) memoryLimit.announce(change.node);
     else memoryLimit.forget(change.node);
-    if (isUp) return;
-    for (const slot of workers.slots) slot.post({ kind: 'suspect', memberIndex });
+    if (isUp) this.onLinkUp();
+    else for (const slot of workers.slots) slot.post({ kind: 'suspect', memberIndex });
   }
 
   // --- closing ------------------------------------------------------------------------------------------------------

@@ -25,6 +25,10 @@ export class Reporter {
     this.tell('warning', text);
   };
 
+  info(fields: object, text: string): void {
+    this.#log('info', fields, text);
+  }
+
   /** Reports an error, whose event the caller emits. */
   error(event: Problem, fields: object, text: string, code?: string): void {
     this.#log('error', fields, text);

@@ -6,12 +6,13 @@
 import { EventEmitter } from 'node:events';
 import { proposeMany } from '../api/batch.ts';
 import { BYTES_RECEIVER, callCommand, callQuery, type Receiver } from '../api/calls.ts';
-import { limitsOf, optionsWithin } from '../api/deadline.ts';
+import { type Limits, limitsOf, optionsWithin, waitWithin } from '../api/deadline.ts';
 import type { EngineEvents } from '../api/events.ts';
 import type { CommandOptions, LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
-import type { SynodError } from '../base/errors.ts';
+import { SynodError } from '../base/errors.ts';
 import { proposeBytes, refuseUnknownOption } from '../client/machine-call.ts';
+import { KvCalls } from '../client/store/kv-calls.ts';
 import { watchOf } from '../client/store/open.ts';
 import type { Store } from '../client/store/types.ts';
 import type { ApplySignals } from '../coordinator/calls/apply-signals.ts';
@@ -22,6 +23,7 @@ import type { Session } from '../coordinator/calls/session.ts';
 import { isTraced } from '../coordinator/calls/tracing.ts';
 import { invalidOption, laneKindOf, resolveTimeout, validatePayload } from '../coordinator/calls/validate.ts';
 import { LANE_WRITES } from '../rings/layout.ts';
+import { PausedCalls, timedOutInPause } from './paused-calls.ts';
 
 /** `tryPropose` has no options. It tolerates those that do not change a command's effect, as earlier releases did. */
 function refuseTryOptions(options: object): SynodError | undefined {
@@ -41,6 +43,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   readonly #closeController = new AbortController();
   /** Sends the commands that a store has collected for this handle. */
   #flush: (() => void) | undefined;
+  #paused: PausedCalls | undefined;
   #closing: Promise<void> | undefined;
   #closeDeadline: number | undefined;
 
@@ -54,6 +57,33 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /** @internal */
   protected get calls(): Dispatcher {
     return this.#calls;
+  }
+
+  /** The calls that wait while the node is being resharded. */
+  get #pause(): PausedCalls | undefined {
+    if (this.#paused === undefined && this.#calls.isRetired) {
+      this.#paused = new PausedCalls(this.#calls.config, (...call) => this.#dispatch(...call));
+      if (this.isClosing) this.#paused.end(closed());
+    }
+    return this.#paused;
+  }
+
+  /** @internal While the node is being resharded, returns a promise that resolves afterwards, or rejects at the limits. */
+  afterPause(limits: Limits): Promise<unknown> | undefined {
+    const pause = this.#pause;
+    if (pause === undefined) return undefined;
+    return waitWithin(pause.routing, limits, { late: timedOutInPause }).then(() => this.afterPause(limits));
+  }
+
+  /** @internal Ends the pause of a resharding, and sends the waiting calls through `calls`. */
+  protected useDispatcher(calls: Dispatcher, routing: Routing): void {
+    const pause = this.#pause;
+    KvCalls.releaseHeld(this);
+    this.#calls = calls;
+    calls.sink = this as EventSink;
+    pause?.end(routing);
+    this.#paused = undefined;
+    KvCalls.reroute(this, routing);
   }
 
   // --- commands -----------------------------------------------------------------------------------------------------
@@ -99,15 +129,16 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /**
    * Like `propose`, but does not wait if the lane cannot take the command now. It takes no `id`.
    *
-   * @returns A promise of the reply, or undefined if the lane is full or its session is still opening. In that case the
-   * command has not been sent.
+   * @returns A promise of the reply, or undefined if the lane is full, its session is still opening or the node is
+   * being resharded. In that case the command has not been sent.
    */
   tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined;
   tryPropose(key: string, command: Uint8Array, options?: CommandOptions): Promise<Uint8Array> | undefined {
     const invalid = typeof options === 'object' && options !== null ? refuseTryOptions(options) : undefined;
     if (invalid !== undefined) return Promise.reject(invalid);
     this.#flushCollected();
-    return this.#calls.tryPropose(key, command);
+    if (this.#pause === undefined) return this.#calls.tryPropose(key, command);
+    return this.isClosing ? Promise.reject(closed()) : undefined;
   }
 
   /**
@@ -149,7 +180,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   /** @internal The largest pack of puts. It is 0 while calls are traced, because a trace describes one call. */
   get packBytesMax(): number {
-    return isTraced('propose') || this.isClosing ? 0 : this.#calls.config.payloadBytesMax;
+    return isTraced('propose') || this.isClosing || this.#pause !== undefined ? 0 : this.#calls.config.payloadBytesMax;
   }
 
   /** @internal The default timeout of a call. 0 means none. */
@@ -175,6 +206,19 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   #send<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): void {
+    const pause = this.#pause;
+    if (pause === undefined) this.#dispatch(kind, key, bytes, to, context, options);
+    else pause.add(kind, key, bytes, to, context, options);
+  }
+
+  #dispatch<C>(
+    kind: number,
+    key: string,
+    bytes: Uint8Array,
+    to: Receiver<C>,
+    context: C,
+    options?: ProposeOptions,
+  ): void {
     const held = this.#calls.host.hold?.(key, kind === LANE_WRITES ? bytes : undefined, options);
     if (held === undefined) this.#calls.send(kind, key, bytes, to, context, options);
     else this.#sendAfter(held, kind, key, bytes, to, context, options);
@@ -212,9 +256,15 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    * @param options `reads` opens a lane of queries with that consistency instead of a lane of commands.
    * @throws {SynodError} `ERR_SYNOD_FULL`: the shard has the maximum number of lanes.
    * @throws {SynodError} `ERR_SYNOD_CLOSED`: the handle is closed.
+   * @throws {SynodError} `ERR_SYNOD_NO_LEADER`: the node is being resharded. Await `routing`, and try again.
    */
   lane(key: string, options?: LaneOptions): Lane {
-    return this.#calls.lane(key, options);
+    if (this.#pause === undefined) return this.#calls.lane(key, options);
+    if (this.isClosing) throw closed();
+    throw new SynodError(
+      'ERR_SYNOD_NO_LEADER',
+      'The cluster is being resharded. Await routing, and open the lane again.',
+    );
   }
 
   /**
@@ -229,12 +279,15 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    * for (const command of commands.slice(session.lastApplied)) await session.propose(command);
    */
   session(options?: SessionOptions): Promise<Session> {
-    return this.#calls.session(options);
+    if (this.#pause === undefined) return this.#calls.session(options);
+    const limits = limitsOf(options, resolveTimeout(this.timeoutMs));
+    const open = () => this.session({ ...options, ...optionsWithin(limits) });
+    return (this.afterPause(limits) as Promise<unknown>).then(open);
   }
 
-  /** How keys map to shards. This is a promise until a new node has learned the mapping from its peers. */
+  /** How keys map to shards. This is a promise until a new node has met its peers, and while a node is being resharded. */
   get routing(): Routing | Promise<Routing> {
-    return this.#calls.host.routing();
+    return this.#pause?.routing ?? this.#calls.host.routing();
   }
 
   /** Returns the shard that owns `key`. */
@@ -275,6 +328,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     this.#flushCollected();
     this.#closing ??= this.leave(this.closeDeadline());
     this.#closeController.abort(closed());
+    this.#paused?.end(closed());
     return this.#closing;
   }
 

@@ -38,9 +38,22 @@ export class ThreadHandle extends Handle {
     this.#port = port;
     port.on('message', (message: ToThread) => {
       if (message.kind === 'restart') this.calls.onRestart(message.replica, message.worker);
+      else if (message.kind === 'pause') this.calls.retire();
+      else if (message.kind === 'evict') this.calls.evict();
+      else if (message.kind === 'resume') this.#onResume(message);
       else if (message.kind === 'close') void this.close();
     });
     port.on('close', () => void this.close());
+  }
+
+  #onResume(init: ThreadInit): void {
+    if (this.isClosing) return;
+    const retired = this.calls;
+    void retired.completionLoop.stop();
+    this.#port.postMessage({ kind: 'resumed' } satisfies FromThread);
+    const calls = dispatcherOf(this.#port, init);
+    calls.router.mayGrow = retired.router.mayGrow;
+    this.useDispatcher(calls, init.routing);
   }
 
   /** @internal */

@@ -7,26 +7,35 @@ import {
   disposableWarning,
   hiddenWarning,
   movedWarning,
+  type NodeConfig,
   type NodeOptions,
   pinNodePaths,
+  type StoredLayout,
   validateNodeOptions,
 } from '../config/index.ts';
+import type { NodeCoordinator } from '../coordinator/coordinator.ts';
 import { awaitDirectory, closeOnFailure, compileEarly } from '../coordinator/open.ts';
 import { prepareMachine } from '../coordinator/rollout/machine-deployment.ts';
 import { Node } from '../engine/node.ts';
-import { reshardNode } from '../engine/resharding/reshard-node.ts';
+import { reshardAtStart } from '../engine/resharding/at-start.ts';
+import { changeFrom, configFor, isDurable, presentLayout } from '../engine/resharding/node-layout.ts';
+import { RollingResharding } from '../engine/resharding/rolling.ts';
 import { type Opened, typedHandle } from '../engine/typed-handle.ts';
 import { refuseOpenInWorker } from '../machine/import-cycle.ts';
 import { definitionOf } from '../machine/load.ts';
 import { openNodeEndpoint } from '../server/open.ts';
 import { loadNodeTls } from '../server/tls.ts';
+import { prepareDirectory } from '../storage/datadir/files.ts';
+import { lockDirectory } from '../storage/datadir/lock.ts';
+import { isResharding } from '../storage/datadir/node-generation.ts';
+import type { TlsCertificates } from '../transport/tls/certificates.ts';
 import { startNodeMonitor } from './start-monitor.ts';
 import { startNode } from './start-node.ts';
 import { type StartProbes, withStartProbes } from './start-probes.ts';
 
 /**
  * Opens one node of a cluster. It resolves once the node has recovered its logs and is listening. Use `node.ready()` to
- * wait for leaders. If `reshard` asks for a change, it first waits for every member, and moves the data.
+ * wait for leaders. If `reshard: true` asks for a change, it first waits for every member, and moves the data.
  *
  * @typeParam M The type of a `defineMachine` machine, as in `openNode<typeof ledger>(…)`, which types commands and
  * replies.
@@ -49,22 +58,61 @@ export async function openNode<M = unknown>(options: NodeOptions): Promise<Opene
   await awaitDirectory(config);
   const node = await withStartProbes(config.monitorListen, async (probes) => {
     const material = await loadNodeTls(config);
-    const hasResharded = await reshardNode(config, {
-      material,
-      start: (old, machine, held, report) => startNode(old, { machine, material, held, report }),
-      show: (text) => probes.show(text),
-    });
-    probes.show('opening the data directory');
-    // The default of `shards` is the directory's count, which an interrupted change may just have set.
-    const current = hasResharded
-      ? pinNodePaths(validateNodeOptions({ ...options, directory: config.directory }))
-      : config;
-    if (current.compileEarly) compileEarly();
-    const machine = await prepareMachine(current, true);
-    const opened = new Node(await startNode(current, { machine, material, probes }));
+    const opened = await openWithLayout(options, config, material, probes);
     return closeOnFailure(opened, () => serve(opened, probes));
   });
   return typedHandle(node, await definitionOf(config.machine)) as Opened<Node, M>;
+}
+
+/** Opens the node with the shards that its directory has, once the resharding that cannot wait has ended. */
+async function openWithLayout(
+  options: NodeOptions,
+  given: NodeConfig,
+  material: TlsCertificates | undefined,
+  probes: StartProbes,
+): Promise<Node> {
+  if (given.compileEarly) compileEarly();
+  if (!isDurable(given))
+    return new Node(await startNode(given, { machine: await prepareMachine(given, true), material, probes }));
+  const { directory } = given;
+  const mayReshard = given.reshard !== false || isResharding(directory);
+  if (mayReshard) prepareDirectory(directory);
+  const held = mayReshard ? lockDirectory(directory) : undefined;
+  try {
+    if (held !== undefined)
+      await reshardAtStart(given, held, {
+        material,
+        start: (old, machine, kept, notice) => startNode(old, { machine, material, held: kept, notice }),
+        show: (text) => probes.show(text),
+      });
+    probes.show('opening the data directory');
+    // The defaults of `shards` and `workers` depend on the directory, which resharding may have changed.
+    const config = mayReshard ? { ...pinNodePaths(validateNodeOptions({ ...options, directory })), directory } : given;
+    const start = async (shown?: StartProbes): Promise<NodeCoordinator> => {
+      const layout = config.reshard === false ? undefined : await presentLayout(config, material);
+      const present = changeFrom(layout, config) === undefined ? config : configFor(layout as StoredLayout, config);
+      const machine = await prepareMachine(present, true);
+      rolling.prepare(config, layout, machine);
+      return startNode(present, {
+        machine,
+        material,
+        probes: shown,
+        held: rolling.held ?? held,
+        notice: rolling.notice,
+      });
+    };
+    const rolling = new RollingResharding(
+      config,
+      { material, reopen: start },
+      config.reshard === false ? undefined : held,
+    );
+    const node = new Node(await start(probes));
+    node.rolling = rolling;
+    return node;
+  } catch (error) {
+    held?.release();
+    throw error;
+  }
 }
 
 /** Opens the servers for clients and for monitoring, and warns of doubtful settings. */
@@ -79,4 +127,5 @@ async function serve(node: Node, probes: StartProbes): Promise<void> {
   warn(disposableWarning(config));
   await probes.close();
   await startNodeMonitor(node, config);
+  node.followWishes();
 }

@@ -81,7 +81,7 @@ function startStatusExchange(
     send: (member, message) => node.peers.sendAt(member, message),
     now: () => performance.now(),
   });
-  node.peers.handlers.status = ({ memberIndex }, message) => exchange.take(memberIndex, message);
+  node.onPeerStatus = ({ memberIndex }, message) => exchange.take(memberIndex, message);
   node.on('link', (link) => {
     for (const { id, place } of node.peers.members.entries) if (id === link.node) exchange.forget(place);
   });

@@ -5,7 +5,7 @@ import { Coordinator, type CoordinatorParts, type NodeCoordinator } from '../coo
 import { StampExchange } from '../coordinator/identity/stamp-exchange.ts';
 import { initialEpochStatus } from '../coordinator/membership/announcements.ts';
 import { aboutCluster, MembershipChanges, othersOf } from '../coordinator/membership/changes.ts';
-import type { ReshardReport } from '../coordinator/membership/description.ts';
+import type { ReshardNotice } from '../coordinator/membership/description.ts';
 import { FeatureNegotiation } from '../coordinator/membership/feature-negotiation.ts';
 import { joinCluster, storedExclusions } from '../coordinator/membership/join.ts';
 import { MemberTable } from '../coordinator/membership/member-table.ts';
@@ -32,9 +32,8 @@ export interface NodeStart {
   material: TlsCertificates | undefined;
   /** The directory's lock, if the caller has taken it and keeps it. */
   held?: HeldDirectory | undefined;
-  /** Given if the node is opened only to be resharded. */
-  report?: () => ReshardReport;
-  probes?: StartProbes;
+  notice?: (() => ReshardNotice) | undefined;
+  probes?: StartProbes | undefined;
 }
 
 export async function startNode(given: NodeConfig, start: NodeStart): Promise<NodeCoordinator> {
@@ -73,7 +72,7 @@ function takeDirectory(
 }
 
 function nodeParts(config: NodeConfig, directory: OpenedNodeDirectory, start: NodeStart): CoordinatorParts {
-  const { machine, material, report: reshard } = start;
+  const { machine, material, notice: reshard } = start;
   const present = directory.members ?? firstMembers(config.members);
   const hosting = { ...hostingOf(config, directory.logs), preferredNodes: config.preferredNodes };
   const memberTable = new MemberTable(present, config.id, directory.place, hosting, directory.former);
@@ -86,7 +85,7 @@ function nodeParts(config: NodeConfig, directory: OpenedNodeDirectory, start: No
   workerData.machine = machine;
   const { memory } = workerData;
   // Resharding replaces the WALs, and the new ones would seem to be rolled back if they were compared with these ends.
-  const parts = openWorkers(workerData, ([ends]) => directory.release(reshard === undefined ? ends : []));
+  const parts = openWorkers(workerData, ([ends]) => directory.release(reshard?.().reshard === undefined ? ends : []));
   const features = new FeatureNegotiation(parts.routing, othersOf(present, config.id), directory);
   const peers: PeersParts = {
     config,
@@ -136,7 +135,7 @@ function transportData(
   workerData: WorkerDataFactory,
   directory: OpenedNodeDirectory,
   memberTable: MemberTable,
-  reshard: ReshardReport | undefined,
+  reshard: ReshardNotice | undefined,
 ): Omit<TransportData, 'ownerEpoch' | 'control'> {
   const { topology, memory } = workerData;
   return {

@@ -240,6 +240,8 @@ export const CLIENT_MEMORY_LIMIT_WORD = 18;
 export const CLIENT_MEMORY_LIMITER_WORD = 19;
 export const CLIENT_MEMORY_BUDGET_WORD = 20;
 export const CLIENT_CLOSING_WORD = 21;
+/** The value of that word once the workers serve no caller's lane, because the node is being resharded. 1 means closing. */
+export const CLIENT_EVICTED = 2;
 export const CLIENT_MEMORY_FREED_WORD = 22;
 export const CLIENT_MEMORY_BUFFERS_WORD = 23;
 export const CLIENT_MEMORY_SHARD_WORD = 24;

@@ -80,6 +80,11 @@ export async function openNodeEndpoint(
     },
     reloadTls: reload,
     metrics: () => endpoint?.metrics() ?? renderMetrics(resp.samples()),
+    suspend: (withinMs) => resp.suspend(withinMs),
+    resume() {
+      redis?.forgetShards();
+      resp.resume();
+    },
     async close(withinMs) {
       clearInterval(timer);
       await Promise.all([endpoint?.close(withinMs), redis?.close(withinMs)]);

@@ -1,8 +1,9 @@
 /** The cluster or node as the HTTP and Redis servers see it, and the checks that remote payloads pass on their way in. */
 
+import type { Limits } from '../api/deadline.ts';
 import type { ProposeOptions, ReadOptions, SessionHandle, SessionOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
-import type { MachineStatus } from '../api/status.ts';
+import type { MachineStatus, ReshardStatus } from '../api/status.ts';
 import { KEY_HEADROOM_BYTES } from '../base/limits.ts';
 import { encodeUpgrade, upgradeVersion } from '../machine/kv/protocol/encode.ts';
 import { KV_VERSION_LATEST, KV_VERSION_REQUIRED } from '../machine/kv/protocol/layout.ts';
@@ -21,6 +22,8 @@ export interface ClientTarget {
   shardOf(key: string): number;
   /** How keys map to shards. On a new node, this is a promise until the node has first connected to its peers. */
   readonly routing: Routing | Promise<Routing>;
+  /** While the node is being resharded, returns a promise that resolves afterwards, or rejects at the limits. */
+  afterPause?(limits: Limits): Promise<unknown> | undefined;
   /**
    * The latest summary of the cluster's health, as shown on the dashboard. It is undefined unless `monitorListen` is
    * set.
@@ -95,6 +98,7 @@ export interface TargetStatus {
   /** The shards in which this node is a voting member but cannot vote yet. */
   withoutVote?: readonly number[];
   machine?: MachineStatus;
+  reshard?: ReshardStatus;
   shards: readonly {
     shard: number;
     leader: number;

@@ -19,8 +19,8 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'open/open-node',
-    'startNode(old, { machine, material, held, report })',
-    'startNode(old, { machine, material, held, report }).then((one) => openNodeEndpoint(new Node(one), old, () => {}).then(() => one))',
+    'startNode(old, { machine, material, held: kept, notice })',
+    'startNode(old, { machine, material, held: kept, notice }).then((one) => openNodeEndpoint(new Node(one), old, () => {}).then(() => one))',
     'resharding: a node that asks has callers (R1)',
     SIM,
   ),
@@ -106,6 +106,12 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
     'resharding: a node with enough logs stays away after a restart',
     SIM,
   ),
-  m(NODE, 'finishGeneration(directory);', '', 'resharding: an interrupted switch is not completed', SIM),
-  m(NODE, '!this.#isRefusedByPeer', 'false', 'resharding: a refusal does not reach the other members', SIM),
+  m(
+    'engine/resharding/at-start',
+    'finishGeneration(directory);',
+    '',
+    'resharding: an interrupted switch is not completed',
+    SIM,
+  ),
+  m(NODE, '!this.isRefusedByPeer', 'false', 'resharding: a refusal does not reach the other members', SIM),
 ];

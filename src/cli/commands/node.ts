@@ -14,7 +14,7 @@ import { describeOpened, type OpenedNode } from '../../engine/node-task.ts';
 import { isResharding } from '../../storage/datadir/node-generation.ts';
 import { exampleLines, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../args/config-flags.ts';
-import { EXIT_INTERRUPTED, EXIT_OK } from '../args/exit-codes.ts';
+import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK } from '../args/exit-codes.ts';
 import { parseFlags } from '../args/flags.ts';
 import { withFlagNames } from '../output/flag-names.ts';
 import { stopListener } from '../stop-signals.ts';
@@ -41,7 +41,7 @@ export async function runNode(args: readonly string[]): Promise<number> {
   });
   // `openNode` does not resolve while the node waits to join or rejoin a cluster, or is being resharded. There is no
   // node to close yet, so a stop signal during that wait exits the process directly.
-  const mayReshard = config.reshard || (config.directory !== undefined && isResharding(config.directory));
+  const mayReshard = config.reshard !== false || (config.directory !== undefined && isResharding(config.directory));
   const mayWait = config.join || (config.lostReplicas === 'rejoin' && !config.bootstrap) || mayReshard;
   const wasStopped = mayWait && (await Promise.race([opening.then(() => false), stop.then(() => true)]));
   if (wasStopped) process.exit((await stop) === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED);
@@ -74,6 +74,8 @@ async function open(config: NodeConfig, logger: Logger): Promise<{ opened: Opene
   }
   const { openNode } = await import('../../open/open-node.ts');
   const node = await openNode({ ...config, logger });
+  // The node has logged the cause.
+  node.onFailure = () => process.exit(EXIT_FAILED);
   return { opened: describeOpened(node), close: () => node.close() };
 }
 

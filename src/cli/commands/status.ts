@@ -9,6 +9,7 @@ import { type FlagSetting, type FlagValues, numberIn, parseCall } from '../args/
 import { sentenceOf } from '../output/node-view.ts';
 import { Progress } from '../output/progress.ts';
 import { explainReadiness } from '../output/readiness.ts';
+import { describeResharding } from '../output/resharding.ts';
 import { statusTable } from '../output/status-table.ts';
 
 const POLL_MS = 100;
@@ -64,7 +65,8 @@ export async function runStatus(args: readonly string[]): Promise<number> {
   if (isJson) process.stdout.write(text);
   else {
     const status = JSON.parse(text) as ClusterStatus | NodeStatus;
-    console.log(`${await sentenceOf(client, status)}\n\n${statusTable(status)}`);
+    const reshard = 'id' in status && status.reshard !== undefined ? [describeResharding(status.reshard)] : [];
+    console.log([await sentenceOf(client, status), ...reshard, statusTable(status)].join('\n\n'));
   }
   return EXIT_OK;
 }

@@ -11,7 +11,7 @@ const REASONS = {
 } as const;
 
 /** The body of a 503 response of `/readyz`. */
-type Readiness = { [Field in keyof typeof REASONS]?: number[] } & { starting?: string };
+type Readiness = { [Field in keyof typeof REASONS]?: number[] } & { starting?: string; resharding?: string };
 
 /** Returns the failure of a `/readyz` request in words. A failure that needs no explanation is unchanged. */
 export function explainReadiness(failure: SynodError): SynodError {
@@ -23,6 +23,8 @@ export function explainReadiness(failure: SynodError): SynodError {
     const readiness = JSON.parse(body) as Readiness;
     if (readiness.starting !== undefined)
       return new SynodError(failure.code, `${head}: it is still starting (${readiness.starting}).`);
+    if (readiness.resharding !== undefined)
+      return new SynodError(failure.code, `${head}: it is being resharded (${readiness.resharding}).`);
     const awaited = Object.entries(REASONS).flatMap(([field, reason]) => {
       const shards = readiness[field as keyof typeof REASONS] ?? [];
       return shards.length === 0 ? [] : [`${reason} ${listShards(shards)}`];

@@ -16,13 +16,12 @@ import type { AnyReply, MachineCalls } from '../../api/typed-calls.ts';
 import { SynodError } from '../../base/errors.ts';
 import { KV_RUN, KV_UPGRADE, SIDECAR_PREFIX_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { isRequest } from '../../machine/kv/protocol/request.ts';
-import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
 import { lacksKey, withKey } from '../../machine/kv/protocol/with-key.ts';
 import { proposeBytes } from '../machine-call.ts';
 import type { ByteHost } from '../store/kv-calls.ts';
 import { watchOf } from '../store/open.ts';
-import { canReroute } from '../store/rerouting.ts';
+import { canReroute, kvPart } from '../store/rerouting.ts';
 import type { Store } from '../store/types.ts';
 import { type Batch, Batcher, type Delivery } from './batcher.ts';
 import {
@@ -387,12 +386,6 @@ export class Client implements ByteHost, AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
-}
-
-/** Returns the kv command or query in a payload, or undefined if the payload is for the user's machine. */
-function kvPart(bytes: Uint8Array, { isKvBeside }: Routing): Uint8Array | undefined {
-  if (isKvBeside !== true) return bytes;
-  return startsWithMark(bytes) && !isRequest(bytes) ? bytes.subarray(SIDECAR_PREFIX_BYTES) : undefined;
 }
 
 function deliveryOf(command: Uint8Array, routing: Routing): Delivery {

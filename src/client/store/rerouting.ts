@@ -1,5 +1,5 @@
 /**
- * Handles a change of the cluster's shard count while a remote client is open. A call for one key is sent again to the
+ * Handles a change of the cluster's shard count while a handle or client is open. A call for one key is sent again to the
  * key's new shard, and a call that visits every shard starts over.
  */
 import type { ProposeOptions } from '../../api/options.ts';
@@ -12,9 +12,13 @@ import {
   KV_ATOMIC,
   KV_IDEMPOTENT,
   KV_ONCE,
+  KV_PUTS,
   ONCE_HEADER_BYTES,
   RESERVED_PARKED,
+  SIDECAR_PREFIX_BYTES,
 } from '../../machine/kv/protocol/layout.ts';
+import { isRequest } from '../../machine/kv/protocol/request.ts';
+import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
 import { routeOfStoredKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
@@ -29,6 +33,7 @@ const padded = (length: number): number => 4 * Math.ceil(length / 4);
 export function canReroute(payload: Uint8Array, route: string, routing: Routing): boolean {
   if (payload[0] === KV_ONCE) return canReroute(payload.subarray(ONCE_HEADER_BYTES), route, routing);
   if (payload[0] === KV_IDEMPOTENT) return canReroute(payload.subarray(IDEMPOTENT_HEADER_BYTES), route, routing);
+  if (payload[0] === KV_PUTS) return false;
   try {
     const shard = shardOf(route, routing);
     if (payload[0] !== KV_ATOMIC) return shardOf(keyOfKvCommand(payload) ?? route, routing) === shard;
@@ -43,6 +48,12 @@ export function canReroute(payload: Uint8Array, route: string, routing: Routing)
     // No shard can be computed for one of the payload's keys, so the payload cannot be sent to a new shard.
     return false;
   }
+}
+
+/** Returns the kv command or query in a payload, or undefined if the payload is for the user's machine. */
+export function kvPart(bytes: Uint8Array, { isKvBeside }: Routing): Uint8Array | undefined {
+  if (isKvBeside !== true) return bytes;
+  return startsWithMark(bytes) && !isRequest(bytes) ? bytes.subarray(SIDECAR_PREFIX_BYTES) : undefined;
 }
 
 /**

@@ -16,6 +16,7 @@ interface ShardSignal {
 export class ApplySignals {
   readonly #status: readonly (readonly SharedArrayBuffer[])[];
   readonly #shards = new Map<number, ShardSignal>();
+  #isRetired = false;
 
   /** `status` holds the shared-memory status of each replica, indexed by replica and then by shard. */
   constructor(status: readonly (readonly SharedArrayBuffer[])[]) {
@@ -27,12 +28,15 @@ export class ApplySignals {
    * pass the result to `wait`, so that no change is missed.
    */
   mark(shard: number): number {
+    if (this.#isRetired) return Number.NaN;
     const { replicas, interruptions } = this.#signalOf(shard);
     return replicas.reduce((sum, { words }) => sum + Atomics.load(words, STATUS_CHANGE_WORD), interruptions);
   }
 
   /** Resolves once the shard may have changed since `mark()` returned the given value, or once `signal` is aborted. */
   wait(shard: number, mark: number, signal: AbortSignal): Promise<void> {
+    // The caller may have chosen the shard before the node was resharded.
+    if (shard >= this.#status[0].length) return Promise.resolve();
     const { replicas, waiters } = this.#signalOf(shard);
     return new Promise((resolve) => {
       const wake = (): void => {
@@ -73,6 +77,12 @@ export class ApplySignals {
 
   interruptAll(): void {
     for (const shard of this.#shards.keys()) this.interrupt(shard);
+  }
+
+  /** Ends all waits, also later ones, so that the watches read again from the shards that replace these. */
+  retire(): void {
+    this.#isRetired = true;
+    this.interruptAll();
   }
 
   #signalOf(shard: number): ShardSignal {

@@ -17,13 +17,19 @@ import { lacksKey, type MachineForm, withKey } from '../../machine/kv/protocol/w
 import { loadNative } from '../../platform/addon/binding.ts';
 import { Spinner } from '../../platform/addon/spinning-waker.ts';
 import { AtomicsWaker, type Doorbell, LocalSleeper, Sleeper } from '../../rings/doorbell.ts';
-import { DOORBELL_ASLEEP, LANE_READS_STALE, LANE_WRITES } from '../../rings/layout.ts';
+import {
+  CLIENT_CLOSING_WORD,
+  CLIENT_EVICTED,
+  DOORBELL_ASLEEP,
+  LANE_READS_STALE,
+  LANE_WRITES,
+} from '../../rings/layout.ts';
 import { GroupDoorbell } from '../../rings/wakeup-bitmap.ts';
 import { mintId } from '../../storage/datadir/files.ts';
 import { isWhole, type Topology, workerOfGroup } from '../workers/topology.ts';
 import { ApplySignals } from './apply-signals.ts';
 import { CompletionLoop, type SequentialSpin } from './completion-loop.ts';
-import { closed, publishedBefore, unknown } from './errors.ts';
+import { closed, interruptedByPause, publishedBefore, unknown, unknownAtPause } from './errors.ts';
 import { Lane, type LaneHost } from './lane.ts';
 import type { LaneClient } from './lane-client.ts';
 import { LaneRegistry } from './lane-registry.ts';
@@ -128,13 +134,16 @@ export class Dispatcher implements LaneHost, SessionHost {
    */
   readonly #polled = new Set<Proposals>();
   readonly #localReads: LocalReads | undefined;
+  readonly #shared: Int32Array;
   #isClosing = false;
+  #isRetired = false;
 
   constructor(parts: DispatcherParts, host: DispatcherHost) {
     const { config, topology, routing, status, changeCounter, clientDoorbell, laneCounts, runsWorkers } = parts;
     this.config = config;
     this.topology = topology;
     this.host = host;
+    this.#shared = new Int32Array(changeCounter ?? clientDoorbell);
     this.#machineForm = parts.machineForm;
     this.#isKvBeside = routing.isKvBeside === true;
     this.tracer = new CallTracer(routing.isKvBeside);
@@ -395,6 +404,40 @@ export class Dispatcher implements LaneHost, SessionHost {
     this.lanes.endAll();
     const last = Math.min(deadline, performance.now() + ENDING_MS);
     while (this.lanes.ending > 0 && performance.now() < last) await this.completionLoop.nextWake();
+  }
+
+  /** True once resharding has begun. The handle then holds its calls for the dispatcher that replaces this one. */
+  get isRetired(): boolean {
+    return this.#isRetired || this.isEvicted;
+  }
+
+  /** A thread that has not read its port learns of the resharding through this word. */
+  get isEvicted(): boolean {
+    return this.#shared[CLIENT_CLOSING_WORD] === CLIENT_EVICTED;
+  }
+
+  retire(): void {
+    this.#isRetired = true;
+    this.applySignals.retire();
+  }
+
+  /** Resolves when every call has been answered, or at the deadline. The caller of a raw lane may never take its replies. */
+  async settle(deadline: number): Promise<void> {
+    const lanesEnd = Math.min(deadline, performance.now() + ENDING_MS);
+    const isBusy = (): boolean => this.inFlight > 0 || (!this.lanes.isIdle && performance.now() < lanesEnd);
+    while (isBusy() && performance.now() < deadline) await this.completionLoop.nextWake();
+  }
+
+  /** Removes all lanes. An unanswered command is never sent again, because the new shards would not recognize it. */
+  evict(): void {
+    this.retire();
+    while (this.#turn() > 0);
+    for (const proposals of this.#active)
+      proposals.fail(proposals.lane.isReads ? interruptedByPause() : unknownAtPause(), interruptedByPause());
+    this.#active.clear();
+    this.#polled.clear();
+    for (const table of this.#tables) table.length = 0;
+    this.lanes.removeAll();
   }
 
   /** The number of calls that wait for a reply. */

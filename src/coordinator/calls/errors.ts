@@ -38,6 +38,28 @@ export function publishedBefore(failure: SynodError): SynodError {
   );
 }
 
+export function unknownAtPause(): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_OUTCOME_UNKNOWN',
+    'The cluster paused for resharding before the command was answered, so the command may or may not take effect.',
+  );
+}
+
+export function interruptedByPause(): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_TIMEOUT',
+    'The cluster paused for resharding, and the call had no effect. Retry it.',
+  );
+}
+
+/** The error for a lane or session whose node is being resharded, or has been. */
+export function resharded(what: 'lane' | 'session'): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_SESSION_EXPIRED',
+    `The ${what} has ended, because the cluster has paused for resharding. Its unanswered commands may or may not have taken effect. Open it again.`,
+  );
+}
+
 export function sessionsFull(): SynodError {
   return new SynodError(
     'ERR_SYNOD_SESSIONS_FULL',

@@ -12,7 +12,7 @@ import type { EngineConfig } from '../../config/types.ts';
 import { addressSpaceLimit, checkRoomForBuffers } from '../../platform/address-space.ts';
 import { countShared } from '../../platform/memory/gc-pressure.ts';
 import type { LaneData } from '../../replica/worker/protocol.ts';
-import { createLane } from '../../rings/lane-writer.ts';
+import { createLane, isLaneIdle } from '../../rings/lane-writer.ts';
 import { LANE_WRITES } from '../../rings/layout.ts';
 import { createRing } from '../../rings/ring.ts';
 import { mintId } from '../../storage/datadir/files.ts';
@@ -130,6 +130,7 @@ export class LaneRegistry {
 
   /** Closes a lane and ends the lane's session. */
   end(lane: LaneClient): void {
+    if (!this.#lanes.has(lane.laneId)) return;
     this.#kept.delete(lane);
     this.#endings.add(lane);
   }
@@ -152,9 +153,19 @@ export class LaneRegistry {
     return this.#endings.poll();
   }
 
+  /** True if every request in a lane has been answered. */
+  get isIdle(): boolean {
+    return [...this.#lanes.values()].every((lane) => isLaneIdle(lane.dataFor(0).lane));
+  }
+
+  /** Takes all lanes away from the workers, without ending their sessions. */
+  removeAll(): void {
+    for (const lane of [...this.#lanes.values()]) this.remove(lane);
+  }
+
   remove(lane: LaneClient): void {
+    if (!this.#lanes.delete(lane.laneId)) return;
     this.#router.removeLane(lane);
-    this.#lanes.delete(lane.laneId);
     this.#kept.delete(lane);
     this.#workers.withdraw(lane.laneId, lane.shard);
     const { laneBytes, completionBytes } = this.#config;

@@ -5,11 +5,14 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import { REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
-import { sessionsFull } from './errors.ts';
+import { resharded, sessionsFull } from './errors.ts';
 import type { LaneClient, OnCompleted } from './lane-client.ts';
 import { invalidOption } from './validate.ts';
 
 export interface LaneHost {
+  /** True once resharding has begun. Replies still arrive until `isEvicted`. */
+  readonly isRetired: boolean;
+  readonly isEvicted: boolean;
   nextWake(): Promise<void>;
   closeLane(lane: LaneClient): void;
   failureOf(shard: number, kind: number): SynodError | undefined;
@@ -81,8 +84,13 @@ export class Lane {
    * Sends everything claimed since the last publish. `poll` reports the outcomes.
    *
    * @throws {SynodError} `ERR_SYNOD_STATE_FULL`: the shard is out of state memory. All claims are discarded.
+   * @throws {SynodError} `ERR_SYNOD_SESSION_EXPIRED`: the cluster has paused for resharding. All claims are discarded.
    */
   publish(): void {
+    if (this.#host.isRetired) {
+      this.#client.abandon();
+      throw resharded('lane');
+    }
     const refusal = this.#client.isReads ? undefined : this.#host.growthRefusalOf(this.shard);
     if (refusal !== undefined && this.#adds()) {
       this.#client.abandon();
@@ -129,6 +137,7 @@ export class Lane {
 
   #checkAlive(): void {
     if (this.#isClosed) throw new SynodError('ERR_SYNOD_CLOSED', 'The lane is closed. Open a new one.');
+    if (this.#host.isEvicted) throw resharded('lane');
     const failure = this.#host.failureOf(this.#client.shard, this.#client.kind);
     if (failure !== undefined) throw failure;
     if (this.#client.endStatus === REPLY_SESSIONS_FULL) throw sessionsFull();

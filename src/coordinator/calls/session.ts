@@ -10,7 +10,7 @@
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
-import { sessionsFull } from './errors.ts';
+import { resharded, sessionsFull } from './errors.ts';
 import type { Proposals } from './proposals.ts';
 import { invalidOption } from './validate.ts';
 
@@ -18,6 +18,7 @@ const TOKEN = /^synod-session\.(\d{1,5})\.([0-9a-f]{1,14})$/;
 
 /** What a session needs from its handle. */
 export interface SessionHost {
+  readonly isRetired: boolean;
   nextWake(): Promise<void>;
   failureOf(shard: number, kind: number): SynodError | undefined;
   /** Returns an error if the shard is out of state memory and the command could add to its state. */
@@ -74,6 +75,7 @@ export class Session {
    */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
     if (this.#isClosed) return Promise.reject(closedSession());
+    if (this.#host.isRetired) return Promise.reject(resharded('session'));
     const { id } = (options ?? {}) as { id?: unknown };
     if (id !== undefined)
       return Promise.reject(invalidOption('id', id, 'none, because a session numbers its commands'));

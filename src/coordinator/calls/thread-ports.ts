@@ -12,7 +12,13 @@ import type { GroupId } from '../../base/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
 import type { LaneData, MachineSetup } from '../../replica/worker/protocol.ts';
 import { isLaneIdle } from '../../rings/lane-writer.ts';
-import { CLIENT_CLOSING_WORD, LANE_KIND_WORD, LANE_NONCE_WORD, LANE_WRITES } from '../../rings/layout.ts';
+import {
+  CLIENT_CLOSING_WORD,
+  CLIENT_EVICTED,
+  LANE_KIND_WORD,
+  LANE_NONCE_WORD,
+  LANE_WRITES,
+} from '../../rings/layout.ts';
 import type { DispatcherParts } from './dispatcher.ts';
 
 /**
@@ -29,6 +35,9 @@ export interface ThreadInit extends Omit<DispatcherParts, 'config' | 'clientDoor
 export type ToThread =
   | ({ kind: 'birth' } & ThreadInit)
   | { kind: 'restart'; replica: number; worker: number }
+  /** Resharding holds back the thread's calls, then takes its lanes away, and then gives it the new shards. */
+  | { kind: 'pause' | 'evict' }
+  | ({ kind: 'resume' } & ThreadInit)
   | { kind: 'close' };
 
 export type FromThread =
@@ -36,7 +45,7 @@ export type FromThread =
    * A thread reports that it has opened or closed a lane. The `lanes` array describes a single lane, with one entry per
    * local replica.
    */
-  { kind: 'lane'; lanes: LaneData[]; isKept: boolean } | { kind: 'closeLane'; laneId: number };
+  { kind: 'lane'; lanes: LaneData[]; isKept: boolean } | { kind: 'closeLane'; laneId: number } | { kind: 'resumed' };
 
 interface ThreadHost {
   announce(lanes: readonly LaneData[]): void;
@@ -54,11 +63,20 @@ const POLL_MS = 5;
  */
 const IDLE_WAIT_MS = 100;
 
+interface Thread {
+  /** The ports of the present coordinator. */
+  owner: ThreadPorts;
+  lanes: ThreadLanes;
+  /** The `resume` messages that the thread has not confirmed. Until it has, it speaks of the lanes of earlier shards. */
+  resumes: number;
+}
+
 export class ThreadPorts {
   readonly #host: ThreadHost;
-  readonly #threads = new Map<MessagePort, ThreadLanes>();
+  readonly #threads = new Map<MessagePort, Thread>();
   readonly #shared: Int32Array;
   #isClosing = false;
+  #isEvicted = false;
 
   /** `clientDoorbell` is the doorbell block of this thread, which the other threads can read. */
   constructor(host: ThreadHost, clientDoorbell: SharedArrayBuffer) {
@@ -70,14 +88,16 @@ export class ThreadPorts {
    * Creates a message channel and returns the port for the other thread. The result of `init` is sent as the first
    * message; that promise stays pending until this node knows how keys map to shards.
    */
-  open(init: Promise<ThreadInit>): MessagePort {
+  open(init: ThreadInit | Promise<ThreadInit>): MessagePort {
     const { port1, port2 } = new MessageChannel();
-    const lanes: ThreadLanes = new Map();
-    this.#threads.set(port1, lanes);
-    port1.on('message', (message: FromThread) => this.#onMessage(lanes, message));
-    port1.on('close', () => this.#onClose(port1, lanes));
+    const thread: Thread = { owner: this, lanes: new Map(), resumes: 0 };
+    this.#threads.set(port1, thread);
+    port1.on('message', (message: FromThread) => thread.owner.#onMessage(thread, message));
+    port1.on('close', () => thread.owner.#onClose(port1, thread.lanes));
     port1.unref();
-    void init.then((data) => port1.postMessage({ kind: 'birth', ...data } satisfies ToThread));
+    const send = (data: ThreadInit): void => port1.postMessage({ kind: 'birth', ...data } satisfies ToThread);
+    if (init instanceof Promise) void init.then(send);
+    else send(init);
     return port2;
   }
 
@@ -86,7 +106,9 @@ export class ThreadPorts {
    * startup data.
    */
   lanesOf(replica: number, group: GroupId): LaneData[] {
-    const all = [...this.#threads.values()].flatMap((lanes) => [...lanes.values()].map((each) => each.lanes[replica]));
+    const all = [...this.#threads.values()].flatMap(({ lanes }) =>
+      [...lanes.values()].map((each) => each.lanes[replica]),
+    );
     return all.filter((lane): lane is LaneData => lane?.groupId === group);
   }
 
@@ -94,11 +116,46 @@ export class ThreadPorts {
     for (const port of this.#threads.keys()) port.postMessage(message);
   }
 
-  /** Tells every thread to close its handle. Resolves when their lanes are closed or idle, or after `timeoutMs`. */
+  /**
+   * Tells every thread to close its handle. Resolves when their lanes are closed or idle, or after `timeoutMs`. After an
+   * eviction, the threads stay connected for the next coordinator.
+   */
   async close(timeoutMs: number): Promise<void> {
+    if (this.#isEvicted) return;
     this.#isClosing = true;
     Atomics.store(this.#shared, CLIENT_CLOSING_WORD, 1);
     this.post({ kind: 'close' });
+    await this.settle(timeoutMs);
+    this.dismiss();
+  }
+
+  /** Closes the ports, which closes the threads' handles. */
+  dismiss(): void {
+    for (const port of this.#threads.keys()) port.close();
+  }
+
+  /** Takes the threads' lanes away from the workers, and accepts no new ones. */
+  evict(): void {
+    this.#isEvicted = true;
+    Atomics.store(this.#shared, CLIENT_CLOSING_WORD, CLIENT_EVICTED);
+    this.post({ kind: 'evict' });
+    for (const { lanes } of this.#threads.values())
+      for (const laneId of [...lanes.keys()]) this.#withdraw(lanes, laneId);
+  }
+
+  /** Takes over the threads that `earlier` has evicted. */
+  adopt(earlier: ThreadPorts, init: ThreadInit): void {
+    for (const [port, thread] of earlier.#threads) {
+      thread.owner = this;
+      thread.resumes += 1;
+      this.#threads.set(port, thread);
+      port.postMessage({ kind: 'resume', ...init } satisfies ToThread);
+    }
+    earlier.#threads.clear();
+  }
+
+  /** Resolves when the threads' lanes are closed or have been idle for a while, or after `timeoutMs`. */
+  async settle(timeoutMs: number): Promise<void> {
     if (this.#threads.size === 0) return;
     const deadline = performance.now() + timeoutMs;
     let busyAtMs = performance.now();
@@ -109,15 +166,19 @@ export class ThreadPorts {
       await turn();
       if (!this.#openLanes().every(isLaneIdle)) busyAtMs = performance.now();
     } while (this.#openLanes().length > 0 && performance.now() < Math.min(deadline, busyAtMs + IDLE_WAIT_MS));
-    for (const port of this.#threads.keys()) port.close();
   }
 
   #openLanes(): SharedArrayBuffer[] {
-    return [...this.#threads.values()].flatMap((open) => [...open.values()].map(({ lanes }) => lanes[0].lane));
+    return [...this.#threads.values()].flatMap((thread) =>
+      [...thread.lanes.values()].map(({ lanes }) => lanes[0].lane),
+    );
   }
 
-  #onMessage(lanes: ThreadLanes, message: FromThread): void {
-    if (message.kind === 'lane') {
+  #onMessage(thread: Thread, message: FromThread): void {
+    const { lanes } = thread;
+    if (message.kind === 'resumed') thread.resumes -= 1;
+    else if (this.#isEvicted || thread.resumes > 0) return;
+    else if (message.kind === 'lane') {
       lanes.set((message.lanes[0] as LaneData).laneId, message);
       this.#host.announce(message.lanes);
     } else this.#withdraw(lanes, message.laneId);

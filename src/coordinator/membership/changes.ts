@@ -24,7 +24,7 @@ import { invalidOption, resolveTimeout } from '../calls/validate.ts';
 import type { StampExchange } from '../identity/stamp-exchange.ts';
 import type { SharedMemory } from '../workers/shared-memory.ts';
 import { ANSWER_MS, Announcements } from './announcements.ts';
-import { type AboutCluster, hasTrustedSet, type ReshardReport } from './description.ts';
+import { type AboutCluster, hasTrustedSet, type ReshardNotice } from './description.ts';
 import type { FeatureNegotiation } from './feature-negotiation.ts';
 import type { MemberTable } from './member-table.ts';
 import { PeerWatch, type PeerWatchPorts } from './peer-watch.ts';
@@ -86,8 +86,7 @@ export interface NodeMembersParts {
    * that directory.
    */
   onFork?(by: number): void;
-  /** Returns this node's report, if it was opened only to be resharded. */
-  reshard?: (() => ReshardReport) | undefined;
+  reshard?: (() => ReshardNotice) | undefined;
 }
 
 export function aboutCluster(
@@ -97,7 +96,7 @@ export function aboutCluster(
   set: MemberSet,
   progress?: ReportedProgress,
   exclusions: readonly Exclusion[] = [],
-  reshard?: ReshardReport,
+  reshard?: ReshardNotice,
 ): string {
   const { clusterId, memberIds, routesByTag, givenName, ancestors } = directory;
   return JSON.stringify({
@@ -111,7 +110,7 @@ export function aboutCluster(
     ...(routesByTag === undefined ? {} : { routesByTag }),
     ...(givenName === undefined ? {} : { givenName }),
     ...(ancestors === undefined ? {} : { ancestors }),
-    ...(reshard === undefined ? {} : { reshard }),
+    ...reshard,
     set,
     ...(progress === undefined ? {} : { progress }),
   } satisfies AboutCluster);

@@ -8,7 +8,7 @@ import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
 import type { SeenPeer } from '../../storage/datadir/stored-formats.ts';
 import type { ReportedProgress } from './progress.ts';
 
-export interface AboutCluster extends JoinedCluster {
+export interface AboutCluster extends JoinedCluster, ReshardNotice {
   set: MemberSet;
   /** The sender's progress in catching up during a membership change. */
   progress?: ReportedProgress;
@@ -19,8 +19,30 @@ export interface AboutCluster extends JoinedCluster {
   seen?: Readonly<Record<string, SeenPeer>>;
   /** The sender and its data directory. Earlier versions and nodes without a directory omit the field. */
   sender?: MemberDirectory;
+}
+
+/** What a node says about resharding. */
+export interface ReshardNotice {
+  /** Set if the sender has the `reshard` setting. */
+  wish?: ReshardWish | undefined;
   /** Set while the sender takes part in a change of the shard count. It then has no callers. */
-  reshard?: ReshardReport;
+  reshard?: ReshardReport | undefined;
+}
+
+/** The layout that a member's settings ask for (resharding/wishes.ts). */
+export interface ReshardWish {
+  shards: number;
+  workers: number | 'auto' | 'per-group';
+  /** The name and version of the member's state machine. */
+  machine: string;
+  /** True if the member's directory has another layout. */
+  needsChange: boolean;
+  /** True if the member has `reshard: true`, and has not yet seen all members run without needing a change. */
+  isWilling?: boolean;
+  /** What the member waits for before it can pause. */
+  obstacle?: string | undefined;
+  /** True while the member waits for its calls in flight, before it publishes its first report. */
+  isPausing?: boolean;
 }
 
 /** How far a member has come in changing the shard count (resharding/agreement.ts). */

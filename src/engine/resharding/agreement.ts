@@ -8,7 +8,7 @@
  * Only `prepared` and `committed` survive a restart (storage/datadir/node-generation.ts).
  *
  * R1  Nothing is captured until every member, standbys included, asks for the same count and runs the same machine.
- *     A member that asks has no callers.
+ *     A member that asks has no callers: it has not opened yet, or has taken their lanes away (rule R8 in wishes.ts).
  * R2  A member captures snapshots only after a linearizable read that follows R1, so they hold every acknowledged
  *     command. A change of members and a version switch must have ended.
  * R3  An attempt is named after the members' nonces and the slots of the snapshots, and its name becomes the new cluster
@@ -38,7 +38,7 @@ export interface Verdict<Outcome> {
 
 const STEPS: readonly ReshardReport['step'][] = ['asking', 'captured', 'built', 'prepared', 'committed'];
 
-const idsOf = (answers: readonly Answer[]): number[] => answers.map(({ id }) => id);
+export const idsOf = (answers: readonly Answer[]): number[] => answers.map(({ id }) => id);
 
 /** Rule R1. */
 export function asksAlike(about: AboutCluster | undefined, own: ReshardReport): boolean {

@@ -3,7 +3,7 @@
  * the node's workers and transport are stopped during most steps.
  */
 import { elsewhereIn, type NodeConfig } from '../../config/index.ts';
-import { type AboutCluster, type ReshardReport, succeeds } from '../../coordinator/membership/description.ts';
+import { type AboutCluster, type ReshardNotice, succeeds } from '../../coordinator/membership/description.ts';
 import { createProber, serveProbes } from '../../transport/connection/probe.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import type { Answer } from './agreement.ts';
@@ -47,10 +47,10 @@ export class MemberExchange {
     }
   }
 
-  /** Answers probes with `about` and the current report while `work` runs. The node's transport must be stopped. */
-  async serve<Result>(about: AboutCluster, report: () => ReshardReport, work: () => Promise<Result>): Promise<Result> {
+  /** Answers probes with `about` and the current notice while `work` runs. The node's transport must be stopped. */
+  async serve<Result>(about: AboutCluster, notice: () => ReshardNotice, work: () => Promise<Result>): Promise<Result> {
     const { insecure, listen } = this.#config;
-    const describe = (): string => JSON.stringify({ ...about, reshard: report() } satisfies AboutCluster);
+    const describe = (): string => JSON.stringify({ ...about, ...notice() } satisfies AboutCluster);
     const server = await serveProbes(this.#material, insecure, this.#identity(about.clusterId), listen, describe);
     try {
       return await work();

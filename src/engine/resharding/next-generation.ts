@@ -19,8 +19,6 @@ export { OldSnapshot };
 export interface GenerationBuild extends Pick<GenerationTask, 'old' | 'next' | 'owner'> {
   snapshots: readonly OldSnapshot[];
   config?: MemoryConfig & Pick<CommonConfig, 'native'>;
-  /** Unused: the builder thread computes its own checksums. */
-  crc?: unknown;
   progress: ReshardProgress;
   signal?: AbortSignal | undefined;
 }

@@ -1,45 +1,43 @@
 /**
- * Implements `openNode({ reshard: true })`, which converts the directories of all members to the configured numbers of
- * shards and WALs. The rules are in agreement.ts.
+ * A node's part in converting the directories of all members to the configured numbers of shards and WALs. It runs
+ * while the node opens (at-start.ts) or has paused its callers (rolling.ts). The rules are in agreement.ts.
  *
- *   lock ─▶ open with the old count ─▶ snapshots ─▶ close ─▶ build ─▶ prepare ─▶ commit ─▶ unlock
+ *   the old shards without callers ─▶ snapshots ─▶ close ─▶ build ─▶ prepare ─▶ commit
  *
  * Every member holds every shard, so each builds the new shards from its own snapshots, and no data crosses the network.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { machineLabel } from '../../api/machine-identity.ts';
+import type { AnnouncedMachine } from '../../api/machine-identity.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
-import type { Member, NodeConfig } from '../../config/index.ts';
-import { storedShards } from '../../config/validate.ts';
+import { planLayout } from '../../config/index.ts';
 import { listOf } from '../../coordinator/availability.ts';
+import { closed } from '../../coordinator/calls/errors.ts';
 import type { NodeCoordinator } from '../../coordinator/coordinator.ts';
-import { type AboutCluster, type ReshardReport, succeeds } from '../../coordinator/membership/description.ts';
-import { findCluster } from '../../coordinator/membership/join.ts';
-import { type MachineDeployment, prepareMachine } from '../../coordinator/rollout/machine-deployment.ts';
+import {
+  type AboutCluster,
+  type ReshardReport,
+  type ReshardWish,
+  succeeds,
+} from '../../coordinator/membership/description.ts';
+import type { MachineDeployment } from '../../coordinator/rollout/machine-deployment.ts';
 import { workersAsked } from '../../coordinator/workers/topology.ts';
-import { loadNative } from '../../platform/addon/binding.ts';
-import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
-import { readReplica } from '../../storage/datadir/convert-replica.ts';
-import { mintId, mismatch, prepareDirectory } from '../../storage/datadir/files.ts';
-import { type HeldDirectory, lockDirectory } from '../../storage/datadir/lock.ts';
+import { mintId, mismatch } from '../../storage/datadir/files.ts';
+import type { HeldDirectory } from '../../storage/datadir/lock.ts';
 import {
   abandonGeneration,
   commitGeneration,
   describeSuperseded,
   discardBuild,
-  finishGeneration,
-  isResharding,
   prepareGeneration,
 } from '../../storage/datadir/node-generation.ts';
 import { type NodeFile, type PreparedGeneration, readNodeFile } from '../../storage/datadir/stored-formats.ts';
-import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import {
   type Answer,
   asksAlike,
   attemptName,
-  isPursuing,
+  idsOf,
   judgeBuilds,
   judgePrepared,
   laggards,
@@ -48,144 +46,101 @@ import {
 import { type ImageOwner, loadImageOwner } from './keyed-machine.ts';
 import { MemberExchange } from './member-exchange.ts';
 import { buildGeneration, OldSnapshot } from './next-generation.ts';
+import type { DurableConfig } from './node-layout.ts';
+import { storedStateBytes } from './old-snapshot.ts';
 import { ReshardProgress } from './progress.ts';
 import { afterSwitch, cannotReshard, SINGLE_SHARD_WARNING } from './refusals.ts';
 import { SourceNode } from './source-node.ts';
 
-/** The pause between two polls of the members. It is longer while one of them does not take part. */
+/** The delay between two polls of the members grows with the length of a step, and while one does not take part. */
+const FIRST_POLL_MS = 4;
 const POLL_MS = 50;
 const IDLE_POLL_MS = 250;
 /** A member that has finished keeps answering until the others have been finished or silent for this many polls. */
 const SILENT_POLLS = { committed: 1, refused: 20 };
 
-/** Opens the node without callers, in a directory whose lock the caller keeps. Its probe answers include `report`. */
-export type StartSource = (
-  config: NodeConfig,
-  machine: MachineDeployment,
-  held: HeldDirectory,
-  report: () => ReshardReport,
-) => Promise<NodeCoordinator>;
+/** A node that has paused its callers serves again if the attempt makes no progress for this long before it prepares. */
+const PATIENCE_MS = 5000;
 
-export interface ReshardPorts {
+export interface AttemptPorts {
   material: TlsCertificates | undefined;
-  start: StartSource;
   /** Shows the progress in the answers of `/readyz`. */
   show(text: string): void;
-}
-
-type DurableConfig = NodeConfig & { directory: string };
-
-/**
- * Completes or abandons an interrupted change, and then converts the directory if the settings ask for that. Resolves
- * with false if there was nothing to do. `config.directory` must be absolute.
- */
-export async function reshardNode(config: NodeConfig, ports: ReshardPorts): Promise<boolean> {
-  const { directory } = config;
-  const { material } = ports;
-  if (directory === undefined || config.durability === 'memory') return false;
-  const durable = { ...config, directory };
-  if (!isResharding(directory) && (await countToLeave(durable, material)) === undefined) return false;
-  prepareDirectory(directory);
-  const held = lockDirectory(directory);
-  try {
-    finishGeneration(directory);
-    const run = mintId();
-    const stored = readNodeFile(directory);
-    const change = (from: number): NodeResharding => new NodeResharding(durable, ports, held, run, from);
-    const isCommitted = stored?.prepared !== undefined && (await change(stored.shards).resume(stored.prepared));
-    const from = isCommitted && !isDue(durable) ? undefined : await countToLeave(durable, material);
-    for (let isDone = from === undefined; !isDone; ) {
-      isDone = await change(from as number).attempt();
-      // This thread's copy of the state must be gone before the workers load theirs.
-      freeDeadBuffers();
-    }
-    return true;
-  } finally {
-    held.release();
-  }
-}
-
-function isDue(config: DurableConfig): boolean {
-  const { shards, logs } = readNodeFile(config.directory) as NodeFile;
-  return shards !== config.shards || logs < workersAsked(config);
-}
-
-/**
- * Returns the cluster's present shard count if this node must take part in resharding. A node whose own directory fits
- * its settings takes part if another member already waits for it, which then needs more WALs.
- */
-async function countToLeave(config: DurableConfig, material: TlsCertificates | undefined): Promise<number | undefined> {
-  if (!config.reshard) return undefined;
-  const { directory, cluster, members, shards } = config;
-  const isAwaited = async (clusterId: number, present: readonly Member[]): Promise<boolean> => {
-    const answers = await new MemberExchange(config, material).poll(clusterId, present);
-    return answers.some(({ about }) => about?.clusterId === clusterId && isPursuing(about, shards));
-  };
-  const stored = readNodeFile(directory);
-  if (stored !== undefined) {
-    if (isDue(config)) return stored.shards;
-    return (await isAwaited(stored.clusterId, stored.members?.members ?? members)) ? shards : undefined;
-  }
-  const ids = members.map(({ id }) => id);
-  const unstarted = storedShards(directory) ?? readReplica(directory, cluster, ids)?.shards;
-  if (unstarted !== undefined) return unstarted === shards ? undefined : unstarted;
-  // A member that has lost its disk rejoins with the cluster's present count.
-  const found = config.join ? undefined : await findCluster(config, material);
-  if (found === undefined) return undefined;
-  const isNeeded =
-    found.shards !== shards || isPursuing(found, shards) || (await isAwaited(found.clusterId, found.set.members));
-  return isNeeded ? found.shards : undefined;
+  wish(): ReshardWish | undefined;
+  /** Given if the node has paused its callers. It is aborted when the node closes. */
+  signal?: AbortSignal;
 }
 
 /** This node's part in one attempt. */
-class NodeResharding {
+export class NodeResharding {
   readonly #config: DurableConfig;
-  readonly #ports: ReshardPorts;
+  readonly #ports: AttemptPorts;
   readonly #held: HeldDirectory;
   readonly #exchange: MemberExchange;
   readonly #from: number;
   #progress: ReshardProgress;
   #report: ReshardReport;
+  #line = '';
+  #waiting: { awaited: number[]; detail: string } | undefined;
+  #publishedAtMs = performance.now();
+  #stalledAtMs: number | undefined;
   /** True if another member has refused. That member announces its refusal itself. */
-  #isRefusedByPeer = false;
+  isRefusedByPeer = false;
 
-  constructor(config: DurableConfig, ports: ReshardPorts, held: HeldDirectory, run: number, from: number) {
+  constructor(config: DurableConfig, ports: AttemptPorts, held: HeldDirectory, run: number, from: number) {
     this.#config = config;
     this.#held = held;
     this.#ports = ports;
     this.#exchange = new MemberExchange(config, ports.material);
     this.#from = from;
-    this.#progress = new ReshardProgress(config.logger, from, config.shards, ports.show);
+    this.#progress = new ReshardProgress(config.logger, from, config.shards, this.#show);
     this.#report = { step: 'asking', shards: config.shards, machine: '', run, nonce: mintId() };
+  }
+
+  readonly #show = (line: string): void => {
+    this.#line = line;
+    this.#ports.show(line);
+  };
+
+  get report(): ReshardReport {
+    return this.#report;
+  }
+
+  /** Says whom the attempt waits for, or else which step it has reached. */
+  get state(): { awaited: number[]; detail: string } {
+    return this.#waiting ?? { awaited: [], detail: this.#line.replace(/^.*?: |\.$/g, '') };
+  }
+
+  /** Begins to ask the members for an attempt with the machine of this name and version. */
+  ask(machine: string): void {
+    this.#publish({ machine });
+    this.#progress.begin('recover');
   }
 
   /** Continues an attempt that was prepared before a restart. Resolves with true if it is committed. */
   async resume({ clusterId: attempt, shards, checksum, about: text }: PreparedGeneration): Promise<boolean> {
     const about = JSON.parse(text) as AboutCluster;
-    const isRequested = this.#config.reshard && this.#config.shards === shards;
-    this.#progress = new ReshardProgress(this.#config.logger, this.#from, shards, this.#ports.show);
+    const isRequested = this.#config.reshard !== false && this.#config.shards === shards;
+    this.#progress = new ReshardProgress(this.#config.logger, this.#from, shards, this.#show);
     this.#publish({ step: isRequested ? 'prepared' : 'withdrawn', shards, attempt, checksum });
     const isCommitted = await this.#serve(about, () => this.#decide(about));
     if (!isCommitted) this.#progress.begin('abandon');
     return isCommitted;
   }
 
-  /** Resolves with true if the attempt is committed, and with false if a member has left it. */
-  async attempt(): Promise<boolean> {
+  /**
+   * Runs an attempt on a coordinator without callers, and closes the coordinator. Resolves with true if the attempt is
+   * committed, and with false if a member has left it. `before` is the machine's state when the coordinator started.
+   */
+  async attempt(coordinator: NodeCoordinator, before?: AnnouncedMachine): Promise<boolean> {
     const config = this.#config;
-    const machine = await prepareMachine(config, true);
-    const before = machine.announced;
-    this.#publish({ machine: machineLabel(machine.machine.identity) });
-    this.#progress.begin('recover');
-    const coordinator = await this.#ports.start(
-      this.#sourceConfig(),
-      machine,
-      { ...this.#held, release: () => {} },
-      () => this.#report,
-    );
+    const machine = coordinator.parts.machine as MachineDeployment;
     const node = new SourceNode(coordinator);
+    node.republish();
     const isSplit = this.#from !== config.shards;
-    const owner = isSplit ? loadImageOwner(config.machine, config.machineOptions) : Promise.resolve(undefined);
+    const owner = isSplit
+      ? loadImageOwner(config.machine, config.machineOptions, machine.setup.code)
+      : Promise.resolve(undefined);
     const [captured] = await Promise.allSettled([owner.then(() => this.#capture(node))]);
     const about = node.describe();
     await node.close();
@@ -194,9 +149,10 @@ class NodeResharding {
         if (captured.status === 'rejected') throw captured.reason;
         if (captured.value === undefined || !(await this.#prepare(about, captured.value, await owner))) return false;
       } catch (error) {
-        if (error instanceof SynodError && !this.#isRefusedByPeer) await this.#announce(about, error);
+        if (this.#ports.signal?.aborted === true) throw error;
+        if (error instanceof SynodError && !this.isRefusedByPeer) await this.#announce(about, error);
         const { activeVersion, isInstalled } = machine.announced;
-        const hasSwitched = activeVersion !== before.activeVersion || isInstalled !== before.isInstalled;
+        const hasSwitched = before && (activeVersion !== before.activeVersion || isInstalled !== before.isInstalled);
         throw hasSwitched && error instanceof SynodError ? afterSwitch(error, this.#report.machine) : error;
       } finally {
         if (this.#held.isOurs()) discardBuild(config.directory);
@@ -208,22 +164,16 @@ class NodeResharding {
     return isCommitted;
   }
 
-  /** The user's `canLead` is left out because it expects the new shard numbers. */
-  #sourceConfig(): NodeConfig {
-    const config = this.#config;
-    const workers = Math.min(readNodeFile(config.directory)?.logs ?? 1, workersAsked(config));
-    return { ...config, shards: this.#from, workers, canLead: undefined };
-  }
-
   /**
    * Resolves with the slot of each shard's snapshot once all members have snapshots at the same slots. Resolves with
-   * undefined if the node must be opened again, because its timers are stopped and a member has gone back to serving.
+   * undefined if the node must be opened again, because its timers are stopped and a member has gone back to serving,
+   * or because its callers have waited in vain.
    */
   async #capture(node: SourceNode): Promise<Slot[] | undefined> {
     let cut: Slot[] | undefined;
     let passed = '';
     for (let pauseMs = 0; ; await delay(pauseMs)) {
-      pauseMs = POLL_MS;
+      pauseMs = this.#pollMs;
       const about = node.describe();
       const answers = await this.#poll(about);
       if (about.set.removed.includes(this.#config.id))
@@ -236,16 +186,21 @@ class NodeResharding {
       const absent = answers.filter((answer) => !asksAlike(answer.about, this.#report));
       if (node.isFrozen && absent.some((answer) => answer.about !== undefined)) return undefined;
       const obstacle = node.obstacle();
-      if (absent.length > 0 && !node.isFrozen) pauseMs = IDLE_POLL_MS;
+      if (absent.length > 0 && !node.isFrozen && this.#ports.signal === undefined) pauseMs = IDLE_POLL_MS;
       if (absent.length > 0 || obstacle !== undefined) {
-        this.#progress.wait(absent.length > 0 ? this.#describeAbsent(absent) : (obstacle as string));
+        this.#wait(idsOf(absent), absent.length > 0 ? this.#describeAbsent(absent) : (obstacle as string));
+        const isStalled = absent.length === 0 || absent.some((answer) => answer.about?.wish?.isPausing !== true);
+        if (this.#givesUp(isStalled) || this.#isDeclined(absent)) return undefined;
         continue;
       }
       const nonces = noncesOf(this.#config.id, this.#report, answers);
       if (nonces !== passed && !(await node.passBarrier())) {
-        this.#progress.wait('a leader of every shard');
+        this.#wait([], 'a leader of every shard');
+        if (this.#givesUp(true)) return undefined;
         continue;
       }
+      this.#stalledAtMs = undefined;
+      this.#waiting = undefined;
       passed = nonces;
       const slots = node.snapshotAll(this.#from).filter((slot) => slot !== undefined);
       this.#progress.done = slots.length;
@@ -257,10 +212,36 @@ class NodeResharding {
     }
   }
 
+  get #pollMs(): number {
+    return Math.min(POLL_MS, FIRST_POLL_MS + (performance.now() - this.#publishedAtMs) / 10);
+  }
+
+  #wait(awaited: readonly number[], text: string): void {
+    this.#waiting = { awaited: [...awaited], detail: `waiting for ${text}` };
+    this.#progress.wait(text);
+  }
+
+  /** Returns true if the node has paused its callers, and the attempt has been stalled for too long. */
+  #givesUp(isStalled: boolean): boolean {
+    const now = performance.now();
+    this.#stalledAtMs = isStalled ? (this.#stalledAtMs ?? now) : undefined;
+    return this.#ports.signal !== undefined && now > (this.#stalledAtMs ?? now) + PATIENCE_MS;
+  }
+
+  /** True if the node has paused its callers, and one of the absent members is not about to follow. */
+  #isDeclined(absent: readonly Answer[]): boolean {
+    const declines = ({ about }: Answer): boolean =>
+      about !== undefined && (about.wish?.shards !== this.#report.shards || about.wish.obstacle !== undefined);
+    return this.#ports.signal !== undefined && absent.some(declines);
+  }
+
   #describeAbsent(absent: readonly Answer[]): string {
     const { shards, machine } = this.#report;
     const stateOf = ({ about }: Answer): string => {
-      if (about?.reshard === undefined) return about === undefined ? 'does not answer' : 'runs without the request';
+      if (about === undefined) return 'does not answer';
+      if (about.reshard === undefined && about.wish?.shards !== shards) return 'runs without the request';
+      if (about.reshard === undefined)
+        return about.wish?.obstacle === undefined ? 'still serves' : `waits for ${about.wish.obstacle}`;
       if (about.reshard.refusal !== undefined) return 'has refused an earlier request';
       if (about.reshard.step === 'withdrawn' || about.reshard.step === 'prepared') return 'ends an earlier attempt';
       return about.reshard.shards === shards
@@ -268,30 +249,35 @@ class NodeResharding {
         : `asks for ${about.reshard.shards} shards`;
     };
     const states = absent.map((answer) => `node ${answer.id} ${stateOf(answer)}`).join(', ');
-    return `every member to start with shards: ${shards} and reshard: true; ${states}`;
+    const isPaused = this.#ports.signal !== undefined;
+    return `every member to ${isPaused ? 'pause' : `start with shards: ${shards} and reshard: true`}; ${states}`;
   }
 
   /** Builds the new shards, and prepares once all members have. Resolves with false if the attempt has ended. */
   async #prepare(about: AboutCluster, cut: readonly Slot[], owner: ImageOwner | undefined): Promise<boolean> {
-    const { directory, shards, native } = this.#config;
+    const config = this.#config;
+    const { directory, shards } = config;
     const old = { ...(readNodeFile(directory) as NodeFile), routesByTag: about.routesByTag === true, replicas: 1 };
     const snapshots = cut.map((slot, group) => new OldSnapshot(directory, old.clusterId, group, slot));
     // A periodic snapshot may have replaced one of these, and a shard may have begun a change of members (rule R2).
     const isCurrent = (one: OldSnapshot): boolean => one.exists && (one.members?.epoch ?? 1) === about.set.epoch;
     if (!snapshots.every(isCurrent) || about.set.wanted !== undefined) return false;
     const next = { clusterId: this.#report.attempt as number, shards, logs: workersAsked(this.#config) };
-    const crc = snapshotChecksum(loadNative(native).binding);
-    const checksum = await buildGeneration(directory, { old, snapshots, next, owner, crc, progress: this.#progress });
+    const { refusal } = planLayout(config, { ...old, stateBytes: storedStateBytes(directory, old.shards) });
+    if (refusal !== undefined) throw refusal;
+    const build = { old, snapshots, next, owner, config, progress: this.#progress, signal: this.#ports.signal };
+    const checksum = await buildGeneration(directory, build);
     this.#publish({ step: 'built', checksum });
-    for (; ; await delay(POLL_MS)) {
-      const { outcome, awaited } = judgeBuilds(this.#report, await this.#poll(about));
-      if (outcome === 'retry') return false;
+    for (; ; await delay(this.#pollMs)) {
+      const answers = await this.#poll(about);
+      const { outcome, awaited } = judgeBuilds(this.#report, answers);
       if (outcome === 'prepare') break;
+      if (outcome === 'retry' || this.#givesUp(answers.some((answer) => answer.about === undefined))) return false;
       if (outcome === 'differ')
         throw cannotReshard(
           'the members built different shards. Make exportByKey and importByKey deterministic, and run the same code on every node.',
         );
-      this.#progress.wait(`${listOf('node', awaited)} to write the new shards`);
+      this.#wait(awaited, `${listOf('node', awaited)} to write the new shards`);
     }
     this.#checkLock();
     prepareGeneration(directory, { ...next, checksum, about: JSON.stringify(about) });
@@ -303,14 +289,14 @@ class NodeResharding {
   /** Waits for the outcome of the prepared attempt, and carries it out. Resolves with true if that is the commit. */
   async #decide(about: AboutCluster): Promise<boolean> {
     const { directory, cluster } = this.#config;
-    for (; ; await delay(POLL_MS)) {
-      const answers = await this.#exchange.poll(about.clusterId, about.set.members);
+    for (; ; await delay(this.#pollMs)) {
+      const answers = await this.#ask(about);
       const { outcome, awaited } = judgePrepared(this.#report, answers);
       if (outcome === 'commit') break;
       this.#checkGeneration(about, answers);
       if (outcome === 'withdraw') this.#publish({ step: 'withdrawn' });
       else if (outcome === undefined)
-        this.#progress.wait(`${listOf('node', awaited)}, without which the outcome is unknown`);
+        this.#wait(awaited, `${listOf('node', awaited)}, without which the outcome is unknown`);
       else {
         this.#checkLock();
         abandonGeneration(directory);
@@ -358,14 +344,19 @@ class NodeResharding {
   /** Keeps answering probes until `isNeeded` has been false for `polls` polls in a row. */
   async #linger(about: AboutCluster, polls: number, isNeeded: (answers: Answer[]) => boolean): Promise<void> {
     for (let left = polls; left > 0; ) {
-      left = isNeeded(await this.#exchange.poll(about.clusterId, about.set.members)) ? polls : left - 1;
-      if (left > 0) await delay(POLL_MS);
+      left = isNeeded(await this.#ask(about)) ? polls : left - 1;
+      if (left > 0) await delay(polls > 1 ? POLL_MS : this.#pollMs);
     }
+  }
+
+  async #ask({ clusterId, set }: AboutCluster): Promise<Answer[]> {
+    if (this.#ports.signal?.aborted === true) throw closed();
+    return this.#exchange.poll(clusterId, set.members);
   }
 
   /** Polls the members before this node has prepared. Throws if the answers end its start. */
   async #poll(about: AboutCluster): Promise<Answer[]> {
-    const answers = await this.#exchange.poll(about.clusterId, about.set.members);
+    const answers = await this.#ask(about);
     this.#checkGeneration(about, answers);
     this.#checkRefusals(answers);
     return answers;
@@ -381,7 +372,7 @@ class NodeResharding {
     for (const { id, about } of answers) {
       const refusal = about?.reshard?.refusal;
       if (refusal?.runs.includes(this.#report.run) !== true) continue;
-      this.#isRefusedByPeer = true;
+      this.isRefusedByPeer = true;
       throw new SynodError(
         refusal.code,
         `Node ${id} cannot reshard, so no member does. It reports: ${refusal.message}`,
@@ -395,10 +386,12 @@ class NodeResharding {
   }
 
   #publish(change: Partial<ReshardReport>): void {
+    if (change.step !== this.#report.step) this.#publishedAtMs = performance.now();
     this.#report = { ...this.#report, ...change };
+    this.#waiting = undefined;
   }
 
   #serve<Result>(about: AboutCluster, work: () => Promise<Result>): Promise<Result> {
-    return this.#exchange.serve(about, () => this.#report, work);
+    return this.#exchange.serve(about, () => ({ wish: this.#ports.wish(), reshard: this.#report }), work);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A node that is opened with its old shard count and without callers, only to write its state to snapshots for
- * resharding. It starts like any node, so it catches up or rejoins first, whatever state its directory was left in.
+ * A node with its old shard count and without callers, which writes its state to snapshots for resharding. It has
+ * started like any node, so it catches up or rejoins first, whatever state its directory was left in.
  */
 import { keysOfShards } from '../../api/routing.ts';
 import type { NodeStatus } from '../../api/status.ts';
@@ -86,6 +86,7 @@ export class SourceNode {
    * stop growing and their snapshots come to have the same slots.
    */
   snapshotAll(shards: number): (Slot | undefined)[] {
+    let pending = 0;
     return Array.from({ length: shards }, (_, shard) => {
       const status = this.#coordinator.calls.router.statusOf(shard, 0);
       const { applied } = status;
@@ -93,6 +94,8 @@ export class SourceNode {
       if (last !== undefined && applied > 0 && status.snapshot(SNAPSHOT_WATERMARK) === applied) return applied;
       const failures = last?.failures ?? status.snapshot(SNAPSHOT_FAILURES);
       if (status.snapshot(SNAPSHOT_FAILURES) > failures) throw snapshotFailure(shard, status);
+      // Each snapshot in progress holds buffers.
+      if (++pending > SHARDS_AT_ONCE) return undefined;
       if (last?.applied === applied && performance.now() < last.atMs + REPEAT_MS) return undefined;
       this.#requests.set(shard, { applied, atMs: performance.now(), failures });
       this.#coordinator.slot(0, shard).post({ kind: 'snapshot', groupId: shard, isFinal: true });

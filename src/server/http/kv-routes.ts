@@ -129,5 +129,8 @@ const preconditionFailed = (): SynodError =>
 
 export function knownRouting({ routing }: ClientTarget): Routing {
   if (!(routing instanceof Promise)) return routing;
-  throw new SynodError('ERR_SYNOD_NO_LEADER', 'This new node has not connected to its peers yet. Try again.');
+  throw new SynodError(
+    'ERR_SYNOD_NO_LEADER',
+    'This node has not connected to its peers yet, or is being resharded. Try again.',
+  );
 }

@@ -18,6 +18,7 @@
  *   POST /members?members=[&standbys=][&epoch=]        replaces the members; responds when the change is complete
  */
 import { pipeline } from 'node:stream/promises';
+import { limitsOf, optionsWithin } from '../../api/deadline.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import { AT_MEMORY_LIMIT } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -122,8 +123,13 @@ function ready(exchange: HttpExchange, { target }: RouteContext): void {
   // During a rolling restart, an operator stops the next node once this node is ready. To preserve the quorum, this
   // node is therefore ready only if it can vote in every shard.
   const { withoutVote = [] } = status;
-  const isReady = withoutLeader.length + withoutSpace.length + withoutVote.length === 0;
-  const body = { ready: isReady, withoutLeader, withoutSpace, ...(withoutVote.length > 0 && { withoutVote }) };
+  const isPaused = status.reshard?.isPaused === true;
+  const isReady = withoutLeader.length + withoutSpace.length + withoutVote.length === 0 && !isPaused;
+  const more = {
+    ...(withoutVote.length > 0 && { withoutVote }),
+    ...(isPaused && { resharding: status.reshard?.detail }),
+  };
+  const body = { ready: isReady, withoutLeader, withoutSpace, ...more };
   exchange.json(isReady ? 200 : 503, body);
 }
 
@@ -143,8 +149,10 @@ function payloadOf(exchange: HttpExchange, { target, payloadBytesMax }: RouteCon
 
 async function propose(exchange: HttpExchange, context: RouteContext): Promise<void> {
   const key = exchange.text('key');
-  const timeout = exchange.timeout(context.timeoutMs);
+  const limit = exchange.timeout(context.timeoutMs);
   const body = await payloadOf(exchange, context);
+  const paused = afterPause(exchange, context, limit);
+  const timeout = paused === undefined ? limit : await paused;
   const command = admit(context.target, key, body, true);
   checkKey(context, key, command);
   checkShards(exchange, context);
@@ -160,13 +168,22 @@ async function propose(exchange: HttpExchange, context: RouteContext): Promise<v
 
 async function read(exchange: HttpExchange, context: RouteContext): Promise<void> {
   const key = exchange.text('key');
-  const timeout = exchange.timeout(context.timeoutMs);
+  const limit = exchange.timeout(context.timeoutMs);
   const consistency = exchange.word('consistency', CONSISTENCIES);
-  const query = admit(context.target, key, await payloadOf(exchange, context), false);
+  const body = await payloadOf(exchange, context);
+  const paused = afterPause(exchange, context, limit);
+  const timeout = paused === undefined ? limit : await paused;
+  const query = admit(context.target, key, body, false);
   checkKey(context, key, query);
   checkShards(exchange, context);
   const options = { consistency, timeout, signal: exchange.signal } as ReadOptions;
   exchange.answerRead(BINARY, await KvCalls.of(context.target).readFor(key, query, options).catch(asTimeout));
+}
+
+/** During resharding, a payload waits before it is checked against the shard count. Resolves with the time that is left. */
+function afterPause({ signal }: HttpExchange, { target }: RouteContext, timeout: number): Promise<number> | undefined {
+  const limits = limitsOf({ timeout, signal }, timeout);
+  return target.afterPause?.(limits)?.then(() => optionsWithin(limits).timeout as number);
 }
 
 /**

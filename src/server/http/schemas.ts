@@ -91,7 +91,17 @@ const STATUS_SCHEMAS = {
       links: arrayOf(ref('LinkStatus')),
       members: arrayOf(ref('MemberStatus')),
     },
-    { ...ENGINE_OPTIONAL, listen: object({ host: STRING, port: INTEGER }), ...each('removed withoutVote', INTEGERS) },
+    {
+      ...ENGINE_OPTIONAL,
+      listen: object({ host: STRING, port: INTEGER }),
+      ...each('removed withoutVote', INTEGERS),
+      reshard: object({
+        isPaused: BOOLEAN,
+        wishes: arrayOf(object({ ...each('node shards', INTEGER), workers: { type: ['integer', 'string'] } })),
+        awaited: INTEGERS,
+        detail: STRING,
+      }),
+    },
   ),
   ClusterStatus: object(
     {

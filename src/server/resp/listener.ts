@@ -22,8 +22,8 @@ const BACKLOG = 4096;
 
 export class RedisListener {
   readonly #resp: RespServer;
-  readonly #backend: RedisBackend;
-  readonly #scripts: ScriptQueue;
+  #backend: RedisBackend;
+  #scripts: ScriptQueue;
   readonly #server: Server;
   /** Tracks the TLS connections so that those with revoked certificates can be closed. Undefined without TLS. */
   readonly #certified: CertifiedSockets | undefined;
@@ -89,6 +89,14 @@ export class RedisListener {
     if (this.#certified === undefined) return;
     (this.#server as TlsServer).setSecureContext(tls);
     this.#certified.closeRevoked(tls);
+  }
+
+  /** Drops what is known about the shards, which are being replaced. No connection may be open. */
+  forgetShards(): void {
+    this.#backend.retire();
+    void this.#scripts.close();
+    this.#backend = new RedisBackend(this.#resp);
+    this.#scripts = new ScriptQueue(this.#resp, this.#backend);
   }
 
   async close(withinMs: number): Promise<void> {

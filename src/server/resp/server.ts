@@ -56,6 +56,7 @@ export class RespServer implements RespContext {
   #sweeper: NodeJS.Timeout | undefined;
   #hello: NodeHello | undefined;
   #helloAt = 0;
+  #isSuspended = false;
   #closing: Promise<void> | undefined;
 
   constructor(options: RespServerOptions) {
@@ -76,7 +77,7 @@ export class RespServer implements RespContext {
   }
 
   get isClosing(): boolean {
-    return this.#closing !== undefined;
+    return this.#closing !== undefined || this.#isSuspended;
   }
 
   /** Returns false, and counts the refusal, if the limit of connections or of open files has been reached. */
@@ -162,6 +163,17 @@ export class RespServer implements RespContext {
   close(withinMs: number): Promise<void> {
     this.#closing ??= this.#close(withinMs);
     return this.#closing;
+  }
+
+  /** Like `close`, but lasts only until `resume`. Clients keep the shard count for as long as their connection. */
+  suspend(withinMs: number): Promise<void> {
+    this.#isSuspended = true;
+    return this.#close(withinMs);
+  }
+
+  resume(): void {
+    this.#isSuspended = false;
+    this.#hello = undefined;
   }
 
   async #close(withinMs: number): Promise<void> {

@@ -4,6 +4,8 @@
  *
  *   a member falls behind ─▶ all stop ─▶ start with the request ─▶ a fault at some step ─▶ repair ─▶ all serve
  *                                                 ▲──────────── perhaps abandoned ◀──────────┘
+ *
+ * With `reshard: 'rolling'`, the nodes restart one at a time and keep their callers, and may first be rolled back.
  */
 import type { Entry } from './disk.ts';
 import { interrupt } from './episodes.ts';
@@ -41,7 +43,12 @@ export const RESHARD_EPISODES: Readonly<Record<string, StoryEpisode>> = {
   'resharding nodes': {
     weight: 3,
     isPossible: (stage) => stage.endMixedVersions === undefined,
-    run: ({ operator }) => new Resharding(operator).play(),
+    run: ({ operator }) => new Resharding(operator, true).play(),
+  },
+  'rolling resharding': {
+    weight: 4,
+    isPossible: (stage) => stage.endMixedVersions === undefined,
+    run: ({ operator }) => new Resharding(operator, 'rolling').play(),
   },
 };
 
@@ -64,7 +71,7 @@ class Resharding {
   readonly #copies: Entry[] = [];
   #isDamaged = false;
 
-  constructor(operator: Operator) {
+  constructor(operator: Operator, reshard: true | 'rolling') {
     const { prng, around, members } = operator;
     this.#operator = operator;
     this.#from = around.settings.shards as number;
@@ -72,66 +79,88 @@ class Resharding {
     const addsWorker = this.#from > 1 && hasOneWorker && prng.chance(0.3);
     const shards = addsWorker ? this.#from : prng.pick([1, 2, 3].filter((count) => count !== this.#from));
     if (addsWorker) operator.count('resharding adds a worker');
-    this.#request = { shards, reshard: true, ...(addsWorker && { workers: 2 }) };
+    this.#request = { shards, reshard, ...(addsWorker && { workers: 2 }) };
     this.#fragile = prng.pick(members);
   }
 
   async play(): Promise<void> {
     const operator = this.#operator;
     const { prng, around, members } = operator;
-    await this.#fallBehind();
+    if (!this.#isRolling) await this.#fallBehind();
+    else if (prng.chance(0.3)) await this.#rollBack();
     operator.onResharding();
     operator.timeline.isResharded = true;
     this.#copies.push(this.#fragile.copy());
-    await this.#restartWith(members, this.#request);
+    if (this.#isRolling) await this.#roll(operator.shuffled(members), this.#request);
+    else await this.#restartWith(members, this.#request);
     for (let faults = prng.pick([0, 1, 1, 1, 2, 3]); faults > 0 && !this.#isDone; faults--) await this.#strike();
     await this.#finish();
     around.settings.shards = this.#request.shards as number;
     operator.copies = [];
     // The request may stay in the settings, and then does nothing.
-    for (const host of members) this.#set(host, prng.chance(0.5) ? { reshard: true } : {});
+    for (const host of members) this.#set(host, prng.chance(0.5) ? { reshard: this.#request.reshard as true } : {});
     await operator.ready();
   }
 
-  /**
-   * A replaced directory already has enough logs. If its node has opened unaware of the others, it is restarted. If the
-   * others have switched meanwhile, it logs that it holds an old copy, and is emptied again.
-   */
+  get #isRolling(): boolean {
+    return this.#request.reshard === 'rolling';
+  }
+
+  /** Restarts each host once the previous one is ready and serves. It does not wait for the last. */
+  async #roll(hosts: readonly Host[], request: Request): Promise<void> {
+    const operator = this.#operator;
+    for (const host of hosts) {
+      await operator.ready();
+      await operator.expectService(operator.prng.pick(operator.voters));
+      await operator.stop([host]);
+      this.#set(host, request);
+      await operator.start([host]);
+    }
+  }
+
+  /** Deploys the request to all members but one, and takes it back. */
+  async #rollBack(): Promise<void> {
+    const operator = this.#operator;
+    const [spared, ...hosts] = operator.shuffled(operator.members);
+    // The spared member may have kept an earlier request, with which a change of workers alone would suit it.
+    await this.#roll([spared], { shards: this.#from });
+    await this.#roll(hosts, this.#request);
+    await this.#roll(hosts, { shards: this.#from });
+    await operator.ready();
+    const isCancelled = ({ node }: Host): boolean =>
+      node?.status().reshard === undefined && node?.status().shards.length === this.#from;
+    await operator.until('no member wants to reshard', () => operator.members.every(isCancelled));
+    operator.count('rolling resharding cancelled');
+  }
+
+  /** A member that has opened a replaced directory as the others switched holds an old copy, and is emptied again. */
   async #finish(): Promise<void> {
     const operator = this.#operator;
     const fragile = this.#fragile;
-    let isAwaited = false;
-    const mayBeUnaware = this.#isDamaged && this.#request.shards === this.#from;
-    if (mayBeUnaware)
-      for (const host of operator.members)
-        host.onLog = (text) => {
-          isAwaited ||= text.includes(`node ${fragile.id} runs without the request`);
-        };
+    const mayBeUnaware = this.#isDamaged && (this.#isRolling || this.#request.shards === this.#from);
     await operator.until('all members are resharded', async () => {
-      if (isAwaited && fragile.node !== undefined) {
-        operator.count('restart of a member with enough logs');
-        await operator.stop([fragile]);
-      }
-      isAwaited = false;
       await this.#repair();
-      if (!this.#isDone || !mayBeUnaware) return this.#isDone;
-      const links = fragile.node?.status().links ?? [];
-      if (!links.some(({ reason }) => reason === 'wrongCluster')) return links.some(({ state }) => state === 'up');
+      if (!mayBeUnaware || !operator.members.every((host) => host === fragile || this.#hasSwitched(host)))
+        return this.#isDone;
+      const { links = [], reshard } = fragile.node?.status() ?? {};
+      const isRefused = reshard?.isPaused !== true && links.some(({ reason }) => reason === 'wrongCluster');
+      if (!isRefused) return this.#isDone && links.some(({ state }) => state === 'up');
       operator.count('old copy refused after resharding');
       await operator.stop([fragile]);
       this.#wipe(fragile);
       return false;
     });
-    for (const host of operator.members) host.onLog = undefined;
   }
 
   get #isDone(): boolean {
+    return this.#operator.members.every((host) => this.#hasSwitched(host));
+  }
+
+  #hasSwitched({ node }: Host): boolean {
     const { shards, workers: asked = this.#operator.around.settings.workers } = this.#request;
     const workers = asked === 'per-group' ? shards : Math.min(Number(asked), Number(shards));
-    return this.#operator.members.every(({ node }) => {
-      const status = node?.status();
-      return status?.shards.length === shards && status?.workers.length === workers;
-    });
+    const status = node?.status();
+    return status?.shards.length === shards && status?.workers.length === workers && status?.reshard?.isPaused !== true;
   }
 
   /** One member may miss the last writes. */
@@ -196,14 +225,14 @@ class Resharding {
     const { world } = this.#operator.around;
     const { prng } = this.#operator;
     // The first step begins with the start.
-    if (step === 'recover' && host.node === undefined) host.kill();
+    if (step === 'recover' && host.node === undefined && !this.#isRolling) host.kill();
     let isReached = false;
     onStep(host, step, () => {
       isReached = true;
       if (cutAt !== Infinity) host.cutPowerAt(cutAt);
     });
     for (const end = world.now + this.#operator.allow(STRIKE_MS); !isReached; await world.sleep(5)) {
-      if (world.now > end || host.node !== undefined) break;
+      if (world.now > end || (this.#isRolling ? this.#hasSwitched(host) : host.node !== undefined)) break;
       await this.#repair();
     }
     host.onLog = undefined;
@@ -230,7 +259,7 @@ class Resharding {
         return operator.serves(host);
       });
     }
-    const withdrawn = operator.members.filter(({ commandLine }) => commandLine.reshard !== true);
+    const withdrawn = operator.members.filter(({ commandLine }) => commandLine.reshard === undefined);
     await this.#restartWith(withdrawn, this.#request);
   }
 
@@ -244,6 +273,11 @@ class Resharding {
   /** Starts the members that are down, and follows the advice of one that is refused as an old copy. */
   async #repair(except?: Host): Promise<void> {
     const { members, around } = this.#operator;
+    // A node gives up after three failed attempts.
+    const halted = members.filter(({ id, node }) =>
+      node?.status().reshard?.detail.includes(`node ${id} waits for its restart`),
+    );
+    if (halted.length > 0) await this.#operator.stop(halted.slice(0, 1));
     for (const host of members.filter((one) => one.process === undefined && one !== except)) {
       if (OLD_COPY.test(host.failure?.message ?? '')) {
         if (host !== this.#fragile || !this.#isDamaged) around.world.fail(`node ${host.id} is refused as an old copy`);

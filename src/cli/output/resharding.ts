@@ -1,0 +1,10 @@
+/** Says in words which members want to reshard, and whom they wait for. */
+import type { ReshardStatus } from '../../api/status.ts';
+
+export function describeResharding({ isPaused, wishes, detail }: ReshardStatus): string {
+  const wanted = wishes.map(
+    ({ node, shards, workers }) => `Node ${node} wants shards: ${shards} and workers: ${workers}.`,
+  );
+  const state = isPaused ? 'Calls are paused for resharding' : 'Resharding is pending';
+  return [detail === '' ? `${state}.` : `${state}: ${detail.replace(/\.$/, '')}.`, ...wanted].join('\n');
+}

@@ -1,0 +1,254 @@
+/**
+ * Reshards a node while its application keeps the handle. The node serves its present shards and watches the members'
+ * wishes (wishes.ts). Once they agree, it pauses its callers and takes part in one attempt (reshard-node.ts). Whatever
+ * the outcome, it then opens its directory again and gives the handle the new coordinator.
+ *
+ *   serve ─▶ wishes agree ─▶ pause ─▶ attempt ─▶ open the new shards, or else the old ones ─▶ serve
+ */
+import { machineLabel } from '../../api/machine-identity.ts';
+import type { ReshardStatus } from '../../api/status.ts';
+import { SynodError } from '../../base/errors.ts';
+import { type NodeConfig, planLayout, type StoredLayout } from '../../config/index.ts';
+import type { NodeCoordinator } from '../../coordinator/coordinator.ts';
+import type { AboutCluster, ReshardNotice, ReshardWish } from '../../coordinator/membership/description.ts';
+import type { MachineDeployment } from '../../coordinator/rollout/machine-deployment.ts';
+import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
+import { mintId } from '../../storage/datadir/files.ts';
+import type { HeldDirectory } from '../../storage/datadir/lock.ts';
+import { isResharding } from '../../storage/datadir/node-generation.ts';
+import type { TlsCertificates } from '../../transport/tls/certificates.ts';
+import type { Answer } from './agreement.ts';
+import { checkDiskSpace } from './disk-space.ts';
+import { loadImageOwner } from './keyed-machine.ts';
+import { MemberExchange } from './member-exchange.ts';
+import { changeFrom, type DurableConfig, wishFor } from './node-layout.ts';
+import { storedStateBytes } from './old-snapshot.ts';
+import { NodeResharding } from './reshard-node.ts';
+import { obstacleIn } from './source-node.ts';
+import { judgeWishes, type WishVerdict } from './wishes.ts';
+
+/** Members poll quickly for a while after their settings agree, so that they all pause at about the same time. */
+const POLL_MS = { quick: 25, slow: 500 };
+const QUICK_POLLS = 1200;
+const CHECK_MS = 2000;
+/** The wait after each attempt that a member has left. After the last, the node tries no more until it is restarted. */
+const RETRY_MS = [2000, 20_000];
+
+/** The handle of the node, as resharding sees it. */
+export interface RollingHost {
+  coordinator(): NodeCoordinator;
+  /** Holds back new calls, and resolves once the workers answer no caller. */
+  pause(): Promise<void>;
+  resume(coordinator: NodeCoordinator): void;
+  /** Closes the handle, because the directory cannot be opened again. */
+  fail(error: unknown): void;
+}
+
+export interface RollingPorts {
+  material: TlsCertificates | undefined;
+  /** Opens the directory again with the layout that it now has. */
+  reopen(): Promise<NodeCoordinator>;
+}
+
+export class RollingResharding {
+  readonly #config: DurableConfig;
+  readonly #ports: RollingPorts;
+  readonly #exchange: MemberExchange;
+  readonly #closing = new AbortController();
+  /** The directory's lock. It is undefined if this node only reports the wishes of others. */
+  readonly #held: HeldDirectory | undefined;
+  #wish: ReshardWish | undefined;
+  #verdict: WishVerdict | undefined;
+  #attempt: NodeResharding | undefined;
+  #isPaused = false;
+  /** Why this node takes part in no further attempt. */
+  #halt: string | undefined;
+  #failures = 0;
+  #retryAtMs = 0;
+  /** The result of checking that the machine's state can be split. */
+  #machineCheck: Promise<unknown> | undefined;
+  #refusal: Error | undefined;
+  #checkAtMs = 0;
+  #isWilling: boolean;
+  #hasNewLink = true;
+  #wake: () => void = () => {};
+  #running: Promise<void> | undefined;
+
+  constructor(config: DurableConfig, ports: RollingPorts, held: HeldDirectory | undefined) {
+    this.#config = config;
+    this.#ports = ports;
+    this.#held = held;
+    this.#exchange = new MemberExchange(config, ports.material);
+    this.#isWilling = config.reshard === true;
+  }
+
+  /** The lock for the node's coordinators. A coordinator that closes during a pause does not release it. */
+  get held(): HeldDirectory | undefined {
+    const held = this.#held;
+    return held && { ...held, release: () => (this.#isPaused ? undefined : held.release()) };
+  }
+
+  /** Returns what the node adds to its answers to probes. */
+  readonly notice = (): ReshardNotice => ({ wish: this.#wish, reshard: this.#attempt?.report });
+
+  get status(): ReshardStatus | undefined {
+    if (this.#verdict === undefined) return undefined;
+    const { wishes, awaited, detail } = { ...this.#verdict, ...this.#attempt?.state };
+    return { isPaused: this.#isPaused, wishes, awaited, detail };
+  }
+
+  /** Sets the wish. Call it before each coordinator starts, because the members ask as soon as their links are up. */
+  prepare(config: NodeConfig, layout: StoredLayout | undefined, { machine }: MachineDeployment): void {
+    if (this.#held === undefined) return;
+    const wish = wishFor(config, machineLabel(machine.identity), changeFrom(layout, config) !== undefined);
+    this.#wish = { ...wish, isWilling: this.#isWilling, obstacle: this.#halt ?? 'its start to finish' };
+  }
+
+  start(host: RollingHost): void {
+    this.#running = this.#watch(host).catch((error) => (this.#closing.signal.aborted ? undefined : host.fail(error)));
+  }
+
+  /** A member whose link has come up may have restarted with other settings. */
+  onLinkUp(): void {
+    this.#hasNewLink = true;
+    this.#wake();
+  }
+
+  /** Resolves once a running attempt has ended. A prepared one stays in the directory, and continues at the next start. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    this.#wake();
+    if (!this.#isPaused) return;
+    await this.#running;
+    if (this.#isPaused) this.#held?.release();
+  }
+
+  async #watch(host: RollingHost): Promise<void> {
+    for (let quick = QUICK_POLLS; !this.#closing.signal.aborted; ) {
+      const coordinator = host.coordinator();
+      const isDue = this.#hasNewLink || this.#verdict !== undefined || this.#wish?.needsChange === true;
+      this.#hasNewLink = false;
+      if (isDue) await this.#survey(coordinator);
+      else await this.#sleep(undefined);
+      if (!isDue || this.#closing.signal.aborted) continue;
+      const isAlike = this.#verdict?.isAlike === true;
+      quick = isAlike ? quick - 1 : QUICK_POLLS;
+      if (this.#verdict?.awaited.length === 0) await this.#switch(host);
+      else await this.#sleep(isAlike && quick > 0 ? POLL_MS.quick : POLL_MS.slow);
+    }
+  }
+
+  #sleep(ms: number | undefined): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = ms === undefined ? undefined : setTimeout(resolve, ms).unref();
+      this.#wake = () => {
+        clearTimeout(timer);
+        resolve();
+      };
+    });
+  }
+
+  /** Asks the linked members for their wishes, publishes this node's obstacle, and judges the result. */
+  async #survey(coordinator: NodeCoordinator): Promise<void> {
+    const { peers, parts, reporter } = coordinator;
+    const linked = peers.links.flatMap(({ node, state }) => (state === 'up' ? [node] : []));
+    const asked = peers.members.entries.filter(({ id }) => linked.includes(id));
+    const heard = await this.#exchange.poll(parts.clusterId, asked);
+    const answers = peers.others.map((id): Answer => heard.find((one) => one.id === id) ?? { id, about: undefined });
+    this.#hasNewLink ||= heard.some(({ about }) => about === undefined);
+    const judge = (): WishVerdict | undefined =>
+      judgeWishes([{ id: this.#config.id, about: JSON.parse(peers.members.description) as AboutCluster }, ...answers]);
+    const isWanted = judge() !== undefined;
+    if (!isWanted && answers.every(({ about }) => about !== undefined)) this.#isWilling = false;
+    const obstacle = isWanted && this.#wish !== undefined ? await this.#obstacle(coordinator) : this.#wish?.obstacle;
+    if (this.#closing.signal.aborted) return;
+    this.#publish(coordinator, { obstacle, isWilling: this.#isWilling });
+    const before = this.#verdict;
+    this.#verdict = judge();
+    if (this.#wish?.needsChange === true && this.#verdict?.isAlike === false && before?.detail !== this.#verdict.detail)
+      reporter.info(
+        { step: 'wait' },
+        `Serving the present shards until all members agree to reshard: ${this.#verdict.detail}.`,
+      );
+  }
+
+  #publish({ peers }: NodeCoordinator, change: Partial<ReshardWish>): void {
+    const before = JSON.stringify(this.#wish);
+    this.#wish &&= { ...this.#wish, ...change };
+    if (JSON.stringify(this.#wish) !== before) peers.members.refresh();
+  }
+
+  /** Says what must happen before this node can pause, if anything. */
+  async #obstacle(coordinator: NodeCoordinator): Promise<string | undefined> {
+    if (this.#halt !== undefined) return this.#halt;
+    if (performance.now() >= this.#checkAtMs) {
+      const earlier = this.#refusal;
+      this.#refusal = await this.#checkAhead(coordinator).then(
+        () => undefined,
+        // A snapshot may be replaced while it is measured.
+        (error: unknown) => (error instanceof SynodError ? error : undefined),
+      );
+      this.#checkAtMs = performance.now() + CHECK_MS;
+      if (earlier === undefined && this.#refusal !== undefined)
+        coordinator.reporter.warn(`Resharding waits. ${this.#refusal.message}`);
+    }
+    if (this.#refusal !== undefined) return `a problem to be solved: ${this.#refusal.message}`;
+    if (performance.now() < this.#retryAtMs) return 'the delay after a failed attempt to end';
+    const status = coordinator.peers.status();
+    const unready = status.shards.find(({ shard, leader }) => leader === 0 || coordinator.calls.failureOf(shard));
+    if (coordinator.backups > 0) return 'a backup to end';
+    return obstacleIn(status) ?? (unready && `shard ${unready.shard} to serve`);
+  }
+
+  /** Throws the refusals that can be foreseen. They cost no pause, so the checks are repeated until they pass. */
+  async #checkAhead(coordinator: NodeCoordinator): Promise<void> {
+    const { config, topology, parts } = coordinator;
+    const { machine, machineOptions, directory, shards } = this.#config;
+    if (config.shards !== shards) {
+      this.#machineCheck ??= loadImageOwner(machine, machineOptions, parts.machine?.setup.code);
+      await this.#machineCheck;
+    }
+    const stateBytes = storedStateBytes(directory, config.shards);
+    const { refusal } = planLayout(this.#config, { shards: config.shards, logs: topology.logs, stateBytes });
+    if (refusal !== undefined) throw refusal;
+    checkDiskSpace(directory, stateBytes, shards);
+  }
+
+  async #switch(host: RollingHost): Promise<void> {
+    const old = host.coordinator();
+    const { signal } = this.#closing;
+    const ports = { material: this.#ports.material, show: (): void => {}, signal, wish: () => this.#wish };
+    const attempt = new NodeResharding(this.#config, ports, this.#held as HeldDirectory, mintId(), old.config.shards);
+    this.#isPaused = true;
+    this.#verdict &&= { ...this.#verdict, detail: 'finishing the calls in flight' };
+    this.#publish(old, { isPausing: true });
+    await host.pause();
+    attempt.ask((this.#wish as ReshardWish).machine);
+    this.#attempt = attempt;
+    const outcome = await attempt.attempt(old).catch((error: unknown) => ({ error }));
+    if (signal.aborted) return;
+    // A prepared directory must not serve before it knows the outcome.
+    if (typeof outcome === 'object' && isResharding(this.#config.directory)) throw outcome.error;
+    if (outcome !== true) this.#noteFailure(old, attempt, outcome === false ? undefined : outcome.error);
+    this.#attempt = undefined;
+    this.#verdict &&= { ...this.#verdict, awaited: [], detail: 'opening the shards' };
+    // The old shards must be gone from memory before the workers load the new ones.
+    freeDeadBuffers();
+    const next = await this.#ports.reopen();
+    this.#isPaused = false;
+    if (outcome === true) this.#verdict = undefined;
+    this.#hasNewLink = true;
+    host.resume(next);
+  }
+
+  #noteFailure({ reporter }: NodeCoordinator, attempt: NodeResharding, error: unknown): void {
+    const cause = error === undefined ? 'A member has left the attempt.' : String((error as Error).message);
+    const isOwn = error !== undefined && !attempt.isRefusedByPeer;
+    const retryMs = isOwn ? undefined : RETRY_MS[this.#failures++];
+    if (retryMs === undefined) this.#halt = `its restart, because resharding has failed: ${cause}`;
+    else this.#retryAtMs = performance.now() + retryMs;
+    const next =
+      retryMs === undefined ? 'To try again, restart this node.' : 'It continues when all members are ready.';
+    reporter.warn(`Resharding has failed, so the node serves its present shards again. ${cause} ${next}`);
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * Decides when nodes that serve begin the agreement of agreement.ts. Each node with the `reshard` setting publishes a
+ * wish in its answers to probes. A wish changes nothing on disk, so a restart with other settings takes it back.
+ *
+ * R8  A node that serves pauses only if some member needs a change, and every member wishes for the same shard count,
+ *     runs the same machine and reports no obstacle. A member that needs no change must also have the same `workers`
+ *     setting as those that do, which shows that the deployment has reached it, or else be willing.
+ *
+ * The rule only avoids needless pauses. Safety does not depend on it.
+ */
+import type { ReshardStatus } from '../../api/status.ts';
+import type { AboutCluster, ReshardWish } from '../../coordinator/membership/description.ts';
+import { type Answer, isPursuing } from './agreement.ts';
+
+export interface WishVerdict extends Omit<ReshardStatus, 'isPaused'> {
+  /** True if all settings agree, so that at most obstacles remain. */
+  isAlike: boolean;
+}
+
+/** A member that has stopped serving for a change has no obstacle to it. One of release 0.5 publishes no wish. */
+export function wishOf(about: AboutCluster | undefined): ReshardWish | undefined {
+  const report = about?.reshard;
+  if (about === undefined || report === undefined) return about?.wish;
+  const wish = about.wish ?? { shards: report.shards, workers: 'auto', machine: report.machine, needsChange: true };
+  return isPursuing(about, wish.shards) ? wish : { ...wish, obstacle: 'the end of an earlier attempt' };
+}
+
+/** Rule R8. `members` includes this node. Returns undefined if no member that answered needs a change. */
+export function judgeWishes(members: readonly Answer[]): WishVerdict | undefined {
+  const all = members.map(({ id, about }) => ({ id, about, wish: wishOf(about) })).sort((a, b) => a.id - b.id);
+  const needs = all.flatMap(({ id, wish }) => (wish?.needsChange === true ? [{ id, ...wish }] : []));
+  if (needs.length === 0) return undefined;
+  const states = all.flatMap(({ id, about, wish }) => {
+    const difference = about === undefined ? 'does not answer' : differenceOf(wish, needs);
+    const state = difference ?? (wish?.obstacle === undefined ? undefined : `waits for ${wish.obstacle}`);
+    return state === undefined ? [] : [{ id, text: `node ${id} ${state}`, differs: difference !== undefined }];
+  });
+  return {
+    wishes: needs.map(({ id, shards, workers }) => ({ node: id, shards, workers })),
+    awaited: states.map(({ id }) => id),
+    detail: states.map(({ text }) => text).join('; '),
+    isAlike: !states.some(({ differs }) => differs),
+  };
+}
+
+/** Says how a member's settings differ from those of the members that need a change, if they do. */
+function differenceOf(wish: ReshardWish | undefined, needs: readonly ReshardWish[]): string | undefined {
+  const [{ shards, machine }] = needs;
+  if (wish === undefined) return 'runs without the reshard setting';
+  if (wish.shards !== shards) return `has shards: ${wish.shards}`;
+  if (wish.machine !== machine) return `runs ${wish.machine}, not ${machine}`;
+  const agrees = wish.needsChange || wish.isWilling === true || needs.every(({ workers }) => workers === wish.workers);
+  return agrees ? undefined : `has workers: ${wish.workers}`;
+}
