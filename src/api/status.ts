@@ -283,7 +283,10 @@ export interface NodeStatus {
   members: MemberStatus[];
   /** The ids of former members, which cannot be used again. Older nodes omit this field. */
   removed?: number[];
-  /** Shards in which this node should vote but does not yet. The node is not ready until there are none. */
+  /**
+   * Shards in which this node should vote but does not yet, or whose plain state has not been compared since the start.
+   * The node is not ready until there are none.
+   */
   withoutVote?: number[];
   /** Present if the cluster has continued without this node's data directory, for example after `synod accept`. */
   isExcluded?: boolean;

@@ -36,6 +36,9 @@ import type { SharedMemory } from './workers/shared-memory.ts';
 import type { Supervisor, WorkerSlot } from './workers/supervisor.ts';
 import type { Topology } from './workers/topology.ts';
 
+/** How long closing waits for a comparison of plain states. A busy shard needs up to a second, plus the time to hash. */
+const CLOSING_COMPARISON_MS = 3000;
+
 export interface CoordinatorParts {
   config: CommonConfig;
   topology: Topology;
@@ -139,16 +142,18 @@ export class Coordinator implements DispatcherHost, PeersHost {
    */
   async start(settle: (short: readonly number[]) => void = () => {}): Promise<void> {
     const { machine, memory } = this.parts;
-    await this.workers.start();
-    machine?.record();
-    for (const text of machine?.warnings ?? []) this.reporter.warn(text);
-    settle(this.workers.slots.filter(({ ready }) => ready?.isShort === true).map(({ replica }) => replica));
+    // The workers are held until every step that can refuse the start has passed.
+    await this.workers.start(async () => {
+      machine?.record();
+      for (const text of machine?.warnings ?? []) this.reporter.warn(text);
+      settle(this.workers.slots.filter(({ ready }) => ready?.isShort === true).map(({ replica }) => replica));
+      await this.peers?.start();
+    });
     this.#hasStarted = true;
     this.calls.completionLoop.start();
     this.memoryLimit.start();
     if (memory.plan.shortage !== undefined) this.reporter.warn(memory.plan.shortage);
     publishHandle('opened', this.topology);
-    await this.peers?.start();
   }
 
   // --- routing of calls ---------------------------------------------------------------------------------------------
@@ -315,6 +320,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
 
   onGroupError(shard: number, replica: number, error: SynodError): void {
     this.reporter.error('stopped', { shard, replica, code: error.code }, error.message, error.code);
+    this.rollout?.checks.onStopped(shard);
     if (error.code === 'ERR_SYNOD_LOG_FAILED') this.#suspect(this.slot(this.topology.hosted.indexOf(replica), shard));
   }
 
@@ -344,6 +350,20 @@ export class Coordinator implements DispatcherHost, PeersHost {
   /** Asks every replica of the shard in this process to take a snapshot. */
   snapshot(shard: number): void {
     for (const slot of this.slotsOf(shard)) slot.post({ kind: 'snapshot', groupId: shard });
+  }
+
+  /**
+   * Has a node's plain state compared with the other members' at `watermark` or later. Resolves to false if the shard has
+   * failed here, if no majority is reachable, or after `timeoutMs`.
+   */
+  async compareState(shard: number, watermark: number, timeoutMs: number): Promise<boolean> {
+    const { peers, rollout, calls } = this;
+    if (peers === undefined || rollout === undefined) return true;
+    const isFutile = (): boolean =>
+      calls.router.failureOf(shard) !== undefined ||
+      !this.slot(0, shard).isUp ||
+      describeLostMajority(peers.view) !== undefined;
+    return rollout.checks.compare(shard, watermark, timeoutMs, isFutile);
   }
 
   /** Kills a worker thread as a crash would. The supervisor restarts it. */
@@ -419,6 +439,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
     // A start that was refused must leave the directory as it was.
     if (this.#hasStarted && !keepsSlots) {
       await this.peers?.transferLeaderships();
+      await this.#compareBeforeClose();
       const isComplete = await this.#snapshotBeforeClose();
       // The first request stops the shards' timers. One that fired just before may have come after a replica's snapshot.
       if (isComplete && (this.peers?.others.length ?? 0) === 0) await this.#snapshotBeforeClose();
@@ -428,6 +449,13 @@ export class Coordinator implements DispatcherHost, PeersHost {
     for (const slot of this.workers.slots) this.#inspections.fail(slot, closed());
     await this.parts.release();
     publishHandle('closed', this.topology);
+  }
+
+  /** An outvoted replica takes no snapshot, so that the previous code can still repair it by a replay. */
+  async #compareBeforeClose(): Promise<void> {
+    if (this.parts.machine?.snapshotsAtClose !== true) return;
+    const watermarks = Array.from({ length: this.config.shards }, (_, shard) => this.statusesOf(shard)[0].applied);
+    await Promise.all(watermarks.map((watermark, shard) => this.compareState(shard, watermark, CLOSING_COMPARISON_MS)));
   }
 
   async #snapshotBeforeClose(): Promise<boolean> {

@@ -95,7 +95,7 @@ export class Peers implements StampedNode {
     });
   }
 
-  /** Starts listening for other nodes. The workers must be running. */
+  /** Starts listening for other nodes. The workers must have been launched. */
   async start(): Promise<void> {
     await this.#transport.start();
     this.#host.rollout?.update();
@@ -136,10 +136,12 @@ export class Peers implements StampedNode {
     return { ...status, ...rollout?.status, ...own, ...excluded, epoch, isChanging, members, removed };
   }
 
-  /** Returns the shards in which this node is a voting member but cannot vote yet. */
+  /** Returns the shards in which this node is a voting member but cannot vote yet, or its plain state awaits a comparison. */
   withoutVote(): number[] {
     const roles = this.#statuses().map(({ role, slotsBehind }) => ({ role: ROLES[role] ?? 'starting', slotsBehind }));
-    return shardsWithoutVote({ id: this.config.id, members: this.members.members }, roles, this.#parts.isUnverified());
+    const self = { id: this.config.id, members: this.members.members };
+    const shards = shardsWithoutVote(self, roles, this.#parts.isUnverified());
+    return [...new Set([...shards, ...(this.#host.rollout?.checks.unconfirmed ?? [])])].sort((a, b) => a - b);
   }
 
   #statuses(): StatusReader[] {

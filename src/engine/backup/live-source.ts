@@ -4,7 +4,7 @@
  */
 
 import { keysOfShards } from '../../api/routing.ts';
-import type { SynodError } from '../../base/errors.ts';
+import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import type { Coordinator } from '../../coordinator/coordinator.ts';
 import { SNAPSHOT_FAILURES } from '../../rings/layout.ts';
@@ -25,7 +25,12 @@ export function liveBackupSource(coordinator: Coordinator): BackupSource {
     routesByTag: Promise.resolve(coordinator.routing()).then(({ byTag }) => byTag),
     machine: machineInHead(machine?.announced.isInstalled === false ? 'kv' : config.machine),
     timeZone: machine?.announced.timeZone,
-    settle: (shard, timeout) => awaitApplied(port, shard, keys[shard] as string, timeout),
+    async settle(shard, timeout) {
+      const slot = await awaitApplied(port, shard, keys[shard] as string, timeout);
+      if (await coordinator.compareState(shard, slot, (timeout ?? config.timeoutMs) || Number.POSITIVE_INFINITY))
+        return slot;
+      throw port.failureOf(shard) ?? notCompared(shard);
+    },
     requestSnapshot: (shard) => {
       if (!failuresBefore.has(shard)) failuresBefore.set(shard, snapshotFailures(port, shard));
       coordinator.snapshot(shard);
@@ -33,6 +38,13 @@ export function liveBackupSource(coordinator: Coordinator): BackupSource {
     image: (shard, from) => openImage(coordinator, shard, from),
     failure: (shard) => port.failureOf(shard) ?? snapshotError(port, shard, failuresBefore.get(shard) ?? []),
   };
+}
+
+function notCompared(shard: GroupId): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_TIMEOUT',
+    `No majority has confirmed this node's state of shard ${shard}. Start any member that is down, and try again.`,
+  );
 }
 
 async function openImage({ parts }: Coordinator, shard: GroupId, from: Slot): Promise<OpenImage | undefined> {
