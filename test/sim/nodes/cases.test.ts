@@ -397,6 +397,8 @@ test('a backup that begins before an added machine is installed can be restored'
     const [host] = await operator.bootstrap([1]);
     await host.stop('kill');
     host.machine = machine;
+    // A write to this node after the backup would be missing from the restored cluster.
+    host.hasClient = false;
     host.start();
     while (host.node === undefined) await operator.around.world.sleep(0.1);
     assert.is(host.node.status().machine?.isInstalled, false);
