@@ -16,7 +16,13 @@ import { definitionOf } from '../machine/load.ts';
 import { loadNative } from '../platform/addon/binding.ts';
 import { NativeWaker } from '../platform/addon/memory.ts';
 import { AtomicsWaker, Doorbell } from '../rings/doorbell.ts';
-import { DOORBELL_WORDS, WORKER_DOORBELL_WORD, WORKER_OWNER_WORD, WORKER_READY_WORD } from '../rings/layout.ts';
+import {
+  CLIENT_CLOSING_WORD,
+  DOORBELL_WORDS,
+  WORKER_DOORBELL_WORD,
+  WORKER_OWNER_WORD,
+  WORKER_READY_WORD,
+} from '../rings/layout.ts';
 import { Handle } from './handle.ts';
 import { type Opened, typedHandle } from './typed-handle.ts';
 
@@ -111,6 +117,10 @@ function workerView(block: SharedArrayBuffer, waker: AtomicsWaker | NativeWaker)
   };
 }
 
+function isClosed({ changeCounter }: ThreadInit): boolean {
+  return changeCounter !== undefined && Atomics.load(new Int32Array(changeCounter), CLIENT_CLOSING_WORD) === 1;
+}
+
 const used = new WeakSet<MessagePort>();
 
 /**
@@ -130,7 +140,7 @@ export async function openPort<M = unknown>(port: MessagePort): Promise<Opened<T
     // The handle is created synchronously, so that its message listener is installed before the port delivers the next
     // message.
     port.once('message', (message: ToThread) => {
-      if (message.kind !== 'birth') reject(closed());
+      if (message.kind !== 'birth' || isClosed(message)) reject(closed());
       else resolve((async () => new ThreadHandle(port, message))());
     });
   });
