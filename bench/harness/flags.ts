@@ -134,7 +134,7 @@ export const FLAGS: readonly Flag[] = [
   flag(
     'workers',
     1,
-    'workers per replica; headline and workloads use auto if they run alone',
+    'workers per replica; headline uses auto if it runs alone',
     orWord('auto', orWord('per-group', integerIn(1, 64))),
   ),
   flag('payload', 64, 'bytes per command', multipleOf(8, integerIn(PAYLOAD_MIN, 64 * KIB))),
@@ -198,7 +198,7 @@ export function parseFlags(args: readonly string[]): Settings {
   );
   const given = Object.keys(values).filter((name) => values[name] !== undefined);
   const suites = suitesOf(words, given);
-  if ([HEADLINE, 'workloads'].includes(suites.join())) values['workers'] ??= 'auto';
+  if (suites.join() === HEADLINE) values['workers'] ??= 'auto';
   for (const { name, default: preset } of FLAGS)
     values[name] ??= (given.includes('smoke') ? SMOKE[name] : undefined) ?? preset;
   if (given.includes('json') && given.includes('compare'))

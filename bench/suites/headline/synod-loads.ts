@@ -18,7 +18,7 @@ import type { Settings } from '../../harness/flags.ts';
 import type { Context } from '../../harness/harness.ts';
 import type { Reading, Round } from '../../harness/rounds.ts';
 import { sampleRate, WINDOW_MS } from '../../harness/sampling.ts';
-import { type NodesPlan, NodesUnderLoad } from '../../loads/nodes-under-load.ts';
+import { NodesUnderLoad } from '../../loads/nodes-under-load.ts';
 import { zipfian } from '../../loads/zipfian.ts';
 import { type Call, closedLoop } from '../calls/load.ts';
 import { type Closers, fillStore, keysOf, textOf, type Version } from '../calls/setup.ts';
@@ -70,18 +70,12 @@ export async function openInProcess(
   return cluster;
 }
 
-/** By default the calling node leads every shard, as C raft's does, so that no leader moves between the rounds. */
-export async function openNodes(
-  machine: string,
-  { dist }: Version,
-  context: Context,
-  stack: Closers,
-  leader: NodesPlan['leader'] = 'here',
-): Promise<Handle> {
+/** The calling node leads every shard, as C raft's does, so that no leader moves between the rounds. */
+export async function openNodes(machine: string, { dist }: Version, context: Context, stack: Closers): Promise<Handle> {
   const { settings, scratch } = context;
   const options = { ...optionsOf(machine, settings), ...settings.nodeOptions };
   const plan = { settings, directory: scratch(), durability: settings.durability, options, dist };
-  const nodes = await NodesUnderLoad.open({ ...plan, leader });
+  const nodes = await NodesUnderLoad.open({ ...plan, leader: 'here' });
   stack.push(() => nodes.close());
   return nodes.node;
 }

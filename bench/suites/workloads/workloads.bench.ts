@@ -24,7 +24,7 @@ const SUITE = 'workloads';
 const CALLERS = 256;
 /**
  * The warm-up of a group's first case, and of each later case, as multiples of `--seconds`. Nodes get twice as long at
- * first, because V8 compiles in three processes, and their leaders take some seconds to settle.
+ * first, because V8 compiles in three processes.
  */
 const [FIRST_WARM_UP_TIMES, LATER_WARM_UP_TIMES] = [1.5, 0.3];
 /** For the estimate: the seconds to open and fill one backend, and those that a turn takes besides its measured time. */
@@ -56,15 +56,11 @@ function estimate(cases: number, { base, seconds }: Settings): number {
   return (base === '' ? 3 : 4) * (OPEN_SECONDS + warmUp + cases * (seconds + ROUNDS * TURN_SECONDS));
 }
 
-/** Returns the backends by the prefix of their figures. The nodes place their leaders as they do by default. */
+/** Returns the backends by the prefix of their figures. */
 async function backendsOf(context: Context, stack: Closers): Promise<Map<string, Backend>> {
   const [own, base] = await versionsOf(context.settings);
   const onNodes = (version: typeof own): Backend =>
-    synodBackend(
-      version,
-      (machine) => openNodes(machine, version, context, stack, 'unchanged') as Promise<Cluster>,
-      stack,
-    );
+    synodBackend(version, (machine) => openNodes(machine, version, context, stack) as Promise<Cluster>, stack);
   const backends = new Map([
     ['nodes', onNodes(own)],
     [
