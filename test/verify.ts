@@ -77,6 +77,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: "runs the README's example under watchers, test runners and bundlers",
     command: ['platforms/hosts/main.js'],
   },
+  kubernetes: {
+    summary: "follows the manual's procedures against the real controller; needs micromamba",
+    command: ['platforms/kubernetes/main.js'],
+  },
   windows: { summary: 'runs the package on Windows, under Wine', command: ['platforms/installed/windows.js'] },
   arm64: { summary: 'runs the package on emulated arm64', command: ['platforms/installed/arm64.js'] },
   guest: { summary: 'tests RDMA and persistent memory in an emulated machine', command: ['platforms/guest/main.js'] },

@@ -73,16 +73,18 @@ function serviceOf(id: number, { image }: Deployment, environment: Record<string
       `127.0.0.1:${FORMER_CLIENT_PORT + (id - 1)}:${CLIENT_PORT}`,
       `127.0.0.1:${MONITOR_PORT + (id - 1)}:${MONITOR_PORT}`,
     ],
+    // Services that depend on a healthy node must wait until it serves clients. Compose restarts no unhealthy container.
     healthcheck: {
       test: [
         'CMD',
         'node',
         '-e',
-        `fetch('http://127.0.0.1:${MONITOR_PORT}/healthz').then((r) => process.exit(r.ok ? 0 : 1))`,
+        `fetch('http://127.0.0.1:${MONITOR_PORT}/readyz').then((r) => process.exit(r.ok ? 0 : 1))`,
       ],
       interval: '10s',
       timeout: '5s',
-      start_period: '60s',
+      // The first success ends this period, so it only keeps a long start from counting as a failure.
+      start_period: '1h',
     },
   };
 }

@@ -6,6 +6,8 @@ export interface Deployment {
   /** The number of nodes at the cluster's first start. All of them vote. */
   nodes: number;
   shards: number;
+  /** True if the nodes may move their data to `shards` once all of them have been restarted with it. */
+  reshard?: boolean;
   image: string;
   /** The size of each node's volume, as a Kubernetes quantity. */
   storage: string;
@@ -55,11 +57,12 @@ export function membersOf(nodes: number, host: (id: number) => string): string {
 }
 
 /** Returns the environment variables that are the same in every node's container. */
-export function settingsOf({ name, shards }: Deployment, members: string): Record<string, string> {
+export function settingsOf({ name, shards, reshard }: Deployment, members: string): Record<string, string> {
   return {
     SYNOD_CLUSTER: name,
     SYNOD_MEMBERS: members,
     SYNOD_SHARDS: String(shards),
+    ...(reshard === true && { SYNOD_RESHARD: 'rolling' }),
     SYNOD_DIRECTORY: DATA_PATH,
     // A member's name may not resolve yet at startup, so the container listens on all its addresses.
     SYNOD_LISTEN: `0.0.0.0:${PEER_PORT}`,

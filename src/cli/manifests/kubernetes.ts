@@ -1,9 +1,9 @@
 /**
  * Generates Kubernetes manifests: a StatefulSet, a headless Service that publishes the pods' names before they are
- * ready, a Service for clients, and a disruption budget of one pod.
+ * ready, a Service for clients, a disruption budget of one pod, and a ConfigMap that names a node under repair.
  */
 import type { StatefulSet } from 'kubernetes-types/apps/v1.d.ts';
-import type { Container, PodSpec, Probe, Service } from 'kubernetes-types/core/v1.d.ts';
+import type { ConfigMap, Container, PodSpec, Probe, Service } from 'kubernetes-types/core/v1.d.ts';
 import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.d.ts';
 import { stringify } from 'yaml';
 import {
@@ -22,8 +22,17 @@ import {
   TLS_PATH,
 } from './deployment.ts';
 
+/** A pod without a CPU limit sees all cores of its host, so its workers are set to the cores that it requests. */
+const CPUS = 1;
+
 export function kubernetesFile(deployment: Deployment): string {
-  const parts = [peersOf(deployment), clientsOf(deployment), budgetOf(deployment), setOf(deployment)];
+  const parts = [
+    peersOf(deployment),
+    clientsOf(deployment),
+    budgetOf(deployment),
+    setOf(deployment),
+    repairOf(deployment),
+  ];
   return (
     headOf(deployment) +
     parts.map((part) => stringify(part, { aliasDuplicateObjects: false, lineWidth: 0 })).join('---\n')
@@ -40,7 +49,8 @@ function headOf(deployment: Deployment): string {
 #   ${certCommandOf(deployment, [`${name}-client`])}
 #   kubectl create secret generic ${name}-tls ${files.join(' ')}
 # To renew them or add a node's, repeat both, and end the second with: --dry-run=client -o yaml | kubectl replace -f -
-# Apply this file. The first start needs every pod. A change to the file restarts one pod after the other. Then:
+# Apply this file. The first start needs every pod. A change to the pods restarts one after the other, so make it
+# only while all of them are ready. Check the cluster with:
 #   kubectl exec ${name}-0 -- synod status ${connectionFlags(TLS_PATH, 'node-1')}
 # Run "synod member" in the same way. In the steps below, keep --nodes ${nodes} and all other flags as they are.
 #
@@ -48,9 +58,12 @@ function headOf(deployment: Deployment): string {
 # as its header says, apply it, and run: synod member add ${next}@${name}-${ids.length}.${name}:${PEER_PORT}
 # Shrink: run "synod member remove <id>" for the last id of --join. Generate this file without that id, apply it, and
 # delete the claim of the removed pod: kubectl delete pvc data-${name}-<ordinal>
-# Replace a volume (needs three voters): generate this file with --rejoin <id> and apply it. Then run
+# Replace a volume (needs three voters): generate this file with --rejoin <id> and apply it, which restarts no pod. Run
 # "kubectl delete pvc data-${name}-<ordinal> --wait=false" and "kubectl delete pod ${name}-<ordinal>". When the new pod is
 # ready, apply the file without --rejoin. Node 1 has ordinal 0.
+# Change the shard count: generate this file with --shards <count> --reshard and apply it. After the last pod has
+# restarted, the cluster pauses, moves its data and continues.
+# Resize the pods: change SYNOD_WORKERS together with the requests. A new number of workers also needs --reshard.
 #
 # RDMA is not encrypted, so these pods use it only with SYNOD_TRANSPORT=rdma. They then also need the device, and more
 # locked memory than the usual 8 MiB. Pods inherit that limit: set LimitMEMLOCK=infinity in the container runtime's unit.
@@ -113,6 +126,19 @@ function budgetOf(deployment: Deployment): PodDisruptionBudget {
   };
 }
 
+/**
+ * Returns the ConfigMap with the id of the node that may start on an empty volume. The id must stay out of the pod
+ * template: the controller would restart the highest pod at once, although another one is down.
+ */
+function repairOf(deployment: Deployment): ConfigMap {
+  return {
+    apiVersion: 'v1',
+    kind: 'ConfigMap',
+    metadata: { name: `${deployment.name}-repair`, labels: labelsOf(deployment) },
+    data: { rejoin: String(deployment.rejoin ?? 'none') },
+  };
+}
+
 function setOf(deployment: Deployment): StatefulSet {
   const { name, storage } = deployment;
   const labels = labelsOf(deployment);
@@ -172,19 +198,22 @@ function podOf(deployment: Deployment): PodSpec {
  * nodes, because the cluster's identity is derived from them. A node that joined later appends its own address.
  */
 function startScriptOf(deployment: Deployment): string {
-  const { name, nodes, rejoin } = deployment;
+  const { name, nodes } = deployment;
   const cases = allIdsOf(deployment).map((id, ordinal) => {
     const isFounder = ordinal < nodes;
-    const usualMode = isFounder ? '--bootstrap' : '--join';
-    const members = isFounder ? '' : ` --members "$SYNOD_MEMBERS,${id}@${name}-${ordinal}.${name}:${PEER_PORT}"`;
-    return `  ${ordinal}) id=${id}; set -- ${id === rejoin ? '--lost-replicas rejoin' : usualMode}${members} ;;`;
+    const mode = isFounder ? '--bootstrap' : '--join';
+    const members = isFounder
+      ? ''
+      : `; set -- --members "$SYNOD_MEMBERS,${id}@${name}-${ordinal}.${name}:${PEER_PORT}"`;
+    return `  ${ordinal}) id=${id}; mode=${mode}${members} ;;`;
   });
   return [
     `case "\${HOSTNAME##*-}" in`,
     ...cases,
     '  *) echo "$HOSTNAME has no node id. Add pods with: synod manifests k8s --join <ids>" >&2; exit 2 ;;',
     'esac',
-    `exec synod node --id "$id" "$@" --tls-cert "${TLS_PATH}/node-$id.pem" --tls-key "${TLS_PATH}/node-$id-key.pem"`,
+    'if [ "$id" = "$REJOIN_ID" ]; then mode=--lost-replicas=rejoin; fi',
+    `exec synod node --id "$id" "$mode" "$@" --tls-cert "${TLS_PATH}/node-$id.pem" --tls-key "${TLS_PATH}/node-$id-key.pem"`,
   ].join('\n');
 }
 
@@ -206,8 +235,12 @@ function containerOf(deployment: Deployment): Container {
     command: ['sh', '-c'],
     args: [startScriptOf(deployment)],
     // These resource requests are only a starting point. `synod tune` measures what a node really needs.
-    resources: { requests: { cpu: '1', memory: '1Gi' } },
-    env: Object.entries(settings).map(([key, value]) => ({ name: key, value })),
+    resources: { requests: { cpu: String(CPUS), memory: '1Gi' } },
+    env: [
+      ...Object.entries(settings).map(([key, value]) => ({ name: key, value })),
+      { name: 'SYNOD_WORKERS', value: String(CPUS) },
+      { name: 'REJOIN_ID', valueFrom: { configMapKeyRef: { name: `${name}-repair`, key: 'rejoin' } } },
+    ],
     ports: [
       { name: 'peers', containerPort: PEER_PORT },
       { name: 'client', containerPort: CLIENT_PORT },

@@ -43,6 +43,7 @@ const HELP: CommandHelp = {
     },
     { name: 'nodes', default: 3, ...oddIn(1, 15), doc: 'number of nodes at the first start' },
     { name: 'shards', default: 16, ...integerIn(1, SHARDS_MAX), doc: 'number of shards' },
+    { name: 'reshard', default: false, allowed: '', doc: 'let an existing cluster change to --shards' },
     {
       name: 'image',
       default: 'synod',

@@ -36,11 +36,17 @@ function localize(text: string, ordinal: number): string {
 }
 
 function startPod(file: string, ordinal: number): void {
-  const [{ args, env }] = parseAllDocuments(file)[3].toJS().spec.template.spec.containers;
-  const variables = env.map(({ name, value }: Record<string, string>) => [name, localize(value, ordinal)]);
+  const [set, repair] = parseAllDocuments(file)
+    .slice(3)
+    .map((document) => document.toJS());
+  const [{ args, env }] = set.spec.template.spec.containers;
+  const variables = env.map(({ name, value }: Record<string, string>) => [
+    name,
+    localize(value ?? repair.data.rejoin, ordinal),
+  ]);
   pods[ordinal] = spawn('sh', ['-c', localize(args[0], ordinal)], {
     cwd: home,
-    env: { PATH, HOSTNAME: `orders-${ordinal}`, SYNOD_WORKERS: '1', ...Object.fromEntries(variables) },
+    env: { PATH, HOSTNAME: `orders-${ordinal}`, ...Object.fromEntries(variables) },
     stdio: 'ignore',
   });
 }

@@ -24,6 +24,11 @@ test('each node has a service, a volume and valid settings', async () => {
   assert.is(config.shards, 8);
 });
 
+test('a node counts as healthy only once it is ready', () => {
+  const { services } = parse(composeFile({ name: 'orders', nodes: 1, shards: 8, image: 'synod:1', storage: '5Gi' }));
+  assert.match(services['node-1'].healthcheck.test.at(-1), '/readyz');
+});
+
 test('after the setup command, a node sees only its own three certificate files, and a second run renews them', async () => {
   const file = composeFile({ name: 'orders', nodes: 3, shards: 8, image: 'synod:1', storage: '5Gi' });
   const words = /^# +synod (cert .*)/m.exec(file)?.[1].split(' ') ?? [];

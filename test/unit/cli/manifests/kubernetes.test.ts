@@ -11,7 +11,7 @@ test('every pod finds the others by name and has valid settings', async () => {
   const documents = parseAllDocuments(file).map((document) => document.toJS());
   assert.equal(
     documents.map(({ kind }) => kind),
-    ['Service', 'Service', 'PodDisruptionBudget', 'StatefulSet'],
+    ['Service', 'Service', 'PodDisruptionBudget', 'StatefulSet', 'ConfigMap'],
   );
   const { spec } = documents[3];
   const env = spec.template.spec.containers[0].env as { name: string; value: string }[];
@@ -56,6 +56,26 @@ test('no probe that restarts a pod depends on its readiness, and the first answe
   const [{ startupProbe, livenessProbe }] = parseAllDocuments(file)[3].toJS().spec.template.spec.containers;
   for (const { httpGet } of [startupProbe, livenessProbe]) assert.equal(httpGet, { path: '/healthz', port: 'monitor' });
   assert.is(startupProbe.periodSeconds * startupProbe.failureThreshold, 3600);
+});
+
+const ORDERS = { name: 'orders', nodes: 3, shards: 8, image: 'synod:1', storage: '5Gi' };
+
+test('naming a node to rejoin changes only the ConfigMap, so that no pod restarts', () => {
+  const [usual, repairing] = [undefined, 1].map((rejoin) =>
+    parseAllDocuments(kubernetesFile({ ...ORDERS, rejoin })).map((document) => document.toJS()),
+  );
+  assert.equal(repairing.slice(0, -1), usual.slice(0, -1));
+  assert.equal([usual[4].data, repairing[4].data], [{ rejoin: 'none' }, { rejoin: '1' }]);
+});
+
+test('a pod runs one worker for each CPU that it requests', () => {
+  const [{ env, resources }] = parseAllDocuments(kubernetesFile(ORDERS))[3].toJS().spec.template.spec.containers;
+  assert.is(env.find(({ name }: { name: string }) => name === 'SYNOD_WORKERS').value, resources.requests.cpu);
+});
+
+test('the pods move their data only if that was requested', () => {
+  assert.not.match(kubernetesFile(ORDERS), 'SYNOD_RESHARD');
+  assert.match(kubernetesFile({ ...ORDERS, reshard: true }), /SYNOD_RESHARD\s+value: rolling/);
 });
 
 test.run();
