@@ -125,8 +125,6 @@ export class SegmentPool {
   }
 }
 
-export { headroomOf };
-
 /** Throws ENOSPC if allocating `bytes` under `directory` would take the headroom. */
 export function keepHeadroom(directory: string, bytes: number, space = measureVolume(directory)): void {
   if (space === undefined || space.freeBytes >= bytes + headroomOf(space.totalBytes)) return;
