@@ -8,6 +8,7 @@
  *   SYNOD.UNWATCH tag                                       (no answer)
  *   any of them, if it fails as a whole                 ─▶  error   tag  WireError as JSON
  *   unrequested, when the node shuts down               ─▶  closing 0    empty
+ *   last, once every executed request is answered       ─▶  closing 0    ALL_ANSWERED
  *
  *   push      >3 CRLF +kind CRLF :tag CRLF $length CRLF body CRLF
  *   record    length as 32 bits, little-endian, then the bytes. In a reply, the top bit marks a WireError as JSON.
@@ -70,6 +71,9 @@ export interface WireError {
   /** Present if the error is retryable although its code is not. */
   retryable?: true;
 }
+
+/** Tells the client that its unanswered requests were not executed, because they crossed the node's first `closing`. */
+export const ALL_ANSWERED = 'all answered';
 
 const PUSH_KINDS = ['run', 'hello', 'moved', 'error', 'closing'] as const;
 export type PushKind = (typeof PUSH_KINDS)[number];

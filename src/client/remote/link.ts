@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import {
+  ALL_ANSWERED,
   encodeHello,
   encodeRunRequest,
   encodeUnwatch,
@@ -149,9 +150,15 @@ export class RespLink {
   #onPush(kind: PushKind, tag: number, body: Buffer): void {
     // A push message with tag 0 answers no request. It announces that the node is shutting down or that the client's
     // access token was revoked, and the node then closes the connection.
-    if (tag === 0) this.isUsable = false;
+    if (tag === 0) this.#onClosing(kind === 'closing' && body.toString() === ALL_ANSWERED);
     else if (kind === 'error') this.#pending.get(tag)?.reject(asNodeFailure(readError(body)));
     else this.#pending.get(tag)?.resolve(body);
+  }
+
+  #onClosing(isAllAnswered: boolean): void {
+    this.isUsable = false;
+    // A retry could not find out that a write was never executed if the node has closed in order to reshard.
+    if (isAllAnswered) for (const { reject } of [...this.#pending.values()]) reject(this.#lost(false));
   }
 
   #lost(isWrite: boolean): SynodError {

@@ -95,7 +95,14 @@ async function startCallers(nodes: Node[]): Promise<() => Promise<void>> {
     repeat(() => kv(nodes[1]).update('counter', (value) => `${Number(value ?? 0) + 1}`)),
   ];
 
+  // Each writer has a connection of its own, which is idle between two writes.
+  const writers = [0, 1, 0, 1].map((at, index) => {
+    const own = openClient({ url: nodes[at].clientUrl as string, timeout: 60_000 });
+    return { own, stop: repeat(async (n) => assert.is(await kv(own).increment(`writer/${index}`), n + 1)) };
+  });
+
   return async () => {
+    await Promise.all(writers.map(({ own, stop }) => stop().finally(() => own.close())));
     thread.postMessage('stop');
     const [fromThread] = await once(thread, 'message');
     assert.is(fromThread.shards, 5);

@@ -15,6 +15,7 @@ import {
 } from '../../../../src/api/resp-runs.ts';
 import { shardOf } from '../../../../src/api/routing.ts';
 import type { SynodError } from '../../../../src/base/errors.ts';
+import { RespLink } from '../../../../src/client/remote/link.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
@@ -62,6 +63,20 @@ test('runs are answered record by record, and a watch fires after a write', asyn
   assert.is((readRunReplies((await push(6)).body)[0] as SynodError).code, 'ERR_SYNOD_OUTCOME_UNKNOWN');
   await endpoint.close();
   assert.is((await push(0)).kind, 'closing');
+});
+
+test('a write that crosses the announcement of a shutdown fails with a definite error', async () => {
+  const { endpoint, url } = await serve();
+  const { socket } = await upgrade(url);
+  const link = new RespLink(socket, url);
+  await link.hello();
+  socket.pause();
+  const closed = endpoint.close();
+  await until(() => socket.readableLength > 0);
+  const write = link.run(0, 'write', 0, [kv.put('a', '1')], new AbortController().signal);
+  socket.resume();
+  assert.is(await write.then(String, ({ code }: SynodError) => code), 'ERR_SYNOD_UNREACHABLE');
+  await closed;
 });
 
 test('an Origin header is refused, and an offer of h2c is served as an ordinary request', async () => {
