@@ -27,9 +27,8 @@ import { NodeResharding } from './reshard-node.ts';
 import { obstacleIn } from './source-node.ts';
 import { judgeWishes, type WishVerdict } from './wishes.ts';
 
-/** Members poll quickly for a while after their settings agree, so that they all pause at about the same time. */
+/** Members whose settings agree poll quickly after each change, so that they all pause at about the same time. */
 const POLL_MS = { quick: 25, slow: 500 };
-const QUICK_POLLS = 1200;
 const CHECK_MS = 2000;
 /** The wait after each attempt that a member has left. After the last, the node tries no more until it is restarted. */
 const RETRY_MS = [2000, 20_000];
@@ -124,17 +123,18 @@ export class RollingResharding {
   }
 
   async #watch(host: RollingHost): Promise<void> {
-    for (let quick = QUICK_POLLS; !this.#closing.signal.aborted; ) {
+    for (let changedAtMs = 0; !this.#closing.signal.aborted; ) {
       const coordinator = host.coordinator();
       const isDue = this.#hasNewLink || this.#verdict !== undefined || this.#wish?.needsChange === true;
       this.#hasNewLink = false;
+      const before = this.#verdict?.detail;
       if (isDue) await this.#survey(coordinator);
       else await this.#sleep(undefined);
       if (!isDue || this.#closing.signal.aborted) continue;
-      const isAlike = this.#verdict?.isAlike === true;
-      quick = isAlike ? quick - 1 : QUICK_POLLS;
+      if (this.#verdict?.detail !== before) changedAtMs = performance.now();
+      const alikeMs = Math.min(POLL_MS.slow, POLL_MS.quick + (performance.now() - changedAtMs) / 5);
       if (this.#verdict?.awaited.length === 0) await this.#switch(host);
-      else await this.#sleep(isAlike && quick > 0 ? POLL_MS.quick : POLL_MS.slow);
+      else await this.#sleep(this.#verdict?.isAlike === true ? alikeMs : POLL_MS.slow);
     }
   }
 
