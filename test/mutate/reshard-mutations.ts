@@ -9,7 +9,33 @@ const UNIT = ['unit/engine/resharding/agreement'];
 const STATUS = ['unit/engine/resharding/source-node'];
 const SIM = ['sim/nodes/resharding.test'];
 
+const ROLLING = ['sim/nodes/rolling.test'];
+const HANDLES = ['integration/resharding/rolling'];
+
 export const RESHARD_MUTATIONS: readonly Mutation[] = [
+  m(
+    'engine/resharding/wishes',
+    'workers === wish.workers',
+    'workers !== undefined',
+    'rolling: a pause before the deployment has reached every member (R8)',
+    ['unit/engine/resharding/wishes'],
+  ),
+  m(NODE, '+ PATIENCE_MS', '+ Infinity', 'rolling: the callers wait forever for a lost member', ROLLING),
+  m(
+    'engine/resharding/rolling',
+    'isOwn ? undefined :',
+    'isOwn ? 0 :',
+    'rolling: a refused change is repeated',
+    ROLLING,
+  ),
+  m(
+    'engine/paused-calls',
+    'this.#check(key, copy);',
+    '',
+    'rolling: a waiting transaction writes a key to the wrong shard',
+    HANDLES,
+  ),
+  m('engine/handle', 'KvCalls.reroute(this, routing);', '', 'rolling: puts are packed by the old shard count', HANDLES),
   m(
     RULES,
     'report?.shards === own.shards',

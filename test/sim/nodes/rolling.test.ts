@@ -1,0 +1,143 @@
+/** Nodes that serve change their shard count: one script for each promise about failures and about `reshard: true`. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { NodeOptions } from '../../../src/config/index.ts';
+import type { Node } from '../../../src/engine/node.ts';
+import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { interrupt } from './episodes.ts';
+import { expectToPass } from './expect.ts';
+import type { Host } from './host.ts';
+import { idsOf, type Operator } from './operator.ts';
+import { onStep, type Request, STEPS } from './reshard-episode.ts';
+import { type Script, seedsFrom } from './simulate.ts';
+
+const THROWING = new URL('./unsplit-machine.js?throws', import.meta.url).href;
+await loadHostedMachine(THROWING);
+
+const test = suite('sim rolling resharding');
+const ROLLING: Request = { shards: 3, reshard: 'rolling' };
+
+function scripted(title: string, script: Script, settings?: NodeOptions): void {
+  test(title, async () => void (await expectToPass(seedsFrom(1, 1), script, { shards: 2, workers: 1, ...settings })));
+}
+
+/** Restarts the hosts in turn with `request`, each once it is ready. It does not wait for the last. */
+async function deploy(operator: Operator, hosts: readonly Host[], request: Request): Promise<void> {
+  for (const [at, host] of hosts.entries()) {
+    if (at > 0) await operator.ready([hosts[at - 1]]);
+    await operator.stop([host]);
+    host.start({ members: idsOf(operator.members), ...request });
+    host.commandLine = { members: idsOf(operator.members), ...request };
+  }
+}
+
+const statusOf = (host: Host) => host.node?.status();
+
+function switched(operator: Operator, shards: number, workers = 1): Promise<void> {
+  const isDone = (host: Host): boolean => {
+    const status = statusOf(host);
+    return status?.shards.length === shards && status.workers.length === workers && status.reshard === undefined;
+  };
+  return operator.until(`all have ${shards} shards and ${workers} workers`, () => operator.members.every(isDone));
+}
+
+/** Returns a function that counts the pauses which `host` has begun. */
+function countPauses(host: Host): () => number {
+  let pauses = 0;
+  host.onLog = (text) => {
+    if (STEPS.recover.test(text) && text.includes('(0 of')) pauses += 1;
+  };
+  return () => pauses;
+}
+
+for (const step of ['recover', 'write'] as const)
+  scripted(
+    `the others serve again if a member is lost in the step ${step}, and continue when it is back`,
+    async (operator) => {
+      const [first, second, third] = await operator.bootstrap([1, 2, 3]);
+      onStep(third, step, () => third.kill());
+      const pauses = countPauses(first);
+      await deploy(operator, [first, second, third], ROLLING);
+      await operator.until('node 3 is lost', () => third.process === undefined);
+      await operator.until('node 1 says whom it waits for', () => {
+        const { isPaused, detail = '' } = statusOf(first)?.reshard ?? {};
+        return isPaused === false && detail.includes('node 3 does not answer');
+      });
+      await operator.expectService(first);
+      const before = pauses();
+      await operator.around.world.sleep(30_000);
+      assert.equal([pauses(), statusOf(first)?.shards.length], [before, 2]);
+      third.start();
+      await switched(operator, 3);
+      await operator.expectService(third);
+    },
+  );
+
+scripted('prepared members wait for a missing one, and say so', async (operator) => {
+  const hosts = await operator.bootstrap([1, 2, 3]);
+  let missing: Host | undefined;
+  let heal = (): void => {};
+  // The first member that prepares is cut off before the others learn of it.
+  for (const host of hosts)
+    onStep(host, 'prepare', () => {
+      if (missing !== undefined) return;
+      missing = host;
+      heal = interrupt(operator, host, 'isolate');
+    });
+  await deploy(operator, hosts, ROLLING);
+  await operator.until('a member has prepared', () => missing !== undefined);
+  await operator.around.world.sleep(20_000);
+  const { isPaused, awaited, detail } = ((missing as Host).node as Node).status().reshard ?? {};
+  assert.equal([isPaused, awaited], [true, idsOf(hosts.filter((host) => host !== missing))]);
+  assert.match(String(detail), 'without which the outcome is unknown');
+  heal();
+  await switched(operator, 3);
+});
+
+scripted(
+  'after a refusal, all serve the old shards and do not try again',
+  async (operator) => {
+    operator.around.callInstead = async () => true;
+    const hosts = await operator.bootstrap([1, 2, 3]);
+    const pauses = countPauses(hosts[0]);
+    await deploy(operator, hosts, ROLLING);
+    const saysWhy = (host: Host): boolean =>
+      /node 2 waits for its restart.*cannot export/.test(statusOf(host)?.reshard?.detail ?? '');
+    await operator.until('all report the refusal', () => hosts.every(saysWhy));
+    await operator.around.world.sleep(30_000);
+    await operator.ready();
+    assert.equal([pauses(), statusOf(hosts[0])?.shards.length], [1, 2]);
+  },
+  { machine: THROWING },
+);
+
+scripted(
+  'with reshard: true left in, only the node that needs a change waits, and only while it does',
+  async (operator) => {
+    const hosts = await operator.bootstrap([1, 2, 3]);
+    const [first, second, third] = hosts;
+    await deploy(operator, hosts, { reshard: true });
+    await operator.ready();
+    await operator.idle(1000);
+    await deploy(operator, [third], { reshard: true, workers: 2 });
+    await operator.until('node 1 shows the wish', () => statusOf(first)?.reshard?.wishes[0]?.node === 3);
+    await deploy(operator, [second], { reshard: true });
+    await operator.ready([first, second]);
+    await operator.expectService(second);
+    await deploy(operator, [third], { reshard: true });
+    await switched(operator, 2);
+    await operator.ready();
+  },
+);
+
+scripted('a rolling change of workers pauses once, although every node has the setting', async (operator) => {
+  const hosts = await operator.bootstrap([1, 2, 3]);
+  await deploy(operator, hosts, { reshard: 'rolling' });
+  await operator.ready();
+  const pauses = countPauses(hosts[0]);
+  await deploy(operator, hosts, { reshard: 'rolling', workers: 2 });
+  await switched(operator, 2, 2);
+  assert.is(pauses(), 1);
+});
+
+test.run();
