@@ -109,7 +109,7 @@ void KvOrder::clear(const int32_t* memory) {
   if (root_ != nullptr) destroy(root, height_);
   memory_ = memory;
   count_ = 0;
-  front_ = 0;
+  waiting_ = front_ = 0;
   height_ = 1;
   root_ = new Branch();
   root_->size = 1;
@@ -157,22 +157,49 @@ inline KvOrder::Child& KvOrder::descendEdge(int32_t level, bool isLast) {
   return path_[height_ - 1].child();
 }
 
-// Adds a block to the leaf at the end of the path.
-inline void KvOrder::push(int32_t block) {
+// Adds a block to the leaf at the end of the path. Returns false if that split the leaf, which invalidates all paths.
+inline bool KvOrder::push(int32_t block) {
   const Child& child = path_[height_ - 1].child();
   child.leaf->blocks[child.count] = block;
   for (int32_t level = 0; level < height_; level++) path_[level].child().count += 1;
   count_ += 1;
-  if (child.count == kLeafBlocks) split();
+  if (child.count < kLeafBlocks) return true;
+  split();
+  return false;
 }
 
 void KvOrder::add(int32_t block) {
   if (front_ != 0 && compareTo(keyIn(memory_ + block), expiryOf(block), front_) < 0) front_ = block;
-  descend(sortKey(block));
-  push(block);
+  group_[waiting_++] = block;
+  if (waiting_ == kGroupBlocks) addGroup();
+}
+
+// Adds the waiting blocks. They descend one level at a time, and each step prefetches what the next one reads.
+void KvOrder::addGroup() {
+  const int32_t size = std::exchange(waiting_, 0);
+  Step paths[kGroupBlocks][kHeightMax];
+  for (int32_t level = 0; level < height_; level++) {
+    for (int32_t i = 0; i < size; i++) {
+      Branch* branch = level == 0 ? root_ : paths[i][level - 1].child().branch;
+      paths[i][level] = {branch, branch->find(sortKey(group_[i]))};
+      __builtin_prefetch(&paths[i][level].child(), 1);
+    }
+    for (int32_t i = 0; i < size; i++) {
+      const Child& child = paths[i][level].child();
+      if (level + 1 < height_) prefetchBytes(child.branch, kLineBytes + sizeof(Branch::heads));
+      else __builtin_prefetch(child.leaf->blocks + child.count, 1);
+    }
+  }
+  bool arePathsValid = true;
+  for (int32_t i = 0; i < size; i++) {
+    if (arePathsValid) std::copy_n(paths[i], height_, path_);
+    else descend(sortKey(group_[i]));
+    arePathsValid &= push(group_[i]);
+  }
 }
 
 void KvOrder::append(int32_t block) {
+  settle();
   const Child& child = descendEdge(0, true);
   if (child.leaf->sorted == child.count) child.leaf->sorted += 1;
   push(block);
@@ -180,6 +207,7 @@ void KvOrder::append(int32_t block) {
 
 // Sets the path to a block's leaf, and returns the block's place in that leaf, which the caller changes.
 int32_t* KvOrder::locate(int32_t block) {
+  settle();
   if (block == front_) front_ = 0;
   const Child& child = descend(sortKey(block));
   prefetchBytes(child.leaf, sizeof(int32_t) * static_cast<size_t>(child.count + kLineWords));
@@ -346,6 +374,7 @@ inline void KvOrder::enter(const Child& child) {
 }
 
 bool KvOrder::seek(const Text& key, double expiry) {
+  settle();
   if (by_ == kByKey) expiry = 0;
   const Child& child = descend(sortKey(key, expiry));
   prefetchBytes(child.leaf, sizeof(Leaf));
@@ -354,9 +383,13 @@ bool KvOrder::seek(const Text& key, double expiry) {
   return index_ < size_ && compareTo(key, expiry, leaf_->blocks[index_]) == 0;
 }
 
-void KvOrder::first() { enter(descendEdge(0, false)); }
+void KvOrder::first() {
+  settle();
+  enter(descendEdge(0, false));
+}
 
 void KvOrder::last() {
+  settle();
   enter(descendEdge(0, true));
   index_ = size_;
 }

@@ -6,7 +6,7 @@
 //
 // Branches own their separators. `add` appends an address to its leaf, and `remove` searches the leaf for the address.
 // A leaf is sorted only when it splits or when the cursor enters it, and its blocks are then fetched together, so that
-// their cache misses overlap.
+// their cache misses overlap. For the same reason, added blocks wait until they can descend the tree as a group.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -27,7 +27,7 @@ class KvOrder {
 
   // Empties the index. Addresses count 32-bit words from `memory`.
   void clear(const int32_t* memory);
-  int64_t count() const { return count_; }
+  int64_t count() const { return count_ + waiting_; }
 
   // These four invalidate the cursor. A block's key and expiry must not change while it is in the index.
   void add(int32_t block);
@@ -43,7 +43,7 @@ class KvOrder {
   void first();
   // Returns the first block, or 0 if there is none. It invalidates the cursor.
   int32_t front() {
-    if (front_ == 0 && count_ > 0) {
+    if (front_ == 0 && count() > 0) {
       first();
       front_ = block();
     }
@@ -83,6 +83,7 @@ class KvOrder {
   static constexpr int32_t kHeightMax = 16;
   // A scan prefetches the block that is this many entries ahead of the cursor.
   static constexpr int32_t kAhead = 6;
+  static constexpr int32_t kGroupBlocks = 16;
   static constexpr size_t kPrefixBytes = 56;
 
   struct Leaf {
@@ -140,7 +141,11 @@ class KvOrder {
 
   int32_t lowerBound(const Leaf& leaf, const Text& key, double expiry) const;
   bool sort(Leaf* leaf, int32_t size) const;
-  void push(int32_t block);
+  void settle() {
+    if (waiting_ > 0) addGroup();
+  }
+  void addGroup();
+  bool push(int32_t block);
   void split();
   void shrink();
   bool join(int32_t level, int32_t at);
@@ -148,7 +153,10 @@ class KvOrder {
 
   const By by_;
   const int32_t* memory_ = nullptr;
+  // The number of blocks in the tree, and the added blocks that have yet to enter it.
   int64_t count_ = 0;
+  int32_t waiting_ = 0;
+  int32_t group_[kGroupBlocks];
   // The first block, or 0 if it is not known. Every command asks for it, to find out whether a key has expired.
   int32_t front_ = 0;
   Branch* root_ = nullptr;
