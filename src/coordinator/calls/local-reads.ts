@@ -48,10 +48,10 @@ const QUERY_BYTES = KV_HEADER_BYTES + KEY_BYTES_MAX;
  */
 const ANSWER_BYTES = 1 << 15;
 /**
- * The maximum number of local reads per iteration of the event loop, about a millisecond of work. Further reads are
+ * The maximum number of local reads per iteration of the event loop, a few milliseconds of work. Further reads are
  * sent to the worker, so that a loop that polls a key cannot starve timers and replies.
  */
-const READS_PER_TURN = 2048;
+const READS_PER_TURN = 8192;
 /** An answer counts as one more read for each this many bytes. */
 const BYTES_PER_READ = 1024;
 /** A replica cannot apply commands while it is being read, so a longer listing is left to its worker. */
