@@ -14,8 +14,13 @@ export const IDS_KEPT_MS_DEFAULT = 86_400_000;
 
 const staging = new StagingBuffer();
 
-/** The stored form of the id of a write to the routing key `route`. */
-export const hashWriteId = (id: string, route: string): Uint8Array => sha256Prefix(`${id}\0${route}`, ONCE_ID_BYTES);
+/** The stored form of the id of a write to the routing key `route`, in `to` if it is given. */
+export function hashWriteId(id: string, route: string, to?: Uint8Array): Uint8Array {
+  staging.begin();
+  const end = staging.write(id, 0);
+  staging.bytes[end] = 0;
+  return sha256Prefix(staging.view(end + 1 + staging.write(route, end + 1)), ONCE_ID_BYTES, to);
+}
 
 /** The stored form of the id of a machine's command. Its first byte is not valid UTF-8, so it is never a write's id. */
 export function hashCommandId(id: string, tag: string): Uint8Array {
