@@ -43,6 +43,7 @@ export type {
 export { structured } from './api/structured-codec.ts';
 export type { MachineCalls, RepliesByType } from './api/typed-calls.ts';
 export { ERROR_CODES, type ErrorCode, SynodError } from './base/errors.ts';
+export { type FailedMessage, type FailedMessages, failedMessages } from './client/failed-messages.ts';
 export { kv, type OpenStore, type StoreOptions } from './client/store/open.ts';
 export type * from './client/store/types.ts';
 export {
@@ -82,6 +83,8 @@ export {
   type MachineContext,
   type MachineDefinition,
   type QueryContext,
+  type ReturnedMessage,
+  type StoreContext,
   type StoreMachineDefinition,
   type Timer,
 } from './machine/define-machine.ts';

@@ -70,6 +70,13 @@ export interface MemoryOverview {
   isFull: boolean;
 }
 
+/** The messages and jobs of a store-backed machine, in all shards. `oldestMs` is the age of the oldest pending one. */
+export interface MessagesOverview {
+  pending: number;
+  oldestMs: number;
+  failed: number;
+}
+
 export interface Problem {
   level: 'warn' | 'bad';
   since: number;
@@ -125,6 +132,8 @@ export interface Overview extends Verdict {
   durable: boolean;
   /** Absent if the reporting node runs an earlier release. */
   memory?: MemoryOverview;
+  /** Present if the machine is store-backed. */
+  messages?: MessagesOverview;
   rate: number;
   inFlight: number;
   p50: number | null;

@@ -93,6 +93,8 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'stage.p99Ms': { type: 'gauge', help: 'p99 time of recently sampled commands in this stage, milliseconds' },
   ...snapshotDescriptions('shard'),
   ...snapshotDescriptions('replica'),
+  ...messageDescriptions('shard'),
+  ...messageDescriptions('replica'),
   'cluster.level': {
     type: 'gauge',
     help: '0 = healthy, 1 = starting, 2 = serving but degraded, 3 = not serving',
@@ -171,6 +173,19 @@ function snapshotDescriptions(kind: string): Record<string, Description> {
     of('sentBytes', 'counter', 'snapshot bytes sent to other replicas'),
     of('diskBytes', 'gauge', 'disk space used by snapshots'),
   ]);
+}
+
+function messageDescriptions(kind: string): Record<string, Description> {
+  const helps = {
+    pending: 'messages and jobs that the shard has sent, and whose delivery it has not seen yet',
+    oldestMs: 'age of the oldest pending message, milliseconds',
+    failed: 'refused messages that onReturn did not take back',
+    lost: 'messages to the shard whose effects a recovery has lost',
+    orphaned: 'applied messages whose sending a recovery has lost',
+  };
+  return Object.fromEntries(
+    Object.entries(helps).map(([field, help]) => [`${kind}.messages.${field}`, { type: 'gauge', help }]),
+  );
 }
 
 /** Returns a sample for every number, boolean and string of a status. */

@@ -69,6 +69,8 @@ export interface Reply {
   digestedLength?: number;
   /** @internal A digest of the writes that the command made. Replicas compare it in addition to the reply. */
   writesDigest?: number;
+  /** @internal True if the command had no effect and may succeed later, so its id must not be recorded. */
+  isRetryable?: boolean;
 }
 
 /** Commands to apply in order. Their memory is valid only during the call. */
@@ -156,6 +158,8 @@ export interface StateMachine {
    * and returns a digest of what they did, or 0 if none was due.
    */
   beginBatch?(batch: Command): number;
+  /** @internal Set by a store-backed machine, which can send messages. */
+  readonly messages?: MessageSource | undefined;
   /** @internal True if the machine has a handler for timers. */
   readonly hasTimers?: boolean;
   /** @internal Describes a timer whose handler threw. It stays set until the worker has reported it. */
@@ -250,6 +254,27 @@ export interface StateMachine {
   importByKey?(key: string, entry: Uint8Array, shiftMs: number): void;
 }
 
+/** What a worker reads of a shard's messages (machine/messages). */
+export interface MessageSource {
+  readonly outbox: {
+    /** The number of messages that the shard has ever sent. */
+    readonly sent: number;
+    readonly pending: number;
+    /** The date of the oldest pending message, or 0. */
+    readonly oldestMs: number;
+    /** The shards for which messages are pending. */
+    readonly targets: ReadonlySet<number>;
+    firstPending(target: number): number;
+    /** Returns up to `limit` commands of about `bytesMax` bytes, which deliver the first messages to `target`. */
+    collect(target: number, bytesMax: number, limit: number): Uint8Array[];
+  };
+  readonly failed: number;
+  readonly lost: number;
+  readonly orphaned: number;
+  /** Counts the snapshots that have replaced the state. */
+  readonly restores: number;
+}
+
 /** A switch to another version of a machine. */
 export interface Migration {
   fromVersion: number;
@@ -302,6 +327,8 @@ export interface Fingerprint {
 export interface MachineOptions {
   /** The number of the shard that this instance serves, from 0. */
   groupId: number;
+  /** @internal The number of shards. A machine needs it to send messages. */
+  shards?: number;
   /** The index of this instance's replica. It differs between replicas, so it must not affect the state. */
   replicaIndex: number;
   /** The value of the `machineOptions` setting, if it is set. */

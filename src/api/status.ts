@@ -54,6 +54,22 @@ export interface ReplicaStatus {
   stateBytes: number;
   /** The replica's snapshots of this shard. */
   snapshot: SnapshotStatus;
+  /** The messages and jobs of a store-backed machine. Other machines lack this field. */
+  messages?: MessagesStatus;
+}
+
+/** The messages and jobs of one shard. */
+export interface MessagesStatus {
+  /** The number that the shard has sent, and whose delivery it has not seen yet. */
+  pending: number;
+  /** The age of the oldest pending one in milliseconds, or 0. */
+  oldestMs: number;
+  /** The number of refused messages that `onReturn` did not take back. `failedMessages` lists them. */
+  failed: number;
+  /** The number of messages to this shard whose effects a recovery has lost. */
+  lost: number;
+  /** The number of messages that this shard has applied, and whose sending a recovery has lost. */
+  orphaned: number;
 }
 
 /** The memory of the state, summed over all replicas in this process. */

@@ -3,7 +3,7 @@
  * supervises the workers and handles their messages. It lives as long as one layout of shards and workers is open.
  *
  *   Cluster, Node ─▶ Coordinator ─┬▶ Dispatcher ─▶ rings ─▶ workers
- *   resharding ─────▶             ├▶ Supervisor, MachineRollout, MemoryLimit, ThreadPorts
+ *   resharding ─────▶             ├▶ Supervisor, MachineRollout, MemoryLimit, ThreadPorts, Relay
  *                                 └▶ Peers (only in a node) ─▶ transport worker
  */
 import type { MessagePort } from 'node:worker_threads';
@@ -26,6 +26,7 @@ import { growthTest } from './calls/state-full.ts';
 import { type ThreadInit, ThreadPorts } from './calls/thread-ports.ts';
 import { MemoryLimit } from './memory-limit.ts';
 import { Peers, type PeersHost, type PeersParts } from './peers.ts';
+import { Relay } from './relay.ts';
 import { Reporter } from './reporter.ts';
 import { type MachineDeployment, snapshotBeforeClose } from './rollout/machine-deployment.ts';
 import { MachineRollout } from './rollout/machine-rollout.ts';
@@ -83,6 +84,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
   readonly peers: Peers | undefined;
   readonly rollout: MachineRollout | undefined;
   readonly memoryLimit: MemoryLimit;
+  readonly relay: Relay;
   readonly #threads: ThreadPorts;
   readonly #crashes = new WorkerCrashes();
   readonly #inspections = new Inspections();
@@ -124,6 +126,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
     this.workers = parts.makeWorkers(this);
     const id = topology.nodeIds[topology.hosted[0]];
     this.memoryLimit = new MemoryLimit(router.memory, { id, others, send, warn, isFull: () => router.isFull });
+    this.relay = new Relay({ send: (shard, command) => this.calls.sendInternal(shard, command), warn });
     router.onFull = () => this.memoryLimit.onFull();
     this.#threads = new ThreadPorts(
       {
@@ -255,6 +258,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
 
   onWorkerMessage(slot: WorkerSlot, message: WorkerMessage): void {
     if (message.kind === 'inspected') this.#inspections.settle(message);
+    else if (message.kind === 'parcels') this.relay.carry(slot, message.groupId, message.parcels);
     else if (message.kind === 'machineVersion') this.rollout?.onActive(message.groupId, message.version);
     else if (message.kind === 'stateHash') this.rollout?.states.onLocal(slot.replica, message);
     else if (message.kind === 'warning') this.reporter.warn(message.message);
@@ -398,6 +402,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
    * command that this node has acknowledged (rule R1 in engine/resharding/agreement.ts).
    */
   async retire(deadline: number): Promise<void> {
+    void this.relay.stop();
     this.calls.retire();
     this.#threads.post({ kind: 'pause' });
     await Promise.all([this.calls.settle(deadline), this.#threads.settle(deadline - performance.now())]);
@@ -431,6 +436,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
     const { closeTimeoutMs } = this.config;
     this.peers?.beginClose();
     this.rollout?.close();
+    void this.relay.stop();
     const callsClosed = this.calls.close(deadline ?? performance.now() + closeTimeoutMs);
     await Promise.all([callsClosed, this.#threads.close(closeTimeoutMs)]);
     await afterCalls?.();

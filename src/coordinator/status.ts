@@ -134,7 +134,15 @@ function describeReplica(status: StatusReader, replica: number): ReplicaStatus {
     keys: status.keys,
     stateBytes: status.storeBytes,
     snapshot: describeSnapshot(status),
+    ...describeMessages(status),
   };
+}
+
+function describeMessages({ messages }: StatusReader): Pick<ReplicaStatus, 'messages'> {
+  if (messages === undefined) return {};
+  const { outbox, ...counts } = messages;
+  const oldestMs = outbox.pending === 0 ? 0 : Math.max(0, Date.now() - outbox.oldestMs);
+  return { messages: { pending: outbox.pending, oldestMs, ...counts } };
 }
 
 function describeSnapshot(status: StatusReader): SnapshotStatus {

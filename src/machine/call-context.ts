@@ -2,7 +2,7 @@
  * What the functions of a `defineMachine` machine see besides their state: the `context` argument, the clock and the
  * random numbers. It also collects the timers that a call sets, until the machine commits or discards the call.
  *
- *   begin or beginTimer ─▶ enter ─▶ the user's function ─▶ leave ─▶ commitTimers
+ *   begin, beginTimer or beginMessage ─▶ enter ─▶ the user's function ─▶ leave ─▶ commitTimers
  */
 import { inspect, types } from 'node:util';
 import { copyBytes, readUtf8 } from '../api/calls.ts';
@@ -14,7 +14,8 @@ import { describeUnixTime, looksLikeUnixTime } from '../base/durations.ts';
 import { encodeUtf8, isShortAscii } from '../base/utf8.ts';
 import { emptyCommand } from './command-batch.ts';
 import { CommandRandom, deterministicSources, WideRandom } from './determinism.ts';
-import type { AnyDefinition, ApplyContext, MachineContext, QueryContext } from './machine-definition.ts';
+import type { AnyDefinition, ApplyContext, MachineContext, QueryContext, StoreContext } from './machine-definition.ts';
+import type { Drafts, Origin } from './messages/drafts.ts';
 import { isJsonCodec } from './plain-state/state-image.ts';
 import {
   type StoredTimer,
@@ -30,11 +31,19 @@ const DELAY_MS_MAX = 2 ** 42;
 /** The number of different mistakes that one replica of a shard reports. */
 const MISTAKES_MAX = 64;
 
-export class CallContext {
+/** What a machine with a plain state gets for `send` and `enqueue`. */
+function needsStore(): never {
+  throw new TypeError("Only a machine with state: 'store' can send messages and enqueue jobs.");
+}
+
+export class CallContext implements Origin {
   readonly options: unknown;
   /** True once a function has read `logTimeMs`. */
   readsTime = false;
   timers: Timers | undefined;
+  /** The messages of the current call. Only a store-backed machine has them. */
+  drafts: Drafts | undefined;
+  #sender: string | undefined;
   /** Describes a problem with a timer. It stays set until the worker has reported it. */
   timerFailure: string | undefined;
   #hasWarned = false;
@@ -70,6 +79,7 @@ export class CallContext {
       if (name === 'logTimeMs') this.readsTime = true;
       if (name === 'key') return value || this.key;
       if (value !== undefined || target.random === undefined) return value;
+      if (name === 'send' || name === 'enqueue') return this.drafts?.[name] ?? needsStore;
       return name === 'setTimer' ? this.#setTimer : name === 'cancelTimer' ? this.#cancelTimer : undefined;
     },
     // A proxy must report the value that a frozen target has.
@@ -96,6 +106,18 @@ export class CallContext {
     return readUtf8(this.#bytes, this.keyAt, this.#keyEnd);
   }
 
+  get bytes(): Uint8Array {
+    return this.#bytes;
+  }
+
+  get keyEnd(): number {
+    return this.#keyEnd;
+  }
+
+  get call(): Command | undefined {
+    return this.#call;
+  }
+
   /** Warns about a mistake in the machine's code, once for each `kind`. `describe` is called only then. */
   warnOnce(kind: string, describe: () => string): void {
     const { warn } = this.#sources;
@@ -112,7 +134,7 @@ export class CallContext {
     this.#bytes = bytes;
     this.keyAt = end < 0 ? 0 : at + KEYED_HEADER_BYTES;
     this.#keyEnd = end < 0 ? 0 : end;
-    this.#changes = undefined;
+    this.#reset(undefined);
     return end;
   }
 
@@ -122,8 +144,23 @@ export class CallContext {
     this.#bytes = route;
     this.keyAt = 0;
     this.#keyEnd = route.length;
-    this.#changes = undefined;
+    this.#reset(undefined);
     return readUtf8(name, 0, name.length);
+  }
+
+  /** Begins a message to the routing key `bytes[from, to)`. */
+  beginMessage(bytes: Uint8Array, from: number, to: number, sender: string | undefined): void {
+    this.isExtended = true;
+    this.#bytes = bytes;
+    this.keyAt = from;
+    this.#keyEnd = to;
+    this.#reset(sender);
+  }
+
+  #reset(sender: string | undefined): void {
+    this.#changes = undefined;
+    this.#sender = sender;
+    this.drafts?.discard();
   }
 
   /** A timer's stored value is empty, or one byte followed by the encoded value. */
@@ -143,6 +180,14 @@ export class CallContext {
     this.#call = call;
     const { options } = this;
     const random = this.#contextRandom.next;
+    if (this.drafts !== undefined && call.hasCurrentRules === true) {
+      const { send, enqueue } = this.drafts;
+      const setTimer = this.#setTimer;
+      const cancelTimer = this.#cancelTimer;
+      const sender = this.#sender;
+      const all = { logTimeMs, random, version, options, key: '', setTimer, cancelTimer, send, enqueue, sender };
+      if (this.isExtended) return new Proxy(all, this.#handler) as StoreContext;
+    }
     // A command that an earlier release logged must see the same enumerable fields again, as its reply may hold them.
     const fields = this.isExtended
       ? { logTimeMs, random, version, options, key: '', setTimer: this.#setTimer, cancelTimer: this.#cancelTimer }

@@ -195,5 +195,6 @@ export function emptyReply(bytes: Uint8Array): Reply {
     length: 0,
     digestedLength: 0,
     writesDigest: 0,
+    isRetryable: false,
   };
 }

@@ -88,11 +88,20 @@ export interface StoreMachineDefinition<Command, Query, Reply, Input = unknown, 
    * Applies a command and returns the reply. If it throws, its writes are discarded and only this call is rejected,
    * with `ERR_SYNOD_REJECTED`.
    */
-  apply(state: StoreState, command: Command, context: ApplyContext): Reply;
+  apply(state: StoreState, command: Command, context: StoreContext<NoInfer<CallerCommand<Command, Input>>>): Reply;
   /** Answers a read-only query from the data of its routing key. If it throws, only this query fails. */
   query(state: StoreView, query: Query, context: QueryContext): Answer;
   /** Handles a timer that is due. If it throws, a warning is logged, and its writes and timers are discarded. */
-  onTimer?(state: StoreState, timer: Timer, context: ApplyContext): unknown;
+  onTimer?(state: StoreState, timer: Timer, context: StoreContext<NoInfer<CallerCommand<Command, Input>>>): unknown;
+  /**
+   * Handles a message of this routing key that its receiver has refused. Without this function, or if it throws, the
+   * message is kept as failed (`failedMessages`).
+   */
+  onReturn?(
+    state: StoreState,
+    returned: ReturnedMessage<NoInfer<Command>>,
+    context: StoreContext<NoInfer<CallerCommand<Command, Input>>>,
+  ): unknown;
   /**
    * Converts the stored data when the shard switches to a new machine version. It is called once for each routing key
    * that has data. If it throws, the shard stops. Prefer `migrations`.
@@ -146,6 +155,43 @@ export interface ApplyContext extends MachineContext {
   random(): number;
 }
 
+/** The context that `apply`, `onTimer` and `onReturn` of a store-backed machine receive. */
+// biome-ignore lint/suspicious/noExplicitAny: reason: a command whose type is not named may be anything
+export interface StoreContext<Command = any> extends ApplyContext {
+  /** The routing key that sent this command with `send`. It is undefined for a caller's own command. */
+  readonly sender: string | undefined;
+  /**
+   * Sends a command to a routing key, if the current function returns without throwing. It is applied there later,
+   * exactly once, and after this key's earlier messages to that key. If it is refused, `onReturn` receives it.
+   *
+   * @param command Checked against the `command` schema. At most 64 KiB when encoded.
+   * @throws {SynodError} `ERR_SYNOD_FULL`: the shard has too many pending or failed messages.
+   */
+  send(key: string, command: Command): void;
+  /**
+   * Adds one job to the queue of this name, if the current function returns without throwing.
+   *
+   * @param job Stored as JSON, the default codec of a queue. At most 64 KiB.
+   * @param options `delayMs` postpones the job's start.
+   * @throws {SynodError} `ERR_SYNOD_FULL`: the shard has too many pending or failed messages.
+   */
+  enqueue(queue: string, job: unknown, options?: { delayMs?: number | undefined }): void;
+}
+
+/** A message that its receiver has refused, as `onReturn` receives it. */
+// biome-ignore lint/suspicious/noExplicitAny: reason: a command whose type is not named may be anything
+export interface ReturnedMessage<Command = any> {
+  /** The routing key that refused it. */
+  readonly to: string;
+  /** The command that was sent. */
+  readonly command: Command;
+  /** Why it was refused. The error's text is left out, because it may differ between replicas. */
+  readonly error: {
+    /** The `code` of the error that the receiver threw, or an `ERR_SYNOD_` code if it had none or was a bug. */
+    readonly code: string | number;
+  };
+}
+
 /** A timer that is due, as `onTimer` receives it. */
 // biome-ignore lint/suspicious/noExplicitAny: reason: a value whose type is not named may be anything
 export interface Timer<Value = any> {
@@ -191,8 +237,8 @@ export type WithHandlers<Definition, Apply, Query> = Omit<Definition, 'apply' | 
 type OfType<Command, Type> = Command extends { type: infer Types } ? (Type extends Types ? Command : never) : never;
 
 /** A table of handlers for the commands that a schema yields. */
-export type SchemaHandlers<State, Command extends { type: string }> = {
-  [Type in Command['type']]?: (state: State, command: OfType<Command, Type>, context: ApplyContext) => unknown;
+export type SchemaHandlers<State, Command extends { type: string }, Context = ApplyContext> = {
+  [Type in Command['type']]?: (state: State, command: OfType<Command, Type>, context: Context) => unknown;
 };
 
 /** A definition with a table of handlers and a schema. */
@@ -203,10 +249,13 @@ export type WithSchema<Definition, Apply, Query, Command, Input> = WithHandlers<
 /** The command type that callers pass: the schema's input type, or `Command` if the schema accepts any input. */
 export type CallerCommand<Command, Input> = unknown extends Input ? Command : Input;
 
-export type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown> & { state?: unknown };
+export type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown> & {
+  state?: unknown;
+  onReturn?: Handler<unknown, ApplyContext>;
+};
 
 const OPTIONS =
-  'name version codec command requiredVersion mayGrow state init apply query onTimer migrate migrations exportByKey importByKey'.split(
+  'name version codec command requiredVersion mayGrow state init apply query onTimer onReturn migrate migrations exportByKey importByKey'.split(
     ' ',
   );
 
@@ -243,6 +292,8 @@ export function checkDefinition(definition: AnyDefinition): void {
   // written for an earlier release, which allowed arbitrary extra properties such as helper functions.
   if (name === undefined && version === 0 && state === undefined) return;
   if (types.isAsyncFunction(definition.onTimer)) fail('onTimer is async, but a machine must be synchronous');
+  if (state === 'store' && types.isAsyncFunction(definition.onReturn))
+    fail('onReturn is async, but a machine must be synchronous');
   if (hasSteps(definition)) {
     for (const step of Object.keys(definition.migrations ?? {}))
       if (!/^[1-9]\d*$/.test(step) || Number(step) > version)

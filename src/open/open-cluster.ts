@@ -84,6 +84,8 @@ async function startCluster(
     workerData.machine = machine;
     machine.alignReplicas(directory, config);
     const made = new Coordinator(openWorkers(workerData, (ends) => directory.release(ends)));
+    // Resharding freezes each shard separately, so no message may move between them.
+    if (held !== undefined) void made.relay.stop();
     probes?.follow(made);
     return made;
   });

@@ -82,7 +82,8 @@ async function openWithLayout(
     if (held !== undefined)
       await reshardAtStart(given, held, {
         material,
-        start: (old, machine, kept, notice) => startNode(old, { machine, material, held: kept, notice }),
+        start: (old, machine, kept, notice) =>
+          startNode(old, { machine, material, held: kept, notice, isSource: true }),
         show: (text) => probes.show(text),
       });
     probes.show('opening the data directory');

@@ -33,6 +33,8 @@ export interface NodeStart {
   /** The directory's lock, if the caller has taken it and keeps it. */
   held?: HeldDirectory | undefined;
   notice?: (() => ReshardNotice) | undefined;
+  /** True if the node is opened only to be resharded. No message may then move between its shards. */
+  isSource?: boolean;
   probes?: StartProbes | undefined;
 }
 
@@ -44,6 +46,7 @@ export async function startNode(given: NodeConfig, start: NodeStart): Promise<No
   });
   return startCoordinator(directory, () => {
     const coordinator = new Coordinator(nodeParts(config, directory, start)) as NodeCoordinator;
+    if (start.isSource === true) void coordinator.relay.stop();
     start.probes?.follow(coordinator);
     return coordinator;
   });

@@ -375,6 +375,13 @@ export const STATUS_HEAP_FULL_WORD = STATUS_KEYS_WORD + 9;
 export const STATUS_FREED_SHARE_WORD = STATUS_KEYS_WORD + 10;
 export const STATUS_BUFFERS_SHARE_WORD = STATUS_KEYS_WORD + 11;
 export const STATUS_REUSES_WORD = STATUS_KEYS_WORD + 12;
+/** 1 if the machine can send messages. The figures of its messages follow, as numbers of two words. */
+export const STATUS_MESSAGES_WORD = STATUS_KEYS_WORD + 13;
+export const STATUS_MESSAGES_PENDING_WORD = STATUS_KEYS_WORD + 14;
+export const STATUS_MESSAGES_OLDEST_WORD = STATUS_KEYS_WORD + 16;
+export const STATUS_MESSAGES_FAILED_WORD = STATUS_KEYS_WORD + 18;
+export const STATUS_MESSAGES_LOST_WORD = STATUS_KEYS_WORD + 20;
+export const STATUS_MESSAGES_ORPHANED_WORD = STATUS_KEYS_WORD + 22;
 export const REUSES_FOR_KEYS = 1;
 export const REUSES_ALWAYS = 2;
 export const STATUS_WORDS = STATUS_KEYS_WORD + LINE_WORDS;

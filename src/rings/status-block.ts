@@ -40,6 +40,12 @@ import {
   STATUS_LOG_BYTES_WORD,
   STATUS_LOG_KEPT_WORD,
   STATUS_LOG_STATE_WORD,
+  STATUS_MESSAGES_FAILED_WORD,
+  STATUS_MESSAGES_LOST_WORD,
+  STATUS_MESSAGES_OLDEST_WORD,
+  STATUS_MESSAGES_ORPHANED_WORD,
+  STATUS_MESSAGES_PENDING_WORD,
+  STATUS_MESSAGES_WORD,
   STATUS_PAYLOADS_WORD,
   STATUS_REASON_BYTES,
   STATUS_REASON_WORD,
@@ -56,6 +62,14 @@ import {
 
 export function createStatusBlock(): SharedArrayBuffer {
   return new SharedArrayBuffer(STATUS_WORDS * 4);
+}
+
+/** The figures of a shard's messages. `oldestMs` is the date of the oldest pending one. */
+interface MessageFigures {
+  readonly outbox: { readonly pending: number; readonly oldestMs: number };
+  readonly failed: number;
+  readonly lost: number;
+  readonly orphaned: number;
 }
 
 /** Writes a group's status into shared memory. Only the group's worker thread uses it. */
@@ -141,6 +155,17 @@ export class StatusWriter {
 
   setCommands(count: number): void {
     storeNumber(this.words, STATUS_COMMANDS_WORD, count);
+  }
+
+  setMessages(figures: MessageFigures): void {
+    const { words } = this;
+    const { pending } = figures.outbox;
+    words[STATUS_MESSAGES_WORD] = 1;
+    storeNumber(words, STATUS_MESSAGES_PENDING_WORD, pending);
+    if (pending > 0) storeNumber(words, STATUS_MESSAGES_OLDEST_WORD, figures.outbox.oldestMs);
+    storeNumber(words, STATUS_MESSAGES_FAILED_WORD, figures.failed);
+    storeNumber(words, STATUS_MESSAGES_LOST_WORD, figures.lost);
+    storeNumber(words, STATUS_MESSAGES_ORPHANED_WORD, figures.orphaned);
   }
 
   setLog(flushes: number, bytes: number): void {
@@ -258,6 +283,15 @@ export class StatusReader {
   /** True while the replica runs, and ignores a member whose log differs from its own. */
   get isForked(): boolean {
     return Atomics.load(this.words, STATUS_FORKED_WORD) === 1 && this.error === 0;
+  }
+
+  /** Undefined unless the machine can send messages. */
+  get messages(): MessageFigures | undefined {
+    if (this.words[STATUS_MESSAGES_WORD] === 0) return undefined;
+    const load = (word: number): number => loadNumber(this.words, word); // reason: only `status()` reads this
+    const outbox = { pending: load(STATUS_MESSAGES_PENDING_WORD), oldestMs: load(STATUS_MESSAGES_OLDEST_WORD) }; // reason: as above
+    const failed = load(STATUS_MESSAGES_FAILED_WORD);
+    return { outbox, failed, lost: load(STATUS_MESSAGES_LOST_WORD), orphaned: load(STATUS_MESSAGES_ORPHANED_WORD) }; // reason: as above
   }
 
   get keys(): number {

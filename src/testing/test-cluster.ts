@@ -1,16 +1,18 @@
 /** A real in-memory cluster for application tests. It is quick to open and close, and its log time can be advanced. */
 
+import { SynodError } from '../base/errors.ts';
 import { type ByteHost, KvCalls, keysOfShards } from '../client/store/kv-calls.ts';
 import type { ClusterOptions } from '../config/index.ts';
 import type { Cluster } from '../engine/cluster.ts';
 import type { Opened } from '../engine/typed-handle.ts';
 import { encodeAtomic, item } from '../machine/kv/protocol/encode.ts';
+import { encodeSummary, readSummary } from '../machine/kv/protocol/message-commands.ts';
 import { DUE_RANGE } from '../machine/kv/protocol/reserved-keys.ts';
 import { KV_OK } from '../machine/kv/protocol/single-key.ts';
 import { definitionOf } from '../machine/load.ts';
 import { openClusterWith } from '../open/open-cluster.ts';
 
-/** The methods that `openTestCluster` adds to a cluster, to control its time. */
+/** The methods that `openTestCluster` adds to a cluster, to control its time and to wait for its messages. */
 export interface TimeMachine {
   /**
    * Advances log time by `ms` milliseconds without sleeping, so that TTLs and leases expire and timers fire. The holder
@@ -20,6 +22,13 @@ export interface TimeMachine {
   advance(ms: number): Promise<void>;
   /** Returns what `Date.now()` gives inside the machine: the real time plus all advances. */
   now(): number;
+  /**
+   * Resolves when all messages of a store-backed machine have been applied or returned, including those that they have
+   * caused, and all its jobs are in their queues.
+   *
+   * @throws {SynodError} `ERR_SYNOD_TIMEOUT`: messages are still pending after `timeoutMs`, as in an endless loop.
+   */
+  delivered(): Promise<void>;
 }
 
 /**
@@ -39,7 +48,9 @@ export async function openTestCluster<M = unknown>(
     { checksQueries: true },
   );
   const { inBytes = cluster } = cluster as { inBytes?: Cluster };
-  const definition = (await definitionOf(String(options.machine ?? 'kv'))) as { onTimer?: unknown } | undefined;
+  const definition = (await definitionOf(String(options.machine ?? 'kv'))) as
+    | { onTimer?: unknown; state?: unknown }
+    | undefined;
   let advancedMs = 0;
   const advance = async (ms: number): Promise<void> => {
     // A date timer needs the calendar of the keys to stay ahead. Without timers, that calendar returns to the real time.
@@ -54,7 +65,25 @@ export async function openTestCluster<M = unknown>(
     });
   };
   const now = (): number => Date.now() + advancedMs;
-  return Object.assign(cluster as object, { advance, now }) as Opened<Cluster, M> & TimeMachine;
+  const delivered = async (): Promise<void> => {
+    if (definition?.state === 'store') await awaitDelivery(inBytes as Cluster);
+  };
+  return Object.assign(cluster as object, { advance, now, delivered }) as Opened<Cluster, M> & TimeMachine;
+}
+
+/** The shards are read at different moments, so they must be empty twice, without having sent anything in between. */
+async function awaitDelivery(cluster: Cluster): Promise<void> {
+  const keys = keysOfShards(await cluster.routing);
+  const deadline = performance.now() + (cluster.timeoutMs || Number.POSITIVE_INFINITY);
+  for (let sentBefore = -1; ; ) {
+    const shards = await Promise.all(keys.map(async (key) => readSummary(await cluster.read(key, encodeSummary()))));
+    const sum = (figure: 'sent' | 'pending'): number => shards.reduce((total, shard) => total + shard[figure], 0);
+    if (sum('pending') === 0 && sum('sent') === sentBefore) return;
+    sentBefore = sum('sent');
+    if (performance.now() < deadline) continue;
+    const text = `After ${cluster.timeoutMs} ms, ${sum('pending')} of ${sentBefore} messages are still pending.`;
+    throw new SynodError('ERR_SYNOD_TIMEOUT', `${text} Check that the machine does not send in an endless loop.`);
+  }
 }
 
 async function onEachShard(cluster: Cluster, run: (calls: KvCalls, key: string) => Promise<unknown>): Promise<void> {

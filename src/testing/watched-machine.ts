@@ -5,13 +5,22 @@
 
 import { json } from '../api/codecs.ts';
 import type { MachineIdentity } from '../api/machine-identity.ts';
-import type { Command, MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
+import type {
+  Command,
+  MachineModule,
+  MachineOptions,
+  MessageSource,
+  Reply,
+  StateMachine,
+} from '../api/state-machine.ts';
 import { TYPED_REFUSED, TYPED_REJECTED } from '../api/typed-protocol.ts';
 import type { Machine, TypedMachine } from '../machine/define-machine.ts';
 import { IMAGE_HEAD_BYTES, IMAGE_VERSION, SIDECAR_PREFIX_BYTES } from '../machine/kv/protocol/layout.ts';
+import { operationOf } from '../machine/kv/protocol/message-commands.ts';
 import { startsWithMark } from '../machine/kv/protocol/sidecar-mark.ts';
 import { KvSidecar } from '../machine/kv/sidecar.ts';
 import type { MachineFactory } from '../machine/load.ts';
+import type { Messaging } from '../machine/messages/messaging.ts';
 import { decodeState, encodeState, stateProblem } from '../machine/plain-state/state-image.ts';
 import { finishSteps } from '../machine/plain-state/state-walk.ts';
 import { isDeepEqual } from '../platform/realm.ts';
@@ -73,15 +82,20 @@ export class WatchedMachines {
       throw new Error('The invariant returned false.');
     };
     const watch = this.#watch.bind(this);
+    const messages = machine.messages as Messaging | undefined;
     return {
       // Catch errors from the machine and record them as the failure of the simulation run. Otherwise they would only
       // stop the shard.
       apply: (command, reply) =>
         watch(() => {
+          const isRelayed = messages !== undefined && operationOf(command.bytes, command.offset, command.length) !== 0;
+          const handled = messages?.handled;
           machine.apply(command, reply);
           this.#compare(command.number, reply, declaredBy(module).version);
-          check(command);
-          if (options.replicaIndex === 0 && module === this.#module) this.#queries?.runAfter(command, own);
+          if (messages?.lastFailure !== undefined) throw new Error(`In the simulation, ${messages.lastFailure}`);
+          if (!isRelayed || messages.handled !== handled) check(command);
+          if (!isRelayed && options.replicaIndex === 0 && module === this.#module)
+            this.#queries?.runAfter(command, own);
         }),
       beginBatch(batch) {
         // Derive the calendar time from log time, because the leader's real clock would make a run impossible to
@@ -105,6 +119,7 @@ export class WatchedMachines {
       },
       declared: declaredBy(module),
       usesCalendar: own.usesCalendar,
+      messages: messages && oneByOne(messages),
       dueMs: () => (machine.hasTimers ? machine.dueMs() : Number.POSITIVE_INFINITY),
       elapse: (logTimeMs) => machine.elapse(logTimeMs),
       query: (query, reply) => machine.query(query, reply),
@@ -149,6 +164,11 @@ export class WatchedMachines {
     return [...this.#replies.values()].filter(({ reply }) => [TYPED_REJECTED, TYPED_REFUSED].includes(reply[0])).length;
   }
 
+  /** True if some replica has messages that are not delivered and trimmed. */
+  get hasPendingMessages(): boolean {
+    return this.#machines.some(({ machine }) => (machine.messages?.outbox.pending ?? 0) > 0);
+  }
+
   /** Throws if two replicas that applied the same commands have different states. */
   compareStates(options?: unknown): void {
     const imageOf = (chunks: Iterable<Uint8Array>): Buffer =>
@@ -181,6 +201,24 @@ export class WatchedMachines {
     const { chunks } = finishSteps(encodeState(own.state, codec));
     checkExport(definition, finishSteps(decodeState(chunks, codec)), options);
   }
+}
+
+/** Gives each message a command of its own, so that other commands can come between, and the invariant sees each step. */
+function oneByOne(messages: Messaging): MessageSource {
+  const collect: MessageSource['outbox']['collect'] = (target, _bytesMax, limit) =>
+    messages.outbox.collect(target, 0, limit);
+  const outbox = withMember(messages.outbox, 'collect', collect);
+  return withMember(messages, 'outbox', outbox);
+}
+
+function withMember<Target extends object>(object: Target, name: keyof Target, member: unknown): Target {
+  return new Proxy(object, {
+    get(target, wanted) {
+      if (wanted === name) return member;
+      const value = target[wanted as keyof Target];
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
 }
 
 /** Throws if a snapshot would lose a part of a plain state. Only a state that cannot be hashed needs encoding for that. */

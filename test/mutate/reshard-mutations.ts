@@ -45,8 +45,8 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'open/open-node',
-    'startNode(old, { machine, material, held: kept, notice })',
-    'startNode(old, { machine, material, held: kept, notice }).then((one) => openNodeEndpoint(new Node(one), old, () => {}).then(() => one))',
+    'startNode(old, { machine, material, held: kept, notice, isSource: true })',
+    'startNode(old, { machine, material, held: kept, notice, isSource: true }).then((one) => openNodeEndpoint(new Node(one), old, () => {}).then(() => one))',
     'resharding: a node that asks has callers (R1)',
     SIM,
   ),

@@ -1,5 +1,5 @@
 /** One replica's applier with a `defineMachine` machine, fed with batches as a leader would write them. */
-import type { MachineModule } from '../../src/api/state-machine.ts';
+import type { MachineModule, MachineOptions } from '../../src/api/state-machine.ts';
 import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../src/api/typed-protocol.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
 import { KvSidecar } from '../../src/machine/kv/sidecar.ts';
@@ -18,6 +18,7 @@ const MEMORY = makeReplyMemory();
 
 export class AppliedMachine {
   applier: Applier;
+  machine = undefined as unknown as KvSidecar;
   readonly protocol: TypedProtocol;
   logTimeMs = 0;
   /** The time that has passed on the calendar but not in the log, as during an outage. */
@@ -34,16 +35,20 @@ export class AppliedMachine {
   #slot = 0;
   #number = 0;
 
-  constructor(machine: Defined) {
+  readonly #options: MachineOptions;
+
+  constructor(machine: Defined, options: Partial<MachineOptions> = {}) {
+    this.#options = { groupId: 0, replicaIndex: 0, ...options };
     this.protocol = typedProtocol(machine.definition as CallerDefinition);
     this.applier = this.#create(machine);
     this.#applyBatch(this.#batch.begin(0).openSession(1, 0));
   }
 
   #create(machine: Defined): Applier {
-    const options = { groupId: 0, replicaIndex: 0 };
+    const options = this.#options;
     const declared = { kind: 'user', version: machine.definition.version ?? 0 } as const;
     const sidecar = new KvSidecar(machine.createMachine(options), options, declared);
+    this.machine = sidecar;
     const apply = sidecar.apply.bind(sidecar);
     sidecar.apply = (command, reply) => {
       apply(command, reply);

@@ -7,6 +7,7 @@ import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/cod
 import { onLimit } from '../../api/deadline.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
+import { NAME_CHARACTERS_MAX } from '../../machine/kv/protocol/queue-jobs.ts';
 import { checkInteger, show } from '../store/check-options.ts';
 import { HALF_PAIR, recipeKeys } from '../store/keyspace.ts';
 import { type Host, KvCalls } from '../store/kv-calls.ts';
@@ -21,7 +22,6 @@ import type { HoldOptions, Store } from '../store/types.ts';
 export const TTL_MS_DEFAULT = 10_000;
 /** The shortest allowed time to live. With less, renewals could not reach the shard before the key expires. */
 const TTL_MS_MIN = 100;
-const NAME_CHARACTERS_MAX = 200;
 
 export interface RecipeStore<Value> {
   readonly kind: string;

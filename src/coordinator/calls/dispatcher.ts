@@ -12,6 +12,7 @@ import { SynodError } from '../../base/errors.ts';
 import { KV_COMMAND_BYTES_MAX } from '../../base/limits.ts';
 import type { GroupId } from '../../base/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
+import { isInternal } from '../../machine/kv/protocol/message-commands.ts';
 import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { lacksKey, type MachineForm, withKey } from '../../machine/kv/protocol/with-key.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
@@ -29,7 +30,7 @@ import { mintId } from '../../storage/datadir/files.ts';
 import { isWhole, type Topology, workerOfGroup } from '../workers/topology.ts';
 import { ApplySignals } from './apply-signals.ts';
 import { CompletionLoop, type SequentialSpin } from './completion-loop.ts';
-import { closed, interruptedByPause, publishedBefore, unknown, unknownAtPause } from './errors.ts';
+import { closed, forged, interruptedByPause, publishedBefore, unknown, unknownAtPause } from './errors.ts';
 import { Lane, type LaneHost } from './lane.ts';
 import type { LaneClient } from './lane-client.ts';
 import { LaneRegistry } from './lane-registry.ts';
@@ -204,6 +205,14 @@ export class Dispatcher implements LaneHost, SessionHost {
     else this.tracer.send('read', this.#localReads?.calleeFor(proposals) ?? proposals, payload, to, context, options);
   }
 
+  /** Proposes one of the commands for messages, which no caller may send (machine/kv/protocol/message-commands). */
+  async sendInternal(shard: number, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+    if (this.isRetired) throw interruptedByPause();
+    const refusal = this.#isClosing ? closed() : this.router.refusalFor(shard, LANE_WRITES, command);
+    if (refusal !== undefined) throw refusal;
+    return this.#laneOf(LANE_WRITES, shard).propose(command, options);
+  }
+
   tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined {
     const proposals = this.#proposalsOf(LANE_WRITES, key, command);
     if (!(proposals instanceof Proposals)) return Promise.reject(proposals);
@@ -249,16 +258,19 @@ export class Dispatcher implements LaneHost, SessionHost {
       if ((command?.length ?? 0) > KV_COMMAND_BYTES_MAX) this.#checkReadable(command as Uint8Array);
       const tooNew = command === undefined ? undefined : this.versionRefusalOf(command);
       const refusal = tooNew ?? this.router.refusalFor(group, kind, command);
-      if (refusal !== undefined) return refusal;
-      const proposals = this.#tables[kind]?.[group];
-      // An idle lane is not polled for replies, so its session may have ended unnoticed. Poll it once before using it.
-      if (proposals?.isIdle) proposals.poll();
-      if (proposals !== undefined && !proposals.isOver) return proposals;
-      if (proposals !== undefined) this.#discard(proposals);
-      return this.#open(kind, group);
+      return refusal ?? this.#laneOf(kind, group);
     } catch (error) {
       return error as SynodError;
     }
+  }
+
+  #laneOf(kind: number, group: GroupId): Proposals {
+    const proposals = this.#tables[kind]?.[group];
+    // An idle lane is not polled for replies, so its session may have ended unnoticed. Poll it once before using it.
+    if (proposals?.isIdle) proposals.poll();
+    if (proposals !== undefined && !proposals.isOver) return proposals;
+    if (proposals !== undefined) this.#discard(proposals);
+    return this.#open(kind, group);
   }
 
   /** Rejects a kv command that fits `payloadBytesMax`, but whose value would not fit the reply to a read. */
@@ -320,7 +332,13 @@ export class Dispatcher implements LaneHost, SessionHost {
     return this.router.growthRefusalOf(shard, command);
   }
 
+  get hasMessages(): boolean {
+    return this.#machineForm?.kind === 'store';
+  }
+
+  /** Returns an error if a caller may not send this command yet, or at all. */
   versionRefusalOf(command: Uint8Array): SynodError | undefined {
+    if (this.hasMessages && ArrayBuffer.isView(command) && isInternal(command)) return forged();
     return this.host.versionRefusalOf?.(command);
   }
 

@@ -8,6 +8,13 @@ import {
   REPLY_TOO_LARGE,
 } from '../../rings/layout.ts';
 
+export function forged(): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_VALUE',
+    'Only Synod itself may send the commands that deliver messages. Call context.send inside the machine instead.',
+  );
+}
+
 /** The error for every call on a closed handle. */
 export function closed(): SynodError {
   return new SynodError('ERR_SYNOD_CLOSED', 'The handle is closed. Open a new one.');

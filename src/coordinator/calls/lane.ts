@@ -4,8 +4,9 @@
  * commands has its own session in the shard.
  */
 import { SynodError } from '../../base/errors.ts';
+import { isInternal } from '../../machine/kv/protocol/message-commands.ts';
 import { REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
-import { resharded, sessionsFull } from './errors.ts';
+import { forged, resharded, sessionsFull } from './errors.ts';
 import type { LaneClient, OnCompleted } from './lane-client.ts';
 import { invalidOption } from './validate.ts';
 
@@ -13,6 +14,8 @@ export interface LaneHost {
   /** True once resharding has begun. Replies still arrive until `isEvicted`. */
   readonly isRetired: boolean;
   readonly isEvicted: boolean;
+  /** True for a store-backed machine. */
+  readonly hasMessages?: boolean;
   nextWake(): Promise<void>;
   closeLane(lane: LaneClient): void;
   failureOf(shard: number, kind: number): SynodError | undefined;
@@ -95,6 +98,10 @@ export class Lane {
     if (refusal !== undefined && this.#adds()) {
       this.#client.abandon();
       throw refusal;
+    }
+    if (this.#host.hasMessages === true && this.#client.writer.hasClaimed(isInternal)) {
+      this.#client.abandon();
+      throw forged();
     }
     this.#client.publish();
   }

@@ -7,7 +7,9 @@ import { inspect, types } from 'node:util';
 import { refuseTooLarge } from '../../api/command-size.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
+import { isInternal } from '../../machine/kv/protocol/message-commands.ts';
 import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../../rings/layout.ts';
+import { forged } from './errors.ts';
 
 /** Returns an error unless `bytes` is a Uint8Array that fits (api/command-size). */
 export function validatePayload(bytes: unknown, bytesMax: number, recordBytesMax?: number): SynodError | undefined {
@@ -25,6 +27,7 @@ export function validatePayload(bytes: unknown, bytesMax: number, recordBytesMax
 export function checkBytes(bytes: Uint8Array | undefined, { payloadBytesMax }: { payloadBytesMax: number }): void {
   const refusal = bytes === undefined ? undefined : validatePayload(bytes, payloadBytesMax, payloadBytesMax);
   if (refusal !== undefined) throw refusal;
+  if (bytes !== undefined && isInternal(bytes)) throw forged();
 }
 
 /** Returns an error if the options are invalid. Null counts as absent. */

@@ -280,7 +280,7 @@ export class OfflineReplica {
 
   #makeApplier(groupId: GroupId): Applier {
     const openNative = nativeOpener(this.#binding, groupId, 0);
-    const machine = this.#createMachine({ groupId, replicaIndex: 0, openNative });
+    const machine = this.#createMachine({ groupId, shards: this.home.shards, replicaIndex: 0, openNative });
     return new Applier(machine, new SessionTable(), this.#memory);
   }
 

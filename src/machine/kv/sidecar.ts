@@ -64,6 +64,7 @@ export class KvSidecar implements StateMachine {
   applyBatch?: NonNullable<StateMachine['applyBatch']>;
 
   readonly hasTimers: boolean;
+  readonly messages: StateMachine['messages'];
   readonly #adapted: AdaptedMachine;
   readonly #toOwn: AdaptedMachine['calls'];
   #port: KvPort | undefined;
@@ -90,6 +91,7 @@ export class KvSidecar implements StateMachine {
     const { calls, typed, declaring } = this.#adapted;
     this.#toOwn = calls;
     this.hasTimers = typed?.hasTimers === true;
+    this.messages = this.#isStoreBacked ? typed?.messages : undefined;
     typed?.attachTimers?.(this.#timers);
     if (declared?.beganAsKv === true) this.setOrigin(true, false);
     if (declaring?.applyBatch !== undefined) this.applyBatch = (batch, replies) => this.#applyBatch(batch, replies);

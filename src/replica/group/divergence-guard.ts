@@ -25,6 +25,7 @@ import {
 } from '../../paxos/message.ts';
 import type { Replica } from '../../paxos/replica.ts';
 import type { Applier } from '../apply/applier.ts';
+import type { Confirmation } from './confirmation.ts';
 import type { HistoryGuard } from './history-guard.ts';
 import type { GroupObserver } from './ports.ts';
 
@@ -48,6 +49,7 @@ export interface Compared {
   readonly appliedWatermark: Slot;
   readonly applier: Pick<Applier, 'knowsDigestAt' | 'digestAt'>;
   readonly history: Pick<HistoryGuard, 'send'>;
+  readonly confirmation?: Pick<Confirmation, 'onAgreement' | 'onEarlyQuestion'>;
   readonly replica: Pick<Replica, 'state' | 'isLeader' | 'quiescence'>;
 }
 
@@ -86,11 +88,14 @@ export class DivergenceGuard {
     const isKnown = applier.knowsDigestAt(watermark);
     if (message[HISTORY_PURPOSE] === HISTORY_DIGEST_QUERY)
       this.#send(message[M_FROM] as MemberIndex, HISTORY_DIGEST_ANSWER, isKnown ? watermark : appliedWatermark);
+    if (message[HISTORY_PURPOSE] === HISTORY_DIGEST_QUERY && watermark > appliedWatermark)
+      this.#group.confirmation?.onEarlyQuestion(message[M_FROM] as MemberIndex, watermark);
     if (isKnown && watermark > 0) this.onCompared(message, applier.digestAt(watermark) === message[HEARTBEAT_DIGEST]);
   }
 
   /** Takes the result of comparing the digest in `message`. Throws DivergenceError if this replica must stop. */
   onCompared(message: Float64Array, isEqual: boolean): void {
+    if (isEqual) this.#group.confirmation?.onAgreement(message);
     if (isEqual && (this.#differing | this.#outvoted) === 0) return;
     const { state, isLeader } = this.#group.replica;
     // A member index may stand for another node in another epoch.

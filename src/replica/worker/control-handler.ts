@@ -79,6 +79,9 @@ export class ControlHandler {
       case 'advance':
         host.group(message.groupId)?.advanceLogTime(message.ms);
         break;
+      case 'relayed':
+        host.group(message.groupId)?.courier?.onRelayed(message.target, message.isStalled);
+        break;
       case 'hash':
         this.#requestHash(message.groupId);
         break;

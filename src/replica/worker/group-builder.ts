@@ -7,7 +7,13 @@ import { join } from 'node:path';
 import { isMainThread } from 'node:worker_threads';
 import type { StateMachine } from '../../api/state-machine.ts';
 import { SynodError } from '../../base/errors.ts';
-import { LOG_SEGMENT_BYTES, MEMORY_PERCENT_MAX, QUIESCE_TICKS, RETRY_TICKS } from '../../base/limits.ts';
+import {
+  KEY_HEADROOM_BYTES,
+  LOG_SEGMENT_BYTES,
+  MEMORY_PERCENT_MAX,
+  QUIESCE_TICKS,
+  RETRY_TICKS,
+} from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
 import type { GroupId } from '../../base/types.ts';
 import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.ts';
@@ -55,6 +61,7 @@ import { type GroupSnapshotsOptions, SnapshotManager } from '../snapshot/manager
 import { busyInterval, durableInterval } from '../snapshot/schedule.ts';
 import { SnapshotThrottle } from '../snapshot/throttle.ts';
 import { fittingInterval } from '../snapshot/volume.ts';
+import { Courier } from './courier.ts';
 import { DivergenceRecord } from './divergence-record.ts';
 import { GroupRunner } from './group-runner.ts';
 import { HeapMeter, threadHeap } from './heap-meter.ts';
@@ -226,7 +233,7 @@ export class GroupBuilder {
     const sessions = new SessionTable();
     this.#sessions.set(groupId, sessions);
     const openNative = nativeOpener(this.#addon, groupId, data.memberIndex);
-    const machine = this.#createMachine({ groupId, replicaIndex: data.memberIndex, openNative });
+    const machine = this.#createMachine({ groupId, shards: data.shards, replicaIndex: data.memberIndex, openNative });
     this.#machines.set(groupId, machine);
     if (machine instanceof NativeMachine) machine.share(windowIdOf(group.status));
     const { heartbeatTicks, electionTimeoutTicks, electionJitterTicks, windowSlotsMax } = data.tuning;
@@ -308,6 +315,7 @@ export class GroupBuilder {
     const host = new GroupRunner({
       switcher: new VersionSwitcher(driver, log, setup),
       reporter: new MachineReporter(driver, snapshots, this.#post, this.#makeIdleSnapshots(driver)),
+      courier: this.#makeCourier(driver, status),
       checkpoints: setup.checksReplay === true ? new CheckpointWriter(driver, log) : undefined,
       driver,
       sessions: this.sessionsOf(group.groupId),
@@ -360,6 +368,14 @@ export class GroupBuilder {
     const record = new DivergenceRecord(driver, join(directory, `group-${driver.groupId}`), warn);
     this.#divergences.set(driver.groupId, record);
     return record;
+  }
+
+  #makeCourier(driver: GroupDriver, status: StatusWriter): Courier | undefined {
+    const source = this.#machines.get(driver.groupId)?.messages;
+    if (source === undefined) return undefined;
+    status.setMessages(source);
+    const payloadBytesMax = this.#data.tuning.payloadBytesMax - KEY_HEADROOM_BYTES;
+    return new Courier({ driver, source, status, payloadBytesMax, post: this.#post });
   }
 
   /** Only a user's machine on disk needs idle snapshots, and not if all automatic ones are turned off. */
@@ -529,6 +545,7 @@ export class GroupBuilder {
       this.#reportGroup(group);
       if (!group.isRunning) continue;
       group.reporter?.report(this.#clock.ms);
+      group.courier?.tick();
       group.checkpoints?.write(this.#clock.ms);
       this.#divergences.get(group.groupId)?.tick(group.snapshots);
     }

@@ -83,7 +83,7 @@ function showVerdict(now: Overview): void {
   fill('text', goneAt === undefined ? now.text : silence);
   const size = `${now.nodes.length} ${now.kind}s · ${whole.format(now.leaders.length)} shards`;
   fill('cluster', `${now.cluster} · ${size} · ${now.durable ? 'durable' : 'not durable'} (${now.device})`);
-  fill('state', stateOf(now));
+  fill('state', stateOf(now) + messagesOf(now));
   fill('live', goneAt === undefined ? `live ${clock.format(now.at)} ${ZONE}` : 'reconnecting');
   for (const [index, text] of proofOf(now).entries()) fill(['proof', 'proof-of', 'proof-from'][index] ?? '', text);
   byId('others').hidden = goneAt === undefined;
@@ -93,6 +93,13 @@ function stateOf({ memory }: Overview): string {
   if (memory === undefined) return '';
   const limit = memory.limitBytes === 0 ? '' : ` of ${bytes(memory.limitBytes)}`;
   return `${whole.format(memory.keys)} keys · ${bytes(memory.usedBytes)}${limit} of memory in use`;
+}
+
+/** Most machines send nothing, so the figures appear only while there are messages. */
+function messagesOf({ messages }: Overview): string {
+  if (messages === undefined || messages.pending + messages.failed === 0) return '';
+  const age = messages.pending === 0 ? '' : ` (oldest ${ago(messages.oldestMs)})`;
+  return ` · ${whole.format(messages.pending)} messages pending${age}, ${whole.format(messages.failed)} failed`;
 }
 
 function proofOf(now: Overview): [string, string, string] {

@@ -27,6 +27,8 @@ const REPLICA = {
   ...each('ballot commitWatermark appliedWatermark slotsBehind commands elections digest keys stateBytes', INTEGER),
   snapshot: ref('SnapshotStatus'),
 };
+const MESSAGES = each('pending oldestMs failed', INTEGER);
+const REPLICA_OPTIONAL = { messages: object({ ...MESSAGES, ...each('lost orphaned', INTEGER) }) };
 const SHARD = each('shard leader preferred', INTEGER);
 const SHARD_PROBLEMS = { ...each('error divergence refusal', STRING), isForked: BOOLEAN };
 const MEMORY = { ...each('usedBytes limitBytes', INTEGER), isFull: BOOLEAN };
@@ -87,7 +89,7 @@ const STATUS_SCHEMAS = {
       ...ENGINE,
       ...each('id epoch', INTEGER),
       isChanging: BOOLEAN,
-      shards: arrayOf(object({ ...SHARD, ...REPLICA }, SHARD_PROBLEMS)),
+      shards: arrayOf(object({ ...SHARD, ...REPLICA }, { ...SHARD_PROBLEMS, ...REPLICA_OPTIONAL })),
       links: arrayOf(ref('LinkStatus')),
       members: arrayOf(ref('MemberStatus')),
     },
@@ -108,7 +110,7 @@ const STATUS_SCHEMAS = {
       ...ENGINE,
       shards: arrayOf(
         object(
-          { ...SHARD, replicas: arrayOf(object({ ...REPLICA, ...each('replica error', INTEGER) })) },
+          { ...SHARD, replicas: arrayOf(object({ ...REPLICA, ...each('replica error', INTEGER) }, REPLICA_OPTIONAL)) },
           SHARD_PROBLEMS,
         ),
       ),
@@ -145,6 +147,7 @@ const OVERVIEW_SCHEMAS = {
     ...each('p50 p99 lost', orNull(NUMBER)),
     stages: orNull(arrayOf(arrayOf(NUMBER))),
     memory: object({ ...MEMORY, keys: INTEGER }),
+    messages: object(MESSAGES),
     problems: arrayOf(object({ level: LEVEL, since: NUMBER, ...each('what why where command', STRING) })),
     nodes: arrayOf(ref('MemberOverview')),
     events: arrayOf(object({ at: NUMBER, text: STRING, level: LEVEL })),

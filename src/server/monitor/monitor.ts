@@ -7,10 +7,18 @@
  * The monitor has no timer: its owner calls `look`, normally once a second.
  */
 
-import type { HappenedEvent, MemberOverview, MemoryOverview, Overview, PastOverview } from '../../api/overview.ts';
+import type {
+  HappenedEvent,
+  MemberOverview,
+  MemoryOverview,
+  MessagesOverview,
+  Overview,
+  PastOverview,
+} from '../../api/overview.ts';
 import { changesBetween } from './events.ts';
 import { assessHealth } from './health.ts';
 import { withMemory } from './memory-health.ts';
+import { withMessages } from './message-health.ts';
 
 /**
  * The state of the cluster at one moment. The monitor derives rates from the cumulative counters of successive
@@ -23,6 +31,7 @@ export interface Observation {
   /** Commands applied since the start, over all shards. */
   commands: number;
   memory?: MemoryOverview;
+  messages?: MessagesOverview;
   inFlight: number;
   /** Call latencies of the last second in milliseconds; null if no call was timed. */
   p50: number | null;
@@ -72,6 +81,8 @@ export class Monitor {
   #hasServed = false;
   /** Since when the state is near its memory limit. */
   #memorySince: number | undefined;
+  /** Since when messages are delayed or have failed. */
+  #messagesSince: number | undefined;
   #startedAt: number | undefined;
 
   constructor(source: MonitorSource) {
@@ -125,16 +136,19 @@ export class Monitor {
     const startMs = nodes.some(({ state }) => state === 'down') ? DEGRADED_START_MS_MAX : START_MS_MAX;
     const isStarting = !this.#hasServed && at - this.#startedAt < startMs;
     const own = { isStarting, isRemoved, isExcluded: observation.isExcluded === true };
-    const { memory } = observation;
+    const { memory, messages } = observation;
     const health = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, at });
     this.#hasServed ||= leaderless === 0 && health.voting >= health.needed;
-    const verdict = withMemory(health, memory, this.#memorySince ?? at);
-    this.#memorySince = verdict === health ? undefined : (this.#memorySince ?? at);
+    const ofState = withMemory(health, memory, this.#memorySince ?? at);
+    this.#memorySince = ofState === health ? undefined : (this.#memorySince ?? at);
+    const verdict = withMessages(ofState, messages, this.#messagesSince ?? at);
+    this.#messagesSince = verdict === ofState ? undefined : (this.#messagesSince ?? at);
     const isSame = before?.overview.title === verdict.title;
     return {
       ...verdict,
       ...(isRemoved && { isRemoved }),
       ...(memory && { memory }),
+      ...(messages && { messages }),
       at,
       since: isSame ? before.overview.since : at,
       ...{ cluster, kind, self, canBreak, device, durable, inFlight, p50, p99, stages, leaders, nodes, lost },

@@ -11,6 +11,7 @@ import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../
 import { VOTING_LAG_SLOTS_MAX } from '../../base/limits.ts';
 import { GROUP_ERROR_FORKED, GROUP_ERROR_NONDETERMINISTIC } from '../../rings/layout.ts';
 import { faultOf } from './faults.ts';
+import { sumMessages } from './message-health.ts';
 import type { Observation } from './monitor.ts';
 
 export type Member = Observation['nodes'][number];
@@ -78,6 +79,7 @@ export function observeCluster(
       status,
       status.shards.map(({ replicas }) => Math.max(0, ...replicas.map(({ keys }) => keys))),
     ),
+    ...sumMessages(status.shards.map(({ leader, replicas }) => (replicas[leader] ?? replicas[0])?.messages)),
     nodes,
     commands,
     leaders: lettersOf(status.shards.map(({ leader }) => leader)),
@@ -141,6 +143,7 @@ export function observeNode(
       status,
       status.shards.map(({ keys }) => keys),
     ),
+    ...sumMessages(status.shards.map(({ messages }) => messages)),
     stages,
     nodes,
     commands,

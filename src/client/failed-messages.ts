@@ -1,0 +1,111 @@
+/** Lists, retries and removes the messages that a store-backed machine keeps as failed (machine/messages/failed). */
+import { readUtf8 } from '../api/calls.ts';
+import { type Codec, json } from '../api/codecs.ts';
+import { SynodError } from '../base/errors.ts';
+import { RANGE_AFTER, RESERVED_BYTES } from '../machine/kv/protocol/layout.ts';
+import {
+  DONE,
+  encodeOperation,
+  OP_REMOVE,
+  OP_RETRY,
+  readOutcome,
+  UNSUPPORTED,
+} from '../machine/kv/protocol/message-commands.ts';
+import { FAILED_ID_BYTES, RESERVED_FAILED, rangeOfKind, readMessage } from '../machine/kv/protocol/message-format.ts';
+import { invalid } from './store/check-options.ts';
+import { type Host, KvCalls, keysOfShards } from './store/kv-calls.ts';
+
+/** A message that its receiver refused, and that `onReturn` did not take back. */
+export interface FailedMessage<Command> {
+  /** Identifies it for `retry` and `remove`. */
+  id: string;
+  /** The routing key that sent it. */
+  from: string;
+  /** The routing key that refused it. */
+  to: string;
+  /** The command that was sent. */
+  readonly command: Command;
+  /** The refusal, as `onReturn` would have received it. */
+  error: {
+    /** The `code` of the error that the receiver threw, or an `ERR_SYNOD_` code. */
+    code: string | number;
+  };
+  /** When it was refused. */
+  refusedAt: Date;
+}
+
+/** The failed messages of all shards, from `failedMessages`. */
+export interface FailedMessages<Command> {
+  /** Lists them shard by shard, oldest first. */
+  list(): AsyncIterable<FailedMessage<Command>>;
+  /** Sends the command again, after its sender's other messages. Resolves with false if no failed message has this id. */
+  retry(id: string): Promise<boolean>;
+  /** Deletes a failed message. Resolves with false if none has this id. */
+  remove(id: string): Promise<boolean>;
+}
+
+const ID_DIGITS = 2 * FAILED_ID_BYTES;
+/** An id ends with the sender, so that it leads to the right shard even after resharding. */
+const ID = new RegExp(`^[0-9a-f]{${ID_DIGITS}}:.`, 's');
+
+const textOf = (bytes: Uint8Array): string => readUtf8(bytes, 0, bytes.length);
+
+/**
+ * Gives access to the messages that a store-backed machine keeps as failed.
+ *
+ * @param codec The machine's codec.
+ * @example
+ * const failed = failedMessages(cluster);
+ * for await (const { id, error } of failed.list()) if (error.code === 'CLOSED') await failed.retry(id);
+ */
+// biome-ignore lint/suspicious/noExplicitAny: reason: a command whose type is not named may be anything
+export function failedMessages<Command = any>(
+  host: Host,
+  codec: Codec<Command> = json as Codec<Command>,
+): FailedMessages<Command> {
+  const calls = KvCalls.of(host);
+  if (typeof codec?.decode !== 'function') throw invalid('codec', "the machine's codec, such as json", codec);
+  const apply = async (operation: number, id: string): Promise<boolean> => {
+    if (typeof id !== 'string' || !ID.test(id)) throw invalid('id', 'the id of a failed message, from list()', id);
+    const command = encodeOperation(operation, [], Buffer.from(id.slice(0, ID_DIGITS), 'hex'));
+    const { status } = readOutcome(await calls.host.propose(id.slice(ID_DIGITS + 1), command));
+    if (status !== UNSUPPORTED) return status === DONE;
+    const text = 'Failed messages need a store-backed machine, and release 0.6 or later on every member.';
+    throw new SynodError('ERR_SYNOD_UPGRADING', `${text} Nothing was done.`);
+  };
+  return {
+    async *list() {
+      for (const route of keysOfShards(await calls.host.routing)) yield* listShard(calls, route, codec);
+    },
+    retry: (id) => apply(OP_RETRY, id),
+    remove: (id) => apply(OP_REMOVE, id),
+  };
+}
+
+async function* listShard<Command>(
+  calls: KvCalls,
+  route: string,
+  codec: Codec<Command>,
+): AsyncGenerator<FailedMessage<Command>> {
+  for (let range = { ...rangeOfKind(RESERVED_FAILED), flags: 0 }; ; ) {
+    const { entries } = await calls.range(route, range);
+    if (entries.length === 0) return;
+    range = { ...range, from: entries[entries.length - 1].key, flags: RANGE_AFTER };
+    for (const { key, value } of entries) {
+      const returned = readMessage(value);
+      if (returned === undefined) continue;
+      const from = textOf(returned.to);
+      yield {
+        id: `${Buffer.from(key.subarray(RESERVED_BYTES)).toString('hex')}:${from}`,
+        from,
+        to: textOf(returned.from),
+        // A command that cannot be decoded must not hide the others.
+        get command() {
+          return codec.decode(returned.body);
+        },
+        error: { code: json.decode(returned.extra) as string | number },
+        refusedAt: new Date(returned.atMs),
+      };
+    }
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * The commands that move a store-backed machine's messages (machine/kv/protocol/message-format). They are addressed to
+ * the machine itself but have no routing key, so release 0.5 rejects them without a change of state. So do all other
+ * replicas, unless the batch records that no member runs that release.
+ *
+ *   command   0xfc 's' 'y' 'n' 'm' 0 0 OPERATION │ doubles │ bytes
+ *   DELIVER   source, target, the first message's number, the date of the message before it or FIRST_PENDING │
+ *             for each message: its length, 4 bytes │ its record, padded to a multiple of 4
+ *   TRIM      target, number, date: the target's cursor
+ *   HOLD      ttlMs │ id          RELEASE, RETRY, REMOVE   │ id          SUMMARY, a query
+ *
+ *   reply     OUTCOME, 8 bytes │ doubles: the cursor after DELIVER, or the figures of SUMMARY
+ */
+import { type Cursor, encodeNumbers, type Position, readCursor, readNumbers } from './message-format.ts';
+import { isRequest, REQUEST_HEADER_BYTES } from './request.ts';
+
+export const MESSAGE_COMMAND_BYTE = 0xfc;
+const PREFIX = Uint8Array.of(MESSAGE_COMMAND_BYTE, 0x73, 0x79, 0x6e, 0x6d, 0, 0);
+export const OPERATION_BYTES = 8;
+
+export const OP_DELIVER = 1;
+export const OP_TRIM = 2;
+export const OP_HOLD = 3;
+export const OP_RELEASE = 4;
+/** Callers may send the operations from here on. Only the engine may send the others. */
+export const OP_RETRY = 5;
+export const OP_REMOVE = 6;
+export const OP_SUMMARY = 7;
+
+export const DELIVER_HEADER_BYTES = OPERATION_BYTES + 4 * 8;
+/** Stands for the date of the previous message if the source has removed all earlier ones. */
+export const FIRST_PENDING = -1;
+
+/** The outcomes differ from the first byte of every other reply (api/typed-protocol). */
+export const DONE = 32;
+/** A backup holds the shard's deliveries and trims. */
+export const HELD = 33;
+/** The next message needs a later version of the machine, or an earlier message that has not arrived. */
+export const WAITING = 34;
+/** There is no such hold or failed message. */
+export const ABSENT = 35;
+export const MALFORMED = 36;
+/** A member runs release 0.5, or the machine comes from a package without messages. */
+export const UNSUPPORTED = 0;
+
+/** Returns the OP_* constant of the payload `bytes[offset, offset + length)`, or 0 if it is no such command. */
+export function operationOf(bytes: Uint8Array, offset = 0, length = bytes.length): number {
+  if (bytes[offset] !== MESSAGE_COMMAND_BYTE || length < OPERATION_BYTES) return 0;
+  for (let i = 1; i < PREFIX.length; i++) if (bytes[offset + i] !== PREFIX[i]) return 0;
+  return bytes[offset + OPERATION_BYTES - 1];
+}
+
+/** True for a command that no caller may send, because it could forge a sender or drop messages. */
+export function isInternal(payload: Uint8Array): boolean {
+  const at = isRequest(payload) ? REQUEST_HEADER_BYTES : 0;
+  const operation = operationOf(payload, at, payload.length - at);
+  return operation > 0 && operation < OP_RETRY;
+}
+
+export function encodeOperation(operation: number, numbers: number[], bytes?: Uint8Array): Uint8Array {
+  const command = new Uint8Array(OPERATION_BYTES + 8 * numbers.length + (bytes?.length ?? 0));
+  command.set(PREFIX);
+  command[OPERATION_BYTES - 1] = operation;
+  command.set(encodeNumbers(...numbers), OPERATION_BYTES);
+  if (bytes !== undefined) command.set(bytes, command.length - bytes.length);
+  return command;
+}
+
+export const encodeTrim = (target: number, { number, atMs }: Position): Uint8Array =>
+  encodeOperation(OP_TRIM, [target, number, atMs]);
+
+/** Stops a shard's deliveries and trims until `encodeRelease(id)`, or for `ttlMs` of log time. `id` has up to 64 bytes. */
+export const encodeHold = (id: Uint8Array, ttlMs: number): Uint8Array => encodeOperation(OP_HOLD, [ttlMs], id);
+export const encodeRelease = (id: Uint8Array): Uint8Array => encodeOperation(OP_RELEASE, [], id);
+export const encodeSummary = (): Uint8Array => encodeOperation(OP_SUMMARY, []);
+
+export function readOutcome(reply: Uint8Array): { status: number; cursor: Cursor } {
+  const status = reply[0] >= DONE && reply[0] <= MALFORMED ? reply[0] : UNSUPPORTED;
+  return { status, cursor: readCursor(reply.subarray(status === UNSUPPORTED ? reply.length : OPERATION_BYTES)) };
+}
+
+/** `sent` counts all messages of the shard since it was created, including jobs and returns. */
+export function readSummary(reply: Uint8Array): { sent: number; pending: number; failed: number } {
+  const [sent, pending, failed] = readNumbers(reply.subarray(OPERATION_BYTES), 3);
+  return { sent, pending, failed };
+}

@@ -1,0 +1,234 @@
+/**
+ * `context.send` and `context.enqueue`. They check their arguments and encode the message at once, so that a mistake
+ * refuses the sending command. The messages then wait here until that command is committed or discarded.
+ */
+import { inspect } from 'node:util';
+import { json } from '../../api/codecs.ts';
+import { refuseJsonLoss } from '../../api/json-loss.ts';
+import { groupOfKey, tagOf } from '../../api/routing.ts';
+import type { Command } from '../../api/state-machine.ts';
+import {
+  type CallerDefinition,
+  EXTENDED_BYTES,
+  KEYED_HEADER_BYTES,
+  keyEnd,
+  type TypedProtocol,
+  typedProtocol,
+} from '../../api/typed-protocol.ts';
+import { align } from '../../base/bits.ts';
+import { SynodError } from '../../base/errors.ts';
+import { encodeUtf8, isShortAscii } from '../../base/utf8.ts';
+import { mixReply } from '../command-batch.ts';
+import {
+  MESSAGE_COMMAND,
+  MESSAGE_JOB,
+  type Message,
+  RECORD_HEADER_BYTES,
+  viewOf,
+  writeRecordHeader,
+} from '../kv/protocol/message-format.ts';
+import { NAME_CHARACTERS_MAX } from '../kv/protocol/queue-jobs.ts';
+import { MESSAGE_OVERHEAD_BYTES, type Outbox } from './outbox.ts';
+
+/** The largest encoded command or job. */
+export const MESSAGE_BYTES_MAX = 1 << 16;
+/**
+ * A caller's command cannot send while a shard's pending and failed messages take this much. Handlers of messages and
+ * timers have no caller that could retry, so they get twice as much. Neither limit may ever change, because a replayed
+ * log must refuse the same commands.
+ */
+export const BACKLOG_BYTES_MAX = 1 << 24;
+const HANDLER_BACKLOG_BYTES_MAX = 2 * BACKLOG_BYTES_MAX;
+const DELAY_MS_MAX = 2 ** 40;
+const BUFFER_BYTES = 1 << 12;
+
+const backlogErrors = new WeakSet<object>();
+
+/** True for the error with which a send was refused because the backlog is at its limit. */
+export const isBacklog = (thrown: unknown): boolean => backlogErrors.has(thrown as object);
+
+/** The command, timer or message whose function is running. Its routing key is `bytes[keyAt, keyEnd)`. */
+export interface Origin {
+  readonly call: Command | undefined;
+  readonly bytes: Uint8Array;
+  readonly keyAt: number;
+  readonly keyEnd: number;
+}
+
+export interface DraftsParts {
+  definition: CallerDefinition;
+  origin: Origin;
+  outbox: Outbox;
+  failed: { readonly count: number; readonly bytes: number };
+  shard: number;
+  shards: number | undefined;
+}
+
+/** The records of the current call. All machines of a thread share them, because only one call runs at a time. */
+let bytes = new Uint8Array(BUFFER_BYTES);
+let words = new Int32Array(bytes.buffer);
+let view = viewOf(bytes);
+
+function resize(length: number): void {
+  const before = bytes;
+  bytes = new Uint8Array(length);
+  bytes.set(before.subarray(0, length));
+  words = new Int32Array(bytes.buffer);
+  view = viewOf(bytes);
+}
+
+function copy(at: number, source: Uint8Array, from: number, to: number): number {
+  const target = bytes;
+  if (to - from > 64) target.set(source.subarray(from, to), at);
+  else for (let i = from; i < to; i++) target[at + i - from] = source[i];
+  return at + to - from;
+}
+
+export class Drafts {
+  readonly #parts: DraftsParts;
+  #protocol: TypedProtocol | undefined;
+  /** The target shard and the record's size of each of the first `#count` messages. */
+  #targets: number[] = [];
+  #sizes: number[] = [];
+  #count = 0;
+  #end = 0;
+
+  constructor(parts: DraftsParts) {
+    this.#parts = parts;
+  }
+
+  discard(): void {
+    if (this.#count === 0) return;
+    if (this.#end > MESSAGE_BYTES_MAX) {
+      resize(BUFFER_BYTES);
+      this.#targets = [];
+      this.#sizes = [];
+    }
+    this.#count = 0;
+    this.#end = 0;
+  }
+
+  /** Moves the messages to the outbox, and returns their checksum, which is 0 if there are none. */
+  commit({ calendarMs = 0 }: Command): number {
+    if (this.#count === 0) return 0;
+    const digest = mixReply(this.#count, words, 0, this.#end, 0);
+    for (let i = 0, word = 0; i < this.#count; word += align(this.#sizes[i++], 4) >> 2)
+      this.#parts.outbox.append(this.#targets[i], words, word, this.#sizes[i], calendarMs);
+    this.discard();
+    return digest;
+  }
+
+  readonly send = (key: string, command: unknown): void => {
+    const call = this.#currentCall('send');
+    if (typeof key !== 'string' || (!isShortAscii(key) && /\p{Surrogate}/u.test(key)))
+      throw new TypeError(`Invalid routing key for send: expected a well-formed string, got ${inspect(key)}.`);
+    const target = this.shardOf(key);
+    this.#protocol ??= typedProtocol(this.#parts.definition, true);
+    const payload = this.#protocol.encodeCommand(key, command);
+    const bodyAt = keyEnd(payload, EXTENDED_BYTES, payload.length);
+    checkSize('command', payload.length - bodyAt);
+    const toAt = EXTENDED_BYTES + KEYED_HEADER_BYTES;
+    const at = this.#beginFromOrigin(call, MESSAGE_COMMAND, target, bodyAt - toAt, 0, payload.length - bodyAt);
+    copy(at, payload, toAt, payload.length);
+  };
+
+  readonly enqueue = (queue: string, job: unknown, options: { delayMs?: number | undefined } = {}): void => {
+    const call = this.#currentCall('enqueue');
+    checkQueueName(queue);
+    const delayMs = delayOf(options);
+    refuseJsonLoss(job, 'The job');
+    const body = json.encode(job);
+    checkSize('job', body.length);
+    const { shard, outbox } = this.#parts;
+    const id = `${(call.calendarMs ?? 0).toString(36)}-${shard}-${outbox.sent + this.#count + 1}`;
+    const [to, extra] = [encodeUtf8(queue), json.encode([id, delayMs])];
+    let at = this.#beginFromOrigin(call, MESSAGE_JOB, this.shardOf(queue), to.length, extra.length, body.length);
+    for (const part of [to, extra, body]) at = copy(at, part, 0, part.length);
+  };
+
+  /** Adds a return or a retried message. Each replaces another message, so the limits of the backlog do not apply. */
+  add(target: number, message: Omit<Message, 'atMs'>): void {
+    const { from, to, extra, body } = message;
+    let at = this.#begin(message, target, from.length, to.length, extra.length, body.length);
+    for (const part of [from, to, extra, body]) at = copy(at, part, 0, part.length);
+  }
+
+  shardOf(key: string): number {
+    const { shards } = this.#parts;
+    if (shards === undefined) throw new Error('Messages need the same release of Synod to run the machine.');
+    return groupOfKey(tagOf(key), shards);
+  }
+
+  #currentCall(method: string): Command {
+    const { call } = this.#parts.origin;
+    if (call === undefined) throw new Error(`${method} can only be called inside apply, onTimer and onReturn.`);
+    if (call.hasCurrentRules === true) return call;
+    throw new SynodError('ERR_SYNOD_UPGRADING', `${method} needs release 0.6 or later. Start every member with it.`);
+  }
+
+  /** Begins a record that comes from the current routing key, and returns the offset of its part `to`. */
+  #beginFromOrigin(call: Command, kind: number, target: number, to: number, extra: number, body: number): number {
+    const { origin, outbox, failed, shard } = this.#parts;
+    const from = origin.keyEnd - origin.keyAt;
+    const drafted = this.#end + from + to + extra + body + (this.#count + 1) * MESSAGE_OVERHEAD_BYTES;
+    const limit = call.session > 0 ? BACKLOG_BYTES_MAX : HANDLER_BACKLOG_BYTES_MAX;
+    if (drafted > BACKLOG_BYTES_MAX)
+      throw new RangeError(`The command sends more than ${BACKLOG_BYTES_MAX} bytes of messages and jobs. Split it.`);
+    if (outbox.pendingBytes + failed.bytes + drafted > limit) throw backlog(shard, outbox.pending, failed.count);
+    const at = this.#begin({ kind, version: call.version ?? 0 }, target, from, to, extra, body);
+    return copy(at, origin.bytes, origin.keyAt, origin.keyEnd);
+  }
+
+  /** Begins a record whose parts have these lengths, and returns the offset of the first. */
+  #begin(
+    head: Pick<Message, 'kind' | 'version'>,
+    target: number,
+    from: number,
+    to: number,
+    extra: number,
+    body: number,
+  ) {
+    const at = this.#end;
+    const size = RECORD_HEADER_BYTES + from + to + extra + body;
+    this.#end += align(size, 4);
+    if (this.#end > bytes.length) resize(2 * this.#end);
+    words[at >> 2] = words[(at >> 2) + 1] = words[(this.#end >> 2) - 1] = 0;
+    writeRecordHeader(view, at, head, from, to, extra);
+    this.#targets[this.#count] = target;
+    this.#sizes[this.#count++] = size;
+    return at + RECORD_HEADER_BYTES;
+  }
+}
+
+function backlog(shard: number, pending: number, failed: number): SynodError {
+  const remedy = failed > pending ? 'Retry or remove the failed ones with failedMessages.' : 'Try again later.';
+  const error = new SynodError(
+    'ERR_SYNOD_FULL',
+    `Shard ${shard} cannot send, because it has ${pending} pending and ${failed} failed messages. The command had no effect. ${remedy}`,
+  );
+  backlogErrors.add(error);
+  return error;
+}
+
+function checkSize(what: string, length: number): void {
+  if (length <= MESSAGE_BYTES_MAX) return;
+  throw new RangeError(
+    `The ${what} has ${length} bytes, and the limit is ${MESSAGE_BYTES_MAX}. Send less, or in parts.`,
+  );
+}
+
+function checkQueueName(name: unknown): void {
+  const hasLength = typeof name === 'string' && name.length > 0 && name.length <= NAME_CHARACTERS_MAX;
+  if (hasLength && !name.includes('\0') && !/\p{Surrogate}/u.test(name)) return;
+  throw new TypeError(
+    `Invalid queue: expected a name of 1 to ${NAME_CHARACTERS_MAX} characters, without U+0000 or lone surrogates, got ${inspect(name)}.`,
+  );
+}
+
+function delayOf(options: unknown): number {
+  if (typeof options !== 'object' || options === null || Object.keys(options).some((name) => name !== 'delayMs'))
+    throw new TypeError(`Invalid options for enqueue: expected { delayMs }, got ${inspect(options)}.`);
+  const { delayMs = 0 } = options as { delayMs?: number };
+  if (Number.isInteger(delayMs) && delayMs >= 0 && delayMs <= DELAY_MS_MAX) return delayMs;
+  throw new RangeError(`Invalid delayMs: expected a whole number from 0 to ${DELAY_MS_MAX}, got ${inspect(delayMs)}.`);
+}

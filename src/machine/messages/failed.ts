@@ -1,0 +1,41 @@
+/** The refused messages that their senders did not take back. They stay until an operator retries or removes them. */
+import { item } from '../kv/protocol/encode.ts';
+import { keyWithId, RESERVED_FAILED, rangeOfKind } from '../kv/protocol/message-format.ts';
+import { MESSAGE_OVERHEAD_BYTES } from './outbox.ts';
+import type { ReservedStore } from './reserved-store.ts';
+
+export class FailedMessages {
+  count = 0;
+  bytes = 0;
+  readonly #store: ReservedStore;
+
+  constructor(store: ReservedStore) {
+    this.#store = store;
+  }
+
+  rebuild(): void {
+    this.count = this.bytes = 0;
+    for (const { value } of this.#store.list(rangeOfKind(RESERVED_FAILED))) this.#note(value, 1);
+  }
+
+  add(id: Uint8Array, record: Uint8Array): void {
+    this.take(id);
+    this.#store.write([item.put(keyWithId(RESERVED_FAILED, id), record)]);
+    this.#note(record, 1);
+  }
+
+  /** Removes a failed message and returns its record, or undefined if there is none with this id. */
+  take(id: Uint8Array): Uint8Array | undefined {
+    const key = keyWithId(RESERVED_FAILED, id);
+    const record = this.#store.get(key);
+    if (record === undefined) return undefined;
+    this.#store.write([item.delete(key)]);
+    this.#note(record, -1);
+    return record;
+  }
+
+  #note(record: Uint8Array, sign: 1 | -1): void {
+    this.count += sign;
+    this.bytes += sign * (record.length + MESSAGE_OVERHEAD_BYTES);
+  }
+}

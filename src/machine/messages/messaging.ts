@@ -1,0 +1,171 @@
+/**
+ * The part of a store-backed machine that sends and receives messages. It applies the commands of
+ * machine/kv/protocol/message-commands, and shows the worker what is to be relayed (replica/worker/courier).
+ *
+ *   send ─▶ Drafts ─ commit ─▶ Outbox ─▶ courier ─▶ relay ─ DELIVER ─▶ Inbox of the target ─▶ relay ─ TRIM ─▶ Outbox
+ */
+import { readUtf8 } from '../../api/calls.ts';
+import type { Command, MachineOptions, MessageSource, Reply, StateMachine } from '../../api/state-machine.ts';
+import type { CallerDefinition } from '../../api/typed-protocol.ts';
+import { item } from '../kv/protocol/encode.ts';
+import {
+  ABSENT,
+  DONE,
+  HELD,
+  MALFORMED,
+  OP_DELIVER,
+  OP_HOLD,
+  OP_RELEASE,
+  OP_REMOVE,
+  OP_RETRY,
+  OP_TRIM,
+  OPERATION_BYTES,
+} from '../kv/protocol/message-commands.ts';
+import {
+  encodeCursor,
+  encodeNumbers,
+  FAILED_ID_BYTES,
+  keyWithId,
+  MESSAGE_COMMAND,
+  RESERVED_HOLD,
+  rangeOfKind,
+  readMessage,
+  readNumbers,
+} from '../kv/protocol/message-format.ts';
+import { Drafts, type Origin } from './drafts.ts';
+import { FailedMessages } from './failed.ts';
+import { Inbox, type Recipient } from './inbox.ts';
+import { Outbox } from './outbox.ts';
+import { ReservedStore } from './reserved-store.ts';
+
+const HOLDS = rangeOfKind(RESERVED_HOLD);
+const HOLD_ID_BYTES_MAX = 64;
+const HOLD_MS_MAX = 2 ** 40;
+const NOTHING = new Uint8Array(0);
+
+export interface MessagingParts extends Partial<Pick<MachineOptions, 'groupId' | 'shards'>> {
+  kv: StateMachine;
+  definition: CallerDefinition;
+  origin: Origin;
+  recipient: Recipient;
+}
+
+export class Messaging implements MessageSource {
+  readonly drafts: Drafts;
+  readonly outbox: Outbox;
+  readonly #store: ReservedStore;
+  readonly #failed: FailedMessages;
+  readonly #inbox: Inbox;
+  readonly #recipient: Recipient;
+  restores = 0;
+
+  constructor({ kv, definition, origin, recipient, groupId: shard = 0, shards }: MessagingParts) {
+    const store = new ReservedStore(kv);
+    this.#store = store;
+    this.#recipient = recipient;
+    this.#failed = new FailedMessages(store);
+    this.outbox = new Outbox(store, shard);
+    this.drafts = new Drafts({ definition, origin, outbox: this.outbox, failed: this.#failed, shard, shards });
+    this.#inbox = new Inbox({ store, drafts: this.drafts, failed: this.#failed, recipient, shard });
+  }
+
+  get failed(): number {
+    return this.#failed.count;
+  }
+
+  get handled(): number {
+    return this.#inbox.handled;
+  }
+
+  get lastFailure(): string | undefined {
+    return this.#inbox.lastFailure;
+  }
+
+  get lost(): number {
+    return this.#inbox.lost;
+  }
+
+  get orphaned(): number {
+    return this.#inbox.orphaned;
+  }
+
+  /** Must be called before each batch. */
+  elapse(logTimeMs: number): void {
+    this.#store.logTimeMs = logTimeMs;
+  }
+
+  /** Must be called when the kv machine has been restored from a snapshot. */
+  onRestore(): void {
+    this.restores += 1;
+    this.#store.port.forgetVersion();
+    this.outbox.rebuild();
+    this.#failed.rebuild();
+    this.#inbox.rebuild();
+  }
+
+  apply(operation: number, command: Command, reply: Reply): void {
+    const payload = command.bytes.subarray(command.offset, command.offset + command.length);
+    const rest = payload.subarray(OPERATION_BYTES);
+    this.drafts.discard();
+    const isMove = operation === OP_DELIVER || operation === OP_TRIM;
+    if (isMove && this.#store.readPage(HOLDS.from, HOLDS.to, 1)) answer(reply, HELD);
+    else if (operation === OP_DELIVER) {
+      const { status, cursor, digest } = this.#inbox.deliver(payload, command);
+      answer(reply, status, encodeCursor(cursor));
+      reply.writesDigest = digest;
+    } else if (operation === OP_TRIM) {
+      const [target, number, atMs] = readNumbers(rest, 3);
+      if (!this.outbox.trim(target, { number, atMs })) this.#warnOfLoss(target);
+      answer(reply, DONE, encodeNumbers(this.outbox.firstPending(target)));
+    } else if (operation === OP_HOLD) answer(reply, this.#hold(readNumbers(rest, 1)[0], rest.subarray(8)));
+    else if (operation === OP_RELEASE) answer(reply, this.#release(rest));
+    else if (operation === OP_RETRY || operation === OP_REMOVE) {
+      answer(reply, this.#takeFailed(rest, operation === OP_RETRY));
+      reply.writesDigest = this.drafts.commit(command);
+    } else answer(reply, MALFORMED);
+  }
+
+  summarize(reply: Reply): void {
+    answer(reply, DONE, encodeNumbers(this.outbox.sent, this.outbox.pending, this.failed));
+  }
+
+  #warnOfLoss(target: number): void {
+    const text = `a recovery or restore has lost commands whose messages shard ${target} had applied. If the clock was set back too, messages sent since then may be lost. Check the application's data.`;
+    this.#recipient.warn(`behind ${target}`, () => text);
+  }
+
+  #hold(ttlMs: number, id: Uint8Array): number {
+    if (id.length > HOLD_ID_BYTES_MAX || !Number.isInteger(ttlMs) || ttlMs <= 0 || ttlMs > HOLD_MS_MAX)
+      return MALFORMED;
+    this.#store.write([item.put(keyWithId(RESERVED_HOLD, id), NOTHING, ttlMs)]);
+    return DONE;
+  }
+
+  #release(id: Uint8Array): number {
+    if (id.length > HOLD_ID_BYTES_MAX) return MALFORMED;
+    const key = keyWithId(RESERVED_HOLD, id);
+    if (this.#store.get(key) === undefined) return ABSENT;
+    this.#store.write([item.delete(key)]);
+    return DONE;
+  }
+
+  #takeFailed(id: Uint8Array, sendsAgain: boolean): number {
+    const record = id.length === FAILED_ID_BYTES ? this.#failed.take(id) : undefined;
+    if (record === undefined) return ABSENT;
+    const returned = sendsAgain ? readMessage(record) : undefined;
+    if (returned === undefined) return DONE;
+    const { from, to, body, version } = returned;
+    const target = this.drafts.shardOf(readUtf8(from, 0, from.length));
+    this.drafts.add(target, { kind: MESSAGE_COMMAND, version, from: to, to: from, extra: NOTHING, body });
+    return DONE;
+  }
+}
+
+function answer(reply: Reply, status: number, numbers: Uint8Array = NOTHING): void {
+  const { bytes, offset } = reply;
+  reply.length = OPERATION_BYTES + numbers.length;
+  if (reply.length > reply.capacity) return;
+  bytes.fill(0, offset, offset + OPERATION_BYTES);
+  bytes[offset] = status;
+  bytes.set(numbers, offset + OPERATION_BYTES);
+}

@@ -1,0 +1,195 @@
+/**
+ * The messages that a shard has sent and not yet trimmed. They are keys of its kv machine. This class mirrors only their
+ * dates and sizes, and rebuilds those after a restore.
+ *
+ *   append ─▶ | trimmed | pending … sent | ─ collect ─▶ DELIVER commands          trim ◀─ the target's cursor
+ */
+import { align } from '../../base/bits.ts';
+import { item } from '../kv/protocol/encode.ts';
+import { ENTRY_HEADER_BYTES, EXPIRIES_MAX, ITEM_PUT, PAGE_HEADER_BYTES } from '../kv/protocol/layout.ts';
+import { DELIVER_HEADER_BYTES, encodeOperation, FIRST_PENDING, OP_DELIVER } from '../kv/protocol/message-commands.ts';
+import {
+  channelKey,
+  encodeNumbers,
+  encodePosition,
+  isAfter,
+  MESSAGE_KEY_BYTES,
+  messageKey,
+  type Position,
+  RESERVED_MESSAGE,
+  RESERVED_TRIMMED,
+  rangeOfKind,
+  readCursor,
+  readNumbers,
+  rewriteMessageKey,
+  shardOfKey,
+} from '../kv/protocol/message-format.ts';
+import { KeyBuffer } from '../kv-port.ts';
+import type { ReservedStore } from './reserved-store.ts';
+
+/** About what the kv machine needs for a message besides its record. The limits of a backlog count it. */
+export const MESSAGE_OVERHEAD_BYTES = 64;
+
+interface Channel {
+  trimmed: Position;
+  /** The dates and record sizes of the pending messages, in order. */
+  dates: number[];
+  sizes: number[];
+}
+
+const key = new KeyBuffer(messageKey(0, 0));
+const date = new Float64Array(1);
+const dateWords = new Int32Array(date.buffer);
+
+export class Outbox {
+  /** The number of messages that this shard has ever sent. */
+  sent = 0;
+  pending = 0;
+  pendingBytes = 0;
+  /** The shards for which messages are pending. */
+  readonly targets = new Set<number>();
+  readonly #store: ReservedStore;
+  readonly #shard: number;
+  readonly #channels = new Map<number, Channel>();
+
+  constructor(store: ReservedStore, shard: number) {
+    this.#store = store;
+    this.#shard = shard;
+  }
+
+  rebuild(): void {
+    this.#channels.clear();
+    this.targets.clear();
+    this.sent = this.pending = this.pendingBytes = 0;
+    for (const { key, value } of this.#store.list(rangeOfKind(RESERVED_TRIMMED))) {
+      const { number, atMs } = readCursor(value);
+      this.#channelTo(shardOfKey(key)).trimmed = { number, atMs };
+      this.sent += number;
+    }
+    for (const { key, value } of this.#store.list(rangeOfKind(RESERVED_MESSAGE)))
+      this.#note(shardOfKey(key), this.#channelTo(shardOfKey(key)), readNumbers(value, 1)[0], value.length);
+  }
+
+  #channelTo(target: number): Channel {
+    let channel = this.#channels.get(target);
+    if (channel === undefined) {
+      channel = { trimmed: { number: 0, atMs: 0 }, dates: [], sizes: [] };
+      this.#channels.set(target, channel);
+    }
+    return channel;
+  }
+
+  #note(target: number, { dates, sizes }: Channel, atMs: number, size: number): void {
+    if (dates.length === 0) this.targets.add(target);
+    dates.push(atMs);
+    sizes.push(size);
+    this.sent += 1;
+    this.pending += 1;
+    this.pendingBytes += size + MESSAGE_OVERHEAD_BYTES;
+  }
+
+  /** Stores the record of `size` bytes at `words[word]`, which is padded with zeros, and sets its date. */
+  append(target: number, words: Int32Array, word: number, size: number, calendarMs: number): void {
+    const channel = this.#channelTo(target);
+    const { trimmed, dates } = channel;
+    date[0] = Math.max(calendarMs, trimmed.atMs, dates.length === 0 ? 0 : dates[dates.length - 1]);
+    rewriteMessageKey(key.bytes, target, trimmed.number + dates.length + 1);
+    const { port, logTimeMs } = this.#store;
+    port.begin(logTimeMs);
+    const at = port.add(ITEM_PUT, key, size) >> 2;
+    const request = port.buffers.request.words;
+    request[at] = dateWords[0];
+    request[at + 1] = dateWords[1];
+    for (let i = 2; 4 * i < size; i++) request[at + i] = words[word + i];
+    port.commit();
+    this.#note(target, channel, date[0], size);
+  }
+
+  /**
+   * Removes the messages up to the target's cursor. Returns false if the cursor names a message that this shard does not
+   * have, because it has lost writes. Its further messages are then dated after the cursor, whatever the clock says.
+   */
+  trim(target: number, cursor: Position): boolean {
+    const channel = this.#channels.get(target);
+    if (channel === undefined) return true;
+    const { trimmed, dates, sizes } = channel;
+    const isPassed = (i: number): boolean => i < dates.length && !isAfter(dates[i], trimmed.number + i + 1, cursor);
+    if (!isPassed(0)) return true;
+    const cursorAt = cursor.number - trimmed.number - 1;
+    const isKnown = dates[cursorAt] === cursor.atMs;
+    let count = 0;
+    while (isPassed(count) && count < cursorAt + Number(isKnown)) count += 1;
+    const last = trimmed.number + count;
+    channel.trimmed = { number: last, atMs: isKnown ? cursor.atMs : cursor.atMs + 1 };
+    const operations = [item.put(channelKey(RESERVED_TRIMMED, target), encodePosition(channel.trimmed))];
+    for (let first = trimmed.number + 1; first <= last; first += EXPIRIES_MAX)
+      operations.push(
+        item.clear(messageKey(target, first), messageKey(target, Math.min(first + EXPIRIES_MAX, last + 1))),
+      );
+    this.#store.write(operations);
+    dates.splice(0, count);
+    for (const size of sizes.splice(0, count)) this.pendingBytes -= size + MESSAGE_OVERHEAD_BYTES;
+    this.pending -= count;
+    if (dates.length === 0) this.targets.delete(target);
+    if (!isKnown) this.#redate(target, channel);
+    return isKnown;
+  }
+
+  #redate(target: number, { trimmed, dates }: Channel): void {
+    for (let i = 0; dates[i] < trimmed.atMs; i++) {
+      dates[i] = trimmed.atMs;
+      this.#store.write([item.splice(messageKey(target, trimmed.number + i + 1), 0, encodeNumbers(trimmed.atMs))]);
+    }
+  }
+
+  /** Returns the number of the first pending message to `target`. */
+  firstPending(target: number): number {
+    return (this.#channels.get(target)?.trimmed.number ?? 0) + 1;
+  }
+
+  /** The date of the oldest pending message, or 0 if there is none. */
+  get oldestMs(): number {
+    let oldest = 0;
+    for (const target of this.targets) {
+      const [first] = this.#channelTo(target).dates;
+      if (oldest === 0 || first < oldest) oldest = first;
+    }
+    return oldest;
+  }
+
+  /**
+   * Returns up to `limit` commands that deliver the first pending messages to `target`. Each has at most `bytesMax`
+   * bytes, unless its only message needs more.
+   */
+  collect(target: number, bytesMax: number, limit: number): Uint8Array[] {
+    const { trimmed, dates, sizes } = this.#channelTo(target);
+    const commands: Uint8Array[] = [];
+    for (let first = 0, end = 0; first < sizes.length && commands.length < limit; first = end) {
+      let length = DELIVER_HEADER_BYTES;
+      do length += 4 + align(sizes[end++], 4);
+      while (end < sizes.length && length + 4 + align(sizes[end], 4) <= bytesMax);
+      const number = trimmed.number + first + 1;
+      const command = new Uint8Array(length);
+      const previousMs = first === 0 ? FIRST_PENDING : dates[first - 1];
+      command.set(encodeOperation(OP_DELIVER, [this.#shard, target, number, previousMs]));
+      this.#copyRecords(target, number, number + end - first, new Int32Array(command.buffer));
+      commands.push(command);
+    }
+    return commands;
+  }
+
+  /** Copies the messages with the numbers in [first, end) into a DELIVER command. */
+  #copyRecords(target: number, first: number, end: number, command: Int32Array): void {
+    const { words } = this.#store.port.buffers.reply;
+    const to = messageKey(target, end);
+    let at = DELIVER_HEADER_BYTES >> 2;
+    for (let number = first; number < end && this.#store.readPage(messageKey(target, number), to); number += words[1]) {
+      for (let left = words[1], word = PAGE_HEADER_BYTES >> 2; left > 0; left--) {
+        const size = words[word + 1];
+        word += (ENTRY_HEADER_BYTES + MESSAGE_KEY_BYTES) >> 2;
+        command[at++] = size;
+        for (let i = 0; i < size; i += 4) command[at++] = words[word++];
+      }
+    }
+  }
+}

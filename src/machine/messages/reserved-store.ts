@@ -1,0 +1,51 @@
+/** Reads and writes the reserved keys of messages in the shard's kv machine. It serves the paths that may allocate. */
+import type { StateMachine } from '../../api/state-machine.ts';
+import { type RangeEntry, readRange } from '../kv/protocol/decode.ts';
+import { encodeAtomic, encodeRange, type Item } from '../kv/protocol/encode.ts';
+import { KV_VERSION_REQUIRED, RANGE_AFTER } from '../kv/protocol/layout.ts';
+import { KV_OK, KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
+import { KeyBuffer, KvPort } from '../kv-port.ts';
+
+const key = new KeyBuffer(new Uint8Array(0));
+
+export class ReservedStore {
+  readonly port: KvPort;
+  /** The log time at which keys are read and written. */
+  logTimeMs = 0;
+
+  constructor(kv: StateMachine) {
+    this.port = new KvPort(kv);
+  }
+
+  get(name: Uint8Array): Uint8Array | undefined {
+    const length = this.port.read(key.set(name), this.logTimeMs);
+    return length < 0 ? undefined : this.port.buffers.reply.bytes.slice(KV_REPLY_BYTES, KV_REPLY_BYTES + length);
+  }
+
+  /** Leaves a page of the range in the port's reply, and returns false if that page is empty. */
+  readPage(from: Uint8Array, to: Uint8Array, limit = 0, flags = 0): boolean {
+    const { request, reply } = this.port.buffers;
+    request.logTimeMs = this.logTimeMs;
+    this.port.call('query', encodeRange(from, to, limit, flags));
+    return reply.words[0] === KV_OK && reply.words[1] > 0;
+  }
+
+  *list({ from, to }: { from: Uint8Array; to: Uint8Array }): Generator<RangeEntry> {
+    const { reply } = this.port.buffers;
+    for (let start = from, flags = 0; this.readPage(start, to, 0, flags); flags = RANGE_AFTER) {
+      const { entries } = readRange(reply.bytes.slice(0, reply.length));
+      yield* entries;
+      start = entries[entries.length - 1].key;
+    }
+  }
+
+  /** Applies one transaction. */
+  write(operations: readonly Item[]): void {
+    const { request, reply } = this.port.buffers;
+    request.logTimeMs = this.logTimeMs;
+    this.port.requireVersion(KV_VERSION_REQUIRED);
+    this.port.call('apply', encodeAtomic([], operations));
+    if (reply.words[0] !== KV_OK)
+      throw new Error(`The kv machine answered a transaction with status ${reply.words[0]}.`);
+  }
+}

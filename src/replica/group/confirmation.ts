@@ -1,0 +1,90 @@
+/**
+ * Finds out on demand whether a quorum has given the same replies as this replica, up to its present slot. Heartbeats
+ * would show that only after their interval, and only to the leader. The frames are those of the divergence guard, which
+ * handles any mismatch.
+ * @hot
+ */
+import type { MemberIndex, Slot } from '../../base/types.ts';
+import {
+  HEARTBEAT_APPLIED,
+  HISTORY_DIGEST_ANSWER,
+  HISTORY_DIGEST_QUERY,
+  M_EPOCH,
+  M_FROM,
+} from '../../paxos/message.ts';
+import type { Replica } from '../../paxos/replica.ts';
+import type { Applier } from '../apply/applier.ts';
+import type { HistoryGuard } from './history-guard.ts';
+
+/** The parts of the group driver that a confirmation uses. */
+export interface Confirmed {
+  readonly appliedWatermark: Slot;
+  readonly applier: Pick<Applier, 'knowsDigestAt' | 'digestAt'>;
+  readonly history: Pick<HistoryGuard, 'send'>;
+  readonly replica: Pick<Replica, 'state'>;
+}
+
+export class Confirmation {
+  readonly #group: Confirmed;
+  /** The watermark of the last request. */
+  #wanted: Slot = 0;
+  /** The mask of the members of `#epoch` that have agreed at or above that watermark. */
+  #agreeing = 0;
+  #epoch = -1;
+  /** The mask of the members that have asked for a watermark which this replica had not reached, and the latest such. */
+  #owed = 0;
+  #owedAt: Slot = 0;
+
+  constructor(group: Confirmed) {
+    this.#group = group;
+  }
+
+  /** Asks the members about all slots that this replica has applied. It replaces an earlier request. */
+  request(): void {
+    this.#wanted = this.#group.appliedWatermark;
+    this.#agreeing = 0;
+    this.askAgain();
+  }
+
+  askAgain(): void {
+    const { appliedWatermark, replica } = this.#group;
+    this.#sendAll(replica.state.configuration.peers, HISTORY_DIGEST_QUERY, appliedWatermark);
+  }
+
+  get isConfirmed(): boolean {
+    const { configuration, selfBit } = this.#group.replica.state;
+    const agreeing = this.#epoch === configuration.epoch ? this.#agreeing : 0;
+    return configuration.quorums.isPrepareQuorum(agreeing | selfBit);
+  }
+
+  /** Takes a frame whose digest equals this replica's at the same watermark. */
+  onAgreement(message: Float64Array): void {
+    if (this.#wanted === 0 || message[HEARTBEAT_APPLIED] < this.#wanted) return;
+    // A member index may stand for another node in another epoch.
+    const { epoch } = this.#group.replica.state.configuration;
+    if (message[M_EPOCH] !== epoch) return;
+    if (this.#epoch !== epoch) this.#agreeing = 0;
+    this.#epoch = epoch;
+    this.#agreeing |= 1 << message[M_FROM];
+  }
+
+  /** Takes a question about a watermark that this replica has not reached yet. */
+  onEarlyQuestion(from: MemberIndex, watermark: Slot): void {
+    this.#owed |= 1 << from;
+    this.#owedAt = watermark;
+  }
+
+  /** Call it after applying slots. */
+  onApplied(): void {
+    if (this.#owed === 0 || this.#group.appliedWatermark < this.#owedAt) return;
+    this.#sendAll(this.#owed & this.#group.replica.state.configuration.peers, HISTORY_DIGEST_ANSWER, this.#owedAt);
+    this.#owed = 0;
+  }
+
+  #sendAll(members: number, purpose: number, watermark: Slot): void {
+    const { applier, history } = this.#group;
+    if (!applier.knowsDigestAt(watermark)) return;
+    for (let m = 0, left = members; left !== 0; m++, left >>>= 1)
+      if ((left & 1) === 1) history.send(m, purpose, watermark, applier.digestAt(watermark));
+  }
+}

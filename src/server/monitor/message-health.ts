@@ -1,0 +1,28 @@
+/** Adds a machine's messages to the health summary. All members hold the same ones, so they concern the whole cluster. */
+import type { MessagesOverview, Verdict } from '../../api/overview.ts';
+import type { MessagesStatus } from '../../api/status.ts';
+
+/** The age of a pending message from which the summary warns. Failovers and backups delay messages by less. */
+const LATE_MS = 30_000;
+
+/** `shards` has the figures of each shard, which only a store-backed machine has. */
+export function sumMessages(shards: readonly (MessagesStatus | undefined)[]): { messages?: MessagesOverview } {
+  const all = shards.filter((shard) => shard !== undefined);
+  if (all.length === 0) return {};
+  const sum = (figure: 'pending' | 'failed'): number => all.reduce((total, shard) => total + shard[figure], 0);
+  const oldestMs = Math.max(...all.map((shard) => shard.oldestMs));
+  return { messages: { pending: sum('pending'), failed: sum('failed'), oldestMs } };
+}
+
+export function withMessages(verdict: Verdict, messages: MessagesOverview | undefined, since: number): Verdict {
+  if (messages === undefined || (messages.failed === 0 && messages.oldestMs < LATE_MS)) return verdict;
+  const [what, why] =
+    messages.oldestMs >= LATE_MS
+      ? ['messages are delayed', "A shard does not take the messages of another. The node's log names the cause."]
+      : ['messages have failed', 'They were refused, and onReturn did not take them back. Use failedMessages.'];
+  const problem = { level: 'warn', since, what, why, where: 'on any member', command: 'synod status --json' } as const;
+  const problems = [...verdict.problems, problem];
+  return verdict.level === 'ok'
+    ? { ...verdict, level: 'warn', title: `Serving, ${what}`, problems }
+    : { ...verdict, problems };
+}

@@ -1,0 +1,140 @@
+/** Messages and jobs of a store-backed machine in an in-process cluster. */
+import { fileURLToPath } from 'node:url';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { renderMetrics, samplesOf } from '../../../src/api/prometheus.ts';
+import { queue } from '../../../src/client/recipes/index.ts';
+import { failedMessages, kv } from '../../../src/index.ts';
+import { encodeHold, encodeTrim } from '../../../src/machine/kv/protocol/message-commands.ts';
+import { openTestCluster } from '../../../src/testing/index.ts';
+import { codeOf } from '../../support/code-of.ts';
+import { until } from '../../support/until.ts';
+import type wallets from '../../support/wallets-machine.ts';
+
+const test = suite('messages in a cluster');
+const machine = fileURLToPath(new URL('../../support/wallets-machine.js', import.meta.url));
+const NAMES = ['ann', 'bob', 'cy', 'di', 'ed', 'flo'];
+
+type Wallets = Awaited<ReturnType<typeof open>>;
+const open = (options: object = {}) => openTestCluster<typeof wallets>({ machine, shards: 3, ...options });
+const balances = (cluster: Wallets): Promise<unknown[]> => Promise.all(NAMES.map((name) => cluster.read(name, null)));
+
+async function withWallets(options: object, run: (cluster: Wallets) => Promise<void>): Promise<void> {
+  const cluster = await open(options);
+  try {
+    await Promise.all(NAMES.map((name) => cluster.propose(name, { type: 'deposit', amount: 100_000 })));
+    await run(cluster);
+  } finally {
+    await cluster.close();
+  }
+}
+
+test('transfers keep the total and their order while workers are killed', () =>
+  withWallets({ replicas: 3 }, async (cluster) => {
+    await cluster.propose('flo', { type: 'close', isClosed: true });
+    const amounts = Array.from({ length: 120 }, (_, i) => i + 1);
+    for (const amount of amounts) {
+      if (amount % 40 === 20) {
+        await until(() => cluster.status().workers.every(({ isUp }) => isUp));
+        cluster.inBytes.coordinator.terminate(Math.max(0, cluster.status().shards[0].leader), 0);
+      }
+      const pay = (name: string, i: number) => cluster.propose(name, { type: 'pay', to: NAMES[(i + 1) % 6], amount });
+      await Promise.all(NAMES.map(pay));
+    }
+    await cluster.delivered();
+    assert.equal(await balances(cluster), [100_000, 100_000, 100_000, 100_000, 107_260, 92_740]);
+    for (const [i, name] of NAMES.slice(1, 5).entries()) assert.equal(await cluster.read(name, NAMES[i]), amounts);
+  }));
+
+test('a job reaches the queue recipe once', () =>
+  withWallets({}, async (cluster) => {
+    for (const to of ['bob', 'cy']) await cluster.propose('ann', { type: 'pay', to, amount: 5, note: 'receipt' });
+    await cluster.delivered();
+    const receipts = queue<{ to: string }>(cluster, 'receipts');
+    const [seen, stop] = [[] as string[], new AbortController()];
+    const work = async ({ value }: { value: { to: string } }) => void (seen.push(value.to) === 2 && stop.abort());
+    await receipts.process(work, { signal: stop.signal });
+    assert.equal([seen, await receipts.status()], [['bob', 'cy'], { waiting: 0, taken: 0, failed: 0 }]);
+  }));
+
+test('failed messages are counted, listed, retried and removed', () =>
+  withWallets({}, async (cluster) => {
+    await cluster.propose('bob', { type: 'close', isClosed: true });
+    for (const amount of [1, 2]) await cluster.propose('ann', { type: 'pay', to: 'bob', amount, note: 'unwanted' });
+    await cluster.delivered();
+    await until(() => /^synod_replica_messages_failed\{.*\} 2$/m.test(renderMetrics(samplesOf(cluster.status()))));
+    const [failed, listed] = [failedMessages(cluster), []] as [ReturnType<typeof failedMessages>, { id: string }[]];
+    for await (const message of failed.list()) {
+      assert.equal([message.from, message.to, message.error], ['ann', 'bob', { code: 'CLOSED' }]);
+      assert.equal(message.command, { type: 'receive', amount: listed.push(message), note: 'unwanted' });
+    }
+    await cluster.propose('bob', { type: 'close', isClosed: false });
+    const [first, second] = listed.map(({ id }) => id);
+    assert.equal(
+      [await failed.remove(first), await failed.retry(second), await failed.retry(second)],
+      [true, true, false],
+    );
+    assert.is(await codeOf(failed.retry('7')), 'ERR_SYNOD_CONFIG');
+    await cluster.delivered();
+    assert.equal(await cluster.read('bob', 'ann'), [2]);
+  }));
+
+test('M8: no entrance takes the commands of the relay from a caller', () =>
+  withWallets({}, async ({ inBytes }) => {
+    const command = encodeTrim(0, { number: 9, atMs: 9 });
+    const session = await inBytes.session({ key: 'ann' });
+    const lane = inBytes.lane('ann');
+    const publish = async (): Promise<void> => {
+      let at = -1;
+      await until(() => lane.poll(() => {}, 1) >= 0 && (at = lane.claim(command.length)) >= 0);
+      lane.memory.set(command, at);
+      lane.publish();
+    };
+    const calls = [
+      inBytes.propose('ann', command),
+      inBytes.propose('ann', command, { id: 'x' }),
+      inBytes.tryPropose('ann', command) as Promise<unknown>,
+      session.propose(command),
+      publish(),
+    ];
+    assert.equal(new Set(await Promise.all(calls.map(codeOf))), new Set(['ERR_SYNOD_VALUE']));
+  }));
+
+test('M6: a full store still delivers its messages, and the status shows those that wait', () =>
+  withWallets({ shards: 1, memoryBytesMax: 64 << 20 }, async (cluster) => {
+    await cluster.inBytes.coordinator.calls.sendInternal(0, encodeHold(Uint8Array.of(1), 3_600_000));
+    await cluster.propose('ann', { type: 'pay', to: 'bob', amount: 5 });
+    const filler = 'x'.repeat(200_000);
+    for (let i = 0; (await codeOf(kv(cluster).put(`filler${i}`, filler))) !== 'ERR_SYNOD_STATE_FULL'; i++);
+    await until(() => (cluster.status().shards[0].replicas[0].messages?.oldestMs ?? 0) > 0);
+    assert.is(cluster.status().shards[0].replicas[0].messages?.pending, 1);
+    await cluster.inBytes.advanceLogTime(0, 3_600_000);
+    await cluster.delivered();
+    assert.equal([await cluster.read('bob', 'ann'), cluster.status().memory.isFull], [[5], true]);
+  }));
+
+test('a machine that sends without end does not starve other commands', () =>
+  withWallets({ shards: 1 }, async (cluster) => {
+    await cluster.propose('ann', { type: 'multiply' });
+    await until(() => (cluster.status().shards[0].replicas[0].messages?.pending ?? 0) > 20_000);
+    await cluster.propose('bob', { type: 'deposit', amount: 1 });
+    await cluster.propose('ann', { type: 'close', isClosed: true });
+    await cluster.delivered();
+    assert.is(await cluster.read('bob', null), 100_001);
+  }));
+
+test('a stopped relay proposes nothing', () =>
+  withWallets({ shards: 1 }, async (cluster) => {
+    const { coordinator } = cluster.inBytes;
+    const carry = coordinator.relay.carry.bind(coordinator.relay);
+    const offered = new Promise<void>((resolve) => {
+      coordinator.relay.carry = (...parts) => resolve(carry(...parts));
+    });
+    await coordinator.relay.stop();
+    await cluster.propose('ann', { type: 'pay', to: 'bob', amount: 5 });
+    await offered;
+    await cluster.propose('bob', { type: 'deposit', amount: 0 });
+    assert.is(await cluster.read('bob', null), 100_000);
+  }));
+
+test.run();
