@@ -23,15 +23,15 @@ export function hashWriteId(id: string, route: string, to?: Uint8Array): Uint8Ar
 }
 
 /** The stored form of the id of a machine's command. Its first byte is not valid UTF-8, so it is never a write's id. */
-export function hashCommandId(id: string, tag: string): Uint8Array {
+export function hashCommandId(id: string, tag: string, to?: Uint8Array): Uint8Array {
   const small = writeSmallJson([id, tag], 1);
   if (small !== undefined) {
     small[0] = 0xff;
-    return sha256Prefix(small, ONCE_ID_BYTES);
+    return sha256Prefix(small, ONCE_ID_BYTES, to);
   }
   staging.begin();
   staging.bytes[0] = 0xff;
-  return sha256Prefix(staging.view(1 + staging.write(JSON.stringify([id, tag]), 1)), ONCE_ID_BYTES);
+  return sha256Prefix(staging.view(1 + staging.write(JSON.stringify([id, tag]), 1)), ONCE_ID_BYTES, to);
 }
 
 type Call = 'write' | 'command';
