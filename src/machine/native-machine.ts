@@ -6,7 +6,7 @@
 
 import type { Command, CommandBatch, Replies, Reply, StateMachine } from '../api/state-machine.ts';
 import { assert } from '../base/assert.ts';
-import { BATCH_COMMANDS_MAX } from '../base/limits.ts';
+import { BATCH_COMMANDS_MAX, REPLY_BYTES_MAX } from '../base/limits.ts';
 import type { MachineBinding, NativeMachineState } from '../platform/addon/binding.ts';
 import {
   QUERY_ANSWER_MAX,
@@ -43,7 +43,8 @@ const KEYS = 8;
 const HELD = 9;
 const HISTORY = 10;
 const EXTRA_PUTS = 11;
-const NUMBERS = 12;
+const PORT_LENGTH = 12;
+const NUMBERS = 13;
 
 /**
  * The batch and reply buffers that `apply` uses for a single command. All native machines of this thread share them.
@@ -61,6 +62,8 @@ export class NativeMachine implements StateMachine {
    */
   #batch: CommandBatch | undefined;
   #replies: Replies | undefined;
+  /** The buffers of `bindPort`. */
+  #port: { request: Command; reply: Reply } | undefined;
 
   /** The serial number of the most recent snapshot. */
   #image = 0;
@@ -174,6 +177,48 @@ export class NativeMachine implements StateMachine {
     this.#addon.machineBind(this.#state, offsets, lengths, sessions, numbers, replies.bytes, this.#numbers);
     this.#batch = batch;
     this.#replies = replies;
+  }
+
+  /**
+   * Registers the buffers for `applyPort` and `queryPort`, which are cheaper than `apply` and `query`. Their offsets
+   * must stay 0. Returns false if another pair is registered. Only for the built-in kv machine.
+   */
+  bindPort(request: Command, reply: Reply): boolean {
+    if (this.#port !== undefined) return this.#port.request === request && this.#port.reply === reply;
+    assert(reply.bytes.length >= REPLY_BYTES_MAX, 'the reply buffer of a port must hold the longest reply');
+    this.#addon.machineBindPort(this.#state, request.bytes, reply.bytes, this.#numbers);
+    this.#port = { request, reply };
+    return true;
+  }
+
+  /** Applies the request of `bindPort`. */
+  applyPort(request: Command, reply: Reply): void {
+    this.#enterPort(request);
+    this.#addon.machinePortApply(this.#state);
+    reply.length = this.#portResult('apply');
+  }
+
+  queryPort(request: Command, reply: Reply): void {
+    this.#enterPort(request);
+    this.#addon.machinePortQuery(this.#state);
+    reply.length = this.#portResult('query');
+  }
+
+  /** Prefetches the entries of the keys that the request of `bindPort` lists (see `KvPort.prefetch`). */
+  prefetchPort(request: Command): void {
+    this.#enterPort(request);
+    this.#addon.machinePortPrefetch(this.#state);
+  }
+
+  #enterPort({ logTimeMs, length }: Command): void {
+    this.#numbers[LOG_TIME] = logTimeMs;
+    this.#numbers[PORT_LENGTH] = length;
+  }
+
+  #portResult(call: string): number {
+    const length = this.#numbers[PORT_LENGTH];
+    if (length < 0) throw failure(call, length);
+    return Math.min(length, REPLY_BYTES_MAX + 1) | 0;
   }
 
   /**

@@ -27,12 +27,13 @@ import { type AdaptedMachine, adaptMachine, type OwnMachine } from '../adapt-mac
 import { emptyCommand } from '../command-batch.ts';
 import { KvPort } from '../kv-port.ts';
 import { refuseUnfinished } from '../migration-result.ts';
-import { applyRequest, holdsRequest } from '../request-records.ts';
+import { applyRequest, holdsRequest, prefetchRecords, startsRequest } from '../request-records.ts';
 import { stepsOf } from '../restore-steps.ts';
 import { Timers } from '../timers.ts';
 import { createMachine as createKv } from './builtin.ts';
 import { kvImageChunks } from './image-chunks.ts';
 import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from './protocol/layout.ts';
+import { REQUEST_HEADER_BYTES } from './protocol/request.ts';
 import { isMarked, KV_OPCODES_END, skipMark } from './protocol/sidecar-mark.ts';
 
 /** A due time that is never reached. While a due time is finite, the leader logs the time once a second. */
@@ -60,7 +61,6 @@ export class KvSidecar implements StateMachine {
   #takesUnmarkedKv = false;
   #isInstalled = true;
   #needsOwnImage = false;
-  prefetch?: NonNullable<StateMachine['prefetch']>;
   applyBatch?: NonNullable<StateMachine['applyBatch']>;
 
   readonly hasTimers: boolean;
@@ -95,8 +95,6 @@ export class KvSidecar implements StateMachine {
     typed?.attachTimers?.(this.#timers);
     if (declared?.beganAsKv === true) this.setOrigin(true, false);
     if (declaring?.applyBatch !== undefined) this.applyBatch = (batch, replies) => this.#applyBatch(batch, replies);
-    if (own.prefetch !== undefined)
-      this.prefetch = (words, payloads, count) => this.#prefetchOwn(words, payloads, count);
   }
 
   migrate(fromVersion: number, toVersion: number, isUnused: boolean): void {
@@ -247,15 +245,17 @@ export class KvSidecar implements StateMachine {
     }
   }
 
-  /** Calls `prefetch` of the user's machine, leaving out the commands that are for the kv machine. */
-  #prefetchOwn(words: Int32Array, payloads: Int32Array, count: number): void {
+  /** Prefetches the records of ids, and calls `prefetch` of the user's machine with the commands that are for it. */
+  prefetch(words: Int32Array, payloads: Int32Array, count: number): void {
+    if (this.#port !== undefined) prefetchRecords(this.#port, words, payloads, count);
+    if (this.own.prefetch === undefined || !this.#isInstalled) return;
     let own = 0;
     for (let i = 0; i < count; i++) {
-      if (isMarked(words, payloads[i], SIDECAR_PREFIX_BYTES)) continue;
-      payloads[own] = payloads[i];
-      own += 1;
+      const word = payloads[i];
+      if (!isMarked(words, word, SIDECAR_PREFIX_BYTES)) payloads[own++] = word;
+      else if (this.#isStoreBacked && startsRequest(words, word)) payloads[own++] = word + REQUEST_HEADER_BYTES / 4;
     }
-    if (own > 0 && this.#isInstalled) this.own.prefetch?.(words, payloads, own);
+    if (own > 0) this.own.prefetch(words, payloads, own);
   }
 
   dueMs(): number {

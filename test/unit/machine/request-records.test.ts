@@ -49,6 +49,20 @@ test('an id applies once per routing key, survives a restore, and expires', asyn
   assert.is(await propose('a', 10, options), 21);
 });
 
+test('a command keeps its own id if encoding it proposes another', async () => {
+  const replica = new AppliedMachine(till);
+  const propose = callerOf(replica);
+  await propose('b', 1, { id: 'first' });
+  const { encodeCommand } = replica.protocol;
+  replica.protocol.encodeCommand = (key, command) => {
+    if (key === 'a') void propose('b', 2, { id: 'inner' });
+    return encodeCommand(key, command);
+  };
+  await propose('a', 10, { id: 'outer' });
+  replica.protocol.encodeCommand = encodeCommand;
+  assert.equal([await propose('a', 10, { id: 'outer' }), replica.read('b')], [10, 3]);
+});
+
 test('a rejection is repeated with its code, so a late copy cannot succeed', async () => {
   const replica = new AppliedMachine(till);
   const propose = callerOf(replica);

@@ -65,7 +65,6 @@ test("the user's machine prefetches only its own commands", () => {
   machine.prefetch?.(words, Int32Array.of(0, 2, 8), 3);
   machine.prefetch?.(words, Int32Array.of(2), 1);
   assert.equal(heard, [1, 1]);
-  assert.is(new KvSidecar(new CounterMachine()).prefetch, undefined);
 });
 
 test('the sidecar does not call methods of a first-release machine that only share a name with new hooks', () => {
