@@ -11,7 +11,7 @@ import { type Item, item } from '../../machine/kv/protocol/encode.ts';
 import { CHECK_REVISION } from '../../machine/kv/protocol/layout.ts';
 import { KV_CONFLICT, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import type { Attempts } from './attempts.ts';
-import { joinKey, RECIPES } from './keyspace.ts';
+import { joinKey, RECIPES, TURN_RECIPE } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import { itemOf } from './operations.ts';
 
@@ -20,7 +20,7 @@ export const TURN_MS = 500;
 /** A handle claims the turn after this many lost races in a row. */
 export const LOSSES_BEFORE_CLAIM = 2;
 const NAME_CHARACTERS_MAX = 300;
-const PREFIX = joinKey(RECIPES, 'turn\0');
+const PREFIX = joinKey(RECIPES, `${TURN_RECIPE}\0`);
 const NOTHING = new Uint8Array();
 const staging = new StagingBuffer();
 

@@ -57,6 +57,8 @@ export const RECIPES = Uint8Array.of(0xff, ...encodeUtf8('synod'), 0);
  * four bytes.
  */
 const ROUTE_CHARACTERS = KEY_BYTES_MAX / 4;
+/** The kind of the keys through which handles take turns (key-turn.ts). */
+export const TURN_RECIPE = 'turn';
 /** The rate limiter is the only recipe whose keys are spread over all shards. */
 const SPREAD_RECIPE = 'rate';
 export const HALF_PAIR = /\p{Surrogate}/u;

@@ -7,6 +7,7 @@ import { type Routing, shardOf } from '../../api/routing.ts';
 import { wordAt } from '../../base/bits.ts';
 import {
   ATOMIC_HEADER_BYTES,
+  CHECK_REVISION,
   IDEMPOTENT_HEADER_BYTES,
   ITEM_HEADER_BYTES,
   KV_ATOMIC,
@@ -20,7 +21,7 @@ import {
 import { isRequest } from '../../machine/kv/protocol/request.ts';
 import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
-import { routeOfStoredKey } from './keyspace.ts';
+import { parseRecipeKey, routeOfStoredKey, TURN_RECIPE } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import { PARKED_PREFIX_BYTES, reservedKind } from './reserved-kind.ts';
 
@@ -40,7 +41,9 @@ export function canReroute(payload: Uint8Array, route: string, routing: Routing)
     for (let at = ATOMIC_HEADER_BYTES; at < payload.length; ) {
       const keyAt = at + ITEM_HEADER_BYTES;
       const key = payload.subarray(keyAt, keyAt + (wordAt(payload, at) >>> 8));
-      if (shardOf(routeOf(key) ?? route, routing) !== shard) return false;
+      // The check of a turn affects only fairness, so it may miss its shard (key-turn.ts).
+      const isTurnCheck = payload[at] === CHECK_REVISION && parseRecipeKey(key)?.recipe === TURN_RECIPE;
+      if (!isTurnCheck && shardOf(routeOf(key) ?? route, routing) !== shard) return false;
       at = keyAt + padded(key.length) + padded(wordAt(payload, at + 4) >>> 0);
     }
     return true;

@@ -6,6 +6,7 @@ import { bytes, json } from '../../../../src/api/codecs.ts';
 import { tooLarge } from '../../../../src/api/command-size.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
 import { kv } from '../../../../src/client/store/open.ts';
+import { canReroute } from '../../../../src/client/store/rerouting.ts';
 import type { Store } from '../../../../src/client/store/types.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
@@ -180,6 +181,16 @@ test('a distant handle is not starved by a near one that never pauses', async ()
         [count + 3],
       );
     }
+});
+
+test('the write of an update can follow a binary or long key to its new shard', async () => {
+  const cluster = new KvCluster(2).upgrade();
+  const store = kv(cluster.process(), { keys: 'bytes' });
+  for (let i = 0; i < 20; i++) {
+    const key = i % 2 === 0 ? `\0${i}` : `${i}`.padEnd(400, 'x');
+    await store.update(Buffer.from(key), () => Uint8Array.of(1));
+    assert.ok(canReroute(cluster.lastCommand, key, { ...cluster.routing, shards: 7 }), `key ${i}`);
+  }
 });
 
 test.run();
