@@ -3,9 +3,11 @@
  *
  * Each value read is known to be current over an interval of the shard's revisions: from the key's revision to the
  * shard's revision at the time of the read. As long as the intervals of all reads overlap, the values form a snapshot.
- * A read that is sent alone carries checks that the earlier reads are unchanged, which extends their intervals. Any
- * other read that does not overlap is repeated with such checks. If a check fails, the attempt is abandoned before the
- * function sees the value.
+ * A read that does not overlap is repeated with checks that the earlier reads are unchanged, which extends their
+ * intervals. If such a check fails, the attempt is abandoned before the function sees the value.
+ *
+ * To save that repetition, a read that is sent alone carries the checks at once. Their failure does not end the attempt,
+ * because the value may still overlap. Otherwise a transaction that only reads could never get past a busy key.
  */
 import { type Decode, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
@@ -102,6 +104,7 @@ export class TransactionReads {
   /** The reads that `#revalidate` handles run one at a time, in this promise chain. */
   #revalidating: Promise<unknown> | undefined;
   #revalidations = 0;
+  #sendsChecks = true;
   /** The first `byKey.size` checks by their keys, with the lowest and highest key. Only a large transaction needs them. */
   #index: { byKey: Map<string, ReadCheck>; lowest: Uint8Array; highest: Uint8Array } | undefined;
 
@@ -112,7 +115,7 @@ export class TransactionReads {
 
   /** The number of checks that a read should carry if no other read is in flight. */
   get checksToSend(): number {
-    return this.checks.length <= CHECKS_RESENT_MAX ? this.checks.length : 0;
+    return this.#sendsChecks && this.checks.length <= CHECKS_RESENT_MAX ? this.checks.length : 0;
   }
 
   /** Reads a key and, atomically with that read, verifies the first `checked` earlier reads. */
@@ -140,9 +143,15 @@ export class TransactionReads {
 
   /** Adds the result of `fetch` to the snapshot, and returns it or a newer one. Throws if the attempt must restart. */
   join(target: Target, read: Read, checked: number): Read | Promise<Read> {
-    if (read.failed >= 0) this.outdated ??= this.checks[read.failed];
+    if (read.failed >= 0) return this.readUnchecked(target);
     if (this.#revalidations === 0 && this.#tryAdd(target, read, checked)) return read;
     return this.#queueRevalidation(target, read);
+  }
+
+  /** Repeats and joins a read whose checks have failed or did not fit into a query. Later reads carry none either. */
+  async readUnchecked(target: Target): Promise<Read> {
+    this.#sendsChecks = false;
+    return this.join(target, await this.fetch(target, 0), 0);
   }
 
   #queueRevalidation(target: Target, read: Read): Promise<Read> {

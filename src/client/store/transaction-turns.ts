@@ -6,6 +6,7 @@
  *
  * A transaction is in at most one queue, so two of them never wait for each other.
  */
+import type { Field } from '../../api/staging-buffer.ts';
 import { ProcessWarnings } from '../../base/process-warnings.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { Attempts } from './attempts.ts';
@@ -25,6 +26,8 @@ import type { GuardOptions } from './types.ts';
 const READER_CONFLICTS_MAX = 4;
 /** A queue passes its claim of the key's turn from one transaction to the next for this long. */
 const TURN_SHARED_MS = 20;
+/** A writer that loses among more admitted transactions than this returns to the end of the queue. */
+const RIVALS_MAX = 4;
 const CONFLICTS_BEFORE_WARNING = 50;
 const OWN_WRITES =
   'A function that reads a key with tx.get and writes it with store.put conflicts with itself, and repeats that write in every attempt. Use tx.put.';
@@ -45,20 +48,34 @@ const keysOfHandles = new WeakMap<KvCalls, Map<string, ContendedKey>>();
 class Place {
   readonly key: ContendedKey;
   readonly #keys: Map<string, ContendedKey>;
+  readonly #name: Field;
+  /** True if the latest attempt since the transaction joined the queue has written the key. */
+  #isWriter = false;
   /** The conflicts since the transaction was admitted. */
   losses = 0;
 
   constructor(calls: KvCalls, { key, route }: ReadCheck) {
     this.#keys = keysOfHandles.get(calls) ?? new Map();
     keysOfHandles.set(calls, this.#keys);
+    this.#name = key;
     const id = idOfKey(key);
     this.key = this.#keys.get(id) ?? { id, route, queue: new TurnQueue(), turn: new KeyTurn(calls, route), members: 0 };
     this.#keys.set(id, this.key);
     this.key.members += 1;
   }
 
+  record(attempt: TransactionAttempt): void {
+    this.#isWriter = attempt.hasWritten(this.#name);
+  }
+
   /** Waits until another attempt is worthwhile. `isTurnTaken` is true if another handle has the key's turn. */
   async afterLoss(attempts: Attempts, isTurnTaken: boolean): Promise<void> {
+    const { queue } = this.key;
+    if (this.#isWriter && queue.admittedCount > RIVALS_MAX) {
+      queue.leave(this);
+      await queue.enter(this, attempts.limits);
+      return attempts.resume();
+    }
     this.losses += 1;
     if (this.losses > LOSSES_BEFORE_CLAIM) await attempts.backOff(this.losses - LOSSES_BEFORE_CLAIM);
     if (isTurnTaken || this.losses >= LOSSES_BEFORE_CLAIM) await this.key.turn.claim(attempts);
@@ -69,7 +86,7 @@ class Place {
     key.members -= 1;
     if (key.members === 0) this.#keys.delete(key.id);
     if (key.members === 0 || key.turn.heldMs > TURN_SHARED_MS) key.turn.release();
-    key.queue.leave(this);
+    key.queue.leave(this, this.#isWriter);
   }
 }
 
@@ -116,6 +133,7 @@ export async function runTransaction<Result>(
         if (reads.outdated === undefined) throw error;
       } finally {
         attempt.close();
+        place?.record(attempt);
       }
       attempts.conflicts += 1;
       if (attempts.conflicts === CONFLICTS_BEFORE_WARNING)

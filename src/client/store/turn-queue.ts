@@ -2,6 +2,9 @@
  * Admits the calls of one handle that compete for a key one at a time, in the order of their arrival. The queue only
  * avoids conflicts, and the conditions of the writes keep them safe. It may therefore admit further calls if the
  * admitted one is stuck, for example in a slow function, in a nested transaction on the same key, or in an outage.
+ *
+ * Calls that only read the key do not conflict with each other, but that shows only when they have run. Each one that
+ * ends without writing the key therefore admits two more, and the next writer reduces the queue to one call at a time.
  */
 import { abortedUnsent, type Limits, onLimit } from '../../api/deadline.ts';
 
@@ -16,18 +19,24 @@ interface Waiter {
 }
 
 export class TurnQueue {
-  /** The call that was admitted last, until it leaves. */
-  #holder: object | undefined;
+  /** The calls that have been admitted since the last stall, and have not left. */
+  readonly #admitted = new Set<object>();
+  /** The number of calls that may be admitted at once. */
+  #width = 1;
   #first: Waiter | undefined;
   #last: Waiter | undefined;
   #timer: NodeJS.Timeout | undefined;
   #stalls = 0;
 
+  get admittedCount(): number {
+    return this.#admitted.size;
+  }
+
   /** Resolves when it is the turn of `caller`, which must call `leave` afterwards. */
   enter(caller: object, limits: Limits): Promise<void> {
     if (limits.signal?.aborted) return Promise.reject(abortedUnsent());
-    if (this.#holder === undefined) {
-      this.#holder = caller;
+    if (this.#admitted.size < this.#width) {
+      this.#admitted.add(caller);
       return Promise.resolve();
     }
     return new Promise((resolve, reject) => {
@@ -43,16 +52,21 @@ export class TurnQueue {
       if (this.#last === undefined) this.#first = waiter;
       else this.#last.next = waiter;
       this.#last = waiter;
-      this.#timer ??= setTimeout(() => this.#admit(2 ** this.#stalls++), STALL_MS);
+      this.#timer ??= setTimeout(() => this.#onStall(), STALL_MS);
     });
   }
 
   /** Does nothing unless it is still the turn of `caller`. */
-  leave(caller: object): void {
-    if (this.#holder !== caller) return;
+  leave(caller: object, isWriter = true): void {
+    if (!this.#admitted.delete(caller)) return;
     this.#stalls = 0;
-    this.#holder = undefined;
-    this.#admit(1);
+    this.#width = isWriter ? 1 : this.#width + 1;
+    this.#admit(this.#width - this.#admitted.size);
+  }
+
+  #onStall(): void {
+    this.#admitted.clear();
+    this.#admit(2 ** this.#stalls++);
   }
 
   #admit(count: number): void {
@@ -60,7 +74,7 @@ export class TurnQueue {
       const { caller, admit, next } = this.#first;
       this.#first = next;
       if (caller === undefined) continue;
-      this.#holder = caller;
+      this.#admitted.add(caller);
       admit();
       left -= 1;
     }

@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
+import { SynodError } from '../../../../src/base/errors.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
@@ -172,6 +173,53 @@ test('conflicting transactions of one handle take turns, so each runs at most tw
   const sums = await Promise.all(Array.from({ length: 100 }, async () => [await add(), await add()]));
   assert.is(new Set(sums.flat()).size, 200);
   assert.ok(runs <= 400 + 5, `${runs} runs`);
+});
+
+test('queued transactions that no longer write the key run side by side, and writers behind them take turns', async () => {
+  const store = accounts(new KvCluster());
+  let [running, runningMax, writerRuns] = [0, 0, 0];
+  const createOnce = (i: number) =>
+    store.transaction(async (tx) => {
+      tx.put(`order/${i}`, 1);
+      if ((await tx.get('n')) === undefined) return tx.put('n', 0);
+      runningMax = Math.max(runningMax, ++running);
+      await store.count('');
+      running -= 1;
+    });
+  const add = () =>
+    store.transaction(async (tx) => {
+      writerRuns += 1;
+      tx.put('n', ((await tx.get('n'))?.value ?? 0) + 1);
+    });
+  await Promise.all(Array.from({ length: 400 }, (_, i) => (i < 200 ? createOnce(i) : add())));
+  assert.equal([await store.count('order/'), (await store.get('n'))?.value], [200, 200]);
+  assert.ok(runningMax >= 32, `${runningMax} ran at once`);
+  assert.ok(writerRuns <= 3 * 200 + 20, `${writerRuns} runs`);
+});
+
+test('a transaction that only reads is not restarted by writes to a key that it has read', async () => {
+  const store = accounts(new KvCluster());
+  await store.atomic().put('busy', 1).put('a', 2).put('b', 3).commit();
+  let runs = 0;
+  const seen = await store.transaction(async (tx) => {
+    const busy = await tx.get('busy');
+    if (runs++ === 0) await store.increment('busy');
+    return [busy?.value, (await tx.get('a'))?.value, (await tx.get('b'))?.value];
+  });
+  assert.equal([seen, runs], [[1, 2, 3], 1]);
+});
+
+test('a transaction can read more keys than fit into one query', async () => {
+  const host = new KvCluster().process();
+  const read = host.read.bind(host);
+  const tooLarge = new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', 'The query is too large.');
+  host.read = (key, query, options) => (query.length > 256 ? Promise.reject(tooLarge) : read(key, query, options));
+  await kv(host).put('item/19', 'last');
+  const last = await kv(host).transaction(async (tx) => {
+    for (let i = 0; i < 19; i++) await tx.get(`item/${i}`);
+    return tx.get('item/19');
+  });
+  assert.is(last?.value, 'last');
 });
 
 test('a transaction that waits for its turn keeps its own signal, and a nested one is not stuck', async () => {
