@@ -43,6 +43,7 @@ export async function serveProbes(
   listen: { host: string; port: number },
   about = (): string => '',
 ): Promise<{ port: number; close(): void }> {
+  if (material !== undefined) await material.refresh();
   const listener = new Listener(material, isInsecure, {
     onRefused: () => {},
     onLine: (line, release) =>
@@ -55,15 +56,17 @@ export async function serveProbes(
   return { port, close: () => listener.close() };
 }
 
-/** Returns a function that probes other nodes with the given certificates. */
+/** Returns a function that probes other nodes with the certificates that the files hold at that time. */
 export function createProber(
   material: TlsCertificates | undefined,
   isInsecure: boolean,
   self: Identity,
 ): (target: Target, withinMs?: number, announcement?: string) => Promise<ProbeResult> {
   const dial = makeDial(material, isInsecure);
-  return (target, withinMs = HANDSHAKE_MS_MAX, announcement = '') =>
-    probeNode(dial, target, self, withinMs, announcement);
+  return async (target, withinMs = HANDSHAKE_MS_MAX, announcement = '') => {
+    if (material !== undefined) await material.refresh();
+    return await probeNode(dial, target, self, withinMs, announcement);
+  };
 }
 
 /** Tells a peer that this node is running, although its link is silent. To earlier releases it is an ordinary probe. */

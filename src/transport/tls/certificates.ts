@@ -13,6 +13,7 @@ export class TlsCertificates {
   readonly #files: TlsFiles;
   #options: SecureContextOptions = {};
   #version = '';
+  #refreshing: Promise<void> | undefined;
 
   private constructor(files: TlsFiles) {
     this.#files = files;
@@ -64,6 +65,17 @@ export class TlsCertificates {
   /** Returns true if any file has changed since the last `reload`. */
   async hasChanged(): Promise<boolean> {
     return (await this.#fileVersion()) !== this.#version;
+  }
+
+  /** Reloads changed files, for a user that has no timer. It ignores invalid ones, about which the transport warns. */
+  refresh(): Promise<void> {
+    this.#refreshing ??= this.hasChanged()
+      .then((hasChanged) => (hasChanged ? this.reload() : undefined))
+      .catch(() => {})
+      .finally(() => {
+        this.#refreshing = undefined;
+      });
+    return this.#refreshing;
   }
 
   async #fileVersion(): Promise<string> {

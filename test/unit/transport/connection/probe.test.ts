@@ -1,8 +1,11 @@
 /** One node asks another who it is, without a link. */
+import { copyFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { createProber, NoAnswer, serveProbes } from '../../../../src/transport/connection/probe.ts';
+import { TlsCertificates } from '../../../../src/transport/tls/certificates.ts';
+import { TestCertificates } from '../../../support/certificates.ts';
 
 const SELF = { clusterId: 7, nodeId: 4, incarnation: 99, bootCounter: 1, shards: 2 };
 const ASKER = { clusterId: 0, nodeId: 1, incarnation: 5, bootCounter: 1, shards: 1 };
@@ -36,6 +39,30 @@ test('a missing node is distinguished from a different node', async () => {
     server.close(resolve);
   });
   assert.is(await reasonOf(port), 'unreachable');
+});
+
+test('probes and their answers use certificates that were renewed after the start', async () => {
+  const [old, renewed] = await Promise.all([TestCertificates.make(), TestCertificates.make()]);
+  const renewedSince = async (nodeId: number): Promise<TlsCertificates> => {
+    const [files, next] = [await old.node(nodeId), await renewed.node(nodeId)];
+    const material = await TlsCertificates.load(files);
+    for (const name of ['ca', 'certificate', 'key'] as const) copyFileSync(next[name], files[name]);
+    return material;
+  };
+  const fresh = async (nodeId: number) => TlsCertificates.load(await renewed.node(nodeId));
+  try {
+    for (const [asker, answerer] of [
+      [await renewedSince(1), await fresh(4)],
+      [await fresh(1), await renewedSince(4)],
+    ]) {
+      const waiting = await serveProbes(answerer, false, SELF, HERE);
+      const probing = createProber(asker, false, ASKER)({ nodeId: 4, host: HERE.host, port: waiting.port });
+      assert.is((await probing.finally(waiting.close)).hello.nodeId, 4);
+    }
+  } finally {
+    old.remove();
+    renewed.remove();
+  }
 });
 
 test.run();
