@@ -40,7 +40,12 @@ export function warnWhileRejoining(
 ): () => void {
   let notices = 0;
   let mayBeRejoining = directory.isReplacement === true;
+  let reason = directory.unverifiedReason;
   const timer = setInterval(() => {
+    // A node drops its links when it learns of a rollback, so the members seem absent until they have connected again.
+    const isNews = reason !== directory.unverifiedReason;
+    reason = directory.unverifiedReason;
+    if (isNews) return;
     notices += 1;
     const isEarly = directory.unverifiedReason === FIRST_START && notices < FIRST_START_NOTICES;
     mayBeRejoining &&= node.status().shards.some(({ role }) => role === 'rejoining');

@@ -121,4 +121,22 @@ test('shards are not inspected while all members are up', async () => {
   });
 });
 
+test('members are not called absent while the links come back after a rollback', async () => {
+  const directory = { isUnverified: false, isRolledBack: false, unverifiedReason: '' };
+  const links: Link[] = [2, 3].map((node) => ({ node, state: 'down', reason: '' }));
+  const alive = setInterval(() => {}, 1000);
+  const text = await new Promise<string>((resolve) => {
+    const warn = (warning: string): void => {
+      for (const timer of [alive, reconnecting]) clearInterval(timer);
+      end();
+      resolve(warning);
+    };
+    const end = warnWhileRejoining({ links, status: () => ({ shards: [] }), warn }, directory, './data', 1);
+    // This timer fires just after the first notice is due.
+    const reconnecting = setInterval(() => Object.assign(links[0], { state: 'up' }), 1);
+    Object.assign(directory, { isUnverified: true, isRolledBack: true, unverifiedReason: 'its disk was rolled back' });
+  });
+  assert.match(text, 'run synod accept ./data --without 3,');
+});
+
 test.run();
