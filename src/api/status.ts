@@ -304,6 +304,8 @@ export interface NodeStatus {
    * The node is not ready until there are none.
    */
   withoutVote?: number[];
+  /** Why the directory may be outdated, while the node waits for the other members to confirm it. */
+  unverified?: string;
   /** Present if the cluster has continued without this node's data directory, for example after `synod accept`. */
   isExcluded?: boolean;
   /** The latency of this handle's calls. */

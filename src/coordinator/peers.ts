@@ -132,8 +132,9 @@ export class Peers implements StampedNode {
     const { epoch, isChanging, members, removed } = this.members;
     const status = describeNode(statusParts, this.config, this.#transport.address);
     const own = { links: this.links, withoutVote: this.withoutVote(), calls: { duration: calls.tracer.durations } };
-    const excluded = this.stamps.isExcluded ? { isExcluded: true } : {};
-    return { ...status, ...rollout?.status, ...own, ...excluded, epoch, isChanging, members, removed };
+    const { isExcluded, doubt } = this.stamps;
+    const trust = isExcluded ? { isExcluded } : doubt === undefined ? {} : { unverified: doubt };
+    return { ...status, ...rollout?.status, ...own, ...trust, epoch, isChanging, members, removed };
   }
 
   /** Returns the shards in which this node is a voting member but cannot vote yet, or its plain state awaits a comparison. */

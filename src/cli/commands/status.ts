@@ -8,7 +8,7 @@ import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/e
 import { type FlagSetting, type FlagValues, numberIn, parseCall } from '../args/flags.ts';
 import { sentenceOf } from '../output/node-view.ts';
 import { Progress } from '../output/progress.ts';
-import { explainReadiness } from '../output/readiness.ts';
+import { explainReadiness, explainUnverified } from '../output/readiness.ts';
 import { describeResharding } from '../output/resharding.ts';
 import { statusTable } from '../output/status-table.ts';
 
@@ -65,8 +65,9 @@ export async function runStatus(args: readonly string[]): Promise<number> {
   if (isJson) process.stdout.write(text);
   else {
     const status = JSON.parse(text) as ClusterStatus | NodeStatus;
-    const reshard = 'id' in status && status.reshard !== undefined ? [describeResharding(status.reshard)] : [];
-    console.log([await sentenceOf(client, status), ...reshard, statusTable(status)].join('\n\n'));
+    const notes =
+      'id' in status ? [explainUnverified(status), status.reshard && describeResharding(status.reshard)] : [];
+    console.log([await sentenceOf(client, status), ...notes, statusTable(status)].filter(Boolean).join('\n\n'));
   }
   return EXIT_OK;
 }

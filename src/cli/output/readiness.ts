@@ -1,4 +1,5 @@
 /** Says in words what a node that is not ready waits for. */
+import type { NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
 
 const SHARDS_SHOWN_MAX = 8;
@@ -35,6 +36,16 @@ export function explainReadiness(failure: SynodError): SynodError {
   } catch {
     return failure;
   }
+}
+
+/** Says why a node on a copied or rolled-back directory does not vote. Returns undefined for any other node. */
+export function explainUnverified({ unverified, links }: Pick<NodeStatus, 'unverified' | 'links'>): string | undefined {
+  if (unverified === undefined) return undefined;
+  const why = `This node does not vote yet: ${unverified}.`;
+  const away = links.filter(({ state }) => state !== 'up').map(({ node }) => node);
+  if (away.length === 0) return `${why} If this lasts, its log says what to do.`;
+  const names = `${away.length === 1 ? 'node' : 'nodes'} ${away.join(', ')}`;
+  return `${why} It has no link to ${names}. If a member cannot be started, follow "A node waits for a member that is gone" in recovery.md.`;
 }
 
 function listShards(shards: readonly number[]): string {

@@ -10,7 +10,7 @@
  */
 import { ExcludedMembers, givenUpText, type KnownMembers } from '../../storage/datadir/excluded-members.ts';
 import { type Exclusion, isAbandoned } from '../../storage/datadir/exclusion.ts';
-import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
+import { FIRST_START, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { OwnStamps, TransportControl, TransportMessage } from '../../transport/link/worker-protocol.ts';
 import type { WorkerMemory } from '../workers/shared-memory.ts';
 import { type Noticed, warnWhileRejoining } from './rejoin-warning.ts';
@@ -185,6 +185,12 @@ export class StampExchange {
     this.#node.tellTransport({ kind: 'leave' });
     this.#shutOut(by);
     return true;
+  }
+
+  /** Says why the directory may be outdated, until it is verified. A first start needs no explanation. */
+  get doubt(): string | undefined {
+    const { isUnverified, unverifiedReason } = this.#directory;
+    return isUnverified && unverifiedReason !== FIRST_START ? unverifiedReason : undefined;
   }
 
   /** True if the cluster has excluded this node's data directory. */

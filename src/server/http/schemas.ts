@@ -97,6 +97,7 @@ const STATUS_SCHEMAS = {
       ...ENGINE_OPTIONAL,
       listen: object({ host: STRING, port: INTEGER }),
       ...each('removed withoutVote', INTEGERS),
+      unverified: STRING,
       reshard: object({
         isPaused: BOOLEAN,
         wishes: arrayOf(object({ ...each('node shards', INTEGER), workers: { type: ['integer', 'string'] } })),
