@@ -17,6 +17,7 @@ import { definitionOf, type HostingOptions } from '../machine/load.ts';
 import { type OpenedDirectory, openDirectory } from '../storage/datadir/cluster-directory.ts';
 import { mintId } from '../storage/datadir/files.ts';
 import type { HeldDirectory } from '../storage/datadir/lock.ts';
+import { checkServers } from './check-servers.ts';
 import { startClusterMonitor } from './start-monitor.ts';
 import { type StartProbes, withStartProbes } from './start-probes.ts';
 
@@ -46,6 +47,7 @@ export async function openClusterWith<M>(
   refuseOpenInWorker(config.machine);
   if (config.compileEarly) compileEarly();
   await awaitDirectory(config);
+  await checkServers(config);
   const cluster = await withStartProbes(config.monitorListen, async (probes) => {
     if (config.reshard) await reshardDirectory(config, startCluster, (text) => probes.show(text));
     probes.show('opening the data directory');

@@ -29,6 +29,7 @@ import { prepareDirectory } from '../storage/datadir/files.ts';
 import { lockDirectory } from '../storage/datadir/lock.ts';
 import { isResharding } from '../storage/datadir/node-generation.ts';
 import type { TlsCertificates } from '../transport/tls/certificates.ts';
+import { checkServers } from './check-servers.ts';
 import { startNodeMonitor } from './start-monitor.ts';
 import { startNode } from './start-node.ts';
 import { type StartProbes, withStartProbes } from './start-probes.ts';
@@ -56,6 +57,7 @@ export async function openNode<M = unknown>(options: NodeOptions): Promise<Opene
   const config = pinNodePaths(validateNodeOptions(options));
   refuseOpenInWorker(config.machine);
   await awaitDirectory(config);
+  await checkServers(config);
   const node = await withStartProbes(config.monitorListen, async (probes) => {
     const material = await loadNodeTls(config);
     const opened = await openWithLayout(options, config, material, probes);

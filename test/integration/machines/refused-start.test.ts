@@ -108,11 +108,12 @@ for (const workers of [1, 2]) {
   });
 }
 
-test('a sole voter whose port is taken does not switch to the new version', async () => {
+test('a sole voter or a cluster with an address that is taken does not switch to the new version', async () => {
   using modules = new MachineModules();
   const taken = createServer().listen(0, '127.0.0.1');
   await once(taken, 'listening');
-  const members = `1@127.0.0.1:${(taken.address() as AddressInfo).port}`;
+  const { port } = taken.address() as AddressInfo;
+  const members = `1@127.0.0.1:${port}`;
   const settings = { id: 1, members, directory: modules.data, durability: 'fs', shards: SHARDS, spinUs: 0 } as const;
   const open = (machine: string, more: NodeOptions) => openNode<UntypedMachine>({ ...settings, machine, ...more });
   const [previous, free] = [modules.define(till('version: 1')), { listen: '127.0.0.1:0' }];
@@ -127,8 +128,25 @@ test('a sole voter whose port is taken does not switch to the new version', asyn
       assert.match(`${failure}`, /in use|EADDRINUSE/);
       assert.equal(stateOf(modules.data), before);
     }
+    for (const more of [{ client: { listen: port } }, { resp: { listen: port } }, { monitorListen: port }]) {
+      const refused = open(modules.define(NEXT), { ...free, ...more });
+      assert.is(await codeOf(refused.then((node) => node.close())), 'ERR_SYNOD_LISTEN');
+      assert.equal(stateOf(modules.data), before);
+    }
     await using node = await open(previous, free);
     assert.is(await node.read('ann', null), 7);
+    const twin = open(previous, { ...free, monitorListen: port });
+    assert.is(await codeOf(twin), 'ERR_SYNOD_DIRECTORY_LOCKED');
+
+    const inProcess = { directory: join(modules.root, 'cluster'), spinUs: 0 };
+    {
+      await using cluster = await modules.open(previous, inProcess);
+      await cluster.propose('ann', 7);
+    }
+    const stored = stateOf(inProcess.directory);
+    const opening = modules.open(modules.define(NEXT), { ...inProcess, monitorListen: port });
+    assert.is(await codeOf(opening), 'ERR_SYNOD_LISTEN');
+    assert.equal(stateOf(inProcess.directory), stored);
   } finally {
     taken.close();
   }

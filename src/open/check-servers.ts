@@ -1,0 +1,43 @@
+/**
+ * Finds out before the workers start whether the servers can open. They open last, and a start that is refused then may
+ * already have switched a shard to a new version of the machine.
+ */
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { createServer, type Server } from 'node:net';
+import { SynodError } from '../base/errors.ts';
+import { type Address, type Config, formatAddress, type NodeConfig, readAccessFile } from '../config/index.ts';
+import { lockDirectory } from '../storage/datadir/lock.ts';
+
+/** Rejects with the error that opening the servers would give. A start without stored data has nothing to protect. */
+export async function checkServers(config: Config | NodeConfig): Promise<void> {
+  const { directory, durability, monitorListen } = config;
+  if (directory === undefined || durability === 'memory' || !existsSync(directory)) return;
+  const { client, resp } = config as Partial<NodeConfig>;
+  if (client?.access !== undefined && (client.listen ?? resp?.listen) !== undefined)
+    await readAccessFile(client.access);
+  const addresses = { 'client.listen': client?.listen, 'resp.listen': resp?.listen, monitorListen };
+  await tryListening(addresses).catch(() => {
+    // The addresses may belong to a process that holds the directory, which is then the error to report.
+    lockDirectory(directory).release();
+    return tryListening(addresses);
+  });
+}
+
+async function tryListening(addresses: Record<string, Address | 'off' | undefined>): Promise<void> {
+  const servers: Server[] = [];
+  try {
+    for (const [setting, address] of Object.entries(addresses)) {
+      if (address === undefined || address === 'off' || address.port === 0) continue;
+      const server = createServer((socket) => socket.destroy());
+      const { host, port } = address;
+      await once(server.listen({ host, port, exclusive: true }), 'listening').catch((cause: NodeJS.ErrnoException) => {
+        const text = `${setting}: cannot listen on ${formatAddress(address)} (${cause.code}). Choose another address.`;
+        throw new SynodError('ERR_SYNOD_LISTEN', text, { cause });
+      });
+      servers.push(server);
+    }
+  } finally {
+    await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  }
+}
