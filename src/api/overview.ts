@@ -126,6 +126,8 @@ export interface Overview extends Verdict {
   self: number;
   /** True if the reporting node was removed from the cluster. It then knows nothing about the cluster's health. */
   isRemoved?: boolean;
+  /** True while the reporting node has paused its calls for resharding. The other fields then keep their last values. */
+  isPaused?: boolean;
   /** True if the dashboard may inject faults, which only the demo allows. */
   canBreak: boolean;
   device: string;

@@ -404,6 +404,8 @@ export class Coordinator implements DispatcherHost, PeersHost {
   async retire(deadline: number): Promise<void> {
     void this.relay.stop();
     this.calls.retire();
+    // The members stop their links at different times, which is no outage to report.
+    this.peers?.availability.close();
     this.#threads.post({ kind: 'pause' });
     await Promise.all([this.calls.settle(deadline), this.#threads.settle(deadline - performance.now())]);
     this.#threads.evict();

@@ -23,7 +23,7 @@ import type { Session } from '../coordinator/calls/session.ts';
 import { isTraced } from '../coordinator/calls/tracing.ts';
 import { invalidOption, laneKindOf, resolveTimeout, validatePayload } from '../coordinator/calls/validate.ts';
 import { LANE_WRITES } from '../rings/layout.ts';
-import { PausedCalls, timedOutInPause } from './paused-calls.ts';
+import { PausedCalls, type Send, timedOutInPause } from './paused-calls.ts';
 
 /** `tryPropose` has no options. It tolerates those that do not change a command's effect, as earlier releases did. */
 function refuseTryOptions(options: object): SynodError | undefined {
@@ -62,7 +62,11 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /** The calls that wait while the node is being resharded. */
   get #pause(): PausedCalls | undefined {
     if (this.#paused === undefined && this.#calls.isRetired) {
-      this.#paused = new PausedCalls(this.#calls.config, (...call) => this.#dispatch(...call));
+      const send: Send = (...call) => {
+        if (this.#paused === undefined) this.#flushCollected();
+        this.#dispatch(...call);
+      };
+      this.#paused = new PausedCalls(this.#calls.config, send, () => KvCalls.unroutedOf(this));
       if (this.isClosing) this.#paused.end(closed());
     }
     return this.#paused;

@@ -10,6 +10,7 @@ import { canReroute, kvPart } from '../client/store/rerouting.ts';
 import { WriteQueue } from '../client/store/write-queue.ts';
 import type { EngineConfig } from '../config/types.ts';
 import { resolveTimeout, validateCallOptions, validatePayload } from '../coordinator/calls/validate.ts';
+import { LANE_WRITES } from '../rings/layout.ts';
 
 export type Send = <C>(
   kind: number,
@@ -25,6 +26,7 @@ export class PausedCalls {
   readonly routing: Promise<Routing>;
   readonly #config: EngineConfig;
   readonly #send: Send;
+  readonly #unrouted: () => WriteQueue | undefined;
   readonly #queue = new WriteQueue(() => {});
   readonly #open = this.#queue.addGate();
   #count = 0;
@@ -32,8 +34,12 @@ export class PausedCalls {
   #outcome: Routing | SynodError | undefined;
   #settle: (outcome: Routing | SynodError) => void = () => {};
 
-  /** `config` is that of the shards before the pause. */
-  constructor(config: EngineConfig, send: Send) {
+  /**
+   * `config` is that of the shards before the pause. `unrouted` returns the queue of the handle's writes that cannot be
+   * encoded before the new routing is known, if there are any. It is opened after this one.
+   */
+  constructor(config: EngineConfig, send: Send, unrouted: () => WriteQueue | undefined) {
+    this.#unrouted = unrouted;
     this.#config = config;
     this.#send = send;
     this.routing = new Promise((resolve, reject) => {
@@ -60,7 +66,9 @@ export class PausedCalls {
       to.fail(context, (error as SynodError).code === 'ERR_SYNOD_TIMEOUT' ? timedOutInPause() : error);
     };
     this.#count += 1;
-    this.#queue.add({ send, fail }, limits);
+    const later = kind === LANE_WRITES && this.#outcome === undefined ? this.#unrouted() : undefined;
+    const leave = (later ?? this.#queue).add({ send, fail }, limits);
+    if (later !== undefined) this.routing.catch(leave);
   }
 
   /** Sends the waiting calls, or fails them with an error. */

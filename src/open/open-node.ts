@@ -15,14 +15,14 @@ import {
 } from '../config/index.ts';
 import type { NodeCoordinator } from '../coordinator/coordinator.ts';
 import { awaitDirectory, closeOnFailure, compileEarly } from '../coordinator/open.ts';
-import { prepareMachine } from '../coordinator/rollout/machine-deployment.ts';
+import { MachineDeployment, prepareMachine } from '../coordinator/rollout/machine-deployment.ts';
 import { Node } from '../engine/node.ts';
 import { reshardAtStart } from '../engine/resharding/at-start.ts';
 import { changeFrom, configFor, isDurable, presentLayout } from '../engine/resharding/node-layout.ts';
 import { RollingResharding } from '../engine/resharding/rolling.ts';
 import { type Opened, typedHandle } from '../engine/typed-handle.ts';
 import { refuseOpenInWorker } from '../machine/import-cycle.ts';
-import { definitionOf } from '../machine/load.ts';
+import { definitionOf, describeMachine } from '../machine/load.ts';
 import { openNodeEndpoint } from '../server/open.ts';
 import { loadNodeTls } from '../server/tls.ts';
 import { prepareDirectory } from '../storage/datadir/files.ts';
@@ -91,10 +91,12 @@ async function openWithLayout(
     probes.show('opening the data directory');
     // The defaults of `shards` and `workers` depend on the directory, which resharding may have changed.
     const config = mayReshard ? { ...pinNodePaths(validateNodeOptions({ ...options, directory })), directory } : given;
+    // After a pause the node runs the same code, even if the machine's path leads to another release by then.
+    const code = await describeMachine(config.machine, config.machineOptions);
     const start = async (shown?: StartProbes): Promise<NodeCoordinator> => {
       const layout = config.reshard === false ? undefined : await presentLayout(config, material);
       const present = changeFrom(layout, config) === undefined ? config : configFor(layout as StoredLayout, config);
-      const machine = await prepareMachine(present, true);
+      const machine = new MachineDeployment(present, code, true);
       rolling.prepare(config, layout, machine);
       return startNode(present, {
         machine,

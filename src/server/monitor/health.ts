@@ -18,6 +18,8 @@ export interface HealthInput {
   isRemoved?: boolean;
   /** True if the cluster has continued without the data directory of the reporting node. */
   isExcluded?: boolean;
+  /** True if the reporting node has paused its calls for resharding. */
+  isPaused?: boolean;
   /** The current time in milliseconds since 1970. */
   at: number;
 }
@@ -35,6 +37,10 @@ export function assessHealth(cluster: HealthInput): Verdict {
       'The cluster has continued without this node, and may lack writes that only this node holds. Replace this node, ' +
       'or let it rejoin with an empty directory.';
     return { level: 'bad', title: 'Excluded', text, voting, needed, problems: [] };
+  }
+  if (cluster.isPaused === true) {
+    const text = 'Calls wait while the data is moved. If this lasts, synod status names the members that are awaited.';
+    return { level: 'warn', title: 'Paused for resharding', text, voting, needed, problems: [] };
   }
   const problems = [
     ...nodes.flatMap(problemsOf),

@@ -42,6 +42,7 @@ export interface Observation {
   lost: number | null;
   isRemoved?: boolean;
   isExcluded?: boolean;
+  isPaused?: boolean;
 }
 
 export interface MonitorSource {
@@ -135,7 +136,8 @@ export class Monitor {
     this.#startedAt ??= at;
     const startMs = nodes.some(({ state }) => state === 'down') ? DEGRADED_START_MS_MAX : START_MS_MAX;
     const isStarting = !this.#hasServed && at - this.#startedAt < startMs;
-    const own = { isStarting, isRemoved, isExcluded: observation.isExcluded === true };
+    const isPaused = observation.isPaused === true;
+    const own = { isStarting, isRemoved, isPaused, isExcluded: observation.isExcluded === true };
     const { memory, messages } = observation;
     const health = assessHealth({ kind, nodes, leaderless, shards: leaders.length, ...own, at });
     this.#hasServed ||= leaderless === 0 && health.voting >= health.needed;
@@ -147,6 +149,7 @@ export class Monitor {
     return {
       ...verdict,
       ...(isRemoved && { isRemoved }),
+      ...(isPaused && { isPaused }),
       ...(memory && { memory }),
       ...(messages && { messages }),
       at,

@@ -150,6 +150,7 @@ export function observeNode(
     leaders,
     isRemoved,
     ...(status.isExcluded && { isExcluded: true }),
+    ...(status.reshard?.isPaused && { isPaused: true }),
   };
 }
 
