@@ -12,6 +12,7 @@ import { type NodeConfig, planLayout, type StoredLayout } from '../../config/ind
 import type { NodeCoordinator } from '../../coordinator/coordinator.ts';
 import type { AboutCluster, ReshardNotice, ReshardWish } from '../../coordinator/membership/description.ts';
 import type { MachineDeployment } from '../../coordinator/rollout/machine-deployment.ts';
+import { definitionOf } from '../../machine/load.ts';
 import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import { mintId } from '../../storage/datadir/files.ts';
 import type { HeldDirectory } from '../../storage/datadir/lock.ts';
@@ -204,6 +205,8 @@ export class RollingResharding {
   async #checkAhead(coordinator: NodeCoordinator): Promise<void> {
     const { config, topology, parts } = coordinator;
     const { machine, machineOptions, directory, shards } = this.#config;
+    // No worker could start after the pause if the machine's files have changed.
+    await definitionOf(machine, parts.machine?.setup.code);
     if (config.shards !== shards) {
       this.#machineCheck ??= loadImageOwner(machine, machineOptions, parts.machine?.setup.code);
       await this.#machineCheck;

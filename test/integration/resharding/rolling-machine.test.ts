@@ -1,5 +1,5 @@
 /** A node that reshards while it runs keeps its machine's code, and the order of its calls. */
-import { rmSync, symlinkSync } from 'node:fs';
+import { appendFileSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -49,6 +49,26 @@ test('after the pause the node runs the code that it opened, and sends the waiti
   assert.equal(await Promise.all(later), [2, 3]);
   assert.is(node.status().shards.length, 3);
   assert.is(await node.read('a', null), 'opened');
+});
+
+test("the node does not pause while the machine's file differs from the code that it runs", async () => {
+  using modules = new MachineModules();
+  const machine = modules.define(counter('opened'));
+  const text = readFileSync(machine);
+  const members = (await freePorts(2)).map((port, at) => `${at + 1}@127.0.0.1:${port}`).join();
+  const open = (id: number, more: NodeOptions) =>
+    openNode({ id, members, directory: join(modules.root, `${id}`), shards: 2, workers: 1, logger: SILENT, ...more });
+  const other = modules.define(counter('opened'));
+  const nodes = await Promise.all([machine, other].map((own, at) => open(at + 1, { machine: own, bootstrap: true })));
+  await Promise.all(nodes.map((node) => node.ready()));
+  await Promise.all(nodes.map((node) => node.close()));
+
+  await using node = await open(1, { machine, workers: 2, reshard: 'rolling' });
+  appendFileSync(machine, '\n// edited');
+  await until(() => /has changed since/.test(node.status().reshard?.detail ?? ''));
+  writeFileSync(machine, text);
+  await using _second = await open(2, { machine: other, workers: 2, reshard: 'rolling' });
+  await until(() => node.status().workers.length === 2);
 });
 
 test.run();
