@@ -5,6 +5,7 @@ import { EPOCH_MUTATIONS } from './epoch-mutations.ts';
 import { FOUND_MUTATIONS } from './found-mutations.ts';
 import { INPUT_MUTATIONS } from './input-mutations.ts';
 import { LINK_MUTATIONS } from './link-mutations.ts';
+import { MESSAGE_MUTATIONS } from './message-mutations.ts';
 import type { Mutation } from './mutation.ts';
 import { MUTATIONS } from './mutations.ts';
 import { OUTDATED_MUTATIONS } from './outdated-mutations.ts';
@@ -26,4 +27,5 @@ export const EVERY_MUTATION: readonly Mutation[] = [
   ...RESHARD_MUTATIONS,
   ...INPUT_MUTATIONS,
   ...FOUND_MUTATIONS,
+  ...MESSAGE_MUTATIONS,
 ];

@@ -4,6 +4,7 @@
  *
  *   ledger           4,096 callers transfer between 100,000 accounts, kept in a Map or in the kv store
  *   timers           the ledger's time per command with 1,000,000 pending timers and with none; how late a timer fires
+ *   messages         the CPU time and latency of a transfer between two shards, against a command on one key
  *   migration        the time to migrate 1,000,000 and 10,000,000 keys of a store-backed machine, and the elections caused
  *   raw              a state machine that works on bytes, called through promises and through the low-level lane API
  *   snapshot-store   the longest command latency during a snapshot of 1,000,000 keys in the kv store
@@ -19,6 +20,7 @@ import type { BenchCase, Context } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
 import { sampleRate } from '../../harness/sampling.ts';
 import { PromiseLoad } from '../../loads/promise-load.ts';
+import { messages } from './messages.ts';
 
 const CALLERS = 4096;
 const ROUNDS = 5;
@@ -68,6 +70,7 @@ export function machinesCases(): BenchCase[] {
   const runs = {
     ledger,
     timers,
+    messages,
     migration,
     raw,
     'snapshot-store': (context: Context) => snapshotWaits('largeStore', OWN, context),

@@ -3,6 +3,16 @@
  * machine/kv/protocol/message-commands, and shows the worker what is to be relayed (replica/worker/courier).
  *
  *   send ─▶ Drafts ─ commit ─▶ Outbox ─▶ courier ─▶ relay ─ DELIVER ─▶ Inbox of the target ─▶ relay ─ TRIM ─▶ Outbox
+ *
+ * U1  A message is a write: it commits or is discarded with its command, and enters its digest.
+ * U2  Each pair of shards is a channel with numbered messages. No id is kept per message, and nothing expires.
+ * U3  The target applies only the message that follows its cursor, so a second or late relay is harmless.
+ * U4  The source removes a message only after the target has applied it.
+ * U5  A refusal is a message back, with a code and no text. If the sender does not take it, it is kept as failed.
+ * U6  A message waits for its version, and is delivered to a full store. A deterministic limit bounds the backlog.
+ * U7  A job is a message to the shard of its queue, and has its id from the moment at which it is sent.
+ * U8  Nothing is sent or delivered while a member may run release 0.5, and no caller can send the relay's commands.
+ * U9  A replica hands a message to the relay only after a quorum has confirmed its digest.
  */
 import { readUtf8 } from '../../api/calls.ts';
 import type { Command, MachineOptions, MessageSource, Reply, StateMachine } from '../../api/state-machine.ts';

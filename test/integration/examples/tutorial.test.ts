@@ -59,7 +59,7 @@ test('the tutorial prints what its comments show, and its files pass strict type
     .flatMap(({ text }) => [...text.matchAll(/ # (.*)/g)].map(([, line]) => line));
   assert.ok(expected.length >= 8);
   assert.equal(
-    output.split('\n').filter((line) => /^(?:[-\d ]+|[A-Z]+)$/.test(line)),
+    output.split('\n').filter((line) => /^(?:[-\d ]+|[A-Z]+|\d+ Receipt.*)$/.test(line)),
     expected,
     output,
   );

@@ -3,11 +3,13 @@ import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { renderMetrics, samplesOf } from '../../../src/api/prometheus.ts';
+import { openClient } from '../../../src/client/index.ts';
 import { queue } from '../../../src/client/recipes/index.ts';
-import { failedMessages, kv } from '../../../src/index.ts';
+import { failedMessages, kv, openNode } from '../../../src/index.ts';
 import { encodeHold, encodeTrim } from '../../../src/machine/kv/protocol/message-commands.ts';
-import { openTestCluster } from '../../../src/testing/index.ts';
+import { openTestCluster } from '../../../src/testing/test-cluster.ts';
 import { codeOf } from '../../support/code-of.ts';
+import { freePorts } from '../../support/node-process.ts';
 import { until } from '../../support/until.ts';
 import type wallets from '../../support/wallets-machine.ts';
 
@@ -79,7 +81,7 @@ test('failed messages are counted, listed, retried and removed', () =>
     assert.equal(await cluster.read('bob', 'ann'), [2]);
   }));
 
-test('M8: no entrance takes the commands of the relay from a caller', () =>
+test('U8: no entrance takes the commands of the relay from a caller', () =>
   withWallets({}, async ({ inBytes }) => {
     const command = encodeTrim(0, { number: 9, atMs: 9 });
     const session = await inBytes.session({ key: 'ann' });
@@ -100,7 +102,25 @@ test('M8: no entrance takes the commands of the relay from a caller', () =>
     assert.equal(new Set(await Promise.all(calls.map(codeOf))), new Set(['ERR_SYNOD_VALUE']));
   }));
 
-test('M6: a full store still delivers its messages, and the status shows those that wait', () =>
+test('a remote client manages failed messages, and cannot send the commands of the relay', async () => {
+  const [port] = await freePorts(1);
+  const local = { members: `1@127.0.0.1:${port}`, id: 1, bootstrap: true, client: { listen: '127.0.0.1:0' } };
+  await using node = await openNode<typeof wallets>({ ...local, machine, shards: 2, durability: 'memory' });
+  await node.propose('ann', { type: 'deposit', amount: 5 });
+  await node.propose('bob', { type: 'close', isClosed: true });
+  await node.propose('ann', { type: 'pay', to: 'bob', amount: 5, note: 'unwanted' });
+  await until(() => node.status().shards.some(({ messages }) => messages?.failed === 1));
+  await node.propose('bob', { type: 'close', isClosed: false });
+  await using client = openClient({ url: node.clientUrl as string });
+  const failed = failedMessages(client);
+  for await (const { id } of failed.list()) assert.is(await failed.retry(id), true);
+  await until(async () => (await node.read('bob', null)) === 5);
+  const command = encodeTrim(0, { number: 9, atMs: 9 });
+  for (const options of [{}, { id: 'x' }])
+    assert.is(await codeOf(client.propose('ann', command, options)), 'ERR_SYNOD_VALUE');
+});
+
+test('U6: a full store still delivers its messages, and the status shows those that wait', () =>
   withWallets({ shards: 1, memoryBytesMax: 64 << 20 }, async (cluster) => {
     await cluster.inBytes.coordinator.calls.sendInternal(0, encodeHold(Uint8Array.of(1), 3_600_000));
     await cluster.propose('ann', { type: 'pay', to: 'bob', amount: 5 });

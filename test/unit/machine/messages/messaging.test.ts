@@ -74,7 +74,7 @@ function entriesOf(shard: MessageShard, { from, to }: { from: Uint8Array; to: Ui
   return readRange(shard.apply(Buffer.concat([sidecarPrefix(), encodeRange(from, to)]))[0]).entries;
 }
 
-test('M1: a message commits with its command, and is discarded with it', () => {
+test('U1: a message commits with its command, and is discarded with it', () => {
   const [source, target] = shardsOf();
   assert.throws(() => source.propose(ANN, { ...toBob(1), throws: 'NO' }));
   source.propose(ANN, { n: 0 });
@@ -84,7 +84,7 @@ test('M1: a message commits with its command, and is discarded with it', () => {
   assert.equal(target.read(BOB, 'log'), fromAnn(2));
 });
 
-test('M1: a message enters the digest of its command, and its effects that of the delivery', () => {
+test('U1: a message enters the digest of its command, and its effects that of the delivery', () => {
   const digests = [1, 2].map((n) => {
     const [source, target] = shardsOf();
     source.propose(ANN, toBob(n));
@@ -96,7 +96,7 @@ test('M1: a message enters the digest of its command, and its effects that of th
   assert.is.not(digests[0][1], digests[1][1]);
 });
 
-test('M1: a bad argument refuses the sender, and names the value', () => {
+test('U1: a bad argument refuses the sender, and names the value', () => {
   const [source] = shardsOf();
   const refuses = (order: unknown, text: RegExp): void =>
     assert.throws(() => source.propose(ANN, order), failsWith('ERR_SYNOD_REJECTED', text), String(text));
@@ -111,7 +111,7 @@ test('M1: a bad argument refuses the sender, and names the value', () => {
   assert.is(source.messages.outbox.pending, 0);
 });
 
-test('M1: a message is checked against the schema, and carries its output', () => {
+test('U1: a message is checked against the schema, and carries its output', () => {
   const validate = (order: Order) =>
     order.n === 13 ? { issues: [{ message: 'unlucky' }] } : { value: { n: 5, ...order } };
   const command = { '~standard': { version: 1, vendor: 'test', validate } } as Schema<Order>;
@@ -132,7 +132,7 @@ test('a message within a shard is applied later too, and a timer can send', () =
   assert.equal(source.read(ABE, 'log'), fromAnn(1));
 });
 
-test('M2: the numbers of a channel continue after a restart of either end', () => {
+test('U2: the numbers of a channel continue after a restart of either end', () => {
   const [source, target] = shardsOf();
   source.propose(ANN, toBob(1, 2));
   const [late] = source.collect(1);
@@ -147,7 +147,7 @@ test('M2: the numbers of a channel continue after a restart of either end', () =
   assert.equal([target.messages.lost, target.messages.orphaned], [0, 0]);
 });
 
-test('M3: repeated, overlapping and early deliveries change nothing', () => {
+test('U3: repeated, overlapping and early deliveries change nothing', () => {
   const [source, target] = shardsOf();
   source.propose(ANN, toBob(1, 2, 3));
   const [first, second, third] = source.collect(1);
@@ -159,7 +159,7 @@ test('M3: repeated, overlapping and early deliveries change nothing', () => {
   assert.equal(target.read(BOB, 'log'), fromAnn(1, 2, 3));
 });
 
-test('M4: a trim removes only what the target has applied, and leaves one key per channel', () => {
+test('U4: a trim removes only what the target has applied, and leaves one key per channel', () => {
   const [source, target] = shardsOf();
   source.propose(ANN, toBob(...Array(2500).keys()));
   const { cursor } = target.run(source.collect(1)[0]);
@@ -170,7 +170,7 @@ test('M4: a trim removes only what the target has applied, and leaves one key pe
   assert.equal([source.machine.storeKeys(), target.machine.storeKeys()], [2, 2]);
 });
 
-test('M5: a refusal returns its code and not its text, and undoes the writes and messages of the receiver', () => {
+test('U5: a refusal returns its code and not its text, and undoes the writes and messages of the receiver', () => {
   const [source, target] = shardsOf(takesReturns);
   const orders: Order[] = ['CLOSED', 404, 'plain', 'bug'].map((throws) => ({ throws, sends: [[ANN, { n: 9 }]] }));
   source.propose(ANN, { n: 0, sends: [...orders, { n: 1 }].map((order) => [BOB, order]) });
@@ -185,7 +185,7 @@ test('M5: a refusal returns its code and not its text, and undoes the writes and
   assert.is(source.messages.failed, 0);
 });
 
-test('M5: a return that is not taken is kept across a restart, until it is retried or removed', () => {
+test('U5: a return that is not taken is kept across a restart, until it is retried or removed', () => {
   const [source, target] = shardsOf();
   source.propose(ANN, { sends: [1, 2].map((n) => [BOB, { n, throws: 'NO' }]) });
   source.relayTo(target);
@@ -207,7 +207,7 @@ test('M5: a return that is not taken is kept across a restart, until it is retri
   assert.equal([target.read(BOB, 'log'), source.messages.failed], [fromAnn(2), 0]);
 });
 
-test('M6: a message waits until its target has the version that sent it', () => {
+test('U6: a message waits until its target has the version that sent it', () => {
   const [source, target] = shardsOf(machineWith({ version: 2 }));
   source.propose(ANN, toBob(1));
   source.switchTo(2);
@@ -219,7 +219,7 @@ test('M6: a message waits until its target has the version that sent it', () => 
   assert.equal(target.read(BOB, 'log'), fromAnn(1, 2));
 });
 
-test('M6: a backlog refuses the sends of callers retryably, and later those of handlers', () => {
+test('U6: a backlog refuses the sends of callers retryably, and later those of handlers', () => {
   const padding = 'x'.repeat(60_000);
   const flood = (state: StoreState, order: Order, context: StoreContext): void => {
     obey(state, order, context);
@@ -248,7 +248,7 @@ test('M6: a backlog refuses the sends of callers retryably, and later those of h
   assert.is(source.messages.outbox.pending, 20);
 });
 
-test('M7: a job is added once to its queue, with an id of its own', () => {
+test('U7: a job is added once to its queue, with an id of its own', () => {
   const shards = shardsOf();
   const target = shards[groupOfKey('mails', SHARDS)];
   for (const job of [1, 2]) shards[0].propose(ANN, { jobs: [['mails', { job }]] });
@@ -265,7 +265,7 @@ test('M7: a job is added once to its queue, with an id of its own', () => {
   assert.equal([under('id').length, under('wait').length], [2, 2]);
 });
 
-test('M8: nothing is sent or delivered in a batch that a member of release 0.5 may apply', () => {
+test('U8: nothing is sent or delivered in a batch that a member of release 0.5 may apply', () => {
   const [source, target] = shardsOf();
   source.propose(ANN, toBob(1));
   source.hasCurrentRules = target.hasCurrentRules = false;
@@ -335,6 +335,29 @@ test('the messages of one delivery get different random numbers', () => {
   source.propose(ANN, toBob(1, 2, 3));
   source.relayTo(target);
   assert.is(new Set(target.read(BOB, 'numbers') as number[]).size, 3);
+});
+
+test('send takes the commands that propose takes', () => {
+  const command = { '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) } } as Schema<{
+    type: 'add';
+    n: number;
+  }>;
+  const typed = defineMachine({
+    state: 'store',
+    command,
+    apply: {
+      add(_state, { n }, { send, sender }) {
+        if (sender === undefined) send(BOB, { type: 'add', n });
+        // @ts-expect-error: the schema has no such command
+        if (n < 0) send(BOB, { type: 'subtract', n });
+      },
+    },
+    onReturn: (state, { command }) => state.put('returned', command.n.toFixed()),
+    query: () => null,
+  });
+  const source = new MessageShard(typed, 0);
+  source.propose(ANN, { type: 'add', n: 1 });
+  assert.is(source.messages.outbox.pending, 1);
 });
 
 test.run();
