@@ -93,7 +93,7 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     cases: async () => (await import('./machines/machines.bench.ts')).machinesCases(),
   },
   examples: {
-    about: "the manual's own machines, and each step that makes its ledger faster, beside C raft",
+    about: "the manual's own machines, and each step that makes its wallets faster, beside C raft",
     cases: async () => (await import('./examples/examples.bench.ts')).examplesCases(),
   },
   model: {

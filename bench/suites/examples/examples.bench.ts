@@ -1,11 +1,12 @@
 /**
  * Benchmarks the manual's own machines on three durable replicas, in rounds that alternate with C raft.
  *
- *   seats                 machines.md: a hold that sets a timer, a refused hold, and a payment with an id
- *   ledger                machines.md: the plain-state ledger, with 4,096 callers of `propose`
- *   ledger-workers        machine-speed.md, step 1: the same with four workers per replica
- *   ledger-propose-many   step 2: the same with `proposeMany`, and one worker
- *   ledger-lanes          step 3: the raw ledger, through the example's own loop on one lane per shard
+ *   wallet-holds          machines.md: a hold that sets a timer, a refused hold, and a confirmation with an id
+ *   wallet                tutorial.md: deposits, with 4,096 callers of `propose`
+ *   wallet-workers        machine-speed.md, step 1: the same with four workers per replica
+ *   wallet-propose-many   step 2: the same with `proposeMany`, and one worker
+ *   wallet-lanes          step 3: the raw wallets, through the example's own loop on one lane per shard
+ *   ledger                plain-state.md: transfers, with 4,096 callers of `propose`
  */
 import { Histogram } from '../../../src/base/histogram.ts';
 import { type ClusterOptions, type Lane, type Machine, openCluster, type SynodError } from '../../../src/index.ts';
@@ -24,14 +25,17 @@ const IN_FLIGHT = 4096;
 const ROUNDS = 3;
 const SHARDS = 4;
 const ROUTING_KEYS = Array.from({ length: 64 }, (_, i) => `key-${i}`);
-/** The raw ledger has this many accounts, and account 0 is the cash. */
-const ACCOUNTS = 100_000;
+/** The number of wallets, and of the ledger's accounts. */
+const CUSTOMERS = 100_000;
 const BATCH = 1024;
-const TRANSFER_BYTES = 12;
+const PEER_PAYLOAD_BYTES = 24;
 
 type Handle = Awaited<ReturnType<typeof openCluster<Machine<unknown, unknown, unknown>>>>;
 /** Runs a load for about `ms` milliseconds, and returns its commands per second. */
 type Round = (ms: number) => Promise<number>;
+
+type Entry = [key: string, command: object];
+type EntryFor = (customer: string, index: number) => Entry;
 
 interface Example {
   page: string;
@@ -40,13 +44,14 @@ interface Example {
   load(cluster: Handle, modules: string): Round | Promise<Round>;
 }
 
-const LEDGER = { page: 'machines.md', file: 'ledger.ts', options: { shards: SHARDS, workers: 1 } };
+const WALLET = { page: 'tutorial.md', file: 'wallet.ts', options: { shards: SHARDS, workers: 1 } };
 const EXAMPLES: Readonly<Record<string, Example>> = {
-  seats: { ...LEDGER, file: 'seats.mjs', load: bookings },
-  ledger: { ...LEDGER, load: singleTransfers },
-  'ledger-workers': { ...LEDGER, options: { shards: SHARDS, workers: SHARDS }, load: singleTransfers },
-  'ledger-propose-many': { ...LEDGER, load: batchedTransfers },
-  'ledger-lanes': { ...LEDGER, page: 'machine-speed.md', file: 'fast-ledger.ts', load: laneTransfers },
+  'wallet-holds': { ...WALLET, page: 'machines.md', file: 'wallet-holds.mjs', load: orders },
+  wallet: { ...WALLET, load: singleCalls(deposit) },
+  'wallet-workers': { ...WALLET, options: { shards: SHARDS, workers: SHARDS }, load: singleCalls(deposit) },
+  'wallet-propose-many': { ...WALLET, load: batchedDeposits },
+  'wallet-lanes': { ...WALLET, page: 'machine-speed.md', file: 'fast-wallets.ts', load: laneDeposits },
+  ledger: { ...WALLET, page: 'plain-state.md', file: 'ledger.ts', load: singleCalls(transfer) },
 };
 
 export function examplesCases(): BenchCase[] {
@@ -79,7 +84,7 @@ async function measure({ page, file, options, load }: Example, { settings, scrat
     return rate;
   };
   const ms = (1000 * settings.seconds) / rounds;
-  const peerLoad = { payloadBytes: 2 * TRANSFER_BYTES, inFlight: IN_FLIGHT, seconds: ms / 1000 };
+  const peerLoad = { payloadBytes: PEER_PAYLOAD_BYTES, inFlight: IN_FLIGHT, seconds: ms / 1000 };
   const cRaft =
     'missing' in raft ? raft.missing : async () => (await runRaft(raft.program, scratch(), peerLoad)).opsPerSecond;
   const figures = await compare(own, { cRaft }, { rounds, ms, unit: 'PerSecond' });
@@ -99,52 +104,63 @@ function callers(call: Call, commandsPerCall = 1): Round {
   };
 }
 
-/** Each caller holds a seat, tries to hold it for someone else, and pays for it. */
-function bookings(cluster: Handle): Round {
+/** Each caller holds money for an order, is refused a second hold for it, and confirms it. */
+async function orders(cluster: Handle): Promise<Round> {
+  await cluster.proposeMany(ROUTING_KEYS.map((key) => [key, { type: 'deposit', amount: 1e12 }]));
   const steps = new Array<number>(IN_FLIGHT).fill(0);
-  const expectTaken = (error: SynodError): void => {
-    if (error.machineCode !== 'TAKEN') throw error;
+  const expectHeld = (error: SynodError): void => {
+    if (error.machineCode !== 'HELD') throw error;
   };
   return callers((caller) => {
     const step = steps[caller]++;
-    const [show, seat] = [ROUTING_KEYS[caller % ROUTING_KEYS.length], `${caller}-${Math.floor(step / 3)}`];
-    if (step % 3 === 0) return cluster.propose(show, { type: 'hold', seat, user: 'ann' });
-    if (step % 3 === 1) return cluster.propose(show, { type: 'hold', seat, user: 'bob' }).catch(expectTaken);
-    return cluster.propose(show, { type: 'pay', seat, user: 'ann' }, { id: seat });
+    const [wallet, order] = [ROUTING_KEYS[caller % ROUTING_KEYS.length], `${caller}-${Math.floor(step / 3)}`];
+    if (step % 3 === 2) return cluster.propose(wallet, { type: 'confirm', order }, { id: order });
+    const held = cluster.propose(wallet, { type: 'hold', order, amount: 1 });
+    return step % 3 === 0 ? held : held.catch(expectHeld);
   });
 }
 
-/** Returns a function that gives the routing key and the command of the next transfer. */
-function transfers(): () => [string, object] {
-  const names = Array.from({ length: ACCOUNTS }, (_, i) => `account-${i}`);
+function deposit(customer: string): Entry {
+  return [customer, { type: 'deposit', amount: 1 }];
+}
+
+function transfer(customer: string, index: number): Entry {
+  return [ROUTING_KEYS[index % ROUTING_KEYS.length], { from: 'cash', to: customer, amount: 1 }];
+}
+
+/** Returns a function that gives the entry of the next customer. */
+function entries(entryFor: EntryFor): () => Entry {
+  const names = Array.from({ length: CUSTOMERS }, (_, i) => `customer-${i}`);
   let turn = 0;
   return () => {
-    turn = (turn + 7919) % ACCOUNTS;
-    return [ROUTING_KEYS[turn % ROUTING_KEYS.length], { from: 'cash', to: names[turn], amount: 1 }];
+    turn = (turn + 7919) % CUSTOMERS;
+    return entryFor(names[turn], turn);
   };
 }
 
-function singleTransfers(cluster: Handle): Round {
-  const next = transfers();
-  return callers(() => cluster.propose(...next()));
+function singleCalls(entryFor: EntryFor): Example['load'] {
+  return (cluster) => {
+    const next = entries(entryFor);
+    return callers(() => cluster.propose(...next()));
+  };
 }
 
-function batchedTransfers(cluster: Handle): Round {
-  const next = transfers();
+function batchedDeposits(cluster: Handle): Round {
+  const next = entries(deposit);
   return callers(() => cluster.proposeMany(Array.from({ length: BATCH }, next)), BATCH);
 }
 
-async function laneTransfers(cluster: Handle, modules: string): Promise<Round> {
-  const { sendTransfers } = (await import(saveExample(modules, 'machine-speed.md', 'send-transfers.ts'))) as {
-    sendTransfers(lane: Lane, transfers: Int32Array): Promise<number>;
+async function laneDeposits(cluster: Handle, modules: string): Promise<Round> {
+  const { sendPayments } = (await import(saveExample(modules, 'machine-speed.md', 'send-payments.ts'))) as {
+    sendPayments(lane: Lane, payments: Int32Array): Promise<number>;
   };
-  const count = 4 * ACCOUNTS;
-  const list = new Int32Array(3 * count);
-  for (let i = 0; i < count; i++) list.set([0, (i * 7919) % ACCOUNTS, 1], 3 * i);
+  const count = 4 * CUSTOMERS;
+  const list = new Int32Array(2 * count);
+  for (let i = 0; i < count; i++) list.set([(i * 7919) % CUSTOMERS, 1], 2 * i);
   const keyOfShard = new Map(ROUTING_KEYS.map((key) => [cluster.shardOf(key), key]));
   const lanes = [...keyOfShard.values()].map((key) => cluster.lane(key));
-  // Only the transfers that were made are counted.
+  // Only the payments that were made are counted.
   const send = async (): Promise<number> =>
-    (await Promise.all(lanes.map((lane) => sendTransfers(lane, list)))).reduce((sum, made) => sum + made);
+    (await Promise.all(lanes.map((lane) => sendPayments(lane, list)))).reduce((sum, made) => sum + made);
   return (ms) => sampleRate(send, ms);
 }

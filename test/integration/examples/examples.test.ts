@@ -106,58 +106,62 @@ test('the transfer example moves money exactly once', async () => {
   assert.is(await codeOf(transfer('order-18', 1000)), 'Error: refused');
 });
 
-test("a machine of one's own, its test, and its clients", async () => {
-  const machine = await manual.save('ledger', manual.text('Plain state'));
-  await manual.run('Plain state 2');
+test('a machine with a plain state', async () => {
+  await manual.save('ledger', manual.text('A ledger'));
+  await manual.run('A ledger 2');
+});
+
+test("the tutorial's wallet, its test, and its clients", async () => {
+  const machine = await manual.save('wallet', manual.text('Wallet'));
   await manual.run('Testing a machine');
-  await using bank = await openTestCluster({ machine });
-  const target = (bank as unknown as { inBytes: Cluster }).inBytes;
+  await using wallets = await openTestCluster({ machine });
+  const target = (wallets as unknown as { inBytes: Cluster }).inBytes;
   const listen = { host: '127.0.0.1', port: 0 };
   const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 60_000 });
   try {
     await manual.run('Remote callers', {}, { [NODES]: endpoint.url });
     await manual.run('Machine sessions', {}, { [NODES]: endpoint.url });
-    const imports = "import { openClient } from 'synod/client';\nimport machine from './ledger.ts';";
-    const disposing = `${imports}\nawait using bank = openClient({ url: '${endpoint.url}', machine });`;
+    const imports = "import { openClient } from 'synod/client';\nimport machine from './wallet.ts';";
+    const disposing = `${imports}\nawait using client = openClient({ url: '${endpoint.url}', machine });`;
     await import(await manual.save('disposing', disposing));
-    assert.equal(await bank.read('bank', 'bob' as never), { ok: true, balance: 20 });
+    assert.equal(await wallets.read('bob', null as never), 20);
   } finally {
     await endpoint.close(10);
   }
 });
 
-test('the fast ledger keeps its rules and its balances, and allocates nothing per transfer', async () => {
+test('the fast wallets keep their rules and balances, and allocate nothing per payment', async () => {
   const step = 'Step 3: a raw machine and lanes';
-  const machine = await manual.save('fast-ledger', manual.text(step));
-  const { sendTransfers } = await import(await manual.save('send-transfers', manual.text(`${step} 2`)));
+  const machine = await manual.save('fast-wallets', manual.text(step));
+  const { sendPayments } = await import(await manual.save('send-payments', manual.text(`${step} 2`)));
   await manual.run(`${step} 3`);
   using files = new MachineModules();
   const open = () => openCluster({ directory: files.data, durability: 'fs', replicas: 1, shards: 1, machine });
-  const query = (account: number) => new Uint8Array(Int32Array.of(account).buffer);
+  const query = (wallet: number) => new Uint8Array(Int32Array.of(wallet).buffer);
   {
-    await using bank = await open();
-    const lane = bank.lane('bank');
-    const [made, refused] = [Int32Array.of(0, 1, 30, 1, 99_999, 20), Int32Array.of(1, 2, 11, 1, 2, -1, 0, 100_000, 1)];
-    assert.equal([await sendTransfers(lane, made), await sendTransfers(lane, refused)], [2, 0]);
-    assert.equal([...(await bank.propose('bank', Uint8Array.of(1)))], [2]);
-    const many = Int32Array.from({ length: 3 * 200_000 }, (_, i) => [0, 5, 1][i % 3]);
+    await using wallets = await open();
+    const lane = wallets.lane('wallets');
+    const [made, refused] = [Int32Array.of(1, 30, 1, -20, 99_999, 20), Int32Array.of(1, -11, 2, -1, -1, 1, 100_000, 1)];
+    assert.equal([await sendPayments(lane, made), await sendPayments(lane, refused)], [3, 0]);
+    assert.equal([...(await wallets.propose('wallets', Uint8Array.of(1)))], [2]);
+    const many = Int32Array.from({ length: 2 * 200_000 }, (_, i) => [5, 1][i % 2]);
     // V8 optimizes the worker's code at its own pace, and unoptimized code allocates.
     let bytesPerCommand = Number.POSITIVE_INFINITY;
     for (let round = 0; round < 20 && bytesPerCommand >= 8; round++) {
-      await bank.measureAllocation('start');
-      assert.is(await sendTransfers(lane, many), 200_000);
-      const [{ bytes, commands }] = await bank.measureAllocation('stop');
+      await wallets.measureAllocation('start');
+      assert.is(await sendPayments(lane, many), 200_000);
+      const [{ bytes, commands }] = await wallets.measureAllocation('stop');
       bytesPerCommand = bytes / commands;
     }
     assert.ok(bytesPerCommand < 8, `${bytesPerCommand} bytes per command, and the smallest object has 16`);
   }
-  await using bank = await open();
-  const balances = await Promise.all([1, 2, 99_999].map((account) => bank.read('bank', query(account))));
+  await using wallets = await open();
+  const balances = await Promise.all([1, 2, 99_999].map((wallet) => wallets.read('wallets', query(wallet))));
   assert.equal(
     balances.map((reply) => Buffer.from(reply).readDoubleLE()),
     [10, 0, 20],
   );
-  assert.is(await codeOf(bank.read('bank', query(-1))), 'ERR_SYNOD_MACHINE_FAILED');
+  assert.is(await codeOf(wallets.read('wallets', query(-1))), 'ERR_SYNOD_MACHINE_FAILED');
 });
 
 test('the tracing example times calls', async () => {

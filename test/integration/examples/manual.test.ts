@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { effort } from '../../support/effort.ts';
+import { compiledWallets } from '../../support/tutorial-wallets.ts';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..', '..');
 const RUN_MS = 60_000;
@@ -45,11 +46,20 @@ function machineExample(file: string): [string, string] {
   return blocks.slice(blocks.findIndex((block) => block.startsWith(`// ${file}`))) as [string, string];
 }
 
-test('the seat booking of the manual pays once and frees an unpaid hold', () => {
+test('the wallet of the manual confirms an order once, and returns an unconfirmed hold', () => {
   const [machine, program] = blocksOf('src/docs/machines.md') as [string, string];
-  writeFileSync(join(home, 'seats.mjs'), machine);
+  writeFileSync(join(home, 'wallet-holds.mjs'), machine);
   const printed = [...program.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => `${line}\n`);
   assert.equal([run(program), printed.length], [printed.join(''), 3]);
+});
+
+test('the wallets of the manual pay each other, and their routing keys can be listed', () => {
+  const [machine, ...programs] = blocksOf('src/docs/messages.md');
+  writeFileSync(join(home, 'wallets.mjs'), machine);
+  const printed = (program: string) =>
+    [...program.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => `${line}\n`);
+  assert.is(programs.length, 2);
+  for (const program of programs) assert.is(run(program), printed(program).join(''));
 });
 
 test("the README's programs print what their comments say, and its configuration reshards their data", () => {
@@ -62,18 +72,25 @@ test("the README's programs print what their comments say, and its configuration
 });
 
 test('a migration is tried on a backup, and a step that throws fails only the trial', () => {
-  const [first, second, trial] = blocksOf('src/docs/changing-a-machine.md');
-  writeFileSync(join(home, 'till.mjs'), first);
+  const [first, second] = compiledWallets();
+  const trial = blocksOf('src/docs/changing-a-machine.md')[0].replace('wallet.ts', 'wallet.mjs');
+  writeFileSync(join(home, 'wallet.mjs'), first);
   run(`import { openCluster } from 'synod';
-    const cluster = await openCluster({ directory: './live', machine: './till.mjs', shards: 2, replicas: 1 });
-    await cluster.propose('till', { amount: 30 });
-    await cluster.backup('./till.backup');
-    await cluster.close();`);
-  writeFileSync(join(home, 'till.mjs'), second.replace('({ ...state, fees: 0 })', 'state.no.such'));
+    const wallets = await openCluster({ directory: './live', machine: './wallet.mjs', shards: 2, replicas: 1 });
+    await wallets.propose('ann', { type: 'deposit', amount: 30 });
+    await wallets.backup('./wallets.backup');
+    await wallets.close();`);
+  writeFileSync(join(home, 'wallet.mjs'), second.replace('state.put("fee", 1)', 'state.no.such'));
   assert.match(run(trial, 1), /ERR_SYNOD_MACHINE_FAILED/);
   rmSync(join(home, 'trial'), { recursive: true });
-  writeFileSync(join(home, 'till.mjs'), second);
-  assert.match(run(trial), /{ sum: 30, fees: 0 }/);
+  writeFileSync(join(home, 'wallet.mjs'), second);
+  assert.match(run(trial), /^30$/m);
+});
+
+more('the plain state of the manual passes its simulation and moves to another shard count', () => {
+  const [machine, program] = blocksOf('src/docs/plain-state.md');
+  writeFileSync(join(home, 'visits.mjs'), machine);
+  assert.is(run(program), '2\n');
 });
 
 test('the raw machine of the manual keeps its counts across runs', () => {

@@ -10,9 +10,10 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { format } from 'node:util';
 import { transform } from 'esbuild';
 import * as assert from 'uvu/assert';
+import { walletSources } from '../../support/tutorial-wallets.ts';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
-const PAGES = ['store', 'recipes', 'machines', 'machine-speed', 'using', 'client'];
+const PAGES = ['store', 'recipes', 'machines', 'plain-state', 'machine-speed', 'using', 'client'];
 const RUNS_UNCOMPILED = Number.parseInt(process.versions.node, 10) >= 24;
 /** The names that the examples expect the surrounding application to define. */
 const AROUND = `
@@ -39,7 +40,7 @@ function blocksOf(page: string): [string, string][] {
 }
 
 export class Manual {
-  readonly #blocks = new Map(PAGES.flatMap(blocksOf));
+  readonly #blocks = new Map([...PAGES.flatMap(blocksOf), ['Wallet', walletSources()[0]]]);
   readonly unused = new Set(this.#blocks.keys());
   readonly #home = mkdtempSync(join(tmpdir(), 'synod-examples-'));
   #runs = 0;

@@ -153,8 +153,7 @@ long('the programs of the manual print what their comments say', () => {
   symlinkSync(ROOT, join(root, 'node_modules', 'synod'));
   writeFileSync(join(root, 'synod.yaml'), blocksOf('yaml')[0]);
   for (const block of blocksOf('js')) {
-    writeFileSync(join(root, /^\/\/ (\S+\.mjs)/.exec(block)?.[1] ?? 'program.mjs'), block);
-    if (block.startsWith('//')) continue;
+    writeFileSync(join(root, 'program.mjs'), block);
     const { status, stdout, stderr } = spawnSync(process.execPath, ['program.mjs'], { cwd: root, encoding: 'utf8' });
     assert.is(status, 0, stderr);
     assert.match(stdout, /console\.log\(.*\/\/ (.*)/.exec(block)?.[1] ?? 'Resharding from 8 to 12 shards: done.');
