@@ -250,14 +250,11 @@ export class Applier {
     }
   }
 
-  /** True if the last batch was stamped while no member ran release 0.5. */
-  get hasCurrentRules(): boolean {
-    return this.#command.hasCurrentRules === true;
-  }
-
   #beginBatch(flags: number): void {
     this.#command.allowsRequests = (flags & ALLOWS_REQUESTS) !== 0;
     this.#command.hasCurrentRules = (flags & CURRENT_RULES) !== 0;
+    // A switch record has no stamp.
+    if (flags !== 0) this.version.hasCurrentRules = this.#command.hasCurrentRules;
     this.#mix(this.#machine.beginBatch?.(this.#command) ?? 0);
   }
 

@@ -42,7 +42,7 @@ export class VersionSwitcher {
   get hasCurrentRules(): boolean {
     const { hasCurrentRules } = this.agreement;
     if (hasCurrentRules === false) return false;
-    return (hasCurrentRules === true && this.#hasAgreedMembers) || this.#driver.applier.hasCurrentRules;
+    return (hasCurrentRules === true && this.#hasAgreedMembers) || this.#driver.applier.version.hasCurrentRules;
   }
 
   /** True if all members have announced the very version that this worker has loaded. */
