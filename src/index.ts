@@ -71,6 +71,7 @@ export type { ChangeOptions, MembersWanted } from './coordinator/membership/chan
 export type { Inspection } from './coordinator/workers/inspections.ts';
 export { type Restored, type RestoreOptions, restore } from './engine/backup/restore.ts';
 export type { BackupOptions, BackupProgress } from './engine/backup/take.ts';
+export type { MessageLoss } from './engine/capture/message-channels.ts';
 export { Cluster } from './engine/cluster.ts';
 export { Engine } from './engine/engine.ts';
 export { Node } from './engine/node.ts';

@@ -29,6 +29,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'coordinator/rollout/detect-machine.ts': [...LAYER_2, ...LAYER_3, 'replica/apply/'],
   'engine/': [...LAYER_2, ...LAYER_3, 'client/', 'replica/worker/protocol.ts', 'coordinator/'],
   'engine/backup/': [...LAYER_2, ...LAYER_3, 'replica/', 'coordinator/', 'engine/'],
+  'engine/capture/': [...LAYER_2, ...LAYER_3, 'replica/apply/', 'coordinator/'],
   'engine/resharding/': [...LAYER_2, ...LAYER_3, 'replica/apply/', 'client/store/', 'coordinator/', 'engine/'],
   'open/': [...LAYER_2, ...LAYER_3, 'server/', 'coordinator/', 'engine/'],
   'index.ts': [...LAYER_2, ...LAYER_3, 'client/', 'server/', 'coordinator/', 'engine/', 'open/'],

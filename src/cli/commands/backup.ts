@@ -6,6 +6,7 @@ import type { Slot } from '../../base/types.ts';
 import type { HttpClient } from '../../client/remote/http-client.ts';
 import { backupStopped } from '../../engine/backup/offline-source.ts';
 import { writeBackup } from '../../engine/backup/writer.ts';
+import { describeMessageLosses, type MessageLoss } from '../../engine/capture/message-channels.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp, MACHINE_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, FlagError, type FlagValues, parseCall } from '../args/flags.ts';
@@ -40,16 +41,25 @@ export async function runBackup(args: readonly string[]): Promise<number> {
     return EXIT_OK;
   }
   const [file = ''] = words;
-  const parts = await partsOf(values);
+  let messageLosses: MessageLoss[] | undefined;
+  const parts = await partsOf(values, (losses) => {
+    messageLosses = losses;
+  });
   const bytes = await writeBackup(counted(parts), file === '-' ? process.stdout : file);
-  if (values['json'] === true) (file === '-' ? console.error : console.log)(JSON.stringify({ file, bytes }));
+  if (messageLosses !== undefined) console.error(`warning: ${describeMessageLosses(messageLosses)}`);
+  if (values['json'] === true)
+    (file === '-' ? console.error : console.log)(JSON.stringify({ file, bytes, messageLosses }));
   else if (file !== '-') console.log(`${file}: ${sizeOf(bytes)}`);
   return EXIT_OK;
 }
 
-async function partsOf(values: FlagValues): Promise<AsyncIterable<Uint8Array>> {
+async function partsOf(
+  values: FlagValues,
+  onMessageLosses: (losses: MessageLoss[]) => void,
+): Promise<AsyncIterable<Uint8Array>> {
   const { directory, until, machine } = values as { directory?: string; until?: string; machine?: string };
-  if (directory !== undefined) return backupStopped(directory, { machine, until: slotsOf(until ?? '') });
+  if (directory !== undefined)
+    return backupStopped(directory, { machine, until: slotsOf(until ?? ''), onMessageLosses });
   if (until !== undefined) throw new FlagError('--until', 'requires --directory');
   const client = clientOf(values);
   return explained(client, await client.stream('/backup', { timeout: client.timeoutMs }));

@@ -7,6 +7,7 @@ import type { Member } from '../../config/index.ts';
 import { formatAddress, SETTINGS } from '../../config/index.ts';
 import { listOf } from '../../coordinator/availability.ts';
 import { forceNewCluster, type Recovery } from '../../engine/backup/force-new-cluster.ts';
+import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
@@ -92,9 +93,15 @@ function dryRunLines(recovery: Recovery): string[] {
 }
 
 function describeRecovery(recovery: Recovery): string[] {
-  const { directory, machine, node } = recovery;
+  const { directory, machine, node, messageLosses } = recovery;
+  const messages = messageLosses === undefined ? [] : [describeMessageLosses(messageLosses)];
   // Any id would start the directory, but the node's certificate fits only its own.
-  return [...known(recovery), '', `${directory} is a new cluster now. ${startOf(directory, machine, node)}`];
+  return [
+    ...known(recovery),
+    ...messages,
+    '',
+    `${directory} is a new cluster now. ${startOf(directory, machine, node)}`,
+  ];
 }
 
 function known({ directory, node, members, survivors, workedMs, shards, damages }: Recovery): string[] {

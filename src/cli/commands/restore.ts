@@ -2,6 +2,7 @@
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { MIN_REVISION_MAX, restore } from '../../engine/backup/restore.ts';
 import type { BackupProgress } from '../../engine/backup/take.ts';
+import { describeMessageLosses } from '../../engine/capture/message-channels.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, type FlagSetting, integerIn, parseCall } from '../args/flags.ts';
@@ -71,8 +72,9 @@ export async function runRestore(args: readonly string[]): Promise<number> {
   const machineOptions = asked.machineOptions === undefined ? undefined : (JSON.parse(asked.machineOptions) as object);
   const options = { shards: asked.shards, machine: asked.machine, machineOptions, minRevision: asked.minRevision };
   const restored = await withShardProgress((onProgress) => restore(file, directory, { ...options, onProgress }));
-  const { shards, madeAt, bytes, warning } = restored;
+  const { shards, madeAt, bytes, warning, messageLosses } = restored;
   if (warning !== undefined) console.error(`warning: ${warning}`);
+  if (messageLosses !== undefined) console.error(`warning: ${describeMessageLosses(messageLosses)}`);
   const start = startOf(directory, restored.machine || (asked.machine ?? ''));
   if (values['json'] === true) console.log(JSON.stringify(restored));
   else console.log(`${directory}: ${shards} shards as of ${madeAt}, ${sizeOf(bytes)}. ${start}\n${SEVERAL_NODES}`);

@@ -22,6 +22,7 @@ import {
 } from '../../storage/datadir/offline-directory.ts';
 import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
+import { describeMessageLosses, MessageChannels, type MessageLoss } from '../capture/message-channels.ts';
 import { writeSnapshotFile } from '../capture/snapshot-file.ts';
 import { checkHistories, checkMembership } from './admission.ts';
 import { NewDirectory, rewriteImageForRestore, takeBackMove } from './new-directory.ts';
@@ -66,6 +67,8 @@ export interface Recovery {
   /** How far each shard's log reaches. If its chosen slots come from another directory, `from` is that node's id. */
   shards: (ShardReach & { from?: number })[];
   damages: readonly string[];
+  /** Present if the recovered shards disagree about messages. A dry run does not find out. */
+  messageLosses?: MessageLoss[];
 }
 
 /**
@@ -97,8 +100,8 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
       throw mismatch(
         `${directory} holds no state, so the new cluster would be empty. Use the directory of another node.`,
       );
-    if (options.isTrial !== true) await begin(replicas, recovery, options);
-    return recovery;
+    const messageLosses = options.isTrial === true ? [] : await begin(replicas, recovery, options);
+    return messageLosses.length > 0 ? { ...recovery, messageLosses } : recovery;
   } finally {
     leaveEnvironment?.();
     for (const one of dataDirs) one.release();
@@ -114,7 +117,7 @@ async function begin(
   replicas: readonly OfflineReplica[],
   { directory, node, members, machine, shards }: Recovery,
   { onProgress, minRevision = 0 }: RecoverOptions,
-): Promise<void> {
+): Promise<MessageLoss[]> {
   const [member] = replicas;
   const clusterId = restoredClusterId(mintId());
   const dataDir = new NewDirectory(directory, true);
@@ -124,6 +127,7 @@ async function begin(
     bytes += count;
   };
   const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
+  const channels = new MessageChannels();
   try {
     for (const { shard, held } of shards) {
       // Every shard gets a snapshot, even if this member's log of the shard is empty. The old cluster may have issued
@@ -137,7 +141,7 @@ async function begin(
         await turn();
         step = steps.next();
       }
-      const chunks = rewriteImageForRestore(step.value.image(), machine, leastRevision);
+      const chunks = rewriteImageForRestore(channels.read(shard, step.value.image()), machine, leastRevision);
       const name = { clusterId, group: shard, watermark: end };
       for (const _step of writeSnapshotFile(dataDir.stage, name, crc, chunks, onWritten)) {
         onProgress?.({ done: shard, shards: shards.length, bytes });
@@ -153,7 +157,9 @@ async function begin(
   }
   const slots = shards.map(({ shard, chosen, held }) => `${shard}:${chosen}..${held}`).join(' ');
   const text = `a new cluster ${clusterId} from node ${node} of ${members.join(', ')} (cluster ${member.home.clusterId}); slots ${slots}`;
-  appendAuditLine(directory, 'recovered', text);
+  const { losses } = channels;
+  appendAuditLine(directory, 'recovered', losses.length > 0 ? `${text}. ${describeMessageLosses(losses)}` : text);
+  return losses;
 }
 
 /**

@@ -3,14 +3,17 @@
  * applied every command acknowledged so far, and then requests a snapshot.
  */
 
+import type { ProposeOptions } from '../../api/options.ts';
 import { keysOfShards } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import type { Coordinator } from '../../coordinator/coordinator.ts';
+import { DONE, encodeSummary, readOutcome, readSummary } from '../../machine/kv/protocol/message-commands.ts';
 import { SNAPSHOT_FAILURES } from '../../rings/layout.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
 import { awaitApplied, type BarrierPort, barrierOf, snapshotFailure } from '../capture/barrier.ts';
 import { machineInHead } from './format.ts';
+import type { MessagesPort } from './message-hold.ts';
 import type { BackupSource } from './take.ts';
 
 export function liveBackupSource(coordinator: Coordinator): BackupSource {
@@ -37,6 +40,20 @@ export function liveBackupSource(coordinator: Coordinator): BackupSource {
     },
     image: (shard, from) => openImage(coordinator, shard, from),
     failure: (shard) => port.failureOf(shard) ?? snapshotError(port, shard, failuresBefore.get(shard) ?? []),
+    messages: machine?.announced.kind === 'store' && keys.length > 1 ? messagesOf(coordinator, keys) : undefined,
+  };
+}
+
+function messagesOf(coordinator: Coordinator, keys: readonly string[]): MessagesPort {
+  const { read } = barrierOf(coordinator);
+  const within = (timeout: number | undefined): ProposeOptions => (timeout === undefined ? {} : { timeout });
+  return {
+    async hasSent(shard, timeout) {
+      const reply = (await read(keys[shard], encodeSummary(), within(timeout))) as Uint8Array;
+      // A shard that has not switched to the machine yet does not know the query.
+      return readOutcome(reply).status === DONE && readSummary(reply).sent > 0;
+    },
+    send: (shard, command, timeout) => coordinator.calls.sendInternal(shard, command, within(timeout)),
   };
 }
 

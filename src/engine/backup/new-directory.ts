@@ -12,11 +12,14 @@ import { join, resolve } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { isKvHead } from '../../coordinator/rollout/detect-machine.ts';
 import { bumpRevisions } from '../../machine/kv/bump-revisions.ts';
+import { RESERVED_HOLD, viewOf } from '../../machine/kv/protocol/message-format.ts';
 import { makeDataDirectory } from '../../platform/private-files.ts';
 import { machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
 import { mismatch, prepareDirectory, syncDirectory } from '../../storage/datadir/files.ts';
 import { isRestored, type RestoredDirectory, writeRestored } from '../../storage/datadir/restored-directory.ts';
+import { type MessageEntry, visitMessageEntries } from '../capture/message-channels.ts';
+import { RECORD_EXPIRY } from '../resharding/record-merge.ts';
 
 const STAGE = 'restore.tmp';
 const SNAPSHOTS = 'snapshots';
@@ -105,18 +108,19 @@ export function takeBackMove(directory: string): void {
 
 /**
  * Rewrites a shard's serialized state (its image) for a new cluster. The result keeps the machine's state and the
- * shard's replicated clock, has no sessions, and issues new revisions from `leastRevision` on.
+ * shard's replicated clock, has no sessions and no hold on its messages, and issues new revisions from `leastRevision` on.
  *
  * Sessions are dropped because a client of the old cluster may have seen replies to commands that this state lacks, and
  * would otherwise continue as if nothing were missing. `machine` is the name of the built-in state machine, or '' for a
  * user machine.
  */
 export function* rewriteImageForRestore(
-  chunks: Iterator<Uint8Array>,
+  image: Iterator<Uint8Array>,
   machine: string,
   leastRevision: number,
   onSwitched?: () => void,
 ): Generator<Uint8Array> {
+  const chunks = visitMessageEntries(image, expireHold);
   const head = nextOf(chunks);
   const isNamed = machineOfImage(head) !== undefined;
   yield head;
@@ -134,6 +138,11 @@ export function* rewriteImageForRestore(
   const hasSwitched = machine === 'kv' && isNamed;
   if (hasSwitched) onSwitched?.();
   yield* bumpRevisions(isKvOnly ? 'kv' : hasSwitched ? '' : machine, withFirst(first, chunks), leastRevision);
+}
+
+/** Ends the hold of the backup that took this image. The key count has been written already, so the key must stay. */
+function expireHold({ kind, header }: MessageEntry): void {
+  if (kind === RESERVED_HOLD) viewOf(header).setBigInt64(4 * RECORD_EXPIRY, 1n, true);
 }
 
 function* withFirst(first: IteratorResult<Uint8Array>, rest: Iterator<Uint8Array>): Generator<Uint8Array> {

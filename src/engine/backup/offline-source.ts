@@ -9,6 +9,7 @@ import { timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
 import { lockOfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { type Crc, snapshotBytes, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
+import { MessageChannels, type MessageLoss } from '../capture/message-channels.ts';
 import { encodeImage } from '../capture/snapshot-file.ts';
 import { enterEnvironment, OfflineReplica } from './offline-replica.ts';
 import { type BackupProgress, type BackupSource, takeBackup } from './take.ts';
@@ -22,6 +23,8 @@ export interface StoppedBackupOptions {
    */
   until?: ReadonlyMap<number, Slot>;
   onProgress?(progress: BackupProgress): void;
+  /** Is called after the last shard if the shards disagree about messages. */
+  onMessageLosses?(losses: MessageLoss[]): void;
 }
 
 /**
@@ -37,14 +40,21 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
     const [damage] = member.damages;
     if (damage !== undefined)
       throw new SynodError('ERR_SYNOD_LOG_DAMAGED', `${damage}. Use the directory of another node.`);
-    yield* takeBackup(stoppedSource(member, options.until ?? new Map()), options);
+    const channels = new MessageChannels();
+    yield* takeBackup(stoppedSource(member, options.until ?? new Map(), channels), options);
+    const { losses } = channels;
+    if (losses.length > 0) options.onMessageLosses?.(losses);
   } finally {
     leaveEnvironment?.();
     dataDir.release();
   }
 }
 
-function stoppedSource(member: OfflineReplica, until: ReadonlyMap<number, Slot>): BackupSource {
+function stoppedSource(
+  member: OfflineReplica,
+  until: ReadonlyMap<number, Slot>,
+  channels: MessageChannels,
+): BackupSource {
   const { machine, home: dataDir } = member;
   const { clusterId, shards, routesByTag } = dataDir;
   const unknown = [...until.keys()].find((shard) => shard >= shards);
@@ -68,7 +78,7 @@ function stoppedSource(member: OfflineReplica, until: ReadonlyMap<number, Slot>)
       );
     },
     requestSnapshot: () => {},
-    image: async (shard, end) => imageOf(member, shard, end, crc),
+    image: async (shard, end) => imageOf(member, shard, end, crc, channels),
     failure: () => undefined,
   };
 }
@@ -77,7 +87,13 @@ function stoppedSource(member: OfflineReplica, until: ReadonlyMap<number, Slot>)
  * Replays a shard up to `watermark` and returns its snapshot. A backup states a snapshot's size before its bytes, so
  * the state is serialized twice: once to measure it and once to write it.
  */
-function imageOf(member: OfflineReplica, group: number, watermark: Slot, crc: Crc): OpenImage {
+function imageOf(
+  member: OfflineReplica,
+  group: number,
+  watermark: Slot,
+  crc: Crc,
+  channels: MessageChannels,
+): OpenImage {
   const steps = member.replay(group, watermark);
   let step = steps.next();
   while (step.done !== true) step = steps.next();
@@ -93,5 +109,5 @@ function imageOf(member: OfflineReplica, group: number, watermark: Slot, crc: Cr
       if (step.done === true) return;
     }
   }
-  return { slot: watermark, bytes: snapshotBytes(chunks()), parts, close: async () => {} };
+  return { slot: watermark, bytes: snapshotBytes(channels.read(group, applier.image())), parts, close: async () => {} };
 }

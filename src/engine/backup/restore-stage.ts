@@ -7,6 +7,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
+import { MessageChannels, type MessageLoss } from '../capture/message-channels.ts';
 import { writeSnapshotFile } from '../capture/snapshot-file.ts';
 import { checkDiskSpace } from '../resharding/disk-space.ts';
 import { hostImageOwner, type ImageOwner } from '../resharding/keyed-machine.ts';
@@ -35,6 +36,7 @@ export interface Staged {
   /** The built-in state machine that the data needs, or '' for a user machine. */
   machine: string;
   bytes: number;
+  messageLosses: MessageLoss[];
 }
 
 export function stageHandedOver(
@@ -64,10 +66,11 @@ export async function stageBackup(
     writeSnapshotFile(stage, { clusterId, group, watermark }, crc, chunks, (bytes) => {
       progress.bytes += bytes;
     });
+  const channels = new MessageChannels();
   try {
     let latestSlot = 0;
     for (let part = reader.next(); part !== undefined; part = reader.next(), progress.done++) {
-      const chunks = rewritePartForRestore(reader, part, crc, leastRevision, onSwitched);
+      const chunks = channels.read(part.shard, rewritePartForRestore(reader, part, crc, leastRevision, onSwitched));
       await runner.run(repartition?.read(part.shard, chunks) ?? write(part.shard, part.slot, chunks));
       latestSlot = Math.max(latestSlot, part.slot);
     }
@@ -81,7 +84,7 @@ export async function stageBackup(
     throw isDamage(error) ? reader.damaged(error) : error;
   }
   onProgress({ ...progress });
-  return { machine, bytes: progress.bytes };
+  return { machine, bytes: progress.bytes, messageLosses: channels.losses };
 }
 
 /**

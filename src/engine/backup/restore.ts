@@ -8,6 +8,7 @@ import { SynodError } from '../../base/errors.ts';
 import { type Config, validateOptions } from '../../config/index.ts';
 import { explainAllocation } from '../../platform/address-space.ts';
 import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
+import type { MessageLoss } from '../capture/message-channels.ts';
 import { runOnBuilder } from '../resharding/builder-thread.ts';
 import { type ImageOwner, loadImageOwner } from '../resharding/keyed-machine.ts';
 import { SINGLE_SHARD_WARNING } from '../resharding/refusals.ts';
@@ -58,6 +59,8 @@ export interface Restored {
   bytes: number;
   /** A warning about the change of the shard count, if there is one. */
   warning?: string;
+  /** Present if the shards disagree about messages, which they can in a backup of a stopped node. */
+  messageLosses?: MessageLoss[];
 }
 
 /**
@@ -136,12 +139,13 @@ async function restoreAll(
   const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
   const task = { stage: dataDir.stage, clusterId, shards, owner, leastRevision };
   try {
-    const { machine, bytes }: Staged = await (owner === undefined
+    const { machine, bytes, messageLosses }: Staged = await (owner === undefined
       ? stageBackup(reader, task, onProgress)
       : runOnBuilder('restore', { ...task, backup: reader.handOver() }, { config, onProgress }));
     dataDir.finish({ clusterId, shards, routesByTag, timeZone, origin: { backup: id, clusterId: oldId, madeAt } });
     const warning = from === 1 && shards > 1 ? { warning: SINGLE_SHARD_WARNING } : {};
-    return { directory: dataDir.directory, shards, madeAt, machine, bytes, ...warning };
+    const losses = messageLosses.length > 0 ? { messageLosses } : {};
+    return { directory: dataDir.directory, shards, madeAt, machine, bytes, ...warning, ...losses };
   } catch (error) {
     dataDir.abandon();
     throw explainAllocation(error);

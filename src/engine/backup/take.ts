@@ -2,16 +2,18 @@
  * Takes a backup that contains every command acknowledged before the call. Each shard is captured at its own slot.
  *
  *   all shards: read barrier        then, shard by shard: request a snapshot ahead ─▶ wait for it ─▶ its line and bytes
+ *
+ * If the shards can send messages, their snapshots are opened first, while the messages are held (message-hold.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { mintId } from '../../storage/datadir/files.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
+import { inEachShard } from '../capture/barrier.ts';
 import { BACKUP_FORMAT, type BackupHead, lineOf } from './format.ts';
+import { MessageHold, type MessagesPort } from './message-hold.ts';
 
-/** The number of shards for which a backup waits at the same time until they have applied all acknowledged writes. */
-const SETTLED_AT_ONCE = 16;
 /**
  * The number of snapshots that are requested ahead. A worker polls every shard that waits for its turn, so requesting
  * all at once would take time in proportion to the square of their number.
@@ -20,6 +22,9 @@ const REQUESTED_AHEAD = 64;
 const POLL_MS = 10;
 /** A snapshot request is repeated at this interval, because the request is lost if the worker restarts. */
 const ASK_MS = 5000;
+/** For each attempt, how long messages stay held after a backup has died. Each renewal must reach all shards in time. */
+const HOLD_MS = [6000, 12_000, 24_000];
+const HOLD_MS_PER_SHARD = 5;
 
 /** The cluster, node or stopped directory from which a backup is taken. */
 export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'shards' | 'machine' | 'timeZone'> {
@@ -38,6 +43,8 @@ export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'shards' | 
    * snapshot.
    */
   failure(shard: number): SynodError | undefined;
+  /** Present if messages may move between the shards during the backup. */
+  messages?: MessagesPort | undefined;
 }
 
 /** How far a backup or a restore has come. */
@@ -61,15 +68,11 @@ export interface BackupOptions {
 }
 
 export async function* takeBackup(source: BackupSource, options: BackupOptions = {}): AsyncGenerator<Uint8Array> {
-  const { signal, timeout, onProgress } = options;
-  const { clusterId, shards, machine, timeZone } = source;
-  const slots: Slot[] = [];
-  for (let first = 0; first < shards; first += SETTLED_AT_ONCE) {
-    const some = Array.from({ length: Math.min(SETTLED_AT_ONCE, shards - first) }, (_, i) => first + i);
-    slots.push(...(await Promise.all(some.map((shard) => source.settle(shard, timeout)))));
-    refuseAborted(signal);
-  }
-  for (let shard = 0; shard < Math.min(shards, REQUESTED_AHEAD); shard++) source.requestSnapshot(shard);
+  const { signal, onProgress } = options;
+  const { clusterId, shards, machine, timeZone, messages } = source;
+  const slots = await settleAll(source, options);
+  const images =
+    messages === undefined ? requestImages(source, slots, signal) : pinnedImages(source, messages, options);
   const id = mintId();
   const madeAt = new Date().toISOString();
   const routesByTag = await source.routesByTag;
@@ -81,10 +84,9 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
   };
   const head = { synod: 'backup', format: BACKUP_FORMAT, id, clusterId, shards, routesByTag, machine, madeAt } as const;
   yield pass(lineOf({ ...head, timeZone }), 0);
-  for (const [shard, slot] of slots.entries()) {
-    const image = await nextImage(source, shard, slot, signal);
+  let shard = 0;
+  for await (const image of images) {
     try {
-      if (shard + REQUESTED_AHEAD < shards) source.requestSnapshot(shard + REQUESTED_AHEAD);
       yield pass(lineOf({ shard, slot: image.slot, bytes: image.bytes }), shard);
       for await (const part of image.parts()) {
         refuseAborted(signal);
@@ -93,8 +95,74 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
     } finally {
       await image.close();
     }
+    shard += 1;
   }
   yield pass(lineOf({ end: id, bytes }), shards);
+}
+
+async function settleAll(source: BackupSource, { signal, timeout }: BackupOptions): Promise<Slot[]> {
+  return inEachShard(source.shards, async (shard) => {
+    const slot = await source.settle(shard, timeout);
+    refuseAborted(signal);
+    return slot;
+  });
+}
+
+/** Requests the first snapshots at once. The result yields one for each shard, which the caller must close. */
+function requestImages(
+  source: BackupSource,
+  slots: Slot[],
+  signal: AbortSignal | undefined,
+): AsyncGenerator<OpenImage> {
+  for (let shard = 0; shard < Math.min(slots.length, REQUESTED_AHEAD); shard++) source.requestSnapshot(shard);
+  async function* images(): AsyncGenerator<OpenImage> {
+    for (const [shard, slot] of slots.entries()) {
+      const image = await nextImage(source, shard, slot, signal);
+      if (shard + REQUESTED_AHEAD < slots.length) source.requestSnapshot(shard + REQUESTED_AHEAD);
+      yield image;
+    }
+  }
+  return images();
+}
+
+/**
+ * Yields snapshots that agree about every message. All are opened before the first is yielded, so that a slow reader
+ * delays no message, and a failed attempt can be repeated. A machine that has never sent a message is not held.
+ */
+async function* pinnedImages(
+  source: BackupSource,
+  port: MessagesPort,
+  options: BackupOptions,
+): AsyncGenerator<OpenImage> {
+  const { shards } = source;
+  const { signal, timeout } = options;
+  const hasSent = async (): Promise<boolean> =>
+    (await inEachShard(shards, (shard) => port.hasSent(shard, timeout))).includes(true);
+  for (const ttlMs of HOLD_MS) {
+    const hold = (await hasSent())
+      ? new MessageHold(port, { shards, timeout, ttlMs: ttlMs + HOLD_MS_PER_SHARD * shards })
+      : undefined;
+    const images: OpenImage[] = [];
+    try {
+      let wasHeld: boolean | undefined;
+      try {
+        await hold?.begin();
+        for await (const image of requestImages(source, await settleAll(source, options), signal)) images.push(image);
+      } finally {
+        wasHeld = await hold?.end();
+      }
+      const isConsistent = wasHeld ?? !(await hasSent());
+      if (!isConsistent) continue;
+      while (images.length > 0) yield images.shift() as OpenImage;
+      return;
+    } finally {
+      await Promise.all(images.map((image) => image.close()));
+    }
+  }
+  throw new SynodError(
+    'ERR_SYNOD_TIMEOUT',
+    `The backup could not hold the messages of all shards while it took their snapshots, in ${HOLD_MS.length} attempts. Check that every shard has a leader, and try again.`,
+  );
 }
 
 async function nextImage(

@@ -14,6 +14,8 @@ import type { StatusReader } from '../../rings/status-block.ts';
  */
 const BARRIER_QUERY = new Uint8Array(8);
 
+const SHARDS_AT_ONCE = 16;
+
 export interface BarrierPort {
   /** The status of each replica of the shard in this process. */
   statusesOf(shard: GroupId): StatusReader[];
@@ -31,6 +33,16 @@ export function barrierOf(coordinator: Coordinator): BarrierPort {
       new Promise((resolve) => calls.send(LANE_READS, key, query, BYTES_RECEIVER, resolve, options)),
     session: (options) => calls.session(options),
   };
+}
+
+/** Calls `ask` for a few shards at a time, and resolves with the answers by shard. */
+export async function inEachShard<Answer>(shards: number, ask: (shard: GroupId) => Promise<Answer>): Promise<Answer[]> {
+  const answers: Answer[] = [];
+  for (let first = 0; first < shards; first += SHARDS_AT_ONCE) {
+    const some = Array.from({ length: Math.min(SHARDS_AT_ONCE, shards - first) }, (_, i) => ask(first + i));
+    answers.push(...(await Promise.all(some)));
+  }
+  return answers;
 }
 
 /**

@@ -8,6 +8,7 @@
  *   shard, and stored times are shifted by the difference, so a key keeps its remaining time to live.
  * - Some internal records (idempotency, run and lease records) do not reveal the key that routed them to their shard.
  *   These "unrouted" records are copied to every new shard that may need them (placement.ts).
+ * - The keys that hold messages between shards are written anew (message-repartition.ts).
  */
 import { fromWords, highWord } from '../../base/bits.ts';
 import { MEMORY_PERCENT_MAX } from '../../base/limits.ts';
@@ -21,8 +22,10 @@ import {
   RESERVED_BYTES,
   RESERVED_LEASE,
 } from '../../machine/kv/protocol/layout.ts';
+import { messageEntryAt } from '../capture/message-channels.ts';
 import { ChunkStore } from './chunk-store.ts';
 import { type KvHead, nextChunk, openKvImage, wordsOf } from './kv-source.ts';
+import { MessageRepartition } from './message-repartition.ts';
 import { type Placement, textOfKey, UNROUTED } from './placement.ts';
 import {
   compareRecords,
@@ -81,12 +84,14 @@ export class KvRepartition {
   readonly #unrouted: RecordList[];
   /** Caches the number of distinct keys in each list of `#unrouted`, by the index of the list. */
   readonly #distinct = new Map<number, number>();
+  readonly #messages: MessageRepartition;
   #version = 0;
   #revision = 0;
   #calendarMs = Number.NEGATIVE_INFINITY;
 
   constructor(placement: Placement) {
     this.#placement = placement;
+    this.#messages = new MessageRepartition(placement.plan.to);
     this.#routed = Array.from({ length: placement.plan.to }, () => new RecordList());
     this.#unrouted = Array.from({ length: placement.classes }, () => new RecordList());
   }
@@ -136,19 +141,33 @@ export class KvRepartition {
     const words = wordsOf(chunk);
     const index = this.#chunks.push(words) - 1;
     let count = 0;
-    for (let at = 0; at < words.length; count++) {
+    for (let at = 0; at < words.length; at += recordWords(words, at), count++) {
+      const entry = this.#placement.isStoreBacked ? messageEntryAt(chunk, 4 * at) : undefined;
+      if (entry !== undefined) {
+        this.#messages.add(shard, entry);
+        continue;
+      }
       const key = 4 * (at + RECORD_KEY);
       const target = this.#placement.ofStoredKey(shard, chunk, key, key + words[at]);
       if (target === UNROUTED) noteExpiredLease(source, words, at);
-      const list = target === UNROUTED ? this.#unroutedOf(shard) : this.#routed[target];
-      const size = recordWords(words, at);
-      const hasExpiry = (words[at + RECORD_EXPIRY] | words[at + RECORD_EXPIRY + 1]) !== 0;
-      list.add(shard, index, at);
-      list.imageBytes += 4 * size;
-      list.memoryBytes += 4 * classWords(classOf(hasExpiry ? size : size - EXPIRY_WORDS, true));
-      at += size;
+      this.#add(target === UNROUTED ? this.#unroutedOf(shard) : this.#routed[target], shard, index, at);
     }
     return count;
+  }
+
+  #add(list: RecordList, source: number, chunk: number, at: number): void {
+    const words = this.#chunks[chunk];
+    const size = recordWords(words, at);
+    const hasExpiry = (words[at + RECORD_EXPIRY] | words[at + RECORD_EXPIRY + 1]) !== 0;
+    list.add(source, chunk, at);
+    list.imageBytes += 4 * size;
+    list.memoryBytes += 4 * classWords(classOf(hasExpiry ? size : size - EXPIRY_WORDS, true));
+  }
+
+  /** Call it once, after all old shards have been read. The messages are merged like those of one more old shard. */
+  placeMessages(): void {
+    for (const { shard, words } of this.#messages.records())
+      this.#add(this.#routed[shard], this.#placement.plan.from, this.#chunks.push(words) - 1, 0);
   }
 
   /** Throws ERR_SYNOD_RESHARD if a new shard would be too large for a kv machine. */

@@ -39,6 +39,7 @@ export class Placement {
    * to every new shard that is congruent to i modulo this number.
    */
   readonly classes: number;
+  readonly isStoreBacked: boolean;
   readonly strays = new StrayKeys();
   readonly #hashing: Routing;
   /**
@@ -50,6 +51,7 @@ export class Placement {
 
   constructor(plan: ReshardPlan, isStoreBacked: boolean) {
     this.plan = plan;
+    this.isStoreBacked = isStoreBacked;
     this.classes = gcd(plan.from, plan.to);
     this.#hashing = { shards: HASH_RANGE, byTag: plan.routesByTag };
     this.#mergesWhole = plan.from % plan.to === 0;

@@ -148,11 +148,12 @@ export class Repartition {
   }
 
   /**
-   * Throws ERR_SYNOD_RESHARD if the data cannot be moved to the new shards. Call it after all old shards have been
-   * read.
+   * Throws ERR_SYNOD_RESHARD if the data cannot be moved to the new shards. Call it once, after all old shards have
+   * been read and before the first `image`.
    */
   check({ replicas, freeBytes = freeMemory(), shardBytes }: MemoryLimits): void {
     const { from, to } = this.#placement.plan;
+    this.#kv.placeMessages();
     this.#placement.strays.check(from);
     this.#own?.check();
     this.#kv.checkCapacity(shardBytes);

@@ -1,0 +1,62 @@
+/** Mutations of the rules that keep messages exact in backups (B1) and resharding (B2), and report their loss (B3). */
+import { type Mutation, m } from './mutation.ts';
+
+const HOLD = ['unit/engine/backup/message-hold'];
+const IMAGES = ['unit/engine/resharding/message-repartition'];
+const SIM = ['sim/nodes/message-copies'];
+
+export const COPY_MUTATIONS: readonly Mutation[] = [
+  m('engine/backup/live-source', 'keys.length > 1', 'false', 'copies: a backup does not hold the messages (B1)', SIM),
+  m(
+    'engine/backup/take',
+    'wasHeld ?? !(await hasSent())',
+    'wasHeld ?? true',
+    'copies: a backup misses the first messages of a machine (B1)',
+    HOLD,
+  ),
+  m(
+    'engine/backup/message-hold',
+    'return this.#isUnbroken;',
+    'return true;',
+    'copies: a backup succeeds although its hold has expired (B1)',
+    HOLD,
+  ),
+  m('engine/backup/new-directory', 'kind === RESERVED_HOLD', 'false', 'copies: a restore keeps the hold (B1)', SIM),
+  m('open/open-cluster', 'void made.relay.stop();', ';', 'copies: a cluster relays while it is captured (B2)', SIM),
+  m('open/start-node', 'void coordinator.relay.stop();', ';', 'copies: a node relays while it is captured (B2)', SIM),
+  m(
+    'engine/resharding/message-repartition',
+    'isAfter(message.atMs, numberOfKey(key), this.#channels.cursorOf(shard, shardOfKey(key)))',
+    'true',
+    'copies: resharding keeps delivered messages (B2)',
+    IMAGES,
+  ),
+  m(
+    'engine/resharding/message-repartition',
+    'one.message.atMs - other.message.atMs',
+    '0',
+    'copies: dates decrease in a merged channel (B2)',
+    IMAGES,
+  ),
+  m(
+    'engine/capture/message-channels',
+    'gap === 0',
+    'gap >= 0',
+    'copies: messages whose effects are lost are not reported (B3)',
+    IMAGES,
+  ),
+  m(
+    'engine/backup/force-new-cluster',
+    'channels.read(shard, step.value.image())',
+    'step.value.image()',
+    'copies: recover does not report the loss of messages (B3)',
+    SIM,
+  ),
+  m(
+    'replica/apply/machine-version',
+    'stored?.hasCurrentRules === true',
+    'false',
+    'copies: after a restart, no message is sent until every member is back',
+    SIM,
+  ),
+];
