@@ -35,7 +35,7 @@ const BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   'model/exhaustive': ['exhaustive'],
   native: ['bad-blocks'],
   property: ['store-model.property'],
-  'sim/nodes': ['forks', 'resharding'],
+  'sim/nodes': ['forks', 'message-copies', 'resharding'],
 };
 
 /** The paths below `dist/test`. */

@@ -9,6 +9,7 @@ import { queue } from '../../../src/client/recipes/queue.ts';
 import { kv } from '../../../src/client/store/open.ts';
 import type { Expected, Store } from '../../../src/client/store/types.ts';
 import { appendByTransaction, appendByUpdate } from '../../support/append-history.ts';
+import { type BankCommand, WALLET } from './bank.ts';
 import type { LedgerCommand } from './ledger.ts';
 
 export const CALL_MS = 1000;
@@ -39,7 +40,7 @@ export interface Call {
   /** A watch collects `count` changes after revision `after`. */
   after?: number;
   count?: number;
-  command?: LedgerCommand;
+  command?: LedgerCommand | BankCommand;
   isRaw?: boolean;
 }
 
@@ -190,6 +191,24 @@ const CALLS = {
     return done;
   },
 
+  async countJobs({ handle, key }: Context) {
+    const { waiting, taken } = await queue(handle, key, { timeout }).status();
+    return waiting + taken;
+  },
+
+  /** Processes jobs for a moment, and resolves with the value and the id of each. */
+  async takeJobs({ handle, key }: Context) {
+    const taken: [string, string][] = [];
+    await within(WORK_MS, (signal) =>
+      queue<string>(handle, key).process(async ({ value, id }) => void taken.push([value, id]), {
+        ...{ ttlMs: HOLD_MS, concurrency: 64, signal, timeout },
+        onError: () => {},
+      }),
+    );
+    return taken;
+  },
+
+  wallet: (context: Context) => callMachine('read', WALLET, context),
   propose: (context: Context) => callMachine('propose', context.command, context),
   read: (context: Context) => callMachine('read', context.key, context),
 };

@@ -3,11 +3,23 @@
  * one file stands for a whole line of releases.
  *
  * Every reply is the complete state of one account, so a client can check it without knowing the other clients' calls.
+ * The store-backed kind also has the wallets of `bank.ts`.
  */
 import type { Command, MachineModule, Reply, StateMachine } from '../../../src/api/state-machine.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import type { ApplyContext, Timer } from '../../../src/machine/machine-definition.ts';
 import type { StoreState } from '../../../src/machine/store-transaction.ts';
+import {
+  applyToWallet,
+  type BankCommand,
+  PAYMENT_TIMER,
+  type Payment,
+  payOnTimer,
+  takeBack,
+  WALLET,
+  type Wallet,
+  walletOf,
+} from './bank.ts';
 import { type Account, type LedgerCommand, MIGRATION_FAILURE, releaseOf, VERSIONS } from './ledger.ts';
 
 const release = releaseOf(import.meta.url);
@@ -55,17 +67,25 @@ function migrationOptions<State, Result>(convert: (state: State, from: number, t
 }
 
 const storeBacked = () =>
-  defineMachine<LedgerCommand, string, Account | null>({
+  defineMachine<LedgerCommand | BankCommand, string, Account | Wallet | null>({
     ...{ name, version, state: 'store' },
     apply(state, command, context) {
+      if (!('key' in command)) return applyToWallet(state, command, context);
+      // If a replica that has diverged could send, this would reach the wallets of the others.
+      if (release.defect === 'changed rules') context.send('a', { credit: { amount: 1, fate: 'accepted', number: 0 } });
       const { holds = 0, ttlMs = 1 } = command;
       for (let hold = 0; hold < holds; hold++) state.put(`~${hold}`, 1, { ttlMs });
       const account = applied(state.get('account'), command, context);
       state.put('account', account);
       return account;
     },
-    onTimer: (state, timer, context) => state.put('account', fired(state.get('account') as Account, timer, context)),
-    query: (state, _key, context) => withActive(state.get('account'), context.version),
+    onTimer: (state, timer, context) =>
+      timer.name.startsWith(PAYMENT_TIMER)
+        ? payOnTimer(state, timer.value as Payment, context)
+        : state.put('account', fired(state.get('account') as Account, timer, context)),
+    onReturn: takeBack,
+    query: (state, query, context) =>
+      query === WALLET ? walletOf(state) : withActive(state.get('account'), context.version),
     ...migrationOptions((state: StoreState, from, to) => {
       const account = state.get<Account>('account');
       if (account !== undefined) state.put('account', migrated(account, from, to));

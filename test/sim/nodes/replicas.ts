@@ -164,12 +164,14 @@ export class ReplicaOracle {
       world.fail(
         `a replica that was restored at slot ${replica.copy.slot} differs from node ${host.id} after ${place}`,
       );
-    replica.copy = isRestored ? { applier: this.#restore(host.machine, shard, chunks), slot } : undefined;
+    replica.copy = isRestored
+      ? { applier: this.#restore(host.machine, shard, world.current.shards, chunks), slot }
+      : undefined;
   }
 
-  #restore(machine: string, groupId: number, chunks: Uint8Array[]): Applier {
+  #restore(machine: string, groupId: number, shards: number, chunks: Uint8Array[]): Applier {
     const create = this.#factories.get(machine) as MachineFactory;
-    const applier = new Applier(create({ groupId, replicaIndex: 0 }), new SessionTable(), replyMemory);
+    const applier = new Applier(create({ groupId, shards, replicaIndex: 0 }), new SessionTable(), replyMemory);
     for (const _step of restore.call(applier, chunks.values()));
     return applier;
   }

@@ -91,6 +91,7 @@ export const FEATURES: readonly string[] = [
   ...[
     'store',
     'machine calls',
+    'messages',
     ...Object.keys(SHARES).filter((name) => name !== 'rejoin setting'),
     ...MACHINES,
     'standby',
@@ -108,8 +109,9 @@ const DEPLOYMENTS = ['new version', 'added machine'];
 const IMPOSSIBLE: readonly (readonly string[])[] = [
   // A cluster has one machine, which takes no calls until it is added.
   ...MACHINES.map((machine) => [machine, ...MACHINES]),
-  ['added machine', 'machine calls', 'timers', ...MACHINES],
+  ['added machine', 'machine calls', 'messages', 'timers', ...MACHINES],
   ['raw machine', 'timers'],
+  ['messages', 'plain machine', 'raw machine'],
   // A deployment ends before the next one begins, and before resharding, which runs one version of the machine.
   ...[...DEPLOYMENTS, 'mixed versions'].map((name) => [
     name,
@@ -148,7 +150,7 @@ export interface StoryOptions {
 
 /** True if `StoryOptions.without` can name `part`. */
 export const isPart = (part: string): boolean =>
-  /^(\d+|overlaps|machine|standbys|workers)$/.test(part) ||
+  /^(\d+|overlaps|machine|messages|standbys|workers)$/.test(part) ||
   Object.hasOwn(SHARES, part) ||
   Object.hasOwn(STORY_EPISODES, part);
 
@@ -201,7 +203,7 @@ export class Story {
     const { around } = operator;
     const prng = this.#prng.fork('cluster');
     const drawn = Object.keys(SHARES).filter((name) => prng.chance(SHARES[name]) && this.#uses(name));
-    const features = new Set(['store', 'machine calls', ...drawn]);
+    const features = new Set(['store', 'machine calls', ...drawn, ...(this.#uses('messages') ? ['messages'] : [])]);
     const [voters, standbys] = prng.pick(SHAPES);
     const kind = prng.pick<Release['kind'] | undefined>([undefined, undefined, 'store', ...MACHINE_KINDS]);
     const isStoreLate = prng.chance(0.4);

@@ -161,6 +161,7 @@ export class SimPool extends EventEmitter {
         world.schedule(parent, WAKE_MS, settle);
       };
       world.schedule(worker.thread, 1 + 30 * world.prng.float(), () => {
+        if (entry.includes('group-worker')) worker.thread.shards = data.shards;
         const running = entry.includes('group-worker') ? runSharedWorker(data) : runTransportWorker(data as never);
         running.then(
           () => end(resolve),
@@ -263,6 +264,7 @@ class SimWorker extends EventEmitter implements Resource {
  * instead of blocking.
  */
 async function runGroupWorker(data: WorkerData, world: World, waits: Waits): Promise<void> {
+  world.current.shards = data.shards;
   const words = new Int32Array(data.block);
   const control = data.control as MessagePort & SimPort;
   const post = (message: WorkerMessage): void => control.postMessage(message);

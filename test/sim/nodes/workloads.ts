@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Entry, KeyedEntry } from '../../../src/client/store/types.ts';
 import type { Node } from '../../../src/engine/node.ts';
+import { BankWorkload } from './bank-workload.ts';
 import type { Clients } from './clients.ts';
 import { ContentionWorkload } from './contention-workload.ts';
 import { type Host, Killed } from './host.ts';
@@ -71,6 +72,7 @@ export class Workloads {
       store: new StoreWorkload(clients, prng.fork('store')),
       'machine calls': this.ledger,
       transactions: new ContentionWorkload(clients, prng.fork('contention')),
+      messages: new BankWorkload(clients, prng.fork('bank')),
       locks: new LockWorkload(clients),
       queues: new QueueWorkload(clients, prng.fork('queue')),
       leases: new LeaseWorkload(clients),

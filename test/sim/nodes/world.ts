@@ -39,6 +39,8 @@ export class Thread {
   readonly process: Process;
   readonly resources = new Set<Resource>();
   isDead = false;
+  /** The shard count of the group worker that runs on this thread. */
+  shards = 0;
 
   constructor(process: Process) {
     this.process = process;
