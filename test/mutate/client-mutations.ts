@@ -14,7 +14,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'client/store/update',
-    'base.sentAt > startedAt',
+    'base.sentAt > this.#startedAt',
     'true',
     'an update throws for a value that was replaced before it began',
     ['client/store/update'],

@@ -37,14 +37,23 @@ export class Attempts {
     return this.#options === undefined;
   }
 
-  /** Sends the write of an attempt. */
+  /** Sends the write of an attempt. Throws if the time is up. */
   commit(store: StoreContext, route: string, command: Command, held: Lock | undefined): Promise<AtomicAnswer> {
-    if (this.isUnlimited && held === undefined) return store.guarded(route, command, undefined);
-    return this.#commitWithin(store, route, command, held);
+    const step = this.lastStep();
+    return store.guarded(route, command, held === undefined ? step : { ...step, held });
   }
 
-  #commitWithin(store: StoreContext, route: string, command: Command, held: Lock | undefined): Promise<AtomicAnswer> {
-    return this.wait((step) => store.guarded(route, command, held === undefined ? step : { ...step, held }));
+  /** Returns the options of the step that ends an attempt, or throws if the time is up. Only `resume` may follow it. */
+  lastStep(): ProposeOptions | undefined {
+    return this.#hasClock ? this.#timeLeft() : this.#options;
+  }
+
+  #timeLeft(): ProposeOptions {
+    const now = performance.now();
+    if (this.#waits === 0) this.#deadline += now - this.#idleSince;
+    this.#idleSince = now;
+    if (now > this.#deadline) throw timedOutUnsent();
+    return optionsWithin({ deadline: this.#deadline, signal: this.limits.signal });
   }
 
   /** Runs one step that waits for the cluster, and gives it the time that is left. */
@@ -53,12 +62,10 @@ export class Attempts {
   }
 
   async #timed<Result>(step: (options: ProposeOptions) => Promise<Result>): Promise<Result> {
-    const now = performance.now();
-    if (this.#waits === 0) this.#deadline += now - this.#idleSince;
+    const options = this.#timeLeft();
     this.#waits += 1;
     try {
-      if (now > this.#deadline) throw timedOutUnsent();
-      return await step(optionsWithin({ deadline: this.#deadline, signal: this.limits.signal }));
+      return await step(options);
     } finally {
       this.#waits -= 1;
       this.#idleSince = performance.now();

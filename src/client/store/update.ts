@@ -7,204 +7,167 @@
  * A write succeeds only if the key holds the bytes that its function saw, so each update is correct whatever happens to
  * the others. If another writer breaks the chain, the remaining writes fail and their calls start a new one. A chain
  * that keeps losing claims the key's turn (key-turn.ts). A write with an unknown outcome is never repeated.
+ *
+ * An attempt is a sequence of steps instead of an async function, whose frame would double the memory that the garbage
+ * collector copies for each pending call. The application's function runs in a promise callback, never in a receiver,
+ * so that it keeps the caller's async context.
+ *
+ *   attempt ─▶ begin (read) ─▶ apply (function, write) ─▶ the write's outcome ─▶ conclude ─▶ result, or another attempt
  */
-import { callQuery, PromiseReceiver } from '../../api/calls.ts';
+import { limitOptions, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
 import { waitWithin } from '../../api/deadline.ts';
-import type { ProposeOptions } from '../../api/options.ts';
 import type { Field } from '../../api/staging-buffer.ts';
-import { fromWords, wordAt } from '../../base/bits.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { commandWriter, type InlineItem } from '../../machine/kv/protocol/command-writer.ts';
-import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
+import { type AtomicAnswer, readAtomic } from '../../machine/kv/protocol/decode.ts';
 import { CHECK_EQUALS, CHECK_REVISION } from '../../machine/kv/protocol/layout.ts';
-import { KV_GET, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../../machine/kv/protocol/single-key.ts';
+import { KV_MALFORMED, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { Attempts } from './attempts.ts';
+import type { Command } from './commit.ts';
 import type { StoreContext } from './context.ts';
 import { KeyTurn, LOSSES_BEFORE_CLAIM, turnIsFree } from './key-turn.ts';
-import { type AnyKey, fieldOfKey, idOfKey } from './keyspace.ts';
-import type { KvCalls } from './kv-calls.ts';
+import { type AnyKey, fieldOfKey } from './keyspace.ts';
 import { itemOf, putField } from './operations.ts';
+import { notUpgraded } from './shard-versions.ts';
 import { TurnQueue } from './turn-queue.ts';
 import type { Entry, PutOptions } from './types.ts';
-import { decodeField, encodeChanged, fieldAt } from './value-fields.ts';
+import { Chain, revisionOfReply, Version, VersionRead } from './update-chain.ts';
+import { decodeField, encodeChanged } from './value-fields.ts';
 
-/** A longer value is not repeated as a condition. Its successor waits for its revision instead. */
-const CONDITION_LENGTH_MAX = 1 << 16;
 const TURN_CHECK_INDEX = 1;
+const NO_ITEMS: readonly InlineItem[] = [];
 
-/** A value of the key, which was either read or sent in a write. */
-interface Version {
-  /** Undefined if the key does not exist. */
-  value: Field | undefined;
-  /** Undefined unless the value is known to have been stored. It is 0 if the key does not exist. */
-  revision: number | undefined;
-  /** The chain's clock when the read or write was sent. */
-  sentAt: number;
-  /** The `sentAt` of the read from which this version descends. */
-  origin: number;
-  written: Promise<AtomicAnswer> | undefined;
-}
-
-/** What the pending updates of one key and handle share. */
-class Chain {
-  /** Undefined until the chain first claims the key's turn. */
-  turn: KeyTurn | undefined;
-  members = 0;
-  /** Orders the starts of calls, reads and writes. */
-  clock = 0;
-  /** The version on which the next update builds. Undefined before the first read and after a failed write. */
-  tip: Version | undefined;
-  /** The number of times in a row that another writer has broken the chain. */
-  losses = 0;
-  conditionLengthMax = CONDITION_LENGTH_MAX;
-  /** The calls that wait for the turn or for a revision. */
-  queue: TurnQueue | undefined;
-
-  get isContested(): boolean {
-    return this.losses >= LOSSES_BEFORE_CLAIM;
-  }
-
-  /** True if a write can name the tip in its condition. */
-  get isReady(): boolean {
-    const { tip } = this;
-    return tip !== undefined && (tip.revision !== undefined || (tip.value as Field).length <= this.conditionLengthMax);
-  }
-
-  /** Abandons the versions that were built on a failed write. Returns false if an earlier failure has done so. */
-  breakAt(failed: Version): boolean {
-    if (this.tip?.origin !== failed.origin) return false;
-    this.tip = undefined;
-    return true;
-  }
-}
-
-const chainsOfHandles = new WeakMap<KvCalls, Map<string, Chain>>();
-const readReceivers = new WeakMap<Codec<unknown>, PromiseReceiver<Version>>();
-
-function readReceiver(codec: Codec<unknown>): PromiseReceiver<Version> {
-  const known = readReceivers.get(codec);
-  if (known !== undefined) return known;
-  const receiver = new PromiseReceiver<Version>((bytes, offset, length) => {
-    const isFound = bytes[offset] === KV_OK;
-    const at = offset + KV_REPLY_REVISION_BYTE;
-    const value = isFound ? fieldAt(codec, bytes, offset + KV_REPLY_BYTES, offset + length) : undefined;
-    const revision = isFound ? fromWords(wordAt(bytes, at), wordAt(bytes, at + 4)) : 0;
-    return { value, revision, sentAt: 0, origin: 0, written: undefined };
-  });
-  readReceivers.set(codec, receiver);
-  return receiver;
-}
-
-/** One call of `update`. The constructor throws for an invalid key, and `run` must follow it at once. */
+/** One call of `update`. The constructor throws for an invalid key, and `attempt` must follow it at once. */
 export class Update {
+  static readonly #receiver: Receiver<Update> = {
+    reply(update, bytes, offset, length) {
+      if (bytes[offset] === KV_OK) update.#onWritten(revisionOfReply(bytes, offset));
+      else if (bytes[offset] === KV_MALFORMED) update.#onWriteFailure(notUpgraded());
+      else update.#onConflict(readAtomic(bytes, offset, length));
+    },
+    fail: (update, error) => update.#onWriteFailure(error),
+  };
+  static readonly #toApply = (update: Update): void => update.#apply();
+  static readonly #toConclude = (update: Update): Entry<unknown> | Promise<Entry<unknown>> => update.#conclude();
+
   readonly #store: StoreContext;
   readonly #codec: Codec<unknown>;
   readonly #name: Field;
   readonly #route: string;
+  readonly #change: (value: unknown) => unknown;
   readonly #options: PutOptions | undefined;
-  readonly #attempts: Attempts;
-  readonly #chains: Map<string, Chain>;
   readonly #chain: Chain;
+  readonly #startedAt: number;
+  /** The function must next see a version that was sent after this time. */
+  #freshAfter = 0;
+  /** A call without a timeout or signal has none until it needs to wait or repeat. */
+  #ownAttempts: Attempts | undefined;
   #isQueued = false;
   /** True once the command has proved too large to carry anything but the value and its revision. */
   #isBare = false;
+  /** Resolves when the current attempt has ended. */
+  #ended: Promise<Update> | undefined;
+  #end: Resolve<Update> | undefined;
+  /** The latest write, and its decoded value. */
+  #version: Version | undefined;
+  #value: unknown;
+  #failure: { error: unknown } | undefined;
 
-  constructor(store: StoreContext, key: AnyKey, options: PutOptions | undefined) {
-    const { calls } = store;
+  constructor(store: StoreContext, key: AnyKey, change: (value: unknown) => unknown, options: PutOptions | undefined) {
     this.#store = store;
     this.#codec = store.codecOf(key);
     this.#name = fieldOfKey(store.keys, key);
     this.#route = typeof this.#name === 'string' ? this.#name : store.keys.route(key);
+    this.#change = change;
     this.#options = options && { ...options };
-    this.#attempts = new Attempts(calls, options);
-    let chains = chainsOfHandles.get(calls);
-    if (chains === undefined) {
-      chains = new Map();
-      chainsOfHandles.set(calls, chains);
-    }
-    this.#chains = chains;
-    const id = idOfKey(this.#name);
-    let chain = chains.get(id);
-    if (chain === undefined) {
-      chain = new Chain();
-      chains.set(id, chain);
-    }
-    this.#chain = chain;
-    chain.members += 1;
+    if (options !== undefined && limitOptions(options) !== undefined)
+      this.#ownAttempts = new Attempts(store.calls, options);
+    this.#chain = Chain.join(store.calls, this.#name);
+    this.#startedAt = ++this.#chain.clock;
   }
 
-  async run(change: (value: unknown) => unknown): Promise<Entry<unknown>> {
-    const chain = this.#chain;
-    const startedAt = ++chain.clock;
-    /** The function must next see a version that was sent after this time. */
-    let freshAfter = 0;
+  get #attempts(): Attempts {
+    this.#ownAttempts ??= new Attempts(this.#store.calls, undefined);
+    return this.#ownAttempts;
+  }
+
+  /** Makes an attempt, and further ones after conflicts. */
+  attempt(): Promise<Entry<unknown>> {
+    this.#ended = newPromise<Update>();
+    this.#end = takeResolve<Update>();
+    const result = this.#ended.then(Update.#toConclude);
+    this.#begin();
+    return result;
+  }
+
+  #begin(): void {
+    const { tip, isContested } = this.#chain;
     try {
-      for (;;) {
-        const sentAt = ++chain.clock;
-        const needsRead = chain.tip === undefined ? !chain.isContested : chain.tip.sentAt < freshAfter;
-        // The function never runs before `update` has returned, so this also waits if there is nothing to read.
-        const read = await (needsRead ? this.#read() : undefined);
-        if (read !== undefined) this.#offer(read, sentAt, freshAfter);
-        while (!chain.isReady) await this.#prepareTip();
-        const base = chain.tip as Version;
-        let field: Field;
-        let value: unknown;
-        try {
-          field = encodeChanged(this.#codec, base.value, change);
-          // The result is decoded before the write, because ERR_SYNOD_VALUE means that nothing was written.
-          value = decodeField(this.#codec, field);
-        } catch (error) {
-          // The error counts only if the key really had that value at some time during this call.
-          this.#leaveQueue();
-          if (base.revision === undefined) await this.#settled(base);
-          if (base.revision !== undefined && base.sentAt > startedAt) throw error;
-          freshAfter = startedAt;
-          continue;
-        }
-        const version = this.#write(base, field);
-        let answer: AtomicAnswer | undefined;
-        try {
-          answer = await version.written;
-        } catch (error) {
-          this.#onFailure(version, error);
-        }
-        chain.turn?.release();
-        if (answer?.status === KV_OK) {
-          chain.losses = 0;
-          version.revision = answer.revision;
-          return { value, revision: answer.revision };
-        }
-        if (answer !== undefined) this.#onConflict(version, answer);
-      }
+      const needsRead = tip === undefined ? !isContested : tip.sentAt < this.#freshAfter;
+      const reading = needsRead ? this.#read(this.#freshAfter) : undefined;
+      if (reading !== undefined) this.#after(reading, this.#apply);
+      // The function never runs before `update` has returned, so this also waits if there is nothing to wait for.
+      else Promise.resolve(this).then(Update.#toApply);
     } catch (error) {
-      throw this.#attempts.explain(error, 'Nothing was written.');
-    } finally {
-      this.#leaveQueue();
-      chain.members -= 1;
-      if (chain.members === 0) {
-        chain.turn?.release();
-        this.#chains.delete(idOfKey(this.#name));
-      }
+      this.#fail(error);
     }
   }
 
-  #read(): Promise<Version> {
-    return this.#attempts.isUnlimited ? this.#get(undefined) : this.#attempts.wait(this.#get.bind(this));
+  #after(wait: Promise<void>, step: (this: Update) => void): void {
+    wait.then(step.bind(this), this.#fail.bind(this));
   }
 
-  #get(options: ProposeOptions | undefined): Promise<Version> {
-    const query = commandWriter.singleKey(KV_GET, this.#name, '');
-    return callQuery(this.#store.calls, this.#route, query, readReceiver(this.#codec), options);
+  /** Reads the key and offers the result to the chain. Returns undefined if that is already done. */
+  #read(freshAfter: number): Promise<void> | undefined {
+    const sentAt = ++this.#chain.clock;
+    const read =
+      this.#ownAttempts === undefined
+        ? new VersionRead(this.#codec).send(this.#store.calls, this.#route, this.#name)
+        : this.#readWithin(this.#ownAttempts);
+    if (read instanceof Promise) return this.#offerLater(read, sentAt, freshAfter);
+    this.#chain.offer(read, sentAt, freshAfter);
+    return undefined;
   }
 
-  /** Starts a new chain from a read, unless another call has done so meanwhile. */
-  #offer(read: Version, sentAt: number, freshAfter: number): void {
-    const chain = this.#chain;
-    if (chain.tip !== undefined && chain.tip.sentAt >= freshAfter) return;
-    read.sentAt = sentAt;
-    read.origin = sentAt;
-    chain.tip = read;
+  #readWithin(attempts: Attempts): Promise<Version> {
+    const read = new VersionRead(this.#codec);
+    return attempts.wait((step) => Promise.resolve(read.send(this.#store.calls, this.#route, this.#name, step)));
+  }
+
+  #offerLater(read: Promise<Version>, sentAt: number, freshAfter: number): Promise<void> {
+    return read.then((version) => this.#chain.offer(version, sentAt, freshAfter));
+  }
+
+  /** Runs the function on the chain's tip, and sends its result. */
+  #apply(): void {
+    if (!this.#chain.isReady) {
+      this.#after(this.#prepareTip(), this.#apply);
+      return;
+    }
+    const base = this.#chain.tip as Version;
+    let field: Field;
+    try {
+      field = encodeChanged(this.#codec, base.value, this.#change);
+      // The result is decoded before the write, because ERR_SYNOD_VALUE means that nothing was written.
+      this.#value = decodeField(this.#codec, field);
+    } catch (error) {
+      this.#after(this.#confirmThrow(base, error), this.#begin);
+      return;
+    }
+    try {
+      this.#write(base, field);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  /** Throws the function's error if the key really had the value of `base` at some time during this call. */
+  async #confirmThrow(base: Version, error: unknown): Promise<void> {
+    this.#leaveQueue();
+    if (base.revision === undefined) await this.#settled(base);
+    if (base.revision !== undefined && base.sentAt > this.#startedAt) throw error;
+    this.#freshAfter = this.#startedAt;
   }
 
   /** Takes one step towards a tip on which a write can build. One call at a time does so, and the others wait. */
@@ -223,8 +186,7 @@ export class Update {
       chain.turn ??= new KeyTurn(this.#store.calls, this.#route);
       await chain.turn.claim(attempts);
     }
-    const sentAt = ++chain.clock;
-    this.#offer(await this.#read(), sentAt, 0);
+    await this.#read(0);
   }
 
   #leaveQueue(): void {
@@ -232,14 +194,14 @@ export class Update {
     this.#isQueued = false;
   }
 
-  /** Waits for the outcome of another call's write. That call records the outcome first, because it has waited longer. */
+  /** Waits for the outcome of another call's write. */
   async #settled({ written }: Version): Promise<void> {
-    const outcome = Promise.allSettled([written]);
-    await this.#attempts.wait((step) => waitWithin(outcome, this.#store.calls.limits(step)));
+    await this.#attempts.wait((step) => waitWithin(written as Promise<unknown>, this.#store.calls.limits(step)));
   }
 
-  #write(base: Version, value: Field): Version {
+  #write(base: Version, value: Field): void {
     const chain = this.#chain;
+    const { calls } = this.#store;
     const name = this.#name;
     const options = this.#options;
     const operations = [putField(name, value, options, true)];
@@ -247,27 +209,83 @@ export class Update {
       base.revision === undefined
         ? itemOf(CHECK_EQUALS, name, base.value)
         : itemOf(CHECK_REVISION, name, undefined, base.revision);
-    const checks =
-      this.#isBare || chain.turn?.isHeld ? [condition] : [condition, turnIsFree(this.#store.calls, this.#route)];
-    const written = this.#attempts.commit(this.#store, this.#route, { checks, operations }, options?.held);
-    chain.tip = { value, revision: undefined, sentAt: ++chain.clock, origin: base.origin, written };
+    const checks = this.#isBare || chain.turn?.isHeld ? [condition] : [condition, turnIsFree(calls, this.#route)];
+    const version = new Version(value, undefined);
+    version.sentAt = ++chain.clock;
+    version.origin = base.origin;
+    version.written = this.#ended;
+    this.#version = version;
+    chain.tip = version;
+    try {
+      if (options?.held !== undefined || options?.lease !== undefined) this.#commitGuarded({ checks, operations });
+      else {
+        const limits = this.#ownAttempts?.lastStep();
+        calls.sendCommand(
+          this.#route,
+          commandWriter.atomic(checks, operations, NO_ITEMS),
+          Update.#receiver,
+          this,
+          limits,
+        );
+      }
+    } catch (error) {
+      this.#onWriteFailure(error);
+    }
     this.#leaveQueue();
-    return chain.tip;
   }
 
-  /** Throws `error`, unless the command may fit once it has shorter conditions. */
-  #onFailure(version: Version, error: unknown): void {
-    this.#chain.breakAt(version);
-    if (this.#isBare || (error as SynodError)?.code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE') throw error;
-    this.#isBare = true;
-    this.#chain.conditionLengthMax = -1;
+  #commitGuarded(command: Command): void {
+    this.#attempts.commit(this.#store, this.#route, command, this.#options?.held).then(
+      (answer) => (answer.status === KV_OK ? this.#onWritten(answer.revision) : this.#onConflict(answer)),
+      (error) => this.#onWriteFailure(error),
+    );
   }
 
-  #onConflict(version: Version, { failed }: AtomicAnswer): void {
+  #onWritten(revision: number): void {
+    this.#chain.losses = 0;
+    (this.#version as Version).revision = revision;
+    this.#end?.(this);
+  }
+
+  #onConflict({ failed }: AtomicAnswer): void {
     const chain = this.#chain;
-    if (chain.breakAt(version))
+    if (chain.breakAt(this.#version as Version))
       chain.losses = Math.max(chain.losses + 1, failed.includes(TURN_CHECK_INDEX) ? LOSSES_BEFORE_CLAIM : 0);
     this.#attempts.conflicts += 1;
-    this.#attempts.resume();
+    this.#end?.(this);
+  }
+
+  /** Fails the call, unless the command may fit once it has shorter conditions. */
+  #onWriteFailure(error: unknown): void {
+    this.#chain.breakAt(this.#version as Version);
+    if (this.#isBare || (error as SynodError)?.code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE') this.#fail(error);
+    else {
+      this.#isBare = true;
+      this.#chain.conditionLengthMax = -1;
+      this.#end?.(this);
+    }
+  }
+
+  #fail(error: unknown): void {
+    this.#failure = { error };
+    this.#end?.(this);
+  }
+
+  #conclude(): Entry<unknown> | Promise<Entry<unknown>> {
+    const revision = this.#version?.revision;
+    try {
+      if (this.#failure !== undefined) throw this.#failure.error;
+      this.#chain.turn?.release();
+      if (revision === undefined) {
+        this.#attempts.resume();
+        return this.attempt();
+      }
+    } catch (error) {
+      this.#leaveQueue();
+      this.#chain.leave();
+      throw this.#attempts.explain(error, 'Nothing was written.');
+    }
+    this.#chain.leave();
+    return { value: this.#value, revision };
   }
 }

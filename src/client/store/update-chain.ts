@@ -1,0 +1,149 @@
+/** The state that the concurrent updates of one key and handle share, and the read with which it begins (update.ts). */
+import { newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
+import type { Codec } from '../../api/codecs.ts';
+import type { ProposeOptions } from '../../api/options.ts';
+import type { Field } from '../../api/staging-buffer.ts';
+import { fromWords, wordAt } from '../../base/bits.ts';
+import { commandWriter } from '../../machine/kv/protocol/command-writer.ts';
+import { KV_GET, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE } from '../../machine/kv/protocol/single-key.ts';
+import { type KeyTurn, LOSSES_BEFORE_CLAIM } from './key-turn.ts';
+import { idOfKey } from './keyspace.ts';
+import type { KvCalls } from './kv-calls.ts';
+import type { TurnQueue } from './turn-queue.ts';
+import { fieldAt } from './value-fields.ts';
+
+/** A longer value is not repeated as a condition. Its successor waits for its revision instead. */
+const CONDITION_LENGTH_MAX = 1 << 16;
+
+/** A value of the key, which was either read or sent in a write. */
+export class Version {
+  /** Undefined if the key does not exist. */
+  readonly value: Field | undefined;
+  /** Undefined unless the value is known to have been stored. It is 0 if the key does not exist. */
+  revision: number | undefined;
+  /** The chain's clock when the read or write was sent. */
+  sentAt = 0;
+  /** The `sentAt` of the read from which this version descends. */
+  origin = 0;
+  /** Resolves once the outcome of the write has been recorded. */
+  written: Promise<unknown> | undefined;
+
+  constructor(value: Field | undefined, revision: number | undefined) {
+    this.value = value;
+    this.revision = revision;
+  }
+}
+
+const chainsOfHandles = new WeakMap<KvCalls, Map<string, Chain>>();
+
+/** What the pending updates of one key and handle share. */
+export class Chain {
+  readonly #all: Map<string, Chain>;
+  readonly #id: string;
+  /** Undefined until the chain first claims the key's turn. */
+  turn: KeyTurn | undefined;
+  #members = 0;
+  /** Orders the starts of calls, reads and writes. */
+  clock = 0;
+  /** The version on which the next update builds. Undefined before the first read and after a failed write. */
+  tip: Version | undefined;
+  /** The number of times in a row that another writer has broken the chain. */
+  losses = 0;
+  conditionLengthMax = CONDITION_LENGTH_MAX;
+  /** The calls that wait for the turn or for a revision. */
+  queue: TurnQueue | undefined;
+
+  private constructor(all: Map<string, Chain>, id: string) {
+    this.#all = all;
+    this.#id = id;
+  }
+
+  /** Returns the chain of a key, which exists until each call that has joined it has left. */
+  static join(calls: KvCalls, name: Field): Chain {
+    let all = chainsOfHandles.get(calls);
+    if (all === undefined) {
+      all = new Map();
+      chainsOfHandles.set(calls, all);
+    }
+    const id = idOfKey(name);
+    let chain = all.get(id);
+    if (chain === undefined) {
+      chain = new Chain(all, id);
+      all.set(id, chain);
+    }
+    chain.#members += 1;
+    return chain;
+  }
+
+  leave(): void {
+    this.#members -= 1;
+    if (this.#members > 0) return;
+    this.#all.delete(this.#id);
+    // The map's earlier tables keep the chain alive until a full garbage collection, so it must hold nothing else.
+    this.tip = undefined;
+    this.turn?.release();
+  }
+
+  get isContested(): boolean {
+    return this.losses >= LOSSES_BEFORE_CLAIM;
+  }
+
+  /** True if a write can name the tip in its condition. */
+  get isReady(): boolean {
+    const { tip } = this;
+    return tip !== undefined && (tip.revision !== undefined || (tip.value as Field).length <= this.conditionLengthMax);
+  }
+
+  /** Starts anew from a read that was sent at `sentAt`, unless the tip was sent at `freshAfter` or later. */
+  offer(read: Version, sentAt: number, freshAfter: number): void {
+    if (this.tip !== undefined && this.tip.sentAt >= freshAfter) return;
+    read.sentAt = sentAt;
+    read.origin = sentAt;
+    this.tip = read;
+  }
+
+  /** Abandons the versions that were built on a failed write. Returns false if an earlier failure has done so. */
+  breakAt(failed: Version): boolean {
+    if (this.tip?.origin !== failed.origin) return false;
+    this.tip = undefined;
+    return true;
+  }
+}
+
+export function revisionOfReply(bytes: Uint8Array, offset: number): number {
+  const at = offset + KV_REPLY_REVISION_BYTE;
+  return fromWords(wordAt(bytes, at), wordAt(bytes, at + 4));
+}
+
+/** A read of a key. It needs a promise only if it is not answered at once, on the calling thread. */
+export class VersionRead {
+  static readonly #receiver: Receiver<VersionRead> = {
+    reply(read, bytes, offset, length) {
+      const isFound = bytes[offset] === KV_OK;
+      const value = isFound ? fieldAt(read.#codec, bytes, offset + KV_REPLY_BYTES, offset + length) : undefined;
+      read.#settle(new Version(value, isFound ? revisionOfReply(bytes, offset) : 0));
+    },
+    fail: (read, error) => read.#settle(Promise.reject(error)),
+  };
+
+  readonly #codec: Codec<unknown>;
+  #outcome: Version | Promise<Version> | undefined;
+  #resolve: Resolve<Version> | undefined;
+
+  constructor(codec: Codec<unknown>) {
+    this.#codec = codec;
+  }
+
+  send(calls: KvCalls, route: string, name: Field, options?: ProposeOptions): Version | Promise<Version> {
+    calls.sendQuery(route, commandWriter.singleKey(KV_GET, name, ''), VersionRead.#receiver, this, options);
+    if (this.#outcome !== undefined) return this.#outcome;
+    const version = newPromise<Version>();
+    this.#resolve = takeResolve<Version>();
+    return version;
+  }
+
+  #settle(outcome: Version | Promise<Version>): void {
+    if (this.#resolve === undefined) this.#outcome = outcome;
+    else this.#resolve(outcome);
+  }
+}
