@@ -69,7 +69,7 @@ export const SUITE_LIST: Readonly<Record<SuiteName, Suite>> = {
     cases: async (settings) => (await import('./shards/shards.bench.ts')).shardsCases(settings),
   },
   reshard: {
-    about: 'changing 4 shards to 7 in one process and on three nodes, beside a backup plus a restore',
+    about: 'changing 4 shards to 7 in one process and on three nodes, beside a backup plus a restore; a rolling pause',
     cases: async (settings) => (await import('./reshard/reshard.bench.ts')).reshardCases(settings),
   },
   snapshots: {

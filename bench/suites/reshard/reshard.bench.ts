@@ -13,24 +13,29 @@ import type { BenchCase } from '../../harness/harness.ts';
 import type { Figures } from '../../harness/row.ts';
 import type { NodeResult } from './reshard-node.ts';
 import type { Step, StepResult } from './reshard-step.ts';
+import { rollingCase } from './rolling.bench.ts';
 
 const SMOKE_KEYS = 1000;
 const REPLICAS = 3;
 const STEP = fileURLToPath(new URL('./reshard-step.js', import.meta.url));
 const NODE = fileURLToPath(new URL('./reshard-node.js', import.meta.url));
 
-export function reshardCases({ smoke, keys }: Settings): BenchCase[] {
+export function reshardCases(settings: Settings): BenchCase[] {
+  const { smoke, keys } = settings;
   let smaller: Figures | undefined;
-  return (smoke ? [SMOKE_KEYS] : [keys, 10 * keys]).map((count) => ({
-    suite: 'reshard',
-    name: `keys-${count}`,
-    async run({ scratch }) {
-      const figures = await measure(scratch(), count);
-      const growth = smaller && { timesTenthOfKeys: (figures.seconds as number) / (smaller.seconds as number) };
-      smaller = figures;
-      return { ...figures, ...growth };
-    },
-  }));
+  const cases = (smoke ? [SMOKE_KEYS] : [keys, 10 * keys]).map(
+    (count): BenchCase => ({
+      suite: 'reshard',
+      name: `keys-${count}`,
+      async run({ scratch }) {
+        const figures = await measure(scratch(), count);
+        const growth = smaller && { timesTenthOfKeys: (figures.seconds as number) / (smaller.seconds as number) };
+        smaller = figures;
+        return { ...figures, ...growth };
+      },
+    }),
+  );
+  return [...cases, rollingCase(settings, smoke ? SMOKE_KEYS : 10 * keys)];
 }
 
 async function measure(directory: string, keys: number): Promise<Figures> {
