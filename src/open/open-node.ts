@@ -13,12 +13,15 @@ import {
   type StoredLayout,
   validateNodeOptions,
 } from '../config/index.ts';
+import { storedShards } from '../config/validate.ts';
 import type { NodeCoordinator } from '../coordinator/coordinator.ts';
 import { awaitDirectory, closeOnFailure, compileEarly } from '../coordinator/open.ts';
 import { MachineDeployment, prepareMachine } from '../coordinator/rollout/machine-deployment.ts';
+import { keepThreadResponsive } from '../coordinator/workers/thread-sharing.ts';
 import { Node } from '../engine/node.ts';
 import { reshardAtStart } from '../engine/resharding/at-start.ts';
 import { changeFrom, configFor, isDurable, presentLayout } from '../engine/resharding/node-layout.ts';
+import { storedStateBytes } from '../engine/resharding/old-snapshot.ts';
 import { RollingResharding } from '../engine/resharding/rolling.ts';
 import { type Opened, typedHandle } from '../engine/typed-handle.ts';
 import { refuseOpenInWorker } from '../machine/import-cycle.ts';
@@ -108,7 +111,13 @@ async function openWithLayout(
     };
     const rolling = new RollingResharding(
       config,
-      { material, reopen: start },
+      {
+        material,
+        reopen: () => {
+          keepThreadResponsive(storedStateBytes(directory, storedShards(directory) ?? 0));
+          return start();
+        },
+      },
       config.reshard === false ? undefined : held,
     );
     const node = new Node(await start(probes));

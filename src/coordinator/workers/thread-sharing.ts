@@ -42,3 +42,14 @@ export interface NodeResources {
 
 /** `onOpen` is set on a thread that runs the tasks of the node that it opens. It is called before they start. */
 export const hostThread: { onOpen?: (resources: NodeResources) => void } = {};
+
+/** A state of this size takes a few seconds to load. */
+const BLOCKING_STATE_BYTES = 256 * 2 ** 20;
+
+/**
+ * Call it before an open node loads its shards again. A worker blocks its thread while it loads, so a large state gets a
+ * thread of its own until the next restart. Otherwise the liveness probe and the thread's supervisor would get no answer.
+ */
+export function keepThreadResponsive(stateBytes: number): void {
+  if (stateBytes >= BLOCKING_STATE_BYTES) delete hostThread.onOpen;
+}
