@@ -1,5 +1,6 @@
 /** Collects the mutations of all areas. */
 import { CLIENT_MUTATIONS } from './client-mutations.ts';
+import { COPY_MUTATIONS } from './copy-mutations.ts';
 import { DISTANCE_MUTATIONS } from './distance-mutations.ts';
 import { EPOCH_MUTATIONS } from './epoch-mutations.ts';
 import { FOUND_MUTATIONS } from './found-mutations.ts';
@@ -25,6 +26,7 @@ export const EVERY_MUTATION: readonly Mutation[] = [
   ...OUTDATED_MUTATIONS,
   ...STORY_MUTATIONS,
   ...RESHARD_MUTATIONS,
+  ...COPY_MUTATIONS,
   ...INPUT_MUTATIONS,
   ...FOUND_MUTATIONS,
   ...MESSAGE_MUTATIONS,
