@@ -5,18 +5,19 @@
  *   begin, beginTimer or beginMessage ─▶ enter ─▶ the user's function ─▶ leave ─▶ commitTimers
  */
 import { inspect, types } from 'node:util';
-import { copyBytes, readUtf8 } from '../api/calls.ts';
+import { readUtf8 } from '../api/calls.ts';
 import { type Codec, json } from '../api/codecs.ts';
 import { refuseJsonLoss } from '../api/json-loss.ts';
 import type { Command, MachineOptions, Migration } from '../api/state-machine.ts';
 import { decodeAt, EXTENDED_BYTES, isExtended, KEYED_HEADER_BYTES, keyEnd } from '../api/typed-protocol.ts';
 import { describeUnixTime, looksLikeUnixTime } from '../base/durations.ts';
-import { encodeUtf8, isShortAscii } from '../base/utf8.ts';
+import { isShortAscii } from '../base/utf8.ts';
 import { emptyCommand } from './command-batch.ts';
 import { CommandRandom, deterministicSources, WideRandom } from './determinism.ts';
 import type { AnyDefinition, ApplyContext, MachineContext, QueryContext, StoreContext } from './machine-definition.ts';
 import type { Drafts, Origin } from './messages/drafts.ts';
 import { isJsonCodec } from './plain-state/state-image.ts';
+import { recycle, spareCopy, spareUtf8 } from './spare-bytes.ts';
 import {
   type StoredTimer,
   TIMER_NAME_BYTES_MAX,
@@ -254,8 +255,8 @@ export class CallContext implements Origin {
     if (this.timers === undefined) throw new Error('Timers need the same release of Synod to run the machine.');
     if (typeof text !== 'string' || (!isShortAscii(text) && /\p{Surrogate}/u.test(text)))
       throw new TypeError(`Invalid name for a timer: expected a well-formed string, got ${inspect(text)}.`);
-    const route = copyBytes(this.#bytes, this.keyAt, this.#keyEnd - this.keyAt);
-    const name = encodeUtf8(text);
+    const route = spareCopy(this.#bytes, this.keyAt, this.#keyEnd);
+    const name = spareUtf8(text);
     const length = route.length + name.length;
     if (length > TIMER_NAME_BYTES_MAX)
       throw new RangeError(
@@ -277,7 +278,12 @@ export class CallContext implements Origin {
     if (call.hasCurrentRules === true && this.#changes.length > 1)
       this.#changes.sort((one, other) => Buffer.compare(one.name, other.name));
     let digest = 0;
-    for (const change of this.#changes) digest = Math.imul(digest, 31) ^ (this.timers as Timers).change(change, call);
+    for (const change of this.#changes) {
+      digest = Math.imul(digest, 31) ^ (this.timers as Timers).change(change, call);
+      recycle(change.route);
+      recycle(change.name);
+    }
+    this.#changes = undefined;
     return digest;
   }
 }
