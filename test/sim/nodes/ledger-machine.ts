@@ -71,8 +71,6 @@ const storeBacked = () =>
     ...{ name, version, state: 'store' },
     apply(state, command, context) {
       if (!('key' in command)) return applyToWallet(state, command, context);
-      // If a replica that has diverged could send, this would reach the wallets of the others.
-      if (release.defect === 'changed rules') context.send('a', { credit: { amount: 1, fate: 'accepted', number: 0 } });
       const { holds = 0, ttlMs = 1 } = command;
       for (let hold = 0; hold < holds; hold++) state.put(`~${hold}`, 1, { ttlMs });
       const account = applied(state.get('account'), command, context);
