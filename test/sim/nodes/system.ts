@@ -86,7 +86,7 @@ export class System {
     this.#replaceMemory();
     this.#replace(net, {
       connect: (target: { port: number }) => this.#run.network.connect(target),
-      createServer: (_options: object, onConnection: () => void) => new SimServer(this.#run.network, onConnection),
+      createServer: (...args: unknown[]) => new SimServer(this.#run.network, args.at(-1) as () => void),
     });
     const { createServer } = http;
     this.#replace(http, {
