@@ -97,25 +97,28 @@ export class SimServer extends EventEmitter implements Resource {
     this.on('connection', onConnection);
   }
 
-  listen({ port }: { port: number }, onListening: () => void): void {
+  listen({ port }: { port: number }, onListening?: () => void): this {
     const { listeners, world } = this.#network;
-    if (this.thread.isDead) return;
+    if (this.thread.isDead) return this;
     if (listeners.has(port)) {
       world.schedule(this.thread, 0, () => this.emit('error', systemError('EADDRINUSE', `${ADDRESS}:${port}`)));
-      return;
+      return this;
     }
     this.#port = port;
     listeners.set(port, this);
     this.thread.resources.add(this);
-    world.schedule(this.thread, 0, onListening);
+    world.schedule(this.thread, 0, onListening ?? (() => this.emit('listening')));
+    return this;
   }
 
   address(): object {
     return { address: ADDRESS, port: this.#port };
   }
 
-  close(): void {
+  close(): this {
     if (this.thread.resources.delete(this)) this.#network.listeners.delete(this.#port);
+    if (!this.thread.isDead) this.#network.world.schedule(this.thread, 0, () => this.emit('close'));
+    return this;
   }
 
   abort(): void {
