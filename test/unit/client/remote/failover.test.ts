@@ -57,6 +57,24 @@ test('calls leave a node that is closing or out of disk space', async () => {
   }
 });
 
+test('the error from a node without routing names resharding as a cause', async () => {
+  const node = await serve();
+  Object.assign(node.target, { routing: new Promise(() => {}) });
+  cleanups.push(() => node.endpoint.close(10));
+  await using client = openClient({ url: node.url, timeout: 100 });
+  const put = () => kv(client).put('key', 'value');
+  // On a busy host, a call can time out before the node has answered.
+  let error: SynodError;
+  do
+    error = await put().then(
+      () => assert.unreachable() as never,
+      (thrown) => thrown,
+    );
+  while (error.code === 'ERR_SYNOD_TIMEOUT' || error.code === 'ERR_SYNOD_UNREACHABLE');
+  assert.is(error.code, 'ERR_SYNOD_NO_LEADER');
+  assert.match(error.message, 'or is being resharded');
+});
+
 test('close() ends a waiting watch', async () => {
   const { first, client, store } = await twoNodes();
   const { queries } = first.cluster;
