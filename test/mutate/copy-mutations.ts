@@ -22,7 +22,9 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     HOLD,
   ),
   m('engine/backup/new-directory', 'kind === RESERVED_HOLD', 'false', 'copies: a restore keeps the hold (B1)', SIM),
-  m('open/open-cluster', 'void made.relay.stop();', ';', 'copies: a cluster relays while it is captured (B2)', SIM),
+  m('open/open-cluster', 'void made.relay.stop();', ';', 'copies: a cluster relays while it is captured (B2)', [
+    'resharding/stopped-relay',
+  ]),
   m('open/start-node', 'void coordinator.relay.stop();', ';', 'copies: a node relays while it is captured (B2)', SIM),
   m(
     'engine/resharding/message-repartition',
