@@ -109,8 +109,9 @@ export class Drafts {
   }
 
   /** Moves the messages to the outbox, and returns their checksum, which is 0 if there are none. */
-  commit({ calendarMs = 0 }: Command): number {
+  commit(call: Command): number {
     if (this.#count === 0) return 0;
+    const calendarMs = call.calendarMs ?? 0;
     const digest = mixReply(this.#count, words, 0, this.#end, 0);
     for (let i = 0, word = 0; i < this.#count; word += align(this.#sizes[i++], 4) >> 2)
       this.#parts.outbox.append(this.#targets[i], words, word, this.#sizes[i], calendarMs);
