@@ -302,7 +302,8 @@ export class CatchUp {
    * ensures K11: a snapshot that is cheaper than the slots it covers is offered too, once per FAR_SLOTS slots
    * ensures K12: a slot below both the last version switch and the newest snapshot is not served, because the member may
    * run later code, whose migration can give another result; the snapshot is offered instead. A `defineMachine` machine
-   * without a version may have been edited, so each snapshot that it restores counts as a switch.
+   * without a version may have been edited, so the oldest snapshot that it keeps at a start, and each one that it
+   * installs, counts as a switch.
    */
   onFetch(message: Float64Array): void {
     const state = this.#state;
