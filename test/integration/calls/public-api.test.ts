@@ -224,6 +224,8 @@ test('a nondeterministic machine is detected, with the replica and the slot', ()
         () => undefined,
         (error: SynodError) => error,
       );
+    // A command that the shard had already taken may have been applied.
+    if (found.code === 'ERR_SYNOD_OUTCOME_UNKNOWN') found = found.cause as SynodError;
     assert.is(found.code, 'ERR_SYNOD_NONDETERMINISTIC');
     assert.match(found.message, /shard 0, replica \d, at or below slot \d/);
   }));

@@ -39,6 +39,8 @@ for (const kind of ['store', 'plain'] as const) {
     const hosts = await startVoters(operator, 3);
     const [good, , bad] = leaderFirst(hosts);
     await propose(good, 5);
+    // A command that it applied after its snapshot at close would make the changed code be refused instead.
+    await expectSum(operator, [bad], 5);
     await deploy(operator, bad, sum(kind, 2));
     await propose(good, 7);
     await operator.until('the follower stops', () => hasStopped(bad));
