@@ -94,7 +94,7 @@ export class Chain {
     return tip !== undefined && (tip.revision !== undefined || (tip.value as Field).length <= this.conditionLengthMax);
   }
 
-  /** Starts anew from a read that was sent at `sentAt`, unless the tip was sent at `freshAfter` or later. */
+  /** Starts again from a read that was sent at `sentAt`, unless the tip was sent at `freshAfter` or later. */
   offer(read: Version, sentAt: number, freshAfter: number): void {
     if (this.tip !== undefined && this.tip.sentAt >= freshAfter) return;
     read.sentAt = sentAt;

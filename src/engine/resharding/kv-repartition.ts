@@ -8,7 +8,7 @@
  *   shard, and stored times are shifted by the difference, so a key keeps its remaining time to live.
  * - Some internal records (idempotency, run and lease records) do not reveal the key that routed them to their shard.
  *   These "unrouted" records are copied to every new shard that may need them (placement.ts).
- * - The keys that hold messages between shards are written anew (message-repartition.ts).
+ * - The keys that hold messages between shards are rewritten (message-repartition.ts).
  */
 import { fromWords, highWord } from '../../base/bits.ts';
 import { MEMORY_PERCENT_MAX } from '../../base/limits.ts';
