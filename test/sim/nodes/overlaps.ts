@@ -61,4 +61,11 @@ export const OVERLAPS: Readonly<Record<string, Overlap>> = {
  * The node of a bad deployment would give a wrong backup until it is found out. Resharding places its own faults at
  * each of its steps.
  */
-export const OWN_FAULTS = ['accept', 'rollbacks', 'bad deployment', 'promised spare', 'resharding nodes'];
+export const OWN_FAULTS = [
+  'accept',
+  'rollbacks',
+  'bad deployment',
+  'promised spare',
+  'resharding nodes',
+  'rolling resharding',
+];

@@ -117,6 +117,7 @@ const IMPOSSIBLE: readonly (readonly string[])[] = [
     name,
     'resharding',
     'resharding nodes',
+    'rolling resharding',
     'failing migration',
     'bad deployment',
   ]),
