@@ -36,6 +36,7 @@ type Fault = (typeof FAULTS)[number] | (typeof DISK_FAULTS)[number];
 const STEP_WRITES = 24;
 const STEP_MS = 250;
 const ABSENCE_MS = 2000;
+const DELAYS_MAX = 4;
 /** A fault is left out if its step has not begun after this time, because an earlier fault has ended the attempt. */
 const STRIKE_MS = 6000;
 
@@ -138,7 +139,7 @@ class Resharding {
     const operator = this.#operator;
     const fragile = this.#fragile;
     const mayBeUnaware = this.#isDamaged && (this.#isRolling || this.#request.shards === this.#from);
-    await operator.until('all members are resharded', async () => {
+    const isFinished = async (): Promise<boolean> => {
       await this.#repair();
       if (!mayBeUnaware || !operator.members.every((host) => host === fragile || this.#hasSwitched(host)))
         return this.#isDone;
@@ -149,7 +150,19 @@ class Resharding {
       await operator.stop([fragile]);
       this.#wipe(fragile);
       return false;
-    });
+    };
+    // The delays after failed attempts can add up to more than the operator's patience, so each starts a new wait.
+    const isDelayed = (): boolean =>
+      operator.members.some(({ id, node }) =>
+        node?.status().reshard?.detail.includes(`node ${id} waits for the delay`),
+      );
+    for (let [isDone, delays] = [false, 0]; !isDone; delays++) {
+      await operator.until('all members are resharded', async () => {
+        isDone = await isFinished();
+        return isDone || (delays < DELAYS_MAX && isDelayed());
+      });
+      if (!isDone) await operator.until('the delay ends', async () => (await isFinished()) || !isDelayed());
+    }
   }
 
   get #isDone(): boolean {
