@@ -49,9 +49,15 @@ function messagesOf(coordinator: Coordinator, keys: readonly string[]): Messages
   const within = (timeout: number | undefined): ProposeOptions => (timeout === undefined ? {} : { timeout });
   return {
     async hasSent(shard, timeout) {
-      const reply = (await read(keys[shard], encodeSummary(), within(timeout))) as Uint8Array;
-      // A shard that has not switched to the machine yet does not know the query.
-      return readOutcome(reply).status === DONE && readSummary(reply).sent > 0;
+      try {
+        const reply = (await read(keys[shard], encodeSummary(), within(timeout))) as Uint8Array;
+        return readOutcome(reply).status === DONE && readSummary(reply).sent > 0;
+      } catch (error) {
+        // A shard that has not switched to the machine yet refuses the query, and cannot have sent anything.
+        const isRefused = (error as SynodError).code === 'ERR_SYNOD_MACHINE_FAILED';
+        if (isRefused && coordinator.calls.failureOf(shard) === undefined) return false;
+        throw error;
+      }
     },
     send: (shard, command, timeout) => coordinator.calls.sendInternal(shard, command, within(timeout)),
   };
