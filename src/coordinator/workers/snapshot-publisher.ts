@@ -5,7 +5,7 @@
 import { explainAllocation } from '../../platform/address-space.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
 import { endThreads } from '../../platform/thread-end.ts';
-import { makeThreadPool, type ThreadPool } from '../../platform/thread-pool.ts';
+import { makeThreadPool, type ThreadPool, threadFile } from '../../platform/thread-pool.ts';
 import type { WorkerMessage } from '../../replica/worker/protocol.ts';
 import { THREAD_FAILED } from '../../storage/snapshot/file-store.ts';
 
@@ -23,7 +23,7 @@ export class SnapshotPublisher {
   constructor(native: 'auto' | 'required' | 'off', keepsThread = false) {
     this.#native = native;
     this.#pool = makeThreadPool({
-      filename: moduleUrl('workers/snapshot-worker').href,
+      filename: threadFile(moduleUrl('workers/snapshot-worker')),
       name: 'publish',
       minThreads: keepsThread ? 1 : 0,
       maxThreads: 1,

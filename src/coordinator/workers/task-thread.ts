@@ -6,7 +6,7 @@
  */
 import type { MessagePort, Worker } from 'node:worker_threads';
 import { endThreads } from '../../platform/thread-end.ts';
-import { makeThreadPool, type ThreadPool } from '../../platform/thread-pool.ts';
+import { makeThreadPool, type ThreadPool, threadFile } from '../../platform/thread-pool.ts';
 
 /** The longest wait for a task to stop at close. After that its thread is terminated. */
 export const CLOSE_MS_MAX = 5000;
@@ -40,7 +40,7 @@ export class PoolThread implements TaskThread {
     { tasks = 1, heapBytes = HEAP_BYTES_DEFAULT }: { tasks?: number; heapBytes?: number | undefined },
   ) {
     this.#pool = makeThreadPool({
-      filename: entry.href,
+      filename: threadFile(entry),
       minThreads: 1,
       maxThreads: 1,
       concurrentTasksPerWorker: tasks,
@@ -58,7 +58,7 @@ export class PoolThread implements TaskThread {
   }
 
   run(entry: URL, data: { control: MessagePort }): Promise<void> {
-    return this.#pool.run(data, { filename: entry.href, name: 'run', transferList: [data.control] });
+    return this.#pool.run(data, { filename: threadFile(entry), name: 'run', transferList: [data.control] });
   }
 
   terminate(id: number): Promise<unknown> {

@@ -13,7 +13,7 @@ import { collectGarbage } from '../../platform/memory/gc-pressure.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
 import { endThreads } from '../../platform/thread-end.ts';
 import { postOutput, type ThreadOutput, writeOutput } from '../../platform/thread-output.ts';
-import { makeThreadPool } from '../../platform/thread-pool.ts';
+import { makeThreadPool, threadFile } from '../../platform/thread-pool.ts';
 import { cannotReshard, megabytes } from './refusals.ts';
 
 /** Under `ulimit -v`, the heap takes at most this share of the free address space. V8 aborts if it finds none. */
@@ -63,7 +63,7 @@ export async function runOnBuilder<Input, Progress, Result>(
   const planned = planMemory({ ...config, shards: 1 }, { replicas: 1, workers: 1, logs: 0 }).heapBytes;
   const heapBytes = Math.min(withReserve(planned), ADDRESS_SPACE_SHARE * freeAddressSpace());
   const pool = makeThreadPool({
-    filename: moduleUrl('workers/reshard-worker').href,
+    filename: threadFile(moduleUrl('workers/reshard-worker')),
     minThreads: 0,
     maxThreads: 1,
     atomics: 'disabled',

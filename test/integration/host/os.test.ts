@@ -1,11 +1,14 @@
 /** Tests the behavior that differs between operating systems. */
-import { constants, existsSync } from 'node:fs';
+import { constants, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { moduleUrl, moduleUrlFrom } from '../../../src/platform/module-url.ts';
 import { addonName, fsyncStrategyFor, holdFlagsOf, renameOver } from '../../../src/platform/os.ts';
-import { makeThreadPool } from '../../../src/platform/thread-pool.ts';
+import { makeThreadPool, threadFile } from '../../../src/platform/thread-pool.ts';
 
 const test = suite('platform');
 
@@ -72,10 +75,27 @@ moduleUrlTest.run();
 const threadPoolTest = suite('platform/thread-pool');
 
 threadPoolTest('a function of a module runs on a thread of its own', async () => {
-  const pool = makeThreadPool({ filename: moduleUrl('src/platform/os').href, maxThreads: 1 });
+  const pool = makeThreadPool({ filename: threadFile(moduleUrl('src/platform/os')), maxThreads: 1 });
   const flush = (await pool.run('win32', { name: 'fsyncStrategyFor' })) as object;
   assert.equal(flush, { openFlag: 0, means: 'FlushFileBuffers' });
   await pool.close();
+});
+
+threadPoolTest('a thread imports its module, because ending it during `require` would abort the process', async () => {
+  const home = mkdtempSync(join(tmpdir(), 'synod thread #'));
+  const file = join(home, 'task.mjs');
+  writeFileSync(
+    file,
+    `import { createRequire } from 'node:module';
+     export default () => Object.keys(createRequire(import.meta.url).cache).some((path) => path.endsWith('task.mjs'));`,
+  );
+  const pool = makeThreadPool({ filename: threadFile(pathToFileURL(file)), maxThreads: 1 });
+  try {
+    assert.is(await pool.run(undefined), false);
+  } finally {
+    await pool.close();
+    rmSync(home, { recursive: true });
+  }
 });
 
 threadPoolTest.run();

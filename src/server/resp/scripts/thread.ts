@@ -6,7 +6,7 @@
 import { checkRoomForThreads } from '../../../platform/address-space.ts';
 import { moduleUrl } from '../../../platform/module-url.ts';
 import { endThreads } from '../../../platform/thread-end.ts';
-import { makeThreadPool, type ThreadPool } from '../../../platform/thread-pool.ts';
+import { makeThreadPool, type ThreadPool, threadFile } from '../../../platform/thread-pool.ts';
 import { CommandError } from '../replies.ts';
 import { type Outcome, PROGRESS_JOB, PROGRESS_SERIAL, PROGRESS_TASK, type Task } from './protocol.ts';
 
@@ -97,7 +97,7 @@ export class ScriptThread {
     if (this.#isClosed) throw new Error('the script was not run');
     if (this.#pool === undefined) checkRoomForThreads(1);
     this.#pool ??= makeThreadPool({
-      filename: moduleUrl('workers/script-worker').href,
+      filename: threadFile(moduleUrl('workers/script-worker')),
       name: 'runBundle',
       minThreads: 1,
       maxThreads: 1,
