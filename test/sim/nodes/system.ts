@@ -11,6 +11,7 @@ import callbackTimers from 'node:timers';
 import timers from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import v8 from 'node:v8';
+import vm from 'node:vm';
 import workerThreads from 'node:worker_threads';
 import { LOG_SEGMENT_BYTES, RING_BYTES_MIN } from '../../../src/base/limits.ts';
 import type { Prng } from '../../../src/base/prng.ts';
@@ -61,6 +62,8 @@ function reclaim(hasEnded: (process: Process) => boolean): void {
 /** V8 does not count shared buffers when it decides to collect garbage, so they would pile up over many runs. */
 const RUNS_PER_COLLECTION = 16;
 let runs = 0;
+/** True during a run. The collections that its nodes ask for would take a quarter of the time, and change nothing. */
+let skipsCollections = false;
 
 function forgetRun(): void {
   ReplicaOracle.current = undefined;
@@ -114,6 +117,7 @@ export class System {
     reclaim(() => true);
     runs += 1;
     if (runs % RUNS_PER_COLLECTION === 0) collectGarbage();
+    skipsCollections = true;
     forgetRun();
     const files = new FileCalls(world) as unknown as Run['files'];
     const uuids = world.prng.fork('uuids');
@@ -130,6 +134,7 @@ export class System {
 
   /** Frees what the exit of a real process would free. */
   #release(): void {
+    skipsCollections = false;
     this.#run?.network.release();
     this.#run?.kept.splice(0);
     for (const id of this.#attached) loadNative('auto').binding?.detach(id);
@@ -297,5 +302,11 @@ export class System {
     const construct = (Real: ArrayBufferConstructor, [bytes]: number[]) => new Real(bytes < BALLAST_BYTES ? bytes : 0);
     this.#replace(globalThis, { ArrayBuffer: new Proxy(ArrayBuffer, { construct }) });
     this.#replace(v8, { getHeapStatistics: () => ({ used_heap_size: Infinity }) });
+    const { runInNewContext } = vm;
+    const guard = (gc: () => void) => (): void => (skipsCollections ? undefined : gc());
+    this.#replace(vm, {
+      runInNewContext: (...args: Parameters<typeof runInNewContext>) =>
+        args[0] === 'gc' ? guard(runInNewContext('gc')) : runInNewContext(...args),
+    });
   }
 }
