@@ -116,10 +116,17 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/group/driver',
-    'this.applier.version.active > 0',
+    'this.applier.version.active > 0 || isDefined',
     'false',
     'a new member repeats a migration of restarted peers with later code (K12)',
     ['sim/nodes/cases'],
+  ),
+  m(
+    'replica/group/driver',
+    'this.applier.version.active > 0',
+    'false',
+    "the restored snapshot of a raw machine does not count as its version's switch (K12)",
+    ['unit/replica/group/driver'],
   ),
   m(
     'replica/snapshot/manager',

@@ -58,6 +58,17 @@ const kinds = (frames: SentFrame[]): string[] => frames.map(({ kind }) => kind);
 
 const test = suite('replica/group/driver');
 
+test('a restored snapshot of a raw machine counts as a version switch only if the machine has a version (K12)', () => {
+  const switchEnds = [0, 2].map((version) => {
+    const { driver, applier } = new DriverKit(0, 3);
+    applier.version.active = version;
+    driver.startFrom(5, 100, undefined, undefined);
+    driver.restored(5);
+    return driver.replica.state.switchEnd;
+  });
+  assert.equal(switchEnds, [0, 5]);
+});
+
 test('a vote is answered once it is durable, not before (S1)', () => {
   const kit = follower();
   accept(kit, 0, 'a');
