@@ -52,6 +52,10 @@ const ANSWER_BYTES = 1 << 15;
  * sent to the worker, so that a loop that polls a key cannot starve timers and replies.
  */
 const READS_PER_TURN = 8192;
+/** The caller may work between its reads, so the local reads of one iteration also end after this time. */
+const TURN_MS = 50;
+/** The number of reads between two readings of the clock doubles up to this limit. */
+const READS_PER_CLOCK_MAX = 32;
 /** An answer counts as one more read for each this many bytes. */
 const BYTES_PER_READ = 1024;
 /** A replica cannot apply commands while it is being read, so a longer listing is left to its worker. */
@@ -69,9 +73,13 @@ export class LocalReads {
   /** Receives the current time from the addon, which reads the same clock that the workers use for leader leases. */
   readonly #clock = new Float64Array(new SharedArrayBuffer(8));
   #clockId: number | undefined;
-  #readsLeft = READS_PER_TURN;
-  readonly #refill = (): void => {
-    this.#readsLeft = READS_PER_TURN;
+  /** The local reads in this iteration of the event loop, and the count at which the clock is read next. */
+  #reads = 0;
+  #nextClockRead = 0;
+  #turnBeganMs = 0;
+  readonly #endTurn = (): void => {
+    this.#reads = 0;
+    this.#nextClockRead = 0;
   };
 
   constructor(addon: NativeBinding, status: readonly (readonly SharedArrayBuffer[])[], hasAllReplicas: boolean) {
@@ -124,14 +132,29 @@ export class LocalReads {
   }
 
   #tryRead<C>(reader: NativeReader, query: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): boolean {
-    if (this.#readsLeft <= 0 || !types.isUint8Array(query)) return false;
+    if (!types.isUint8Array(query)) return false;
     if (query.length > QUERY_BYTES || !isShort(query) || (options !== undefined && !allowsRead(options))) return false;
+    if (this.#reads >= this.#nextClockRead && !this.#continuesTurn()) return false;
     this.#bytes.set(query);
     const length = this.#addon.readerQuery(reader, query.length);
     if (length < 0) return false;
-    if (this.#readsLeft === READS_PER_TURN) setImmediate(this.#refill);
-    this.#readsLeft -= 1 + Math.floor(length / BYTES_PER_READ);
+    this.#reads += 1 + Math.floor(length / BYTES_PER_READ);
     to.reply(context, this.#bytes, QUERY_BYTES, length);
+    return true;
+  }
+
+  /** Returns false once this iteration of the event loop has used up its reads or its time. */
+  #continuesTurn(): boolean {
+    if (this.#reads >= READS_PER_TURN) return false;
+    const nowMs = performance.now();
+    if (this.#nextClockRead === 0) {
+      this.#turnBeganMs = nowMs;
+      setImmediate(this.#endTurn);
+    } else if (nowMs - this.#turnBeganMs > TURN_MS) {
+      this.#reads = READS_PER_TURN;
+      return false;
+    }
+    this.#nextClockRead = this.#reads + Math.min(this.#reads + 1, READS_PER_CLOCK_MAX);
     return true;
   }
 }

@@ -101,6 +101,20 @@ test('a loop that polls a key lets the event loop run', async () => {
   assert.is(found.revision, await written);
 });
 
+test('a loop that works between its reads lets the event loop run after a few of them', async () => {
+  await using cluster = await openTestCluster();
+  const store = kv(cluster);
+  await store.put('key', '');
+  await store.get('key');
+  const work = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+  let [reads, hasTurned] = [0, false];
+  setImmediate(() => {
+    hasTurned = true;
+  });
+  for (; !hasTurned && reads < 200; reads++) await store.get('key').then(work);
+  assert.ok(hasTurned);
+});
+
 /** Writers and readers share one register while `disturb` runs. */
 async function record(
   history: History,
