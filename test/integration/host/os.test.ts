@@ -98,4 +98,8 @@ threadPoolTest('a thread imports its module, because ending it during `require` 
   }
 });
 
+threadPoolTest('a module on a Windows network share keeps its URL', () => {
+  assert.is(threadFile(new URL('file://server/share/task.js')), 'file://server/share/task.js');
+});
+
 threadPoolTest.run();
