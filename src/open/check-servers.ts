@@ -1,6 +1,6 @@
 /**
  * Finds out before the workers start whether the servers can open. They open last, and a start that is refused then may
- * already have switched a shard to a new version of the machine.
+ * already have recorded the machine's name or switched a shard to its new version.
  */
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -13,10 +13,10 @@ import { lockDirectory } from '../storage/datadir/lock.ts';
 export async function checkServers(config: Config | NodeConfig): Promise<void> {
   const { directory, durability, monitorListen } = config;
   if (directory === undefined || durability === 'memory' || !existsSync(directory)) return;
-  const { client, resp } = config as Partial<NodeConfig>;
+  const { listen, client, resp } = config as Partial<NodeConfig>;
   if (client?.access !== undefined && (client.listen ?? resp?.listen) !== undefined)
     await readAccessFile(client.access);
-  const addresses = { 'client.listen': client?.listen, 'resp.listen': resp?.listen, monitorListen };
+  const addresses = { listen, 'client.listen': client?.listen, 'resp.listen': resp?.listen, monitorListen };
   await tryListening(addresses).catch(() => {
     // The addresses may belong to a process that holds the directory, which is then the error to report.
     lockDirectory(directory).release();

@@ -138,6 +138,13 @@ test('a sole voter or a cluster with an address that is taken does not switch to
     const twin = open(previous, { ...free, monitorListen: port });
     assert.is(await codeOf(twin), 'ERR_SYNOD_DIRECTORY_LOCKED');
 
+    const nameless = { directory: join(modules.root, 'nameless') };
+    await (await open(modules.define(till('name: undefined')), { ...free, ...nameless, bootstrap: true })).close();
+    const unnamed = stateOf(nameless.directory);
+    const named = open(modules.define(till('version: undefined')), nameless);
+    assert.is(await codeOf(named.then((one) => one.close())), 'ERR_SYNOD_LISTEN');
+    assert.equal(stateOf(nameless.directory), unnamed);
+
     const inProcess = { directory: join(modules.root, 'cluster'), spinUs: 0 };
     {
       await using cluster = await modules.open(previous, inProcess);
