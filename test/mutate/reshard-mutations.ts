@@ -32,7 +32,7 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
     'engine/paused-calls',
     'this.#check(key, copy);',
     '',
-    'rolling: a waiting transaction writes a key to the wrong shard',
+    'rolling: a waiting command writes a key to the wrong shard',
     HANDLES,
   ),
   m('engine/handle', 'KvCalls.reroute(this, routing);', '', 'rolling: puts are packed by the old shard count', HANDLES),

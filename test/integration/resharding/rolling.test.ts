@@ -134,7 +134,7 @@ async function startCallers(nodes: Node[]): Promise<() => Promise<void>> {
 const test = suite('integration: rolling resharding');
 
 test('a deployment changes the count, and every kind of handle continues or says to open it again', async () => {
-  await using cluster = await start(3);
+  await using cluster = await start(3, { closeTimeoutMs: 60_000 });
   const { nodes, deploy } = cluster;
   await kv(nodes[0]).put('watched', 'v');
   for (const at of [0, 1]) await (await deploy(at, ROLLING)).ready();
@@ -153,12 +153,14 @@ test('a deployment changes the count, and every kind of handle continues or says
   const checkCallers = await startCallers(nodes);
 
   await deploy(2, ROLLING);
-  await until(() => node.routing instanceof Promise);
+  // On an overloaded host, the members may give up an attempt before they build, and serve the old shards again.
+  await until(() => /reading the old|writing the new/.test(node.status().reshard?.detail ?? ''));
   const apart = ['b', 'c', 'd', 'e', 'f', 'g', 'h'].find(
     (key) => shardOf(key, OLD) === shardOf('a', OLD) && shardOf(key, NEW) !== shardOf('a', NEW),
   ) as string;
   const inOrder = Promise.all([1, 2, 3].map(() => store.increment('order')));
   const split = codeOf(store.atomic().put('a', '1').put(apart, '2').commit());
+  const stray = codeOf(node.propose('a', kv.put(apart, '2')));
   const late = codeOf(store.put('late', 'v', { timeout: 0 }));
   const laterSession = node.session({ key: 'a' });
   const change = codeOf(node.changeMembers(node.status().members));
@@ -171,8 +173,8 @@ test('a deployment changes the count, and every kind of handle continues or says
 
   assert.equal(await inOrder, [1, 2, 3]);
   assert.equal(
-    [await split, await late, await change],
-    ['ERR_SYNOD_CROSS_SHARD', 'ERR_SYNOD_TIMEOUT', 'ERR_SYNOD_MEMBERS_BUSY'],
+    [await split, await stray, await late, await change],
+    ['ERR_SYNOD_CROSS_SHARD', 'ERR_SYNOD_CROSS_SHARD', 'ERR_SYNOD_TIMEOUT', 'ERR_SYNOD_MEMBERS_BUSY'],
   );
   assert.equal([await store.get('a'), await store.get('late')], [undefined, undefined]);
   assert.is((await laterSession).shard, shardOf('a', NEW));
