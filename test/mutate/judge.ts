@@ -84,11 +84,15 @@ export class Judge {
     return [...new Set(named)].sort((a, b) => rank(a) - rank(b));
   }
 
-  /** Runs at least the first `tests` tests of a file without a mutation. */
+  /**
+   * Runs at least the first `tests` tests of a file without a mutation. A second trial runs the whole file, or each slow
+   * test would start another one.
+   */
   private original(killer: string, tests: number): Promise<Outcome> {
     let known = this.originals.get(killer);
     if (known === undefined || known.tests < tests) {
-      known = { tests, outcome: trial(argumentsOf(killer), this.root, { tests, testMs: ORIGINAL_TEST_MS_MAX }) };
+      const limits = { tests: known === undefined ? tests : Infinity, testMs: ORIGINAL_TEST_MS_MAX };
+      known = { tests: limits.tests, outcome: trial(argumentsOf(killer), this.root, limits) };
       this.originals.set(killer, known);
     }
     return known.outcome;
