@@ -23,8 +23,8 @@ const test = suite('sim node resharding');
 const REQUEST: Request = { shards: 3, reshard: true };
 const machineWith = (defect: string): string => new URL(`./unsplit-machine.js?${defect}`, import.meta.url).href;
 
-function scripted(title: string, script: Script, settings?: NodeOptions): void {
-  test(title, async () => void (await expectToPass(seedsFrom(1, effort(1, 2)), script, { shards: 2, ...settings })));
+function scripted(title: string, script: Script, settings?: NodeOptions, seeds = effort(1, 2)): void {
+  test(title, async () => void (await expectToPass(seedsFrom(1, seeds), script, { shards: 2, ...settings })));
 }
 
 /** Starts a host with `request`, and returns the lines that it logs. */
@@ -74,7 +74,7 @@ async function commitAtOne(operator: Operator): Promise<Host[]> {
   return order;
 }
 
-scripted('a write survives that only a majority had voted for when the power failed', async (operator) => {
+const cutPowerAfterWrite: Script = async (operator) => {
   const [first, , third] = await operator.bootstrap([1, 2, 3]);
   third.kill();
   await operator.expectService(first);
@@ -82,7 +82,15 @@ scripted('a write survives that only a majority had voted for when the power fai
   const lines = ask(operator);
   await expectCount(operator, 3);
   assert.not.match(lines.join('\n'), /rolled back|are older/, 'the directories stay trusted');
-});
+};
+
+// The write is at risk only if the snapshots overtake the first election, which happens in about one seed of five.
+scripted(
+  'a write survives that only a majority had voted for when the power failed',
+  cutPowerAfterWrite,
+  {},
+  effort(1, 20),
+);
 
 scripted(
   'a node waits without callers, says for whom, and abandons the request when it is removed',
