@@ -129,8 +129,8 @@ export const RESHARD_MUTATIONS: readonly Mutation[] = [
     RULES,
     "reshard.step !== 'committed'",
     "reshard.step === 'asking'",
-    'resharding: a node with enough logs stays away after a restart',
-    SIM,
+    'resharding: a restarted node keeps serving while the others wait for it in an attempt',
+    ['unit/engine/resharding/wishes'],
   ),
   m(
     'engine/resharding/at-start',
