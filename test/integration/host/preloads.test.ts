@@ -41,7 +41,9 @@ for (const flags of [
       const standIn = new StandIn(console.log);
       standIn.report({ self: {}, targets: [{ nodeId: 2, host: '127.0.0.1', port: 0 }], isInsecure: true });
       await standIn.close();`;
-    const run = spawnSync(process.execPath, [...flags, '-e', program], { encoding: 'utf8' });
+    // Node.js starts no thread if a preload from NODE_OPTIONS is combined with `--input-type` and a flag of V8.
+    const env = { ...process.env, NODE_OPTIONS: undefined };
+    const run = spawnSync(process.execPath, [...flags, '-e', program], { encoding: 'utf8', env });
     assert.equal([run.status, run.stdout], [0, ''], run.stdout + run.stderr);
   });
 }
