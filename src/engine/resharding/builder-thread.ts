@@ -25,6 +25,8 @@ const ADDRESS_SPACE_SHARE = 0.4;
 const TABLE_BYTES_MAX = 512 * 2 ** 20;
 /** Refusing a little early keeps a task just below the limit from collecting garbage at every step. */
 const FULL_SHARE = 0.9;
+/** The default of Node.js 20. With a larger one, promoting its objects can overrun the heap, which aborts the process. */
+const YOUNG_GENERATION_MB = 48;
 
 const withReserve = (usable: number): number => Math.min(3 * usable, usable + TABLE_BYTES_MAX);
 const withoutReserve = (limit: number): number => Math.max(limit / 3, limit - TABLE_BYTES_MAX);
@@ -68,7 +70,10 @@ export async function runOnBuilder<Input, Progress, Result>(
     maxThreads: 1,
     atomics: 'disabled',
     recordTiming: false,
-    resourceLimits: { maxOldGenerationSizeMb: Math.ceil(heapBytes / 2 ** 20) },
+    resourceLimits: {
+      maxOldGenerationSizeMb: Math.ceil(heapBytes / 2 ** 20),
+      maxYoungGenerationSizeMb: YOUNG_GENERATION_MB,
+    },
   });
   const { port1: own, port2: port } = new MessageChannel();
   let onAbort = (): void => {};
