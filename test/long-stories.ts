@@ -1,5 +1,5 @@
 /**
- * Files that take more than about four CPU seconds even with short effort. `npm test` leaves them to `--long` and
+ * Files that take more than about three CPU seconds even with short effort. `npm test` leaves them to `--long` and
  * `--all`. Unlike the `*.long.test.ts` files, they run with the runner's tuning of V8, which makes them cheaper.
  *
  * A few files of that size are not listed, so that `npm test` still covers the public API, three node processes and the
@@ -7,35 +7,50 @@
  */
 const BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   'faults/resharding': ['crashes'],
-  'faults/stress': ['lane.stress'],
+  'faults/stress': ['lane.stress', 'ring.stress'],
   'integration/backup': ['moving'],
   'integration/bench': ['main'],
-  'integration/calls': ['local-reads'],
-  'integration/cli': ['demo', 'synod-node'],
+  'integration/calls': ['command-size', 'large-values', 'local-reads', 'shared-thread', 'stale-reads'],
+  'integration/cli': ['demo', 'main', 'synod-node'],
+  'integration/cli/commands': ['backup', 'cert'],
+  'integration/client': ['contention', 'remote-events'],
   'integration/client/remote': ['machine-session'],
-  'integration/compatibility': ['kv-version-3', 'stored-nodes', 'stored-orders'],
-  'integration/durability': ['kill9'],
+  'integration/compatibility': ['kv-version-3', 'stored-nodes', 'stored-orders', 'stored-resharding'],
+  'integration/durability': ['kill9', 'private-data', 'snapshots'],
   'integration/examples': ['examples', 'manual', 'quick-start', 'tutorial'],
   'integration/host': ['host-limits', 'memory-budget', 'package'],
   'integration/machines': [
     'machine-environment',
+    'machine-import-cycle',
     'machine-lifecycle',
     'machine-nodes',
     'machine-requests',
     'machine-timers',
+    'messages',
+    'refused-start',
   ],
-  'integration/nodes': ['members', 'outage'],
+  'integration/nodes': ['copy-status', 'members', 'outage'],
   'integration/open': ['open-cluster'],
-  'integration/resharding': ['reshard', 'reshard-nodes'],
-  'integration/server': ['monitor', 'redis'],
+  'integration/resharding': [
+    'builder-thread',
+    'reshard',
+    'reshard-clients',
+    'reshard-nodes',
+    'rolling',
+    'rolling-machine',
+    'stopped-relay',
+  ],
+  'integration/server': ['http-ids', 'monitor', 'redis'],
   'integration/server/resp': ['redis-connection', 'reply-budget', 'scripts'],
   'integration/storage/wal': ['open-device'],
   'integration/testing': ['simulate'],
   'integration/tools': ['run'],
+  'integration/transport': ['transport-faults'],
+  'integration/workers': ['supervisor'],
   'model/exhaustive': ['exhaustive'],
-  native: ['bad-blocks'],
-  property: ['store-model.property'],
-  'sim/nodes': ['forks', 'message-copies', 'resharding'],
+  native: ['bad-blocks', 'faults', 'isolate'],
+  property: ['kv-native.property', 'session-table.property', 'store-model.property'],
+  'sim/nodes': ['directory-states', 'divergence', 'forks', 'message-copies', 'resharding', 'rolling'],
 };
 
 /** The paths below `dist/test`. */
