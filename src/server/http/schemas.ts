@@ -138,21 +138,23 @@ const OVERVIEW_SCHEMAS = {
       mismatch: words('history', 'state'),
     },
   ),
-  Overview: object({
-    level: LEVEL,
-    kind: words('node', 'replica'),
-    ...each('title text cluster device leaders', STRING),
-    ...each('voting needed self', INTEGER),
-    ...each('at since rate inFlight acknowledged', NUMBER),
-    ...each('canBreak durable', BOOLEAN),
-    ...each('p50 p99 lost', orNull(NUMBER)),
-    stages: orNull(arrayOf(arrayOf(NUMBER))),
-    memory: object({ ...MEMORY, keys: INTEGER }),
-    messages: object(MESSAGES),
-    problems: arrayOf(object({ level: LEVEL, since: NUMBER, ...each('what why where command', STRING) })),
-    nodes: arrayOf(ref('MemberOverview')),
-    events: arrayOf(object({ at: NUMBER, text: STRING, level: LEVEL })),
-  }),
+  Overview: object(
+    {
+      level: LEVEL,
+      kind: words('node', 'replica'),
+      ...each('title text cluster device leaders', STRING),
+      ...each('voting needed self', INTEGER),
+      ...each('at since rate inFlight acknowledged', NUMBER),
+      ...each('canBreak durable', BOOLEAN),
+      ...each('p50 p99 lost', orNull(NUMBER)),
+      stages: orNull(arrayOf(arrayOf(NUMBER))),
+      memory: object({ ...MEMORY, keys: INTEGER }),
+      problems: arrayOf(object({ level: LEVEL, since: NUMBER, ...each('what why where command', STRING) })),
+      nodes: arrayOf(ref('MemberOverview')),
+      events: arrayOf(object({ at: NUMBER, text: STRING, level: LEVEL })),
+    },
+    { messages: object(MESSAGES) },
+  ),
 };
 
 export const SCHEMAS = {
