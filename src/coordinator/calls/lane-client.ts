@@ -418,8 +418,12 @@ export class LaneClient {
     const id = consumer.words[payload];
     const last = fromWords(consumer.words[payload + 2], consumer.words[payload + 3]);
     if (this.isOpen) {
-      this.#fencedSession = id;
-      this.#numbers[FENCED] = last;
+      // After a rollback that has lost answered commands, the session's numbers cannot continue.
+      if (last < this.#numbers[EXPECTED] - 1) this.endStatus = REPLY_SESSION_EXPIRED;
+      else {
+        this.#fencedSession = id;
+        this.#numbers[FENCED] = last;
+      }
       return;
     }
     this.writer.free(1);

@@ -133,6 +133,19 @@ test('an aborted command is not sent again, and its neighbors are applied once a
   assert.is(node.proposals.pending, 0);
 });
 
+test('the session expires if its fence finds that a rollback has lost an answered command', async () => {
+  const node = new Follower();
+  const answered = watch(node.proposals.propose(command(1)));
+  await node.run(5);
+  node.cut();
+  await node.abandon(2);
+  const waiting = watch(node.proposals.propose(command(3)));
+  for (const { sessions } of node.cluster.members) sessions.last.fill(0);
+  await node.heal();
+  assert.equal([answered.outcome, waiting.outcome], [REPLY, 'ERR_SYNOD_SESSION_EXPIRED']);
+  assert.equal([node.applied, node.proposals.poll()], [[1], 0]);
+});
+
 test('a deadline counts even if the thread of the caller has not run since it passed', async () => {
   const node = new Follower();
   node.cut();
