@@ -153,9 +153,9 @@ async function propose(exchange: HttpExchange, context: RouteContext): Promise<v
   const body = await payloadOf(exchange, context);
   const paused = afterPause(exchange, context, limit);
   const timeout = paused === undefined ? limit : await paused;
+  checkShards(exchange, context);
   const command = admit(context.target, key, body, true);
   checkKey(context, key, command);
-  checkShards(exchange, context);
   const options = { timeout, signal: exchange.signal };
   // A body that `synod/client` has made for a command with an id is applied once already.
   const id = isRequest(body) ? '' : String(exchange.request.headers['idempotency-key'] ?? '');
@@ -173,9 +173,9 @@ async function read(exchange: HttpExchange, context: RouteContext): Promise<void
   const body = await payloadOf(exchange, context);
   const paused = afterPause(exchange, context, limit);
   const timeout = paused === undefined ? limit : await paused;
+  checkShards(exchange, context);
   const query = admit(context.target, key, body, false);
   checkKey(context, key, query);
-  checkShards(exchange, context);
   const options = { consistency, timeout, signal: exchange.signal } as ReadOptions;
   exchange.answerRead(BINARY, await KvCalls.of(context.target).readFor(key, query, options).catch(asTimeout));
 }
@@ -202,7 +202,8 @@ function checkKey({ target, keyOfCommand }: RouteContext, key: string, command: 
 
 /**
  * Rejects a request whose `shards` parameter differs from the cluster's shard count. The `synod/client` library sends
- * the count that it assumed when it grouped keys by shard, so a mismatch means that its grouping is outdated.
+ * the count that it assumed when it grouped keys by shard, so a mismatch means that its grouping is outdated. This
+ * check comes before those of the keys, whose errors the client would not retry.
  */
 function checkShards({ parameters }: HttpExchange, { target }: RouteContext): void {
   const assumed = parameters.get('shards');

@@ -111,9 +111,11 @@ export class RespServer implements RespContext {
 
   hello(): NodeHello {
     const now = performance.now();
-    if (this.#hello?.routing != null && now < this.#helloAt + HELLO_CACHE_MS) return this.#hello;
-    const { id, shards, machine } = this.target.status();
     const { routing } = this.target;
+    // A client keeps the shard count for as long as its connection, so it must not get the one from before a pause.
+    const isCurrent = !(routing instanceof Promise) && this.#hello?.routing?.shards === routing.shards;
+    if (isCurrent && now < this.#helloAt + HELLO_CACHE_MS) return this.#hello as NodeHello;
+    const { id, shards, machine } = this.target.status();
     // Node ids start at 1, and the replica indexes of an in-process cluster at 0. A shard's `leader` below that first
     // value means that the shard has no leader.
     const firstId = id === undefined ? 0 : 1;

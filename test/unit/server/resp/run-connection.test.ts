@@ -18,6 +18,7 @@ import type { SynodError } from '../../../../src/base/errors.ts';
 import { RespLink } from '../../../../src/client/remote/link.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { Authorizer, digestOf } from '../../../../src/server/auth.ts';
+import { RespServer } from '../../../../src/server/resp/server.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { until } from '../../../support/until.ts';
 
@@ -98,6 +99,30 @@ test('roles apply to runs, and revoking a token closes its connection', async ()
   assert.is(readError((await push(0)).body).code, 'ERR_SYNOD_ACCESS');
   await ended;
   socket.destroy();
+  await endpoint.close();
+});
+
+test('a cached answer to SYNOD.HELLO does not outlive its shard count', async () => {
+  const target = { routing: { shards: 2, byTag: true } as unknown, status: () => ({ id: 1, shards: [] }) };
+  const server = new RespServer({ target: target as never, payloadBytesMax: 1024, timeoutMs: 1000 });
+  const counts = [target.routing, new Promise(() => {}), { shards: 2 }, { shards: 5 }].map((routing) => {
+    target.routing = routing;
+    return server.hello().routing?.shards;
+  });
+  assert.equal(counts, [2, undefined, 2, 5]);
+});
+
+test('a request that assumes another shard count is told so, even if its key seems to be in the wrong shard', async () => {
+  const { endpoint, target } = await serve();
+  const { routing } = target;
+  const other = ['b', 'c', 'd', 'e'].find((key) => shardOf(key, routing) !== shardOf('a', routing)) as string;
+  for (const [path, body] of [
+    ['propose', kv.put(other, 'v')],
+    ['read', kv.get(other)],
+  ] as const) {
+    const response = await fetch(`${endpoint.url}/${path}?key=a&shards=1`, { method: 'POST', body });
+    assert.match(await response.text(), 'ERR_SYNOD_CROSS_SHARD');
+  }
   await endpoint.close();
 });
 
