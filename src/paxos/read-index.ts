@@ -158,14 +158,15 @@ export class ReadIndex {
   /**
    * Handles the leader's response to a read index request.
    *
-   * requires X1: the response names a request that was sent
+   * ensures  X1: a response to a request that this run has not sent is ignored
    * ensures  X2: each request sent since startup is answered once, and its response does not count for a later request
    */
   onReply(message: Float64Array): void {
     const mode = message[READ_INDEX_MODE];
     if ((mode !== READ_BY_ROUND && mode !== READ_BY_LEASE) || message[READ_INDEX_NONCE] !== this.#nonce) return;
     const serial = message[READ_INDEX_SERIAL];
-    if (CONTRACTS) requires(serial <= this.#asked[mode], 'X1: a response must match a request');
+    // An earlier run with the same seed had the same nonce, and its response may arrive before this run's first request.
+    if (serial > this.#asked[mode]) return;
     if (serial <= this.#answered[mode]) return;
     if (this.#isAwaited(mode) && serial >= this.#wanted[mode])
       this.#tookTicks[mode] = this.#state.tick - this.#sinceTick[mode];

@@ -11,6 +11,13 @@ export const DISTANCE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/read-index',
+    'if (serial > this.#asked[mode])',
+    'if (false)',
+    'the response to an earlier run with the same seed answers a read (X1)',
+    ['property/read-index'],
+  ),
+  m(
+    'paxos/read-index',
     'if (this.#round[first] === 0)',
     'if (true)',
     'a repeated read-index request replaces the one that is waiting',

@@ -1,6 +1,6 @@
 /**
  * Tests read indexes under any order of requests, losses and responses. A read must never use the response to an
- * earlier request (X2, X6).
+ * earlier request (X1, X2, X6).
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -12,8 +12,8 @@ import { drain, makeState, message } from '../support/core.ts';
 
 const test = suite('property: read-index');
 
-test('X2, X6: local and relayed reads get an index that the leader issued after they arrived', () => {
-  const step = fc.tuple(fc.constantFrom('read', 'pass on', 'answer', 'answer', 'lose', 'wait'), fc.nat(9));
+test('X1, X2, X6: local and relayed reads get an index that the leader issued after they arrived', () => {
+  const step = fc.tuple(fc.constantFrom('read', 'pass on', 'answer', 'answer', 'lose', 'wait', 'stray'), fc.nat(9));
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const state = makeState();
@@ -25,6 +25,12 @@ test('X2, X6: local and relayed reads get an index that the leader issued after 
       const underWay: { serial: number; nonce: number }[] = [];
       const own: { serial: number; at: number }[] = [];
       const passedAt = new Map<number, number>();
+      // An earlier run with the same seed has sent a request with the same nonce, at a later reading of its clock.
+      const earlier = makeState();
+      earlier.leaderHint = 1;
+      earlier.clock[0] = state.clock[0] + 1000;
+      new ReadIndex(earlier, new Prng(1)).request(READ_BY_ROUND);
+      const [{ aux, aux2 }] = drain(earlier.outbox);
       const take = (): void => {
         for (const { kind, aux, aux2, commit } of drain(state.outbox)) {
           if (kind === 'READ_INDEX') underWay.push({ serial: aux, nonce: aux2 });
@@ -34,6 +40,7 @@ test('X2, X6: local and relayed reads get an index that the leader issued after 
       for (const [verb, which] of steps) {
         now += 1;
         if (verb === 'read') own.push({ serial: reads.request(READ_BY_ROUND), at: now });
+        else if (verb === 'stray') reads.onReply(message(READ_INDEX_REPLY, { slot: READ_BY_ROUND, aux, aux2 }));
         else if (verb === 'wait') {
           state.tick += state.timing.retryTicks;
           reads.onTick();

@@ -82,7 +82,15 @@ test('X2: each request of this run is answered once, for the reads that were wai
   reply(first, 10);
   reply(second, 12);
   assert.is(reads.indexOf(READ_BY_ROUND), 11, 'once');
-  assert.throws(() => reply(second + 1, 12), /X1/);
+});
+
+test("X1: a response to an earlier run with the same nonce does not answer this run's reads", () => {
+  const { reads, reply } = make();
+  reply(5000, 9);
+  assert.equal([reads.answered(READ_BY_ROUND), reads.indexOf(READ_BY_ROUND)], [0, 0]);
+  const serial = reads.request(READ_BY_ROUND);
+  reply(serial + 1, 9);
+  assert.ok(reads.answered(READ_BY_ROUND) < serial);
 });
 
 test('at any distance from the leader, reads take one round trip, and later reads send one request', () => {

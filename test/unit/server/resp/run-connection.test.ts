@@ -115,13 +115,14 @@ test('a cached answer to SYNOD.HELLO does not outlive its shard count', async ()
 test('a request that assumes another shard count is told so, even if its key seems to be in the wrong shard', async () => {
   const { endpoint, target } = await serve();
   const { routing } = target;
+  const headers = { 'content-type': 'application/octet-stream' };
   const other = ['b', 'c', 'd', 'e'].find((key) => shardOf(key, routing) !== shardOf('a', routing)) as string;
   for (const [path, body] of [
     ['propose', kv.put(other, 'v')],
     ['read', kv.get(other)],
   ] as const) {
-    const response = await fetch(`${endpoint.url}/${path}?key=a&shards=1`, { method: 'POST', body });
-    assert.match(await response.text(), 'ERR_SYNOD_CROSS_SHARD');
+    const response = await fetch(`${endpoint.url}/${path}?key=a&shards=1`, { method: 'POST', headers, body });
+    assert.is(JSON.parse(await response.text()).error.code, 'ERR_SYNOD_CROSS_SHARD');
   }
   await endpoint.close();
 });
