@@ -56,6 +56,8 @@ import { SourceNode } from './source-node.ts';
 const FIRST_POLL_MS = 4;
 const POLL_MS = 50;
 const IDLE_POLL_MS = 250;
+/** A poll of the members opens connections, which takes CPU time from the snapshots on both sides. */
+const SNAPSHOT_POLL_MS = { own: 15, members: 500 };
 /** A member that has finished keeps answering until the others have been finished or silent for this many polls. */
 const SILENT_POLLS = { committed: 1, refused: 20 };
 
@@ -202,13 +204,21 @@ export class NodeResharding {
       this.#stalledAtMs = undefined;
       this.#waiting = undefined;
       passed = nonces;
-      const slots = node.snapshotAll(this.#from).filter((slot) => slot !== undefined);
-      this.#progress.done = slots.length;
-      this.#progress.tick();
+      const slots = await this.#awaitSnapshots(node);
       if (slots.length < this.#from) continue;
       cut = slots;
       this.#publish({ step: 'captured', attempt: attemptName(about.clusterId, nonces, cut) });
       node.republish();
+    }
+  }
+
+  /** Resolves with the slots of the finished snapshots, once all have finished or the members must be polled again. */
+  async #awaitSnapshots(node: SourceNode): Promise<Slot[]> {
+    for (const untilMs = performance.now() + SNAPSHOT_POLL_MS.members; ; await delay(SNAPSHOT_POLL_MS.own)) {
+      const slots = node.snapshotAll(this.#from).filter((slot) => slot !== undefined);
+      this.#progress.done = slots.length;
+      this.#progress.tick();
+      if (slots.length === this.#from || performance.now() >= untilMs) return slots;
     }
   }
 

@@ -124,6 +124,7 @@ export class SnapshotManager {
   #isAsked = false;
   /** True while the only request is that of `requestIdle`. */
   #isAskedIdle = false;
+  #isFinal = false;
   #awaitsPermit = false;
   #begunAtMs = 0;
   #begunAtPosition: LogPosition = 0;
@@ -241,8 +242,13 @@ export class SnapshotManager {
     }
   }
 
-  /** Requests a snapshot of this group. It starts as soon as no other snapshot is in progress. */
-  request(): void {
+  /**
+   * Requests a snapshot of this group. It starts as soon as no other snapshot is in progress.
+   *
+   * @param isFinal True if the replica is about to close. Its snapshots then no longer give way to commands.
+   */
+  request(isFinal = false): void {
+    this.#isFinal ||= isFinal;
     this.#isAsked = true;
     this.#isAskedIdle = false;
   }
@@ -308,7 +314,7 @@ export class SnapshotManager {
     if (this.writer.isTaking) this.#options.turn.use();
     if (this.#isOutrun(position)) this.#options.turn.reportBehind();
     const logBlocks = this.writer.isTaking ? Math.floor((position - this.#begunAtPosition) / SNAPSHOT_BLOCK_BYTES) : 0;
-    const work = this.writer.work(logBlocks) + this.receiver.work() + this.#send();
+    const work = this.writer.work(logBlocks, this.#isFinal) + this.receiver.work() + this.#send();
     if (this.writer.releasable > this.driver.replica.state.truncationPoint) this.#release(position, first, isFull);
     if (work > 0) this.#look();
     return work;
@@ -373,7 +379,7 @@ export class SnapshotManager {
     // Just after startup, the slots that follow the last snapshot are not applied yet, so a new snapshot would look
     // unnecessary. Wait for them to be applied instead of skipping the snapshot.
     const isBehind = appliedWatermark < replica.commitWatermark && appliedWatermark <= replica.state.snapshotWatermark;
-    const canWait = !isDue && replica.isLeader && replica.state.configuration.peers > 0;
+    const canWait = !isDue && !this.#isFinal && replica.isLeader && replica.state.configuration.peers > 0;
     const isNew = appliedWatermark > replica.state.snapshotWatermark;
     const isQueued = isNew && isDue && !turn.isNext(groupId, this.#begunAtPosition);
     this.#awaitsPermit =

@@ -32,6 +32,8 @@ import type { GroupDriver } from '../group/driver.ts';
  */
 const BLOCKS_PER_TURN_MAX = 64;
 const KEPT_BYTES_PER_BLOCK = 1 << 20;
+/** A final snapshot delays no caller of its own replica, so it saves the cost of most iterations. */
+const FINAL_BLOCKS_PER_TURN = 16;
 /**
  * The snapshot writer normally waits for the disk to keep up. Once the state machine holds this much copy-on-write
  * memory for the snapshot, the writer stops waiting and fills the page cache instead, which the kernel can reclaim.
@@ -141,8 +143,9 @@ export class SnapshotWriter {
    * Returns 1 if there was something to do, and 0 otherwise.
    *
    * @param logBlocks How far the WAL has grown since the snapshot began, in units of SNAPSHOT_BLOCK_BYTES.
+   * @param isFinal True if the replica has no more callers, and closes after its snapshots.
    */
-  work(logBlocks = 0): number {
+  work(logBlocks = 0, isFinal = false): number {
     const taking = this.#taking;
     if (taking === undefined) return this.#publishing === undefined ? 0 : this.#settle(this.#publishing);
     if (this.#driver.applier.scanner?.isBusy === true) return 0;
@@ -152,7 +155,8 @@ export class SnapshotWriter {
       if (taking.target.state() === SNAPSHOT_FAILED) throw new Error(taking.target.failure);
       if (!taking.target.mayAppend && kept < KEPT_BYTES_MAX) return 0;
       const owed = IMAGE_BYTES_PER_LOG_BYTE * logBlocks - taking.blocks;
-      const blocks = Math.min(BLOCKS_PER_TURN_MAX, Math.max(owed, 1 + Math.floor(kept / KEPT_BYTES_PER_BLOCK)));
+      const least = isFinal ? FINAL_BLOCKS_PER_TURN : 1;
+      const blocks = Math.min(BLOCKS_PER_TURN_MAX, Math.max(owed, least + Math.floor(kept / KEPT_BYTES_PER_BLOCK)));
       for (let i = 0; i < blocks && this.#taking !== undefined; i++) this.#slice(taking);
     } catch (error) {
       this.#end(taking);

@@ -133,7 +133,7 @@ export class ControlHandler {
   #snapshot(groupId: number, isFinal: boolean): void {
     const group = this.#worker.host.group(groupId);
     if (isFinal) group?.driver.applier.beforeFinalSnapshot();
-    group?.snapshots?.request();
+    group?.snapshots?.request(isFinal);
   }
 
   #requestHash(groupId: number): void {

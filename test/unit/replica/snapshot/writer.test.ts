@@ -181,4 +181,15 @@ test('an abandoned restore closes the snapshot', () => {
   assert.is(closed(), 1);
 });
 
+test('a final snapshot writes several blocks in one iteration', () => {
+  const isTakingAfterOne = (isFinal: boolean): boolean => {
+    const { apply, taker } = make();
+    apply(2);
+    taker.begin();
+    taker.work(0, isFinal);
+    return taker.isTaking;
+  };
+  assert.equal([false, true].map(isTakingAfterOne), [true, false]);
+});
+
 test.run();
