@@ -347,7 +347,12 @@ export const SETTINGS: readonly Setting[] = [
     oneOf('refuse', 'rejoin'),
     "what to do if a replica's directory is missing or outdated: refuse to start, or rejoin and vote after catching up",
   ),
-  both('seed', undefined, integer(0, SEED_MAX), 'seed for all internal randomness; random by default'),
+  both(
+    'seed',
+    undefined,
+    integer(0, SEED_MAX),
+    'seed for internal randomness, which a node varies at each start; random by default',
+  ),
   both(
     'canLead',
     undefined,

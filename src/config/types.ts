@@ -165,7 +165,7 @@ export interface CommonConfig {
    * An in-process cluster moves its data while it opens. Default: false.
    */
   reshard: boolean | 'rolling';
-  /** Seed for all internal randomness; random by default. */
+  /** Seed for internal randomness, which a node varies at each start; random by default. */
   seed: number;
   /** Returns whether `node` may lead `shard`. It is called once per second. By default every node may. */
   canLead: ((shard: number, node: number) => boolean) | undefined;

@@ -96,30 +96,24 @@ async function openWithLayout(
     const config = mayReshard ? { ...pinNodePaths(validateNodeOptions({ ...options, directory })), directory } : given;
     // After a pause the node runs the same code, even if the machine's path leads to another release by then.
     const code = await describeMachine(config.machine, config.machineOptions);
-    // Replicas draw their nonces from the seed, and must not take a response from before a pause for their own.
-    let { seed } = config;
     const start = async (shown?: StartProbes): Promise<NodeCoordinator> => {
       const layout = config.reshard === false ? undefined : await presentLayout(config, material);
       const present = changeFrom(layout, config) === undefined ? config : configFor(layout as StoredLayout, config);
       const machine = new MachineDeployment(present, code, true);
       rolling.prepare(config, layout, machine);
-      return startNode(
-        { ...present, seed },
-        {
-          machine,
-          material,
-          probes: shown,
-          held: rolling.held ?? held,
-          notice: rolling.notice,
-        },
-      );
+      return startNode(present, {
+        machine,
+        material,
+        probes: shown,
+        held: rolling.held ?? held,
+        notice: rolling.notice,
+      });
     };
     const rolling = new RollingResharding(
       config,
       {
         material,
         reopen: () => {
-          seed = (seed + 1) % 2 ** 32;
           keepThreadResponsive(storedStateBytes(directory, storedShards(directory) ?? 0));
           return start();
         },

@@ -165,7 +165,7 @@ export class ReadIndex {
     const mode = message[READ_INDEX_MODE];
     if ((mode !== READ_BY_ROUND && mode !== READ_BY_LEASE) || message[READ_INDEX_NONCE] !== this.#nonce) return;
     const serial = message[READ_INDEX_SERIAL];
-    // An earlier run with the same seed had the same nonce, and its response may arrive before this run's first request.
+    // An earlier run may have drawn the same nonce, and its response may arrive before this run's first request.
     if (serial > this.#asked[mode]) return;
     if (serial <= this.#answered[mode]) return;
     if (this.#isAwaited(mode) && serial >= this.#wanted[mode])

@@ -1,7 +1,7 @@
 /** Builds the startup data of each worker. It is built again for every restart. */
 import { KEY_HEADROOM_BYTES } from '../../base/limits.ts';
+import { Prng } from '../../base/prng.ts';
 import type { CommonConfig } from '../../config/index.ts';
-
 import type { HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
 import type { ReplicaDirectories } from '../../storage/datadir/replica-directories.ts';
 import type { TransportWorker } from '../../transport/link/worker-protocol.ts';
@@ -72,7 +72,7 @@ export class WorkerDataFactory {
       votePayload: this.leading.payload,
       machine: config.machine,
       machineSetup: this.machine?.setup,
-      seed: config.seed,
+      seed: this.#seed,
       native: config.native,
       tuning: {
         tickMs: config.tickMs,
@@ -88,6 +88,12 @@ export class WorkerDataFactory {
         payloadBytesMax: config.payloadBytesMax + KEY_HEADROOM_BYTES,
       },
     };
+  }
+
+  /** Replicas draw their nonces from the seed, and must not take a response to an earlier start for their own. */
+  get #seed(): number {
+    const { startId } = this.directories;
+    return startId === undefined ? this.config.seed : new Prng(this.config.seed).fork(startId).seed;
   }
 
   /**

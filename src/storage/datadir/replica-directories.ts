@@ -11,6 +11,11 @@ import type { OpenedNodeDirectory } from './node-metadata.ts';
  */
 export interface ReplicaDirectories {
   clusterId: number;
+  /**
+   * Differs at every start of a node, even if its directory was replaced or rolled back. It is absent if all replicas
+   * are in this process, because no message then outlives a start.
+   */
+  startId?: string;
   /** True if a key's hash tag selects its shard. False for directories created before Synod supported hash tags. */
   routesByTag: boolean;
   logDirectory(replica: number, log: number): string;
@@ -43,13 +48,11 @@ export interface ReplicaDirectories {
   lock: LockOwner | undefined;
 }
 
-/**
- * Adapts a node's directory to `ReplicaDirectories`, with a single replica. `onVerified` is called after the directory
- * has been marked as verified.
- */
+/** Adapts a node's directory to `ReplicaDirectories`, with a single replica. */
 export function replicaOfNode(directory: OpenedNodeDirectory): ReplicaDirectories {
   return {
     clusterId: directory.clusterId,
+    startId: `${directory.incarnation} ${directory.boots} ${directory.starts.at(-1)?.mark}`,
     routesByTag: directory.routesByTag === true,
     logDirectory: (_replica, log) => directory.logDirectory(log),
     snapshotDirectory: () => directory.snapshotDirectory,

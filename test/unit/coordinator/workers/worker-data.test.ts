@@ -1,9 +1,15 @@
 /** Tests that each worker's startup data has the settings and only that worker's memory. */
+
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { validateOptions } from '../../../../src/config/index.ts';
 import type { Topology } from '../../../../src/coordinator/workers/topology.ts';
 import { WorkerDataFactory } from '../../../../src/coordinator/workers/worker-data.ts';
+import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
+import { replicaOfNode } from '../../../../src/storage/datadir/replica-directories.ts';
 
 const test = suite('coordinator/workers/worker-data');
 
@@ -59,6 +65,31 @@ test('in a node, the local replica forwards commands, and the transport worker k
       [1, [1, 3], 2],
     ],
   );
+});
+
+test('with a fixed seed, replicas get another one after a restart, a rollback and the loss of the directory', () => {
+  const root = mkdtempSync(join(tmpdir(), 'synod-seed-'));
+  const [directory, copy] = [join(root, 'data'), join(root, 'copy')];
+  const identity = { cluster: 'c', id: 1, memberIds: [1, 2, 3], shards: 1, workers: 1, bootstrap: true };
+  const start = (): number => {
+    const opened = openNodeDirectory({ ...identity, directory, lostReplicas: 'refuse' });
+    const config = validateOptions({ directory, shards: 1, seed: 7 });
+    const topology = { logs: 1, workers: 1, nodeIds: [1, 2, 3], hosted: [0] };
+    const { seed } = new WorkerDataFactory(config, topology, replicaOfNode(opened)).of(0, 0, () => []);
+    opened.release();
+    return seed;
+  };
+  try {
+    const seeds = [start()];
+    cpSync(directory, copy, { recursive: true });
+    seeds.push(start());
+    cpSync(copy, directory, { recursive: true });
+    seeds.push(start());
+    rmSync(directory, { recursive: true });
+    assert.is(new Set([...seeds, start()]).size, 4);
+  } finally {
+    rmSync(root, { recursive: true });
+  }
 });
 
 test.run();
