@@ -6,7 +6,7 @@
  */
 import { doubled } from '../../base/bits.ts';
 import { compareKeys } from '../../machine/kv/block.ts';
-import { IMAGE_RECORD_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { IMAGE_RECORD_BYTES, ONCE_KEY } from '../../machine/kv/protocol/layout.ts';
 
 export const RECORD_EXPIRY = 2;
 export const RECORD_REVISION = 4;
@@ -17,6 +17,12 @@ export const recordWords = (words: Int32Array, at: number): number =>
 
 export const keyOfRecord = (words: Int32Array, at: number): Uint8Array =>
   new Uint8Array(words.buffer, words.byteOffset + 4 * (at + RECORD_KEY), words[at]);
+
+const ID_PREFIX = new Int32Array(Uint8Array.from(ONCE_KEY).buffer);
+
+/** True for the record that keeps the reply to a command with an id. */
+export const isIdRecord = (words: Int32Array, at: number): boolean =>
+  words[at] > ONCE_KEY.length && words[at + RECORD_KEY] === ID_PREFIX[0] && words[at + RECORD_KEY + 1] === ID_PREFIX[1];
 
 /**
  * A list of references to kv records. The references from one old shard are adjacent and sorted by key; such a sorted

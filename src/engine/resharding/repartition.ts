@@ -16,9 +16,10 @@ import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.t
 import type { Crc } from '../../storage/snapshot/format.ts';
 import type { ImageOwner } from './keyed-machine.ts';
 import { KvRepartition } from './kv-repartition.ts';
-import { nextChunk } from './kv-source.ts';
+import { nextChunk, wordsOf } from './kv-source.ts';
 import { type BuiltState, MachineRepartition } from './machine-repartition.ts';
 import { Placement, type ReshardPlan } from './placement.ts';
+import { isIdRecord, recordWords } from './record-merge.ts';
 import { cannotReshard, megabytes } from './refusals.ts';
 
 /** The memory that the new shards may use. */
@@ -54,10 +55,11 @@ export class Repartition {
   readonly #crc: Crc | undefined;
   /**
    * The checksum of the new shards whose chunks have been read, if `crc` was given. Replicas with equal states get
-   * equal checksums, even though the bytes of their images can differ in two ways:
+   * equal checksums, even though the bytes of their images can differ in three ways:
    *
    * - The head records whether the machine has read the log time, which a query does at one replica only.
    * - A plain state keeps shared references, and a replica that has restarted has copies of the module's constants.
+   * - The record of an id keeps the text of a refusal, which may differ between versions of the machine or of Node.js.
    */
   checksum = 0;
 
@@ -181,10 +183,25 @@ export class Repartition {
     yield this.#summed(new Uint8Array(sessions.buffer));
     if (this.#kv.isUsed) {
       if (this.#owner.kind !== 'kv') yield sidecarPrefix();
-      for (const chunk of this.#kv.image(shard, this.#logTimeMs)) yield this.#summed(chunk);
+      const chunks = this.#kv.image(shard, this.#logTimeMs);
+      yield this.#summed(nextChunk(chunks));
+      for (const chunk of chunks) yield this.#owner.kind === 'kv' ? this.#summed(chunk) : this.#summedWithoutIds(chunk);
     }
     if (own.hash !== undefined) this.checksum = crc32cPair(shard, own.hash, this.checksum);
     for (const chunk of own.chunks) yield own.hash === undefined ? this.#summed(chunk) : chunk;
+  }
+
+  /** Leaves the records of ids out of the checksum. The replicas have compared those replies when they applied them. */
+  #summedWithoutIds(chunk: Uint8Array): Uint8Array {
+    const words = wordsOf(chunk);
+    let from = 0;
+    for (let at = 0; at < words.length; at += recordWords(words, at)) {
+      if (!isIdRecord(words, at)) continue;
+      if (at > from) this.#summed(chunk.subarray(4 * from, 4 * at));
+      from = at + recordWords(words, at);
+    }
+    this.#summed(chunk.subarray(4 * from));
+    return chunk;
   }
 
   #summed(chunk: Uint8Array): Uint8Array {

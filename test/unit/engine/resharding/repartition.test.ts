@@ -11,6 +11,7 @@ import { Repartition } from '../../../../src/engine/resharding/repartition.ts';
 import { defineMachine, type TypedMachine } from '../../../../src/machine/define-machine.ts';
 import { readInfo, readInspection } from '../../../../src/machine/kv/protocol/decode.ts';
 import { encodeInfo, encodeOnce, encodeUpgrade, item, leased } from '../../../../src/machine/kv/protocol/encode.ts';
+import { ONCE_KEY, sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { leaseKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
 import { KV_NOT_FOUND, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
@@ -213,6 +214,19 @@ test("a user machine's data is blamed on a switch only if the backup itself name
     finish(new Repartition({ from: 1, to: 2, routesByTag: true }, owner).read(0, imageOf(0, [], head(0)).values()));
   refuses(read({ kind: 'kv' }), /belongs to the user machine 'times'.* is 'kv'/);
   refuses(read({ kind: 'kv', isNamedByBackup: true }), /was installed during this backup/);
+});
+
+test('the checksum ignores the wording of a refusal that is kept under an id, but not the keys around it', () => {
+  const withTexts = (refusal: string, before = 'a', after = 'a'): number => {
+    const [shard] = new ShardSet(1).shards;
+    shard.atomic(item.put(bytes('key'), bytes(before)), item.put(leaseKey(1), bytes(after)));
+    for (let id = 1; id <= 9; id++)
+      shard.atomic(item.put(Uint8Array.of(...ONCE_KEY, ...new Uint8Array(16).fill(id)), bytes(refusal)));
+    return checksumOf({ kind: 'store' }, [sidecarPrefix(), ...copyChunks(shard.machine.snapshot())]);
+  };
+  assert.is(withTexts('Sold out'), withTexts('No seat is left. '.repeat(3000)));
+  assert.is.not(withTexts('Sold out'), withTexts('Sold out', 'b'));
+  assert.is.not(withTexts('Sold out'), withTexts('Sold out', 'a', 'b'));
 });
 
 test.run();
