@@ -321,6 +321,12 @@ class PoolCall<T> {
       this.#outcome.reject(error);
       return;
     }
+    // A write is routed by a new shard count only if no attempt can have applied it, so wait for the other answers.
+    if (error.code === 'ERR_SYNOD_CROSS_SHARD' && this.#request.kind !== 'read' && this.#attempts.size > 0) {
+      this.#hasOnlyHandshakeErrors = false;
+      this.#awaitDeadline();
+      return;
+    }
     const isUnknown = error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
     if (isUnknown) this.#unknown = error;
     const isNodeFailure = isUnknown || error.retryable === true;

@@ -249,4 +249,19 @@ test('misspelled options and values of the wrong type are rejected with a typed 
   assert.is(await codeOf(client.read('k', bytes, { consistncy: 'stale' } as never)), 'ERR_SYNOD_CONFIG');
 });
 
+test('a write with two open attempts counts as refused for its shard count only if both are', async () => {
+  const refusal = new SynodError('ERR_SYNOD_CROSS_SHARD', 'The cluster now has 7 shards.');
+  for (const last of [refusal, new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'The connection broke.')]) {
+    const urls = [1, 2].map((port) => new URL(`http://127.0.0.1:${port}`));
+    const { pool } = new HttpClient({ urls, timeoutMs: 60_000, tls: {} });
+    const open: ((error: SynodError) => void)[] = [];
+    const send = () => new Promise((_, fail) => (open.length < 2 ? open.push(fail) : fail(refusal)));
+    const code = codeOf(pool.run({ kind: 'idempotent', timeoutMs: 60_000, send }));
+    await until(() => open.length === 2);
+    open[0](refusal);
+    open[1](last);
+    assert.is(await code, last.code);
+  }
+});
+
 test.run();
