@@ -82,7 +82,6 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /** @internal Ends the pause of a resharding, and sends the waiting calls through `calls`. */
   protected useDispatcher(calls: Dispatcher, routing: Routing): void {
     const pause = this.#pause;
-    KvCalls.releaseHeld(this);
     this.#calls = calls;
     calls.sink = this as EventSink;
     pause?.end(routing);

@@ -264,13 +264,28 @@ export class Watcher implements Watch<Event> {
       // A cursor that is read right after the call of `watch` must not lead back before this revision.
       this.#placed = shards;
     } else if (initial) this.#mustList = true;
-    else await this.#joinNow(shards);
+    else return this.#joinNow(shards);
     return this.#isRerouted ? this.#withShards((found) => this.#place(found)) : shards;
   }
 
-  async #joinNow(shards: readonly Shard[]): Promise<void> {
-    const revisions = await Promise.all(shards.map(({ feed }) => feed.currentRevision(() => this.#isOver)));
-    for (const [i, after] of revisions.entries()) shards[i].place = { after, skip: 0 };
+  /**
+   * Starts at the shards' current revisions, and holds back the handle's writes to each shard until its revision is
+   * known. If the shard count has changed, the writes stay held until the watch has started in the new shards.
+   */
+  async #joinNow(shards: Shard[]): Promise<Shard[]> {
+    const queries = shards.map(({ feed }) => feed.currentRevision(() => this.#isOver));
+    let isHeld = true;
+    const beforeRelease = (): Promise<unknown> | undefined => {
+      isHeld &&= this.#isRerouted;
+      return isHeld ? this.#start : undefined;
+    };
+    for (const [i, query] of queries.entries())
+      this.#store.calls.holdWrites(shards[i].number, query.then(beforeRelease));
+    const revisions = await Promise.all(queries);
+    if (!this.#isRerouted) for (const [i, after] of revisions.entries()) shards[i].place = { after, skip: 0 };
+    else if (isHeld) return this.#withShards((found) => this.#place(found));
+    // If a write may have passed, the positions stay at 0, so that the watch reports that its history is gone.
+    return shards;
   }
 
   /**

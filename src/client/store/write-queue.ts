@@ -36,11 +36,6 @@ export class WriteQueue {
     };
   }
 
-  openAll(): void {
-    for (const entry of this.#entries) if (entry.call === undefined) this.#entries.delete(entry);
-    this.#drain();
-  }
-
   /** Adds a call behind a gate. It leaves the queue early if its limits end, or if the returned function fails it. */
   add(call: WaitingCall, limits: Limits): (error: unknown) => void {
     const entry: Entry = { call, deadline: limits.deadline };
