@@ -132,7 +132,7 @@ export class LocalReads {
   }
 
   #tryRead<C>(reader: NativeReader, query: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): boolean {
-    if (!types.isUint8Array(query)) return false;
+    if (this.#reads >= READS_PER_TURN || !types.isUint8Array(query)) return false;
     if (query.length > QUERY_BYTES || !isShort(query) || (options !== undefined && !allowsRead(options))) return false;
     if (this.#reads >= this.#nextClockRead && !this.#continuesTurn()) return false;
     this.#bytes.set(query);
@@ -143,9 +143,8 @@ export class LocalReads {
     return true;
   }
 
-  /** Returns false once this iteration of the event loop has used up its reads or its time. */
+  /** Returns false once this iteration of the event loop has used up its time. */
   #continuesTurn(): boolean {
-    if (this.#reads >= READS_PER_TURN) return false;
     const nowMs = performance.now();
     if (this.#nextClockRead === 0) {
       this.#turnBeganMs = nowMs;
