@@ -32,7 +32,7 @@ async function tryListening(addresses: Record<string, Address | 'off' | undefine
       const server = createServer((socket) => socket.destroy());
       const { host, port } = address;
       await once(server.listen({ host, port, exclusive: true }), 'listening').catch((cause: NodeJS.ErrnoException) => {
-        const text = `${setting}: cannot listen on ${formatAddress(address)} (${cause.code}). Choose another address.`;
+        const text = `${setting}: cannot listen on ${formatAddress(address)} (${cause.code}). Choose another address, or stop the process that uses it.`;
         throw new SynodError('ERR_SYNOD_LISTEN', text, { cause });
       });
       servers.push(server);
