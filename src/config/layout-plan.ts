@@ -12,7 +12,7 @@ import { addressSpaceLimit } from '../platform/address-space.ts';
 import { usableCores } from '../platform/cores.ts';
 import { measureFutureVolume, type VolumeSpace } from '../platform/free-space.ts';
 import { autoWorkers, WORKERS_MAX } from './auto-workers.ts';
-import { budgetBytes, leastBudgetFor, workersWithin } from './memory-budget.ts';
+import { budgetBytes, leastBudgetFor, SHARD_BYTES, workersWithin } from './memory-budget.ts';
 import type { CommonConfig } from './types.ts';
 
 const MIB = 2 ** 20;
@@ -22,6 +22,8 @@ const AUTO_MEMORY_SHARE = 1 / 4;
 const USEFUL_MEMORY_SHARE = 1 / 2;
 /** `auto` leaves the rest of the volume to the snapshots. */
 const AUTO_VOLUME_SHARE = 1 / 2;
+/** Additional shards within this share of the memory are never refused, because the estimates are not that exact. */
+const TOLERATED_MEMORY_SHARE = 1 / 16;
 
 /** A `Config` or a `NodeConfig`, in which `workers` may still be 'auto'. */
 export interface LayoutSettings extends Pick<CommonConfig, 'machine' | 'shards' | 'durability' | 'memoryBytesMax'> {
@@ -61,7 +63,7 @@ export interface LayoutPlan {
    * written, so a node must not stop serving in order to wait for it. 'auto' never asks for other WALs by itself.
    */
   change: 'shards' | 'more logs' | 'fewer logs' | undefined;
-  /** The error with which resharding must end before its switch, because the additional WALs do not fit. */
+  /** The error with which resharding must end before its switch, because the additional WALs or shards do not fit. */
   refusal: SynodError | undefined;
   warnings: { fields: Record<string, number>; text: string }[];
   /** The most workers that this host can put to use, whatever the machine and the shard count. */
@@ -102,7 +104,9 @@ export function planLayout(settings: LayoutSettings, stored?: StoredLayout, host
     workers: Math.min(logs, stored?.logs ?? logs),
     logs,
     change,
-    refusal: isGrowing ? refuseGrowth(settings, stored, logs, host) : undefined,
+    refusal:
+      (isGrowing ? refuseGrowth(settings, stored, logs, host) : undefined) ??
+      (stored && refuseShards(settings, stored, logs, host.budgetBytes)),
     warnings: warningsFor(settings, change === 'more logs' ? stored : undefined, logs),
     workersMax: Math.min(host.cores, WORKERS_MAX, useful, logsWithin(1)),
   };
@@ -159,6 +163,24 @@ function refuseGrowth(
     `Resharding to ${logs} workers needs ${Math.ceil(limit.needed(logs) / MIB)} MiB ${limit.place}, but only ` +
       `${Math.floor(limit.available / MIB)} MiB are available. Set workers to ${fitting} or 'auto', or ${limit.remedy}. ` +
       'Nothing was changed.',
+  );
+}
+
+function refuseShards(
+  { machine, shards, replicas = 1 }: LayoutSettings,
+  stored: StoredLayout,
+  logs: number,
+  budget: number,
+): SynodError | undefined {
+  const shardBytes = replicas * SHARD_BYTES;
+  const others = leastBudgetFor(machine, replicas * logs, replicas * (stored.stateBytes ?? 0));
+  const room = Math.max(budget - others, stored.shards * shardBytes + TOLERATED_MEMORY_SHARE * budget);
+  if (budget === 0 || shards * shardBytes <= room) return undefined;
+  return new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `Resharding to ${shards} shards needs ${Math.ceil((others + shards * shardBytes) / MIB)} MiB of memory, but only ` +
+      `${Math.floor(budget / MIB)} MiB are available. Set shards to at most ${Math.floor(room / shardBytes)}, or raise ` +
+      'the memory budget (memoryBytesMax). Nothing was changed.',
   );
 }
 

@@ -14,7 +14,8 @@ const PROCESS_BYTES = 96 * MIB;
 const MACHINE_BYTES = 32 * MIB;
 /** A worker's heap, code and rings. */
 const WORKER_BYTES = 64 * MIB;
-const SHARD_BYTES = 160 * 1024;
+/** What a replica of a shard takes even while it is empty and idle. */
+export const SHARD_BYTES = 160 * 1024;
 /** The buffers of a busy shard grow to this size: half for its history of changes, and half for its lanes and replies. */
 const BUFFER_BYTES = 8 * MIB;
 /** WORKER_BYTES includes the lanes and replies of this many shards. */

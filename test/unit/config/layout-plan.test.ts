@@ -104,6 +104,20 @@ test('additional logs that do not fit are refused with the count that does', () 
   assert.is(refusal(4, withBudget(512)), undefined);
 });
 
+test('additional shards that do not fit the memory are refused, unless they add little', () => {
+  const refusal = (from: number, shards: number, mib: number) =>
+    planLayout({ ...KV_NODE, shards }, { shards: from, logs: 1, stateBytes: 20 * MIB }, withBudget(mib)).refusal;
+  assert.is(refusal(4, 1024, 256)?.code, 'ERR_SYNOD_CONFIG');
+  assert.match(refusal(4, 1024, 256)!.message, /1024 shards needs 376 MiB of memory.* 256 MiB.*at most 256,/);
+  for (const [from, shards, mib] of [
+    [4, 256, 256],
+    [4, 1024, 0],
+    [4, 16, 128],
+    [2048, 1024, 256],
+  ])
+    assert.is(refusal(from, shards, mib), undefined);
+});
+
 test('keeping or lowering the number of logs is never refused', () => {
   for (const workers of [4, 8])
     assert.is(planLayout({ ...KV_NODE, workers }, { shards: 8, logs: 8 }, withVolume(100)).refusal, undefined);
