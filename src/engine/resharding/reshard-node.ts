@@ -29,6 +29,7 @@ import {
   commitGeneration,
   describeSuperseded,
   discardBuild,
+  finishGeneration,
   prepareGeneration,
 } from '../../storage/datadir/node-generation.ts';
 import { type NodeFile, type PreparedGeneration, readNodeFile } from '../../storage/datadir/stored-formats.ts';
@@ -318,10 +319,14 @@ export class NodeResharding {
     this.#progress.begin('switch');
     commitGeneration(directory, cluster);
     this.#publish({ step: 'committed' });
-    // Otherwise a member that is a poll behind would learn of the commit only after this node has loaded its shards.
+    // Otherwise a member that is a poll behind would learn of the commit only after this node has deleted its old
+    // data and loaded its shards.
     const isBehind = ({ about: peer }: Answer): boolean =>
       peer?.reshard?.step === 'prepared' && peer.reshard.attempt === this.#report.attempt;
-    await this.#linger(about, SILENT_POLLS.committed, (answers) => answers.some(isBehind));
+    await this.#linger(about, SILENT_POLLS.committed, (answers) => answers.some(isBehind)).finally(() => {
+      this.#checkLock();
+      finishGeneration(directory);
+    });
     this.#progress.begin('done');
     return true;
   }

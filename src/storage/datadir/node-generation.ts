@@ -49,14 +49,16 @@ export function discardBuild(directory: string): void {
   if (!isResharding(directory)) removeStages(directory);
 }
 
-/** Switches to the prepared generation. The cluster's name is stored because the new id is not derived from it. */
+/**
+ * Commits to the prepared generation, which `finishGeneration` then installs. The cluster's name is stored because the new
+ * id is not derived from it.
+ */
 export function commitGeneration(directory: string, cluster: string): void {
   const { prepared, ...file } = readNodeJson(pathIn(directory));
   const { clusterId, shards, logs } = prepared as PreparedGeneration;
   if (!existsSync(stageOf(directory, clusterId))) throw lostBuild(directory);
   const ancestors = [...(file.ancestors ?? []), file.clusterId];
   write(directory, { ...file, clusterId, cluster, shards, logs, ancestors, isSettled: false, isInstalling: true });
-  finishGeneration(directory);
 }
 
 /** Completes a committed switch, also after a crash. Does nothing in any other state. */
