@@ -3,6 +3,7 @@
  * opening to readiness when all nodes are stopped for the same change, with the build of `--base` if one is given.
  */
 import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
 import { join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { NodeOptions } from '../../../src/index.ts';
@@ -69,6 +70,7 @@ async function measure(build: string, directory: string, keys: number, reshard: 
     if (found !== keys) throw new Error(`The cluster has ${found} keys instead of ${keys}.`);
     return seconds;
   } finally {
-    for (const node of nodes) node.kill('SIGKILL');
+    // The CPU time of a node counts as a disturbance until the node has exited.
+    await Promise.all(nodes.map((node) => node.kill('SIGKILL') && once(node, 'exit')));
   }
 }
