@@ -6,7 +6,7 @@ import { limitsOf, optionsWithin } from '../api/deadline.ts';
 import type { ProposeOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
 import { SynodError } from '../base/errors.ts';
-import { canReroute, kvPart } from '../client/store/rerouting.ts';
+import { checkReroute, kvPart } from '../client/store/rerouting.ts';
 import { WriteQueue } from '../client/store/write-queue.ts';
 import type { EngineConfig } from '../config/types.ts';
 import { resolveTimeout, validateCallOptions, validatePayload } from '../coordinator/calls/validate.ts';
@@ -94,11 +94,7 @@ export class PausedCalls {
     if (routing instanceof SynodError) throw routing;
     const isKv = routing.isKvBeside === true || this.#config.machine === 'kv';
     const kv = isKv && routing.shards !== this.#config.shards ? kvPart(bytes, routing) : undefined;
-    if (kv === undefined || canReroute(kv, key, routing)) return;
-    throw new SynodError(
-      'ERR_SYNOD_CROSS_SHARD',
-      `The cluster now has ${routing.shards} shards, and the keys of this call are no longer in one. Nothing was done; call again.`,
-    );
+    if (kv !== undefined) checkReroute(kv, key, routing);
   }
 }
 

@@ -5,6 +5,7 @@
 import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
 import { wordAt } from '../../base/bits.ts';
+import { SynodError } from '../../base/errors.ts';
 import {
   ATOMIC_HEADER_BYTES,
   CHECK_REVISION,
@@ -22,7 +23,6 @@ import { isRequest } from '../../machine/kv/protocol/request.ts';
 import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
 import { parseRecipeKey, routeOfStoredKey, TURN_RECIPE } from './keyspace.ts';
-import type { KvCalls } from './kv-calls.ts';
 import { PARKED_PREFIX_BYTES, reservedKind } from './reserved-kind.ts';
 
 const padded = (length: number): number => 4 * Math.ceil(length / 4);
@@ -51,6 +51,15 @@ export function canReroute(payload: Uint8Array, route: string, routing: Routing)
     // No shard can be computed for one of the payload's keys, so the payload cannot be sent to a new shard.
     return false;
   }
+}
+
+/** Throws ERR_SYNOD_CROSS_SHARD unless `canReroute` is true. */
+export function checkReroute(payload: Uint8Array, route: string, routing: Routing): void {
+  if (canReroute(payload, route, routing)) return;
+  throw new SynodError(
+    'ERR_SYNOD_CROSS_SHARD',
+    `The cluster now has ${routing.shards} shards, and the keys of this call are no longer in one. Nothing was done; call again.`,
+  );
 }
 
 /** Returns the kv command or query in a payload, or undefined if the payload is for the user's machine. */
@@ -88,7 +97,7 @@ export function isRerouted(host: Routed, routing: Routing): boolean {
 
 /** Runs `work`, which visits every shard, and repeats it if the shard count changed meanwhile. */
 export async function onEveryShard<Result>(
-  calls: KvCalls,
+  calls: { host: Routed; routing(options?: ProposeOptions): Routing | Promise<Routing> },
   work: (routing: Routing) => Promise<Result>,
   options?: ProposeOptions,
 ): Promise<Result> {

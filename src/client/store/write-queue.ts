@@ -19,9 +19,15 @@ interface Entry {
   cancel?: () => void;
 }
 
+interface Gate extends Entry {
+  holders: number;
+}
+
 export class WriteQueue {
   readonly #entries = new Set<Entry>();
   readonly #onEmpty: () => void;
+  /** A gate that no call follows yet. Further holders share it, so that thousands of watches make one entry. */
+  #lastGate: Gate | undefined;
 
   constructor(onEmpty: () => void) {
     this.#onEmpty = onEmpty;
@@ -29,10 +35,17 @@ export class WriteQueue {
 
   /** Holds back the calls that are added later, and returns the function that releases them. */
   addGate(): () => void {
-    const gate = {};
+    const gate = this.#lastGate ?? { holders: 0 };
+    this.#lastGate = gate;
     this.#entries.add(gate);
+    gate.holders += 1;
+    let isHeld = true;
     return () => {
-      if (this.#entries.delete(gate)) this.#drain();
+      if (!isHeld) return;
+      isHeld = false;
+      if (--gate.holders > 0) return;
+      this.#entries.delete(gate);
+      this.#drain();
     };
   }
 
@@ -44,6 +57,7 @@ export class WriteQueue {
       if (this.#entries.delete(entry)) call.fail(error);
     };
     this.#entries.add(entry);
+    this.#lastGate = undefined;
     if (limits.signal?.aborted) fail(abortedUnsent());
     else entry.cancel = onLimit(limits, fail);
     return fail;

@@ -68,17 +68,33 @@ test('a watch ends if one shard has let a write pass before the change', async (
   assert.is(await codeOf(changes[Symbol.asyncIterator]().next()), 'ERR_SYNOD_REVISION_GONE');
 });
 
-test('a held transaction is refused if its keys are apart after the change', async () => {
+test('a held transaction or raw command is refused if its keys are apart after the change', async () => {
   const { host, store, reads, reshard, answerAll } = make();
   const other = [...'abcdefghij'].find(
     (key) => shardOf(key, host.routing) === shardOf(KEY, host.routing) && shardOf(key, NEW) !== 4,
   ) as string;
   await using _changes = store.watch({ key: KEY });
   const code = codeOf(store.atomic().put(KEY, '1').put(other, '2').commit());
+  const raw = codeOf(KvCalls.of(host).propose(KEY, kv.put(other, '3')));
   await until(() => reads.length === 1);
   reshard();
   answerAll();
-  assert.equal([await code, await store.count('')], ['ERR_SYNOD_CROSS_SHARD', 0]);
+  assert.equal([await code, await raw, await store.count('')], ['ERR_SYNOD_CROSS_SHARD', 'ERR_SYNOD_CROSS_SHARD', 0]);
+});
+
+test('writes with different routing keys keep their order in a new shard', async () => {
+  const { store, reads, reshard, answerAll } = make();
+  await using _changes = store.watch('');
+  await until(() => reads.length === 2);
+  reshard();
+  const keys = Array.from({ length: 50 }, (_, n) => `key-${n}`).filter((key) => shardOf(key, NEW) === 4);
+  const written = Promise.all([...keys, ...keys].map((key) => store.put(key, '')));
+  answerAll();
+  const revisions = await written;
+  assert.equal(
+    revisions,
+    revisions.map((_, i) => revisions[0] + i),
+  );
 });
 
 test.run();
