@@ -21,7 +21,7 @@ import { lacksKey, withKey } from '../../machine/kv/protocol/with-key.ts';
 import { proposeBytes } from '../machine-call.ts';
 import type { ByteHost } from '../store/kv-calls.ts';
 import { watchOf } from '../store/open.ts';
-import { canReroute, kvPart } from '../store/rerouting.ts';
+import { canReroute, checkReroute, kvPart } from '../store/rerouting.ts';
 import type { Store } from '../store/types.ts';
 import { type Batch, Batcher, type Delivery } from './batcher.ts';
 import {
@@ -196,6 +196,7 @@ export class Client implements ByteHost, AsyncDisposable {
     this.#enqueue(key, query, 'query', receiver, context, options);
   }
 
+  /** `builtFor` is the shard count that was known when a call that has waited was made. */
   #enqueue<C>(
     key: string,
     bytes: Uint8Array,
@@ -203,6 +204,7 @@ export class Client implements ByteHost, AsyncDisposable {
     to: Receiver<C>,
     context: C,
     options?: ReadOptions,
+    builtFor?: number,
   ): void {
     try {
       checkPayload(bytes);
@@ -212,13 +214,17 @@ export class Client implements ByteHost, AsyncDisposable {
         routing === undefined || this.#routingWaiters.size > 0 || (isFormOpen && lacksKey(ANY_PLAIN, bytes));
       if (isUnrouted || (kind !== 'query' && this.#order.mustWait(routing.shards))) {
         const [copy, limits] = [new Uint8Array(bytes), this.#limits(options)];
-        const resend = () => this.#enqueue(key, copy, kind, to, context, { ...options, ...optionsWithin(limits) });
+        const shards = builtFor ?? routing?.shards ?? this.#transport.formerShards;
+        const resend = () =>
+          this.#enqueue(key, copy, kind, to, context, { ...options, ...optionsWithin(limits) }, shards);
         // A call that only waits its turn asks for the form too. It would otherwise wake the earlier calls in a loop.
         if (isUnrouted) this.#awaitRouting(limits, resend, (error) => to.fail(context, error), isFormOpen);
         else this.#order.delay(limits, resend, (error) => to.fail(context, error));
         return;
       }
       if (kind === 'raw') checkNamedKey(key, bytes, routing);
+      const moved = builtFor === undefined || builtFor === routing.shards ? undefined : kvPart(bytes, routing);
+      if (moved !== undefined) checkReroute(moved, key, routing);
       const mode = kind === 'query' ? readMode(options?.consistency) : 'write';
       const delivery = kind === 'query' ? 'repeatable' : deliveryOf(bytes, routing);
       const keyed = lacksKey(this.#transport.machine, bytes) ? withKey(key, bytes) : bytes;

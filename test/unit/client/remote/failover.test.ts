@@ -6,9 +6,11 @@ import { pipeline } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { ReadOptions } from '../../../../src/api/options.ts';
+import { keysOfShards } from '../../../../src/api/routing.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { openClient } from '../../../../src/client/remote/client.ts';
 import { HttpClient } from '../../../../src/client/remote/http-client.ts';
+import { KvCalls } from '../../../../src/client/store/kv-calls.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { KV_UPGRADE } from '../../../../src/machine/kv/protocol/layout.ts';
 import { startsWithMark } from '../../../../src/machine/kv/protocol/sidecar-mark.ts';
@@ -262,6 +264,26 @@ test('a write with two open attempts counts as refused for its shard count only 
     open[1](last);
     assert.is(await code, last.code);
   }
+});
+
+test('a command that waits for the new shard count is not sent if its key has left its shard', async () => {
+  const next = { shards: 4, byTag: true };
+  const [route, key] = keysOfShards(next);
+  const posted: string[] = [];
+  let code: Promise<unknown> | undefined;
+  const url = await proxy((request, response) => {
+    if (request.method === 'POST') {
+      posted.push(request.url?.split('?')[0] as string);
+      const error = { code: 'ERR_SYNOD_CROSS_SHARD', message: 'The cluster now has 4 shards.' };
+      response.writeHead(400, { 'content-type': 'application/json' }).end(JSON.stringify({ error }));
+      return;
+    }
+    if (posted.length > 0) code ??= codeOf(KvCalls.of(client).propose(route, kv.put(key, 'v')));
+    response.end(JSON.stringify(posted.length > 0 ? next : { ...next, shards: 1 }));
+  });
+  await using client = openClient({ url, timeout: 60_000 });
+  await codeOf(kv(client).get('a'));
+  assert.equal([await code, posted], ['ERR_SYNOD_CROSS_SHARD', ['/read', '/read']]);
 });
 
 test.run();
