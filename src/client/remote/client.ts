@@ -208,13 +208,13 @@ export class Client implements ByteHost, AsyncDisposable {
   ): void {
     try {
       checkPayload(bytes);
-      const { routing } = this.#transport;
+      const { routing, generation } = this.#transport;
       const isFormOpen = routing?.isKvBeside === true && !this.#transport.knowsForm;
       const isUnrouted =
         routing === undefined || this.#routingWaiters.size > 0 || (isFormOpen && lacksKey(ANY_PLAIN, bytes));
-      if (isUnrouted || (kind !== 'query' && this.#order.mustWait(routing.shards))) {
+      if (isUnrouted || (kind !== 'query' && this.#order.mustWait(generation))) {
         const [copy, limits] = [new Uint8Array(bytes), this.#limits(options)];
-        const shards = builtFor ?? routing?.shards ?? this.#transport.formerShards;
+        const shards = builtFor ?? this.#transport.lastShards;
         const resend = () =>
           this.#enqueue(key, copy, kind, to, context, { ...options, ...optionsWithin(limits) }, shards);
         // A call that only waits its turn asks for the form too. It would otherwise wake the earlier calls in a loop.
@@ -233,7 +233,7 @@ export class Client implements ByteHost, AsyncDisposable {
       const signal = checkSignal(options?.signal);
       const batch = this.#batcher.batchFor(this.#targetOf(key, routing), mode, delivery, payload, timeoutMs, signal);
       batch.add(key, payload, to, context);
-      if (mode === 'write') batch.serials.push(this.#order.begin(routing.shards));
+      if (mode === 'write') batch.serials.push(this.#order.begin(generation));
     } catch (error) {
       to.fail(context, error);
     }
@@ -244,10 +244,10 @@ export class Client implements ByteHost, AsyncDisposable {
     const known = this.#targets[shard];
     if (known?.routing === routing) return known;
     // A shard that has gained a machine keeps its target, and with it the queue that orders its writes.
-    const hasGainedMachine =
-      known?.routing.shards === routing.shards && known.routing.isKvBeside !== routing.isKvBeside;
+    const { generation } = this.#transport;
+    const hasGainedMachine = known?.generation === generation && known.routing.isKvBeside !== routing.isKvBeside;
     if (hasGainedMachine) known.routing = routing;
-    else this.#targets[shard] = { routing, shard, key: keysOfShards(routing)[shard] };
+    else this.#targets[shard] = { routing, generation, shard, key: keysOfShards(routing)[shard] };
     return this.#targets[shard];
   }
 
@@ -266,7 +266,7 @@ export class Client implements ByteHost, AsyncDisposable {
 
   readonly #settle = (batch: Batch, i: number, result: Result): void => {
     const isWrite = batch.mode === 'write';
-    const isStale = this.#transport.routing?.shards !== batch.target.routing.shards;
+    const isStale = this.#transport.routing === undefined || this.#transport.generation !== batch.target.generation;
     if (result instanceof Uint8Array || result.code !== 'ERR_SYNOD_CROSS_SHARD' || !isStale) batch.settle(i, result);
     else {
       const reroute = (): void => this.#reroute(result, batch, i);
@@ -284,9 +284,9 @@ export class Client implements ByteHost, AsyncDisposable {
     const { mode, target, keys, payloads, receivers, contexts } = batch;
     const bytes = batch.delivery === 'run' ? withMark(target, payloads[i]) : payloads[i];
     const resend = (routing: Routing): void => {
-      const kv = kvPart(bytes, routing);
+      const kv = routing.shards === target.routing.shards ? undefined : kvPart(bytes, routing);
       const isMoved =
-        routing.shards !== target.routing.shards && (kv === undefined || canReroute(kv, keys[i], routing));
+        this.#transport.generation !== target.generation && (kv === undefined || canReroute(kv, keys[i], routing));
       if (!isMoved) batch.settle(i, error);
       else if (mode === 'write') this.sendCommand(keys[i], bytes, receivers[i], contexts[i], optionsWithin(batch));
       else this.sendQuery(keys[i], bytes, receivers[i], contexts[i], { ...optionsWithin(batch), consistency: mode });

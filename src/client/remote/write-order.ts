@@ -15,19 +15,19 @@ interface Delayed {
 
 export class WriteOrder {
   #serial = 0;
-  /** The number of writes that have been routed and have not ended, and the shard count by which they were routed. */
+  /** The number of writes that have been routed and have not ended, and the `Transport.generation` of their routing. */
   #open = 0;
-  #shards = 0;
+  #generation = 0;
   #delayed: Delayed[] = [];
 
-  /** True if a new write that would be routed by `shards` must be passed to `delay` instead. */
-  mustWait(shards: number): boolean {
-    return this.#open > 0 && (shards !== this.#shards || this.#delayed.length > 0);
+  /** True if a new write that would be routed in `generation` must be passed to `delay` instead. */
+  mustWait(generation: number): boolean {
+    return this.#open > 0 && (generation !== this.#generation || this.#delayed.length > 0);
   }
 
-  /** Notes that a write is routed by `shards`, and returns its place in call order. */
-  begin(shards: number): number {
-    this.#shards = shards;
+  /** Notes that a write is routed in `generation`, and returns its place in call order. */
+  begin(generation: number): number {
+    this.#generation = generation;
     this.#open += 1;
     return ++this.#serial;
   }

@@ -286,4 +286,36 @@ test('a command that waits for the new shard count is not sent if its key has le
   assert.equal([await code, posted], ['ERR_SYNOD_CROSS_SHARD', ['/read', '/read']]);
 });
 
+test('a write that was refused under another shard count is sent again after the count has returned', async () => {
+  const routing = { shards: 2, byTag: true };
+  const [refusedKey, slowKey] = keysOfShards(routing);
+  const held: (() => void)[] = [];
+  let refusals = 0;
+  const url = await proxy((request, response) => {
+    const { pathname, searchParams } = new URL(request.url as string, 'http://127.0.0.1');
+    const error = { code: 'ERR_SYNOD_CROSS_SHARD', message: `The cluster now has ${routing.shards} shards.` };
+    if (request.method !== 'POST') response.end(JSON.stringify(routing));
+    else if (Number(searchParams.get('shards')) !== routing.shards) {
+      refusals += 1;
+      response.writeHead(400, { 'content-type': 'application/json' }).end(JSON.stringify({ error }));
+    } else if (pathname === '/propose' && searchParams.get('key') === slowKey) held.push(() => response.end());
+    else response.end('done');
+  });
+  await using client = openClient({ url, timeout: 60_000 });
+  const write = (key: string) => client.propose(key, Uint8Array.of(KV_UPGRADE));
+  const slow = codeOf(write(slowKey));
+  await until(() => held.length > 0);
+  routing.shards = 3;
+  const refused = write(refusedKey).then((reply) => Buffer.from(reply).toString(), String);
+  await until(() => refusals > 0);
+  for (const shards of [3, 2]) {
+    routing.shards = shards;
+    await client.read('a', kv.get('a'));
+    assert.is((await client.routing).shards, shards);
+  }
+  for (const answer of held) answer();
+  assert.is(await refused, 'done');
+  await slow;
+});
+
 test.run();
