@@ -265,7 +265,7 @@ export class Watcher implements Watch<Event> {
       this.#placed = shards;
     } else if (initial) this.#mustList = true;
     else return this.#joinNow(shards);
-    return this.#isRerouted ? this.#withShards((found) => this.#place(found)) : shards;
+    return shards;
   }
 
   /**

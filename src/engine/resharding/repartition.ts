@@ -193,6 +193,7 @@ export class Repartition {
 
   /** Leaves the records of ids out of the checksum. The replicas have compared those replies when they applied them. */
   #summedWithoutIds(chunk: Uint8Array): Uint8Array {
+    if (this.#crc === undefined) return chunk;
     const words = wordsOf(chunk);
     let from = 0;
     for (let at = 0; at < words.length; at += recordWords(words, at)) {
