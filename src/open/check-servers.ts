@@ -5,8 +5,8 @@
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
-import { SynodError } from '../base/errors.ts';
-import { type Address, type Config, formatAddress, type NodeConfig, readAccessFile } from '../config/index.ts';
+import { type Address, type Config, type NodeConfig, readAccessFile } from '../config/index.ts';
+import { listenError } from '../server/listen-error.ts';
 import { lockDirectory } from '../storage/datadir/lock.ts';
 
 /** Rejects with the error that opening the servers would give. A start without stored data has nothing to protect. */
@@ -31,9 +31,8 @@ async function tryListening(addresses: Record<string, Address | 'off' | undefine
       if (address === undefined || address === 'off' || address.port === 0) continue;
       const server = createServer((socket) => socket.destroy());
       const { host, port } = address;
-      await once(server.listen({ host, port, exclusive: true }), 'listening').catch((cause: NodeJS.ErrnoException) => {
-        const text = `${setting}: cannot listen on ${formatAddress(address)} (${cause.code}). Choose another address, or stop the process that uses it.`;
-        throw new SynodError('ERR_SYNOD_LISTEN', text, { cause });
+      await once(server.listen({ host, port, exclusive: true }), 'listening').catch((cause: unknown) => {
+        throw listenError(setting, address, cause);
       });
       servers.push(server);
     }

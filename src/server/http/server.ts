@@ -16,6 +16,7 @@ import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
 import type { Authorizer, RequiredRole } from '../auth.ts';
 import { CertifiedSockets } from '../certified-sockets.ts';
 import { HttpError } from '../http-error.ts';
+import { listenError } from '../listen-error.ts';
 import { OpenFiles } from '../open-files.ts';
 import { AccessDenied, AccessRejections } from '../rejections.ts';
 import type { ClientTarget } from '../target.ts';
@@ -229,10 +230,7 @@ export class HttpServer {
     const { listen, setting = 'client.listen' } = this.#options;
     const { host, port } = listen;
     return new Promise((resolve, reject) => {
-      const fail = (cause: Error): void => {
-        const message = `${setting}: cannot listen on ${formatAddress(listen)} (${(cause as NodeJS.ErrnoException).code}). Choose another address.`;
-        reject(new SynodError('ERR_SYNOD_LISTEN', message, { cause }));
-      };
+      const fail = (cause: Error): void => reject(listenError(setting, listen, cause));
       this.#server.once('error', fail);
       // Without `exclusive`, the workers of node:cluster would silently share the port and answer in turn.
       this.#server.listen({ host, port, exclusive: true }, () => {

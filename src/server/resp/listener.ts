@@ -5,9 +5,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
-import { SynodError } from '../../base/errors.ts';
 import { type Address, formatAddress } from '../../config/index.ts';
 import { CertifiedSockets } from '../certified-sockets.ts';
+import { listenError } from '../listen-error.ts';
 import { RedisBackend } from './redis-backend.ts';
 import { RedisConnection } from './redis-connection.ts';
 import { ScriptQueue } from './scripts/queue.ts';
@@ -38,8 +38,7 @@ export class RedisListener {
       const options = { host: listen.host, port: listen.port, backlog: BACKLOG, exclusive: true };
       await once(listener.#server.listen(options), 'listening');
     } catch (cause) {
-      const problem = `cannot listen on ${formatAddress(listen)} (${(cause as NodeJS.ErrnoException).code})`;
-      throw new SynodError('ERR_SYNOD_LISTEN', `resp.listen: ${problem}. Choose another address.`, { cause });
+      throw listenError('resp.listen', listen, cause);
     }
     return listener;
   }
