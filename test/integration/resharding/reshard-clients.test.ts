@@ -165,4 +165,25 @@ long("the manual's script moves three nodes to five shards", async () => {
   assert.match(output, /Resharding from 2 to 5 shards: done[\s\S]*^hello/m);
 });
 
+test('a lease keeps track of all its keys if the shard count changes and returns between two renewals', async () => {
+  const [peer, port] = await freePorts(2);
+  const options = { id: 1, members: `1@127.0.0.1:${peer}`, client: { listen: port }, directory: root, reshard: true };
+  await using client = openClient({ url: `http://127.0.0.1:${port}`, timeout: 60_000 });
+  const store = kv(client);
+  const first = KEYS.find((key) => shardOf(key, OLD) === 1) as string;
+  const second = KEYS.find((key) => shardOf(key, NEW) === 1 && shardOf(key, OLD) === 0) as string;
+  await using before = await openNode({ ...options, shards: OLD.shards, bootstrap: true });
+  const lease = await store.lease({ ttlMs: 3_600_000 });
+  await store.put(first, 'v', { lease });
+  await before.close();
+  await using between = await openNode({ ...options, shards: NEW.shards });
+  assert.is(await store.count('key-'), 1);
+  await store.put(second, 'v', { lease });
+  await between.close();
+  await using _after = await openNode({ ...options, shards: OLD.shards });
+  assert.is(await store.count('key-'), 2);
+  await lease.release();
+  await until(async () => (await store.count('key-')) === 0);
+});
+
 test.run();
