@@ -12,7 +12,7 @@ import { addressSpaceLimit } from '../platform/address-space.ts';
 import { usableCores } from '../platform/cores.ts';
 import { measureFutureVolume, type VolumeSpace } from '../platform/free-space.ts';
 import { autoWorkers, WORKERS_MAX } from './auto-workers.ts';
-import { budgetBytes, leastBudgetFor, SHARD_BYTES, workersWithin } from './memory-budget.ts';
+import { budgetBytes, bufferBytesMax, leastBudgetFor, SHARD_BYTES, workersWithin } from './memory-budget.ts';
 import type { CommonConfig } from './types.ts';
 
 const MIB = 2 ** 20;
@@ -24,6 +24,8 @@ const USEFUL_MEMORY_SHARE = 1 / 2;
 const AUTO_VOLUME_SHARE = 1 / 2;
 /** Additional shards within this share of the memory are never refused, because the estimates are not that exact. */
 const TOLERATED_MEMORY_SHARE = 1 / 16;
+/** What the tables of one more shard add to the state, with their share of a snapshot's copies. */
+const SHARD_STATE_BYTES = 40 * 1024;
 
 /** A `Config` or a `NodeConfig`, in which `workers` may still be 'auto'. */
 export interface LayoutSettings extends Pick<CommonConfig, 'machine' | 'shards' | 'durability' | 'memoryBytesMax'> {
@@ -172,8 +174,8 @@ function refuseShards(
   logs: number,
   budget: number,
 ): SynodError | undefined {
-  const shardBytes = replicas * SHARD_BYTES;
-  const others = leastBudgetFor(machine, replicas * logs, replicas * (stored.stateBytes ?? 0));
+  const shardBytes = replicas * (SHARD_BYTES + SHARD_STATE_BYTES);
+  const others = leastBudgetFor(machine, replicas * logs, replicas * (stored.stateBytes ?? 0)) + bufferBytesMax(budget);
   const room = Math.max(budget - others, stored.shards * shardBytes + TOLERATED_MEMORY_SHARE * budget);
   if (budget === 0 || shards * shardBytes <= room) return undefined;
   return new SynodError(

@@ -120,6 +120,11 @@ export function leastBudgetFor(machine: string, workers: number, stateBytes: num
   return baseBytes(machine) + workers * (WORKER_BYTES + CHUNKS_MIN * LOG_SEGMENT_BYTES) + DURABLE_FACTOR * stateBytes;
 }
 
+/** Returns the most that shards' buffers and larger WAL caches take from a budget, beyond `leastBudgetFor`. */
+export function bufferBytesMax(budget: number): number {
+  return (BUFFER_SHARE_MAX + CACHE_SHARE_MAX) * budget;
+}
+
 function baseBytes(machine: string): number {
   return PROCESS_BYTES + (machine === 'kv' ? 0 : MACHINE_BYTES);
 }

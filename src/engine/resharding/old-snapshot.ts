@@ -10,7 +10,10 @@ export type SnapshotAddress = [dataDir: string, clusterId: number, group: number
 
 /** Estimates the size of a replica's state from the newest snapshot of each shard. */
 export function storedStateBytes(dataDir: string, shards: number): number {
-  const snapshots = Array.from({ length: shards }, (_, group) => new OldSnapshot(dataDir, 0, group));
+  return bytesOfSnapshots(Array.from({ length: shards }, (_, group) => new OldSnapshot(dataDir, 0, group)));
+}
+
+export function bytesOfSnapshots(snapshots: readonly OldSnapshot[]): number {
   return snapshots.reduce((sum, snapshot) => sum + (snapshot.exists ? snapshot.bytes : 0), 0);
 }
 

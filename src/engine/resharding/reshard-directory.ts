@@ -19,7 +19,7 @@ import { type HeldDirectory, lockDirectory } from '../../storage/datadir/lock.ts
 import { isRestored } from '../../storage/datadir/restored-directory.ts';
 import { loadImageOwner } from './keyed-machine.ts';
 import { changeGeneration } from './next-generation.ts';
-import { storedStateBytes } from './old-snapshot.ts';
+import { bytesOfSnapshots, OldSnapshot, storedStateBytes } from './old-snapshot.ts';
 import { ReshardProgress } from './progress.ts';
 import { afterSwitch, SINGLE_SHARD_WARNING } from './refusals.ts';
 import { SourceCluster } from './source-cluster.ts';
@@ -83,23 +83,32 @@ async function reshard(
     })
     .finally(() => source.close());
   const old = readStoredCluster(directory) as StoredCluster;
-  await changeGeneration({
-    directory,
-    old,
-    sources,
-    shards,
-    logs,
-    owner,
-    config,
-    progress,
-    isLocked: held.isOurs,
-  }).catch((error) => {
+  try {
+    // The first check did not see the state that was only in the WALs.
+    const snapshots = sources.map(
+      (replica, shard) => new OldSnapshot(replicaDirectoryOf(directory, replica), 0, shard),
+    );
+    const stateBytes = bytesOfSnapshots(snapshots);
+    const { refusal } = planLayout(config, { shards: from, logs: old.logs, stateBytes });
+    if (refusal !== undefined) throw refusal;
+    await changeGeneration({
+      directory,
+      old,
+      sources,
+      shards,
+      logs,
+      owner,
+      config,
+      progress,
+      isLocked: held.isOurs,
+    });
+  } catch (error) {
     const { activeVersion, isInstalled } = machine.announced;
     const hasSwitched = activeVersion !== before.activeVersion || isInstalled !== before.isInstalled;
     throw hasSwitched && error instanceof SynodError
       ? afterSwitch(error, machineLabel(machine.machine.identity))
       : error;
-  });
+  }
   progress.begin('done');
   if (from === 1 && shards > 1) source.reporter.warn(SINGLE_SHARD_WARNING);
 }

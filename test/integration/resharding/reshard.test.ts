@@ -276,4 +276,16 @@ test('an invalid count and an unknown option of restore are configuration errors
   assert.not.ok(existsSync(data()));
 });
 
+test('the memory check counts the state that is only in the WAL', async () => {
+  const options = { workers: 1, memoryBytesMax: 384 * 2 ** 20, reshard: true };
+  const value = 'v'.repeat(100_000);
+  await using before = await open({ ...options, shards: 2 });
+  for (const key of KEYS) await kv(before).put(key, value);
+  await before.close();
+  // An empty state would just fit with this count.
+  await rejects(open({ ...options, shards: 614 }), 'ERR_SYNOD_CONFIG', /Set shards to at most \d+,/);
+  await using after = await open({ ...options, shards: 2 });
+  assert.is(await kv(after).count('key-'), KEYS.length);
+});
+
 test.run();

@@ -2,6 +2,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { loadConfig, validateOptions } from '../../../src/config/index.ts';
 import { type Host, type LayoutSettings, planLayout, type StoredLayout } from '../../../src/config/layout-plan.ts';
+import { planMemory } from '../../../src/config/memory-budget.ts';
 
 const test = suite('config/layout-plan');
 
@@ -108,9 +109,9 @@ test('additional shards that do not fit the memory are refused, unless they add 
   const refusal = (from: number, shards: number, mib: number) =>
     planLayout({ ...KV_NODE, shards }, { shards: from, logs: 1, stateBytes: 20 * MIB }, withBudget(mib)).refusal;
   assert.is(refusal(4, 1024, 256)?.code, 'ERR_SYNOD_CONFIG');
-  assert.match(refusal(4, 1024, 256)!.message, /1024 shards needs 376 MiB of memory.* 256 MiB.*at most 256,/);
+  assert.match(refusal(4, 1024, 256)!.message, /1024 shards needs 464 MiB of memory.* 256 MiB.*at most 85,/);
   for (const [from, shards, mib] of [
-    [4, 256, 256],
+    [4, 85, 256],
     [4, 1024, 0],
     [4, 16, 128],
     [2048, 1024, 256],
@@ -129,6 +130,21 @@ test('the most useful workers are bounded by the cores, the memory and the volum
     hosts.map((host) => planLayout(NODE, undefined, host).workersMax),
     [6, 4, 3],
   );
+});
+
+test('the state still fits at the shard count that a refusal recommends', () => {
+  for (const [mib, stateMib] of [
+    [320, 50],
+    [512, 10],
+    [1024, 300],
+    [2048, 1000],
+  ]) {
+    const stored = { shards: 4, logs: 1, stateBytes: stateMib * MIB };
+    const { refusal } = planLayout({ ...KV_NODE, workers: 1, shards: 4096 }, stored, withBudget(mib));
+    const shards = Number(/at most (\d+)/.exec(refusal!.message)![1]);
+    const plan = planMemory({ ...KV_NODE, shards, memoryBytesMax: mib * MIB }, { replicas: 1, workers: 1, logs: 1 });
+    assert.ok(plan.stateBytes > stored.stateBytes + shards * 25 * 1024, `${shards} shards in ${mib} MiB`);
+  }
 });
 
 test.run();
