@@ -67,7 +67,12 @@ export function makeDial(material: Credentials | undefined, isInsecure: boolean)
     socket.once('close', () => fail('closed', 'while connecting'));
     socket.once(material === undefined ? 'connect' : 'secureConnect', () => {
       if (isOver) return;
-      const address = socket.remoteAddress ?? '';
+      const address = socket.remoteAddress;
+      // A socket that has already been reset has no address.
+      if (address === undefined) {
+        fail('closed', 'while connecting');
+        return;
+      }
       if (material === undefined && !isInsecure && !isLoopback(address)) {
         fail('plainText', `to ${address}: give the node certificates (tls), or set insecure`);
         return;

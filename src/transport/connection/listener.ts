@@ -81,7 +81,12 @@ export class Listener {
   }
 
   #onConnection(socket: Socket): void {
-    const address = socket.remoteAddress ?? '';
+    const address = socket.remoteAddress;
+    // A socket that has already been reset has no address.
+    if (address === undefined) {
+      socket.destroy();
+      return;
+    }
     const release = this.#admit(socket, address);
     if (release === undefined) return;
     if (this.#tls !== undefined) {
