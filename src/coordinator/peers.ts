@@ -98,6 +98,7 @@ export class Peers implements StampedNode {
   /** Starts listening for other nodes. The workers must have been launched. */
   async start(): Promise<void> {
     await this.#transport.start();
+    this.stamps.startWarnings();
     this.#host.rollout?.update();
   }
 

@@ -31,7 +31,8 @@ export class StampExchange {
   readonly #directory: OpenedNodeDirectory;
   readonly #node: StampedNode;
   readonly #renewal: StampRenewal;
-  readonly #endNotice: () => void;
+  #endNotice: (() => void) | undefined;
+  #isClosed = false;
   readonly #excludedMembers: ExcludedMembers | undefined;
   /** The ids of the peers that have reported their view of the membership since this node started. */
   readonly #described = new Set<number>();
@@ -59,7 +60,6 @@ export class StampExchange {
     this.#node = node;
     const { dataDir, incarnation } = directory;
     this.#excludedMembers = dataDir === undefined ? undefined : new ExcludedMembers(dataDir, incarnation);
-    this.#endNotice = warnWhileRejoining(node, directory, dataDir, undefined, this.#excludedMembers);
     this.#renewal = new StampRenewal({
       workers,
       renew: async (worked) => {
@@ -69,12 +69,20 @@ export class StampExchange {
     });
   }
 
+  /** Starts to warn about absent members. Call it once the transport runs, because until then all of them seem absent. */
+  startWarnings(): void {
+    if (this.#isClosed) return;
+    const directory = this.#directory;
+    this.#endNotice = warnWhileRejoining(this.#node, directory, directory.dataDir, undefined, this.#excludedMembers);
+  }
+
   /**
    * Renews this node's generation stamp (by which peers detect a rolled-back disk) a last time, and sends it to the
    * peers. Call it after the workers have stopped.
    */
   close(): Promise<void> {
-    this.#endNotice();
+    this.#isClosed = true;
+    this.#endNotice?.();
     return this.#renewal.close();
   }
 

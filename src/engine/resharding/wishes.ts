@@ -31,7 +31,7 @@ export function judgeWishes(members: readonly Answer[]): WishVerdict | undefined
   const needs = all.flatMap(({ id, wish }) => (wish?.needsChange === true ? [{ id, ...wish }] : []));
   if (needs.length === 0) return undefined;
   const states = all.flatMap(({ id, about, wish }) => {
-    const difference = about === undefined ? 'does not answer' : differenceOf(wish, needs);
+    const difference = about === undefined ? 'has not answered yet' : differenceOf(wish, needs);
     const state = difference ?? (wish?.obstacle === undefined ? undefined : `waits for ${wish.obstacle}`);
     return state === undefined ? [] : [{ id, text: `node ${id} ${state}`, differs: difference !== undefined }];
   });

@@ -61,7 +61,7 @@ for (const step of ['recover', 'write'] as const)
       await operator.until('node 3 is lost', () => third.process === undefined);
       await operator.until('node 1 says whom it waits for', () => {
         const { isPaused, detail = '' } = statusOf(first)?.reshard ?? {};
-        return isPaused === false && detail.includes('node 3 does not answer');
+        return isPaused === false && detail.includes('node 3 has not answered yet');
       });
       await operator.expectService(first);
       const before = pauses();

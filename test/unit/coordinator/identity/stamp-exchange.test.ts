@@ -46,7 +46,7 @@ function setUp(failure = '', dataDir?: string) {
     restartWorkers: async () => void calls.push('begin anew'),
   };
   const stamps = new StampExchange(1, [1, 2], directory, node, []);
-  return { stamps, calls };
+  return { stamps, calls, directory, node };
 }
 
 test('the new start of a peer is stored before its link proceeds, but a renewal is only noted', () => {
@@ -112,6 +112,27 @@ test('after accept, a handshake counts once the peer has described the members',
   } finally {
     await stamps.close().catch(() => {});
     rmSync(dataDir, { recursive: true });
+  }
+});
+
+test('absent members are reported only once the transport runs', () => {
+  const timers: (() => void)[] = [];
+  const real = globalThis.setInterval;
+  globalThis.setInterval = ((call: () => void) => {
+    timers.push(call);
+    return { unref: () => {} };
+  }) as never;
+  try {
+    const { stamps, calls, directory, node } = setUp();
+    Object.assign(directory, { isUnverified: true });
+    Object.assign(node, { links: [{ node: 2, state: 'down' }] });
+    for (const call of timers) call();
+    assert.equal(calls, []);
+    stamps.startWarnings();
+    for (const call of timers) call();
+    assert.match(calls.join(), 'It is waiting for node 2 to start.');
+  } finally {
+    globalThis.setInterval = real;
   }
 });
 

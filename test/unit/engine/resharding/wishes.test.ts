@@ -27,7 +27,7 @@ test('the members pause only if all agree and none has an obstacle', () => {
     [report('built'), ''],
     [report('prepared'), ''],
     [report('committed'), 'node 2 waits for the end of an earlier attempt'],
-    [undefined, 'node 2 does not answer'],
+    [undefined, 'node 2 has not answered yet'],
     [{}, 'node 2 runs without the reshard setting'],
     [wish({ shards: 4, needsChange: false }), 'node 2 has shards: 4'],
     [wish({ machine: 'ledger' }), 'node 2 runs ledger, not kv'],
