@@ -175,7 +175,9 @@ function refuseShards(
   budget: number,
 ): SynodError | undefined {
   const shardBytes = replicas * (SHARD_BYTES + SHARD_STATE_BYTES);
-  const others = leastBudgetFor(machine, replicas * logs, replicas * (stored.stateBytes ?? 0)) + bufferBytesMax(budget);
+  const others =
+    leastBudgetFor(machine, replicas * logs, replicas * (stored.stateBytes ?? 0)) +
+    bufferBytesMax(budget, replicas * logs);
   const room = Math.max(budget - others, stored.shards * shardBytes + TOLERATED_MEMORY_SHARE * budget);
   if (budget === 0 || shards * shardBytes <= room) return undefined;
   return new SynodError(

@@ -79,7 +79,7 @@ export function planMemory(
       heapBytes: HEAP_BYTES_WITHOUT_BUDGET,
     };
   const chunkOfEachLog = replicas * logs * LOG_SEGMENT_BYTES;
-  const logChunks = clamp(Math.floor((CACHE_SHARE_MAX * budget) / chunkOfEachLog), CHUNKS_MIN, ENTRY_CHUNKS);
+  const logChunks = cachedChunks(budget, replicas * logs);
   const base = baseBytes(config.machine);
   const fixed = base + logChunks * chunkOfEachLog + replicas * (workers * WORKER_BYTES + config.shards * SHARD_BYTES);
   const included = (replicas * Math.min(config.shards, SHARDS_INCLUDED) * BUFFER_BYTES) / 2;
@@ -121,8 +121,13 @@ export function leastBudgetFor(machine: string, workers: number, stateBytes: num
 }
 
 /** Returns the most that shards' buffers and larger WAL caches take from a budget, beyond `leastBudgetFor`. */
-export function bufferBytesMax(budget: number): number {
-  return (BUFFER_SHARE_MAX + CACHE_SHARE_MAX) * budget;
+export function bufferBytesMax(budget: number, logs: number): number {
+  return BUFFER_SHARE_MAX * budget + (cachedChunks(budget, logs) - CHUNKS_MIN) * logs * LOG_SEGMENT_BYTES;
+}
+
+/** Returns the number of segments that each of a process's WALs caches. */
+function cachedChunks(budget: number, logs: number): number {
+  return clamp(Math.floor((CACHE_SHARE_MAX * budget) / (logs * LOG_SEGMENT_BYTES)), CHUNKS_MIN, ENTRY_CHUNKS);
 }
 
 function baseBytes(machine: string): number {

@@ -283,7 +283,7 @@ test('the memory check counts the state that is only in the WAL', async () => {
   for (const key of KEYS) await kv(before).put(key, value);
   await before.close();
   // An empty state would just fit with this count.
-  await rejects(open({ ...options, shards: 614 }), 'ERR_SYNOD_CONFIG', /Set shards to at most \d+,/);
+  await rejects(open({ ...options, shards: 737 }), 'ERR_SYNOD_CONFIG', /Set shards to at most \d+,/);
   await using after = await open({ ...options, shards: 2 });
   assert.is(await kv(after).count('key-'), KEYS.length);
 });

@@ -109,7 +109,7 @@ test('additional shards that do not fit the memory are refused, unless they add 
   const refusal = (from: number, shards: number, mib: number) =>
     planLayout({ ...KV_NODE, shards }, { shards: from, logs: 1, stateBytes: 20 * MIB }, withBudget(mib)).refusal;
   assert.is(refusal(4, 1024, 256)?.code, 'ERR_SYNOD_CONFIG');
-  assert.match(refusal(4, 1024, 256)!.message, /1024 shards needs 464 MiB of memory.* 256 MiB.*at most 85,/);
+  assert.match(refusal(4, 1024, 256)!.message, /1024 shards needs 448 MiB of memory.* 256 MiB.*at most 85,/);
   for (const [from, shards, mib] of [
     [4, 85, 256],
     [4, 1024, 0],
@@ -117,6 +117,8 @@ test('additional shards that do not fit the memory are refused, unless they add 
     [2048, 1024, 256],
   ])
     assert.is(refusal(from, shards, mib), undefined);
+  const cluster = { ...KV_NODE, replicas: 3, shards: 64 };
+  assert.is(planLayout(cluster, { shards: 1, logs: 1 }, withBudget(512)).refusal, undefined);
 });
 
 test('keeping or lowering the number of logs is never refused', () => {
