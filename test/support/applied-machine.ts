@@ -1,4 +1,5 @@
 /** One replica's applier with a `defineMachine` machine, fed with batches as a leader would write them. */
+import type { MachineIdentity } from '../../src/api/machine-identity.ts';
 import type { MachineModule, MachineOptions } from '../../src/api/state-machine.ts';
 import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../src/api/typed-protocol.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
@@ -36,8 +37,10 @@ export class AppliedMachine {
   #number = 0;
 
   readonly #options: MachineOptions;
+  readonly #identity: Omit<MachineIdentity, 'version'>;
 
-  constructor(machine: Defined, options: Partial<MachineOptions> = {}) {
+  constructor(machine: Defined, options: Partial<MachineOptions> = {}, identity: Partial<MachineIdentity> = {}) {
+    this.#identity = { kind: 'user', ...identity };
     this.#options = { groupId: 0, replicaIndex: 0, ...options };
     this.protocol = typedProtocol(machine.definition as CallerDefinition);
     this.applier = this.#create(machine);
@@ -46,7 +49,7 @@ export class AppliedMachine {
 
   #create(machine: Defined): Applier {
     const options = this.#options;
-    const declared = { kind: 'user', version: machine.definition.version ?? 0 } as const;
+    const declared = { ...this.#identity, version: machine.definition.version ?? 0 };
     const sidecar = new KvSidecar(machine.createMachine(options), options, declared);
     this.machine = sidecar;
     const apply = sidecar.apply.bind(sidecar);
@@ -96,7 +99,7 @@ export class AppliedMachine {
   /** Applies a switch to `version`, and calls `onPause` whenever the migration gives way to other work. */
   switchTo(version: number, { isEarlierRelease = false, onPause = (): void => {} } = {}): void {
     const calendarMs = isEarlierRelease ? undefined : START_MS + this.logTimeMs;
-    const text = Buffer.from(JSON.stringify({ kind: 'user', version, calendarMs }));
+    const text = Buffer.from(JSON.stringify({ ...this.#identity, version, calendarMs }));
     const batch = this.#batch.begin(this.logTimeMs);
     const at = batch.offset + batch.length;
     batch.padding(RECORD_HEADER_BYTES + text.length);

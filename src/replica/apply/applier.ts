@@ -253,8 +253,8 @@ export class Applier {
   #beginBatch(flags: number): void {
     this.#command.allowsRequests = (flags & ALLOWS_REQUESTS) !== 0;
     this.#command.hasCurrentRules = (flags & CURRENT_RULES) !== 0;
-    // A switch record has no stamp.
-    if (flags !== 0) this.version.hasCurrentRules = this.#command.hasCurrentRules;
+    // A switch record has no stamp. Before the machine is installed, an image could not record the flag.
+    if (flags !== 0 && this.version.isInstalled) this.version.hasCurrentRules = this.#command.hasCurrentRules;
     this.#mix(this.#machine.beginBatch?.(this.#command) ?? 0);
   }
 

@@ -93,4 +93,16 @@ test('a state may keep and change the options that init or a migration received'
   assert.is(machineOptions.prices.tea, 3);
 });
 
+test('a restart just before a machine is added to kv data leaves the head of the image as on other replicas', () => {
+  const [wallets] = storeWallets();
+  const [running, restarted] = [false, true].map((restarts) => {
+    const replica = new AppliedMachine(wallets, {}, { kind: 'store', beganAsKv: true });
+    replica.apply();
+    if (restarts) replica.restart(wallets);
+    replica.switchTo(1);
+    return Buffer.from(replica.applier.image().next().value).toString('latin1');
+  });
+  assert.is(restarted, running);
+});
+
 test.run();
