@@ -74,7 +74,7 @@ export class VersionSwitcher {
   #propose(): boolean {
     const driver = this.#driver;
     const { logTimeMs, version } = driver.applier;
-    const text = version.switchRecord(Date.now());
+    const text = version.switchRecord(Date.now(), this.hasCurrentRules);
     const size = RECORD_HEADER_BYTES + text.length;
     const length = BATCH_HEADER_BYTES + align(size, RECORD_ALIGNMENT);
     const at = driver.canPropose(length) ? this.#log.stage(length) : -1;
