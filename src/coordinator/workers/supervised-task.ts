@@ -62,6 +62,8 @@ export interface TaskOptions<Data extends TaskStartupData, Message extends { kin
   block: SharedArrayBuffer;
   waker: Waker;
   startTimeoutMs: number;
+  /** True if a heartbeat during startup means that the task has replayed a command, which counts as progress. */
+  replaysLog?: boolean;
   /** What an operator should check if startup takes too long. */
   suspect: string;
   /** The thread is terminated after this many watchdog checks without a heartbeat. */
@@ -157,9 +159,13 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     const launch = { ownerEpoch: this.epoch, control: port2, ...(sharedThread && { isThreadShared: true }) };
     const data = { ...this.#options.startupData(), ...launch };
     return new Promise((resolve, reject) => {
+      let heartbeat = Atomics.load(this.words, WORKER_HEARTBEAT_WORD);
       const timer = setTimeout(() => {
+        const earlier = heartbeat;
+        heartbeat = Atomics.load(this.words, WORKER_HEARTBEAT_WORD);
+        const isWorking = this.#isInLongCall || (this.#options.replaysLog === true && heartbeat !== earlier);
         // If this thread was blocked, the task's progress reports may still be queued.
-        if (!drain() && !this.#isInLongCall && !(isGuest === true && this.epoch > 1)) reject(this.#lateStart());
+        if (!drain() && !isWorking && !(isGuest === true && this.epoch > 1)) reject(this.#lateStart());
         else if (this.#failStart === settle) timer.refresh();
       }, startTimeoutMs);
       const drain = (): boolean => {

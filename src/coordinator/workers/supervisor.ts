@@ -82,6 +82,7 @@ export class Supervisor {
           heapBytes: options.heapBytes,
           suspect: 'its log directory',
           silentBeatsMax: WORKER_SILENT_BEATS,
+          replaysLog: true,
           startupData: () => options.startupData(replica, worker),
           cleanUp: () => options.closeLog(replica, worker),
           onMessage: (message) => options.onMessage(slot, message),

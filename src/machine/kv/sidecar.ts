@@ -23,6 +23,7 @@ import type {
   Reply,
   StateMachine,
 } from '../../api/state-machine.ts';
+import { heartbeat } from '../../base/heartbeat.ts';
 import { type AdaptedMachine, adaptMachine, type OwnMachine } from '../adapt-machine.ts';
 import { emptyCommand } from '../command-batch.ts';
 import { KvPort } from '../kv-port.ts';
@@ -201,6 +202,7 @@ export class KvSidecar implements StateMachine {
     if (!this.#timers.hasDue(logTimeMs)) return 0;
     let [digest, number] = [0, 0];
     for (const timer of this.#timers.takeDue(logTimeMs, calendarMs) /* reason: only if timers are due */) {
+      heartbeat.beat();
       number += 1;
       this.#timerCall ??= emptyCommand();
       const call = Object.assign(this.#timerCall, { logTimeMs, calendarMs, slot, version, number, hasCurrentRules });

@@ -10,6 +10,7 @@ import type { Command, Reply, StateMachine } from '../../api/state-machine.ts';
 import { assert } from '../../base/assert.ts';
 import { align, fromWords } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
+import { heartbeat } from '../../base/heartbeat.ts';
 import { PREFETCH_COMMANDS_MAX, REPLY_BYTES_MAX } from '../../base/limits.ts';
 import type { Slot } from '../../base/types.ts';
 import {
@@ -227,6 +228,7 @@ export class Applier {
 
   #applyBatchOf(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot): void {
     this.scanner?.finish();
+    heartbeat.beat();
     this.#logTime[1] = this.#logTime[0];
     if (length > 0) {
       assert(
@@ -367,6 +369,7 @@ export class Applier {
   }
 
   #applyBatch(): void {
+    heartbeat.beat();
     const batch = this.#batch;
     this.#memory.run ??= new ReplyRun();
     const replies = this.#memory.run;
@@ -415,6 +418,7 @@ export class Applier {
   }
 
   #applyOne(command: Command, place: number): void {
+    heartbeat.beat();
     const reply = this.#reply;
     reply.length = 0;
     reply.digestedLength = 0;
@@ -584,6 +588,7 @@ export class Applier {
    */
   query(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): void {
     assert(!this.isRestoring, 'V6: a query must not run during a restore');
+    heartbeat.beat();
     const query = this.#query;
     query.bytes = bytes;
     query.words = words;

@@ -4,12 +4,19 @@
  */
 import { isMainThread, receiveMessageOnPort } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
+import { heartbeat } from '../../base/heartbeat.ts';
 import { markWorkerThread } from '../../machine/import-cycle.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { BindingScope } from '../../platform/addon/scoped-binding.ts';
 import { AllocationMeter } from '../../platform/allocation-meter.ts';
 import { postOutput } from '../../platform/thread-output.ts';
-import { logEndIndexOf, logErrorWordOf, WORKER_LONG_CALL_WORD, WORKER_READY_WORD } from '../../rings/layout.ts';
+import {
+  logEndIndexOf,
+  logErrorWordOf,
+  WORKER_HEARTBEAT_WORD,
+  WORKER_LONG_CALL_WORD,
+  WORKER_READY_WORD,
+} from '../../rings/layout.ts';
 import { beginTask, noteLoaded } from '../../rings/task-startup.ts';
 import { longCall } from '../apply/long-call.ts';
 import { type BuiltWorker, buildWorker } from './build.ts';
@@ -33,6 +40,9 @@ export async function run(data: WorkerData & { onProgress?: () => void }): Promi
     if (message.kind === 'progress') data.onProgress?.();
   };
   longCall.onChange = (isRunning) => void Atomics.store(words, WORKER_LONG_CALL_WORD, isRunning ? 1 : 0);
+  heartbeat.beat = () => {
+    words[WORKER_HEARTBEAT_WORD] = (words[WORKER_HEARTBEAT_WORD] + 1) | 0;
+  };
   const restoreOutput =
     data.isThreadShared === true ? undefined : postOutput((output) => data.control.postMessage(output));
   let scope: BindingScope | undefined;

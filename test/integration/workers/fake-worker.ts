@@ -8,7 +8,7 @@ import { WORKER_CLOCK_WORD, WORKER_HEARTBEAT_WORD, WORKER_STOP_WORD } from '../.
 import { beginTask, noteLoaded } from '../../../src/rings/task-startup.ts';
 
 const TURN_MS = 1;
-/** How long the behavior 'tells' reports progress before it is ready. */
+/** How long the behaviors 'tells' and 'replays' show progress before they are ready. */
 export const TELLING_MS = 4000;
 const TELLS = 32;
 /** How long the behavior 'loads' takes to load its modules. */
@@ -35,8 +35,9 @@ export async function run(data: WorkerData): Promise<void> {
     throw new Error('lost on its way');
   }
   if (data.machine === 'throws') throw new Error('no good');
-  for (let n = 0; n < TELLS && data.machine === 'tells'; n++) {
-    post({ kind: 'progress', what: 'log', bytes: n, total: TELLS });
+  for (let n = 0; n < TELLS && (data.machine === 'tells' || data.machine === 'replays'); n++) {
+    if (data.machine === 'replays') Atomics.add(words, WORKER_HEARTBEAT_WORD, 1);
+    else post({ kind: 'progress', what: 'log', bytes: n, total: TELLS });
     Atomics.wait(words, WORKER_STOP_WORD, 0, TELLING_MS / TELLS);
   }
   if (data.machine !== 'late') {

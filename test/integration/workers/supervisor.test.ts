@@ -179,6 +179,13 @@ test('the start timeout measures silence, so a worker that reports progress may 
   await watched.supervisor.close();
 });
 
+test('a worker that replays slow commands may take longer than the start timeout', async () => {
+  const watched = new Watched(1, 'replays', { startTimeoutMs: TELLING_MS / 2 });
+  await watched.supervisor.start();
+  assert.ok(watched.first.isUp);
+  await watched.supervisor.close();
+});
+
 test('a worker file that cannot be loaded fails the start, and close does not hang', async () => {
   const error = await refusal(new Watched(2, 'loop', { entry: new URL('./no-such-worker.js', import.meta.url) }));
   assert.is(error.code, 'ERR_SYNOD_WORKER_START');
