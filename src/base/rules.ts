@@ -1,0 +1,11 @@
+/**
+ * The levels of the rules by which a shard applies its log. A release that changes applying, replies or stored records
+ * adds a level. A leader logs it once every member has announced it, so all replicas change at the same slot, and older
+ * logs replay unchanged.
+ */
+export const RULES_BEFORE_06 = 0;
+export const RULES_06 = 1;
+export const RULES_07 = 2;
+
+/** The highest level that this release can apply. */
+export const LATEST_RULES = RULES_07;
