@@ -1,6 +1,8 @@
 /** The built-in codecs `text`, `bytes` and `json`, and the choice of a codec by key prefix. */
+
 import { isDeepStrictEqual } from 'node:util';
 import { SynodError } from '../base/errors.ts';
+import { isPromise } from '../base/promises.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
 
 /**
@@ -75,12 +77,6 @@ export const bytes: Codec<Uint8Array> = {
   },
   decode: (value) => value,
 };
-
-/** Also recognizes the promises that `instanceof` misses under Jest, or if a library has replaced `Promise`. */
-export function isPromise(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return false;
-  return value instanceof Promise || (value as Promise<unknown>)[Symbol.toStringTag] === 'Promise';
-}
 
 function stringify(value: unknown): string {
   // Reject a promise that the caller forgot to await, because JSON.stringify would silently write it as {}.

@@ -3,8 +3,9 @@
  * an intermediate byte array. The two codecs are recognized by the identity of their functions, so a codec that
  * overrides `encode` or `decode` has no string-based equivalent.
  */
+import { isPromise } from '../base/promises.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
-import { type Codec, isPromise, json, text } from './codecs.ts';
+import { type Codec, json, text } from './codecs.ts';
 
 export interface TextForm {
   /**

@@ -6,12 +6,14 @@
  *   resharding ─────▶             ├▶ Supervisor, MachineRollout, MemoryLimit, ThreadPorts, Relay
  *                                 └▶ Peers (only in a node) ─▶ transport worker
  */
+
 import type { MessagePort } from 'node:worker_threads';
 import type { EngineEvents, WorkerAllocation } from '../api/events.ts';
 import type { ProposeOptions } from '../api/options.ts';
 import { type Routing, shardOf } from '../api/routing.ts';
 import type { ClusterStatus } from '../api/status.ts';
 import type { SynodError } from '../base/errors.ts';
+import { isPromise } from '../base/promises.ts';
 import type { GroupId } from '../base/types.ts';
 import type { CommonConfig } from '../config/types.ts';
 import type { LaneData, WorkerMessage } from '../replica/worker/protocol.ts';
@@ -208,7 +210,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
     const routing = this.routing();
     // The first message must precede those of a pause.
     return this.#threads.open(
-      routing instanceof Promise ? routing.then((known) => this.#threadInit(known)) : this.#threadInit(routing),
+      isPromise(routing) ? routing.then((known) => this.#threadInit(known)) : this.#threadInit(routing),
     );
   }
 

@@ -56,6 +56,10 @@ test('an import from a forbidden area or package is reported', () => {
   assert.match(dependencyViolations(parse('src/stray/file.ts', ''))[0] as string, /no area/);
 });
 
+test('a test for a promise that depends on the global Promise is reported', () => {
+  separates(rules.sourceViolations, 'src/api/calls.ts', ['if (a instanceof Promise) b();'], ['if (isPromise(a)) b();']);
+});
+
 test('a second reader of the Outbox is reported', () => {
   const text = "import { Outbox } from '../../paxos/outbox.ts';";
   assert.is(outboxViolations(parse('src/replica/apply/applier.ts', text)).length, 1);

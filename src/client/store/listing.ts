@@ -9,6 +9,7 @@
 import { text } from '../../api/codecs.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
+import { isPromise } from '../../base/promises.ts';
 import type { RangePage } from '../../machine/kv/protocol/decode.ts';
 import { RANGE_COUNT, RANGE_KEYS, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
 import type { StoreContext } from './context.ts';
@@ -148,7 +149,7 @@ class Merged {
       return new Merged(store, shards, options, routing);
     };
     const routing = store.calls.routing(next());
-    return routing instanceof Promise ? routing.then(merge) : merge(routing);
+    return isPromise(routing) ? routing.then(merge) : merge(routing);
   }
 
   /**
@@ -246,7 +247,7 @@ export class MergedListing implements AsyncIterable<Listed> {
     const { calls } = this.#store;
     const next = calls.steps(this.#options.reading);
     const opened = this.#open(undefined, next);
-    let merged = opened instanceof Promise ? await opened : opened;
+    let merged = isPromise(opened) ? await opened : opened;
     const entries: Listed[] = [];
     for (let left = this.#options.limit; left > 0; left--) {
       for (let pages = merged.fill(left, next); pages !== undefined; pages = merged.fill(left, next)) {

@@ -2,10 +2,12 @@
  * Handles a change of the cluster's shard count while a handle or client is open. A call for one key is sent again to the
  * key's new shard, and a call that visits every shard starts over.
  */
+
 import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
 import { wordAt } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
+import { isPromise } from '../../base/promises.ts';
 import {
   ATOMIC_HEADER_BYTES,
   CHECK_REVISION,
@@ -88,7 +90,7 @@ interface Routed {
  */
 export function isRerouted(host: Routed, routing: Routing): boolean {
   const now = host.routing;
-  if (!(now instanceof Promise)) return now.shards !== routing.shards;
+  if (!isPromise(now)) return now.shards !== routing.shards;
   // The client is still fetching the routing, so no reply so far can have come from a new shard layout. If the fetch
   // fails, the next call reports the error.
   now.catch(() => {});

@@ -14,11 +14,13 @@
  *
  *   attempt ─▶ begin (read) ─▶ apply (function, write) ─▶ the write's outcome ─▶ conclude ─▶ result, or another attempt
  */
+
 import { limitOptions, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
 import { waitWithin } from '../../api/deadline.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import type { SynodError } from '../../base/errors.ts';
+import { isPromise } from '../../base/promises.ts';
 import { commandWriter, type InlineItem } from '../../machine/kv/protocol/command-writer.ts';
 import { type AtomicAnswer, readAtomic } from '../../machine/kv/protocol/decode.ts';
 import { CHECK_EQUALS, CHECK_REVISION } from '../../machine/kv/protocol/layout.ts';
@@ -125,7 +127,7 @@ export class Update {
       this.#ownAttempts === undefined
         ? new VersionRead(this.#codec).send(this.#store.calls, this.#route, this.#name)
         : this.#readWithin(this.#ownAttempts);
-    if (read instanceof Promise) return this.#offerLater(read, sentAt, freshAfter);
+    if (isPromise(read)) return this.#offerLater(read, sentAt, freshAfter);
     this.#chain.offer(read, sentAt, freshAfter);
     return undefined;
   }

@@ -5,9 +5,11 @@
  *
  *   port() ─▶ ThreadInit ─▶ openPort ─▶ lanes, announced here ─▶ … ─▶ close ─▶ the port closes
  */
+
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { fromWords } from '../../base/bits.ts';
+import { isPromise } from '../../base/promises.ts';
 import type { GroupId } from '../../base/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
 import type { LaneData, MachineSetup } from '../../replica/worker/protocol.ts';
@@ -96,7 +98,7 @@ export class ThreadPorts {
     port1.on('close', () => thread.owner.#onClose(port1, thread.lanes));
     port1.unref();
     const send = (data: ThreadInit): void => port1.postMessage({ kind: 'birth', ...data } satisfies ToThread);
-    if (init instanceof Promise) void init.then(send);
+    if (isPromise(init)) void init.then(send);
     else send(init);
     return port2;
   }

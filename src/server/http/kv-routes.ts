@@ -7,10 +7,12 @@
  *
  * A write that is repeated with the same `Idempotency-Key` gets the first response and changes nothing.
  */
+
 import { bytes } from '../../api/codecs.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
+import { isPromise } from '../../base/promises.ts';
 import { kv } from '../../client/store/open.ts';
 import { TTL_MS_MAX } from '../../client/store/operations.ts';
 import type { Expected, PutOptions, Store } from '../../client/store/types.ts';
@@ -128,7 +130,7 @@ const preconditionFailed = (): SynodError =>
   new SynodError('ERR_SYNOD_PRECONDITION', 'The key does not satisfy If-Match or If-None-Match. Nothing was changed.');
 
 export function knownRouting({ routing }: ClientTarget): Routing {
-  if (!(routing instanceof Promise)) return routing;
+  if (!isPromise(routing)) return routing;
   throw new SynodError(
     'ERR_SYNOD_NO_LEADER',
     'This node has not connected to its peers yet, or is being resharded. Try again.',

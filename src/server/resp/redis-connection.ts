@@ -7,11 +7,13 @@
  * Redis libraries react only to a closed connection. A node that is cut off therefore closes its connections, and the
  * writes of a closed connection are not sent again.
  */
+
 import type { Socket } from 'node:net';
 import type { Receiver } from '../../api/calls.ts';
 import { REQUEST_SLACK_BYTES } from '../../api/resp-runs.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { REPLY_BYTES_MAX } from '../../base/limits.ts';
+import { isPromise } from '../../base/promises.ts';
 import { type ItemResult, readAtomic } from '../../machine/kv/protocol/decode.ts';
 import { isReadOnly } from '../../machine/kv/protocol/encode.ts';
 import { ITEM_COPY, ITEM_GET, ITEM_SPLICE } from '../../machine/kv/protocol/layout.ts';
@@ -143,7 +145,7 @@ export class RedisConnection extends Connection implements Client, GetReplies {
   }
 
   get isLoading(): boolean {
-    return this.context.target.routing instanceof Promise;
+    return isPromise(this.context.target.routing);
   }
 
   protected get isIdle(): boolean {

@@ -3,9 +3,11 @@
  * `synod/client` library arrive through an HTTP Upgrade on `client.listen` (upgrade.ts), and those of Redis clients
  * through `resp.listen` (listener.ts). The same limits and access rules apply to both kinds.
  */
+
 import type { Socket } from 'node:net';
 import type { Sample } from '../../api/prometheus.ts';
 import type { NodeHello } from '../../api/resp-runs.ts';
+import { isPromise } from '../../base/promises.ts';
 import type { Authorizer } from '../auth.ts';
 import { OpenFiles } from '../open-files.ts';
 import { AccessRejections } from '../rejections.ts';
@@ -113,7 +115,7 @@ export class RespServer implements RespContext {
     const now = performance.now();
     const { routing } = this.target;
     // A client keeps the shard count for as long as its connection, so it must not get the one from before a pause.
-    const isCurrent = !(routing instanceof Promise) && this.#hello?.routing?.shards === routing.shards;
+    const isCurrent = !isPromise(routing) && this.#hello?.routing?.shards === routing.shards;
     if (isCurrent && now < this.#helloAt + HELLO_CACHE_MS) return this.#hello as NodeHello;
     const { id, shards, machine } = this.target.status();
     // Node ids start at 1, and the replica indexes of an in-process cluster at 0. A shard's `leader` below that first
@@ -124,7 +126,7 @@ export class RespServer implements RespContext {
     this.#hello = {
       protocol: 1,
       node: id ?? 0,
-      routing: routing instanceof Promise ? null : routing,
+      routing: isPromise(routing) ? null : routing,
       ...(machine !== undefined && { machine }),
       payloadBytesMax: this.payloadBytesMax,
       timeoutMs: this.timeoutMs,
