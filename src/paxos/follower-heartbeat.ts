@@ -86,11 +86,11 @@ export class FollowerHeartbeat {
   }
 
   /**
-   * Learns the leader's commit watermark from a TRANSFER message, so that this replica need not fetch the last chosen
-   * slots before it takes over.
+   * Learns the leader's commit watermark from a TRANSFER or a READ_INDEX_REPLY, so that neither a successor nor a read
+   * waits for the next heartbeat.
    */
-  learnFinalCommit(message: Float64Array): void {
-    if (message[M_BALLOT] === this.#state.promisedBallot)
+  learnCommit(message: Float64Array): void {
+    if (message[M_BALLOT] > 0 && message[M_BALLOT] === this.#state.promisedBallot)
       this.#learner.recordLeaderCommit(message[M_BALLOT] as Ballot, message[M_COMMIT] as Slot);
   }
 

@@ -253,7 +253,7 @@ export const FORWARD_PASSED = M_AUX;
 
 /**
  * A follower asks the leader for a read index. The follower may run its waiting reads once it has applied all slots
- * below that index.
+ * below that index. BALLOT is the sender's promise if the request may count as its confirmation of the leader, or 0.
  */
 export const READ_INDEX = 20;
 /**
@@ -269,7 +269,10 @@ export const READ_INDEX_SERIAL = M_AUX;
  */
 export const READ_INDEX_NONCE = M_AUX2;
 
-/** Answers READ_INDEX, and repeats its mode, serial number and nonce. */
+/**
+ * Answers READ_INDEX, and repeats its mode, serial number and nonce. BALLOT is the leader's if all slots below the
+ * index are committed, or 0.
+ */
 export const READ_INDEX_REPLY = 21;
 export const READ_INDEX_ANSWER = M_COMMIT;
 

@@ -5,10 +5,12 @@
  *
  *   follower                                   leader
  *   a batch of reads closes                      │
- *   ├── READ_INDEX serial ──────────────────────▶│ index = current read index
- *   │   (later batches wait for the next)        ├── HEARTBEAT round ──▶ accept quorum   (skipped for lease reads)
+ *   ├── READ_INDEX serial, promise ─────────────▶│ index = current read index
+ *   │   (later batches wait for the next)        ├── HEARTBEAT round ──▶ accept quorum
  *   │◀─ READ_INDEX_REPLY serial, index ──────────┤ confirmed
  *   │ applied ≥ index: the queries run
+ *
+ * The round is skipped under a lease, and if the follower and the leader are an accept quorum by themselves.
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
@@ -16,6 +18,7 @@ import { MEMBERS_MAX } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
 import type { MemberIndex, Slot, Tick } from '../base/types.ts';
 import {
+  M_BALLOT,
   M_COMMIT,
   M_FROM,
   READ_INDEX,
@@ -94,6 +97,8 @@ export class ReadIndex {
    * stored them as a follower in order to relay them.
    */
   #keptFor = PASSED_ON;
+  /** The highest index that this leader returned before it was committed, or 0 once that commit is announced. */
+  #unannounced: Slot = 0;
 
   constructor(state: ReplicaState, prng: Prng) {
     this.#state = state;
@@ -137,6 +142,7 @@ export class ReadIndex {
     return this.#index[mode] as Slot;
   }
 
+  /** ensures X7: a request names this replica's promise only if the replica cannot have forgotten a higher one */
   #begin(mode: number): void {
     const state = this.#state;
     const floor = Math.floor(state.clock[0] * SERIALS_PER_MS);
@@ -153,6 +159,7 @@ export class ReadIndex {
     words[at + M_COMMIT] = state.commitWatermark;
     words[at + READ_INDEX_SERIAL] = this.#asked[mode];
     words[at + READ_INDEX_NONCE] = this.#nonce;
+    if (state.voting === 'trusted' && !state.hasVotedForStop) words[at + M_BALLOT] = state.promisedBallot;
   }
 
   /**
@@ -196,13 +203,35 @@ export class ReadIndex {
   // --- the leader's side ---
 
   /**
+   * Returns true if a request proves by itself that no later leader existed when its reads began. That needs no clock.
+   *
+   * ensures X8: the sender had promised this trusted leader's ballot, the two are an accept quorum, and no stop-sign
+   *         is proposed (S20, M12)
+   */
+  isConfirmation(message: Float64Array, hasProposedStop: boolean): boolean {
+    const { configuration, promisedBallot, selfBit, voting } = this.#state;
+    if (message[M_BALLOT] !== promisedBallot || voting !== 'trusted' || hasProposedStop) return false;
+    return configuration.quorums.isAcceptQuorum(selfBit | (1 << message[M_FROM]));
+  }
+
+  /**
+   * Returns true, once, when an index that was returned before its commit is committed.
+   *
+   * ensures X10: a follower need not wait for a periodic heartbeat to learn that its read index is committed
+   */
+  takeAnnouncement(): boolean {
+    if (this.#unannounced === 0 || this.#state.commitWatermark < this.#unannounced) return false;
+    this.#unannounced = 0;
+    return true;
+  }
+
+  /**
    * Handles a follower's request for a read index. `round` is a heartbeat round that began after the request arrived,
-   * and the response waits until a quorum has answered that round. If `round` is 0, the leader holds a lease and
-   * responds at once.
+   * and the response waits until a quorum has answered that round. If `round` is 0, the leader holds a lease or
+   * the request is its own confirmation, and the leader responds at once.
    *
    * requires X3: this replica leads
-   * ensures  X4: the index is taken after the request arrived, and is sent only under a lease or after a later
-   *          round is confirmed (S20)
+   * ensures  X4: the index is taken after the request arrived, and is sent only once it is confirmed (S20)
    */
   onRequest(message: Float64Array, index: Slot, round: number): void {
     const state = this.#state;
@@ -267,6 +296,7 @@ export class ReadIndex {
     this.#pending = pending;
   }
 
+  /** ensures X9: a response names a ballot only if its leader has committed all slots below the index (S5) */
   #reply(to: MemberIndex, mode: number, index: Slot, serial: number, nonce: number): void {
     const state = this.#state;
     const at = state.send(READ_INDEX_REPLY, 1 << to, 0);
@@ -275,6 +305,9 @@ export class ReadIndex {
     words[at + READ_INDEX_ANSWER] = index;
     words[at + READ_INDEX_SERIAL] = serial;
     words[at + READ_INDEX_NONCE] = nonce;
+    if (state.role !== LEADER) return;
+    if (index <= state.commitWatermark) words[at + M_BALLOT] = state.promisedBallot;
+    else if (index > this.#unannounced) this.#unannounced = index;
   }
 
   // --- relaying ---
@@ -310,5 +343,6 @@ export class ReadIndex {
   clear(): void {
     this.#round.fill(0);
     this.#pending = 0;
+    this.#unannounced = 0;
   }
 }

@@ -212,11 +212,12 @@ export class Replica {
         this.#onReadIndex(message);
         break;
       case READ_INDEX_REPLY:
+        if (!this.#state.isRejoining) this.#followerHeartbeat.learnCommit(message);
         this.reads.onReply(message);
         break;
       case TRANSFER:
         if (this.#state.isRejoining) break;
-        this.#followerHeartbeat.learnFinalCommit(message);
+        this.#followerHeartbeat.learnCommit(message);
         this.#election.onTransfer(message);
         break;
       default:
@@ -301,7 +302,8 @@ export class Replica {
     if (!this.isLeader && this.#election.hearsLeader()) this.reads.passOn(message);
     if (!this.isLeader) return;
     const isLeased = message[READ_INDEX_MODE] === READ_BY_LEASE && this.holdsLease;
-    this.reads.onRequest(message, this.readIndex, isLeased ? 0 : this.#election.heartbeat());
+    const isConfirmed = isLeased || this.reads.isConfirmation(message, this.#proposer.hasProposedStop);
+    this.reads.onRequest(message, this.readIndex, isConfirmed ? 0 : this.#election.heartbeat());
   }
 
   #onLearned(message: Float64Array): void {
@@ -311,12 +313,16 @@ export class Replica {
     this.catchUp.onLearned(message);
   }
 
-  /** If this replica has just become leader, resets its heartbeat state and sends the first heartbeat. */
   #afterStep(): void {
     const state = this.#state;
     this.epochs.afterStep();
-    if (state.role !== LEADER || state.leadershipSerial === this.#serialSeen) return;
-    this.#serialSeen = state.leadershipSerial;
+    if (state.role !== LEADER) return;
+    if (state.leadershipSerial !== this.#serialSeen) this.#beginLeadership();
+    else if (this.reads.takeAnnouncement()) this.#election.heartbeat();
+  }
+
+  #beginLeadership(): void {
+    this.#serialSeen = this.#state.leadershipSerial;
     this.#leaderHeartbeat.reset();
     if (this.#proposer.hasProposedStop) this.#leaderHeartbeat.endReads();
     this.reads.clear();

@@ -104,7 +104,7 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'replica/group/frame-sender',
-    'if (((this.#diverged >>> message[M_FROM]) & 1) === 1)',
+    'if (hasDiverged)',
     'if (false)',
     'outdated: votes of a member whose state has diverged still count',
     ['unit/replica/group/driver'],

@@ -9,6 +9,7 @@ import { Prng } from '../../src/base/prng.ts';
 import { READ_INDEX, READ_INDEX_ANSWER, READ_INDEX_REPLY, READ_INDEX_SERIAL } from '../../src/paxos/message.ts';
 import { READ_BY_ROUND, ReadIndex } from '../../src/paxos/read-index.ts';
 import { drain, makeState, message } from '../support/core.ts';
+import { CoreGroup, without } from '../support/core-group.ts';
 
 const test = suite('property: read-index');
 
@@ -63,6 +64,54 @@ test('X1, X2, X6: local and relayed reads get an index that the leader issued af
       }
     }),
     { numRuns: 300 },
+  );
+});
+
+test('X7, X8, X9: across leader changes, an index covers all that any member had committed before the read', () => {
+  const step = fc.tuple(fc.constantFrom('read', 'write', 'transfer', 'deliver', 'lose', 'isolate'), fc.nat(59));
+  let answered = 0;
+  fc.assert(
+    fc.property(fc.constantFrom(3, 5), fc.array(step, { minLength: 80, maxLength: 200 }), (members, steps) => {
+      const group = new CoreGroup(members);
+      const reads = new Set<{ member: number; serial: number; needs: number }>();
+      for (const [verb, which] of steps) {
+        const member = which % members;
+        const leader = group.replicas.findIndex((replica) => replica.canPropose);
+        if (verb === 'read') {
+          const needs = Math.max(...group.replicas.map((replica) => replica.commitWatermark));
+          reads.add({ member, needs, serial: group.act(member, (one) => one.requestReadIndex(READ_BY_ROUND)) });
+        } else if (verb === 'write' && group.replicas[member].canPropose) group.propose(member);
+        else if (verb === 'transfer' && leader >= 0) group.act(leader, (one) => one.transfer(member));
+        else if (verb === 'isolate') group.settle(without(member));
+        else if (verb === 'lose') group.network.splice(which % group.network.length, 1);
+        else for (const one of group.network.splice(which % group.network.length, 1)) group.deliver(one);
+        group.tick(member);
+        for (const read of reads) {
+          const index = group.replicas[read.member].reads;
+          if (index.answered(READ_BY_ROUND) < read.serial) continue;
+          assert.ok(index.indexOf(READ_BY_ROUND) >= read.needs);
+          reads.delete(read);
+          answered += 1;
+        }
+      }
+    }),
+  );
+  assert.ok(answered > 100, `${answered} reads were answered`);
+});
+
+test('X10: in any order of messages, a follower reaches its read index without a tick', () => {
+  fc.assert(
+    fc.property(fc.boolean(), fc.infiniteStream(fc.nat(20)), (isHeld, order) => {
+      const group = new CoreGroup(3);
+      const follower = group.replicas[1];
+      group.propose();
+      if (isHeld) group.replicas[0].holdReads();
+      const serial = group.act(1, () => follower.requestReadIndex(READ_BY_ROUND));
+      while (group.network.length > 0)
+        group.deliver(group.network.splice(order.next().value % group.network.length, 1)[0]);
+      assert.is(follower.reads.answered(READ_BY_ROUND), serial);
+      assert.ok(follower.commitWatermark >= follower.reads.indexOf(READ_BY_ROUND));
+    }),
   );
 });
 

@@ -2,10 +2,11 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Prng } from '../../../src/base/prng.ts';
-import { READ_INDEX, READ_INDEX_REPLY } from '../../../src/paxos/message.ts';
+import { M_BALLOT, READ_INDEX, READ_INDEX_REPLY } from '../../../src/paxos/message.ts';
 import { READ_BY_LEASE, READ_BY_ROUND, ReadIndex } from '../../../src/paxos/read-index.ts';
 import { FOLLOWER, LEADER } from '../../../src/paxos/replica-state.ts';
-import { drain, makeState, message } from '../../support/core.ts';
+import { drain, LEASE, makeState, message, stateOf } from '../../support/core.ts';
+import { CoreGroup, ofKind } from '../../support/core-group.ts';
 
 const NONCE = 77;
 const drawing = (number: number): Prng => ({ range: () => number }) as unknown as Prng;
@@ -259,6 +260,59 @@ test('X3: a follower knows no read index; X4: an index is never below the chosen
   assert.throws(() => ask(1, 5, 2, 8), /X4/);
   state.role = 1;
   assert.throws(() => ask(1, 5, 30, 8), /X3/);
+});
+
+/** Member 1 asks for a read index, and no other message arrives. Returns true if it is answered. */
+function takesOneTrip(group: CoreGroup, mode = READ_BY_ROUND): boolean {
+  const serial = group.act(1, (replica) => replica.requestReadIndex(mode));
+  group.settle(ofKind(READ_INDEX, READ_INDEX_REPLY));
+  return group.replicas[1].reads.answered(mode) >= serial;
+}
+
+test('X8, X9: one round trip brings a follower of three voters the index and its commit', () => {
+  for (const mode of [READ_BY_ROUND, READ_BY_LEASE]) {
+    const group = new CoreGroup(3, mode === READ_BY_LEASE ? LEASE : undefined);
+    const follower = group.replicas[1];
+    const slot = group.propose();
+    group.settle();
+    assert.is(follower.commitWatermark, slot);
+    assert.ok(takesOneTrip(group, mode));
+    assert.equal([follower.reads.indexOf(mode), follower.commitWatermark], [slot + 1, slot + 1]);
+    assert.equal(group.network, []);
+  }
+});
+
+test('X7, X8: a request that proves less than a round would is answered only after a round', () => {
+  assert.not.ok(takesOneTrip(new CoreGroup(5)), 'five voters');
+  const changes: Record<string, (group: CoreGroup) => unknown> = {
+    'a higher promise': ({ replicas }) => stateOf(replicas[1]).promisedBallot++,
+    'an unverified follower': ({ replicas }) => stateOf(replicas[1]).onVotingEvent('copy'),
+    'an unverified leader': ({ replicas }) => stateOf(replicas[0]).onVotingEvent('copy'),
+    'a stop-sign': (group) => group.act(0, (replica) => replica.epochs.proposeStop(8, 1)),
+  };
+  for (const [name, change] of Object.entries(changes)) {
+    const group = new CoreGroup(3);
+    change(group);
+    assert.not.ok(takesOneTrip(group), name);
+  }
+});
+
+test('a request of release 0.6, which names no promise, is answered after a round', () => {
+  const group = new CoreGroup(3);
+  group.act(1, (replica) => replica.requestReadIndex(READ_BY_ROUND));
+  group.network[0][M_BALLOT] = 0;
+  assert.equal([...new Set(group.settle())], ['READ_INDEX', 'HEARTBEAT', 'HEARTBEAT_REPLY', 'READ_INDEX_REPLY']);
+});
+
+test('X9, X10: an index above the commit watermark commits nothing, and its commit is announced at once', () => {
+  const group = new CoreGroup(3);
+  const slot = group.propose();
+  group.replicas[0].holdReads();
+  for (const accept of group.take()) group.deliver(accept);
+  assert.ok(takesOneTrip(group));
+  assert.is(group.replicas[1].commitWatermark, slot);
+  group.settle();
+  assert.is(group.replicas[1].commitWatermark, slot + 1);
 });
 
 test.run();
