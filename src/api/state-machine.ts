@@ -38,11 +38,8 @@ export interface Command {
   calendarMs?: number;
   /** @internal True if the leader recorded in the batch that every member supports commands with an id. */
   allowsRequests?: boolean;
-  /**
-   * @internal True if the leader recorded in the batch that no member runs release 0.5. The order of a command's writes
-   * and timers then does not count in its digest, and a type of command is refused before its `requiredVersion`.
-   */
-  hasCurrentRules?: boolean;
+  /** @internal The level of rules that the leader recorded in the batch (base/rules). */
+  rules?: number;
   /**
    * The version of the user's machine that is active in this shard; 0 until the shard first switches to a version. The
    * engine always sets this field.

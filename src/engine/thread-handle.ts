@@ -12,7 +12,7 @@ import { growthTest } from '../coordinator/calls/state-full.ts';
 import type { FromThread, ThreadInit, ToThread } from '../coordinator/calls/thread-ports.ts';
 import { invalidOption } from '../coordinator/calls/validate.ts';
 import { workerOfGroup } from '../coordinator/workers/topology.ts';
-import { definitionOf } from '../machine/load.ts';
+import { definitionOf } from '../machine/hosting/load.ts';
 import { loadNative } from '../platform/addon/binding.ts';
 import { NativeWaker } from '../platform/addon/memory.ts';
 import { AtomicsWaker, Doorbell } from '../rings/doorbell.ts';

@@ -4,6 +4,7 @@
  *
  *   begin, beginTimer or beginMessage ─▶ enter ─▶ the user's function ─▶ leave ─▶ commitTimers
  */
+
 import { inspect, types } from 'node:util';
 import { readUtf8 } from '../api/calls.ts';
 import { type Codec, json } from '../api/codecs.ts';
@@ -11,6 +12,7 @@ import { refuseJsonLoss } from '../api/json-loss.ts';
 import type { Command, MachineOptions, Migration } from '../api/state-machine.ts';
 import { decodeAt, EXTENDED_BYTES, isExtended, KEYED_HEADER_BYTES, keyEnd } from '../api/typed-protocol.ts';
 import { describeUnixTime, looksLikeUnixTime } from '../base/durations.ts';
+import { RULES_06 } from '../base/rules.ts';
 import { isShortAscii } from '../base/utf8.ts';
 import { emptyCommand } from './command-batch.ts';
 import { CommandRandom, deterministicSources, WideRandom } from './determinism.ts';
@@ -181,7 +183,7 @@ export class CallContext implements Origin {
     this.#call = call;
     const { options } = this;
     const random = this.#contextRandom.next;
-    if (this.drafts !== undefined && call.hasCurrentRules === true) {
+    if (this.drafts !== undefined && (call.rules ?? 0) >= RULES_06) {
       const { send, enqueue } = this.drafts;
       const setTimer = this.#setTimer;
       const cancelTimer = this.#cancelTimer;
@@ -275,7 +277,7 @@ export class CallContext implements Origin {
   commitTimers(call: Command): number {
     if (this.#changes === undefined) return 0;
     // The sort is stable, so the changes of one timer keep their order.
-    if (call.hasCurrentRules === true && this.#changes.length > 1)
+    if ((call.rules ?? 0) >= RULES_06 && this.#changes.length > 1)
       this.#changes.sort((one, other) => Buffer.compare(one.name, other.name));
     let digest = 0;
     for (const change of this.#changes) {

@@ -182,7 +182,7 @@ export function emptyCommand(): Command {
     calendarMs: 0,
     version: 0,
     allowsRequests: false,
-    hasCurrentRules: false,
+    rules: 0,
   };
 }
 

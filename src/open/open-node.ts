@@ -24,8 +24,8 @@ import { changeFrom, configFor, isDurable, presentLayout } from '../engine/resha
 import { storedStateBytes } from '../engine/resharding/old-snapshot.ts';
 import { RollingResharding } from '../engine/resharding/rolling.ts';
 import { type Opened, typedHandle } from '../engine/typed-handle.ts';
+import { definitionOf, describeMachine } from '../machine/hosting/load.ts';
 import { refuseOpenInWorker } from '../machine/import-cycle.ts';
-import { definitionOf, describeMachine } from '../machine/load.ts';
 import { openNodeEndpoint } from '../server/open.ts';
 import { loadNodeTls } from '../server/tls.ts';
 import { prepareDirectory } from '../storage/datadir/files.ts';

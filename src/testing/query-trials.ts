@@ -3,9 +3,9 @@ import type { Command } from '../api/state-machine.ts';
 import { type CallerDefinition, typedProtocol } from '../api/typed-protocol.ts';
 import { REPLY_BYTES_MAX } from '../base/limits.ts';
 import { emptyReply } from '../machine/command-batch.ts';
-import type { TypedMachine } from '../machine/define-machine.ts';
 import { isTable } from '../machine/machine-definition.ts';
 import { describeChangingQuery, QueryCheck } from '../machine/plain-state/query-check.ts';
+import type { TypedMachine } from '../machine/plain-state/typed-machine.ts';
 
 interface Trial {
   query: unknown;

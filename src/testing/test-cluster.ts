@@ -5,11 +5,11 @@ import { type ByteHost, KvCalls, keysOfShards } from '../client/store/kv-calls.t
 import type { ClusterOptions } from '../config/index.ts';
 import type { Cluster } from '../engine/cluster.ts';
 import type { Opened } from '../engine/typed-handle.ts';
+import { definitionOf } from '../machine/hosting/load.ts';
 import { encodeAtomic, item } from '../machine/kv/protocol/encode.ts';
 import { encodeSummary, readSummary } from '../machine/kv/protocol/message-commands.ts';
 import { DUE_RANGE } from '../machine/kv/protocol/reserved-keys.ts';
 import { KV_OK } from '../machine/kv/protocol/single-key.ts';
-import { definitionOf } from '../machine/load.ts';
 import { openClusterWith } from '../open/open-cluster.ts';
 
 /** The methods that `openTestCluster` adds to a cluster, to control its time and to wait for its messages. */

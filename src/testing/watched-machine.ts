@@ -14,15 +14,16 @@ import type {
   StateMachine,
 } from '../api/state-machine.ts';
 import { TYPED_REFUSED, TYPED_REJECTED } from '../api/typed-protocol.ts';
-import type { Machine, TypedMachine } from '../machine/define-machine.ts';
+import type { Machine } from '../machine/define-machine.ts';
+import type { MachineFactory } from '../machine/hosting/load.ts';
+import { KvSidecar } from '../machine/hosting/sidecar.ts';
 import { IMAGE_HEAD_BYTES, IMAGE_VERSION, SIDECAR_PREFIX_BYTES } from '../machine/kv/protocol/layout.ts';
 import { operationOf } from '../machine/kv/protocol/message-commands.ts';
 import { startsWithMark } from '../machine/kv/protocol/sidecar-mark.ts';
-import { KvSidecar } from '../machine/kv/sidecar.ts';
-import type { MachineFactory } from '../machine/load.ts';
 import type { Messaging } from '../machine/messages/messaging.ts';
 import { decodeState, encodeState, stateProblem } from '../machine/plain-state/state-image.ts';
 import { finishSteps } from '../machine/plain-state/state-walk.ts';
+import type { TypedMachine } from '../machine/plain-state/typed-machine.ts';
 import { isDeepEqual } from '../platform/realm.ts';
 import { checkExport } from './check-export.ts';
 import type { QueryTrials } from './query-trials.ts';

@@ -32,10 +32,10 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
   ),
   m('machine/command-gate', 'operationOf(payload) !== 0', 'false', 'messages: a full store takes none (U6)', CLUSTER),
   m(DRAFTS, 'outbox.sent + this.#count + 1', '1', 'messages: two jobs share an id (U7)', UNIT),
-  m(DRAFTS, 'call.hasCurrentRules === true', 'true', 'messages: a machine sends beside release 0.5 (U8)', UNIT),
+  m(DRAFTS, '(call.rules ?? 0) >= RULES_06', 'true', 'messages: a machine sends beside release 0.5 (U8)', UNIT),
   m(
-    'machine/define-machine',
-    'operation !== 0 && command.hasCurrentRules === true',
+    'machine/store-machine',
+    'operation !== 0 && (command.rules ?? 0) >= RULES_06',
     'operation !== 0',
     'messages: a delivery is applied beside release 0.5 (U8)',
     UNIT,

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openCluster } from '../../src/index.ts';
-import { loadMachine } from '../../src/machine/load.ts';
+import { loadMachine } from '../../src/machine/hosting/load.ts';
 import { nativeOpener } from '../../src/machine/native-machine.ts';
 import { loadNative } from '../../src/platform/addon/binding.ts';
 import { MachineCalls } from '../support/machine-calls.ts';

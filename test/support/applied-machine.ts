@@ -3,7 +3,7 @@ import type { MachineIdentity } from '../../src/api/machine-identity.ts';
 import type { MachineModule, MachineOptions } from '../../src/api/state-machine.ts';
 import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../src/api/typed-protocol.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
-import { KvSidecar } from '../../src/machine/kv/sidecar.ts';
+import { KvSidecar } from '../../src/machine/hosting/sidecar.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { ALLOWS_REQUESTS, stampBatch } from '../../src/replica/apply/calendar-stamp.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';

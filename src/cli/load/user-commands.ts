@@ -1,5 +1,5 @@
 /** Turns the flag `--command` of `synod tune` and of the benchmarks into commands for a user's state machine. */
-import { definitionOf } from '../../machine/load.ts';
+import { definitionOf } from '../../machine/hosting/load.ts';
 import { FlagError } from '../args/flags.ts';
 
 export const EXAMPLE_COMMAND = '{"from":"cash","to":"account-$n","amount":1}';

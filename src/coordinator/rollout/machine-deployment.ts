@@ -16,8 +16,8 @@ import {
 import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { CommonConfig, Config, NodeConfig } from '../../config/index.ts';
+import { describeMachine, type HostingOptions, type MachineDescription } from '../../machine/hosting/load.ts';
 import { KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
-import { describeMachine, type HostingOptions, type MachineDescription } from '../../machine/load.ts';
 import { isAccessorProblem, VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
 import { processTimeZone } from '../../machine/time-zone.ts';
 import type { Agreement, MachineSetup } from '../../replica/worker/protocol.ts';

@@ -16,7 +16,7 @@ import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { hostingOptionsOf, timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
 import { makeReplyMemory } from '../../machine/command-batch.ts';
 import { installEnvironment } from '../../machine/determinism.ts';
-import { loadHostedMachine, type MachineFactory } from '../../machine/load.ts';
+import { loadHostedMachine, type MachineFactory } from '../../machine/hosting/load.ts';
 import { nativeOpener } from '../../machine/native-machine.ts';
 import { BALLOT_CHOSEN } from '../../paxos/ballot.ts';
 import { Configuration } from '../../paxos/configuration.ts';

@@ -9,7 +9,7 @@ import type { MachineIdentity } from '../../api/machine-identity.ts';
 import { BUILTIN_MACHINES, type StateMachine } from '../../api/state-machine.ts';
 import type { MachineDefinition } from '../../machine/define-machine.ts';
 import { installEnvironment } from '../../machine/determinism.ts';
-import { definitionOf, describeMachine, loadMachine } from '../../machine/load.ts';
+import { definitionOf, describeMachine, loadMachine } from '../../machine/hosting/load.ts';
 import type { PinnedCode } from '../../machine/pinned-code.ts';
 import { stepsOf } from '../../machine/restore-steps.ts';
 import { checkedChunk } from '../../replica/apply/image-chain.ts';

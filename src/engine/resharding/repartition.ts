@@ -9,8 +9,8 @@
 import { freemem } from 'node:os';
 import { codecConflict, isSameMachine, machineLabel } from '../../api/machine-identity.ts';
 import { crc32cPair } from '../../base/crc32c.ts';
+import { isMark } from '../../machine/hosting/sidecar.ts';
 import { sidecarPrefix } from '../../machine/kv/protocol/layout.ts';
-import { isMark } from '../../machine/kv/sidecar.ts';
 import { IMAGE_HEAD_BYTES, machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';

@@ -12,7 +12,7 @@ import { type NodeConfig, planLayout, type StoredLayout } from '../../config/ind
 import type { NodeCoordinator } from '../../coordinator/coordinator.ts';
 import type { AboutCluster, ReshardNotice, ReshardWish } from '../../coordinator/membership/description.ts';
 import type { MachineDeployment } from '../../coordinator/rollout/machine-deployment.ts';
-import { definitionOf } from '../../machine/load.ts';
+import { definitionOf } from '../../machine/hosting/load.ts';
 import { freeDeadBuffers } from '../../platform/memory/gc-pressure.ts';
 import { mintId } from '../../storage/datadir/files.ts';
 import type { HeldDirectory } from '../../storage/datadir/lock.ts';

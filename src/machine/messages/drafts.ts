@@ -2,6 +2,7 @@
  * `context.send` and `context.enqueue`. They check their arguments and encode the message at once, so that a mistake
  * refuses the sending command. The messages then wait here until that command is committed or discarded.
  */
+
 import { inspect } from 'node:util';
 import { json } from '../../api/codecs.ts';
 import { refuseJsonLoss } from '../../api/json-loss.ts';
@@ -17,6 +18,7 @@ import {
 } from '../../api/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
+import { RULES_06 } from '../../base/rules.ts';
 import { encodeUtf8, isShortAscii } from '../../base/utf8.ts';
 import { mixReply } from '../command-batch.ts';
 import {
@@ -163,7 +165,7 @@ export class Drafts {
   #currentCall(method: string): Command {
     const { call } = this.#parts.origin;
     if (call === undefined) throw new Error(`${method} can only be called inside apply, onTimer and onReturn.`);
-    if (call.hasCurrentRules === true) return call;
+    if ((call.rules ?? 0) >= RULES_06) return call;
     throw new SynodError('ERR_SYNOD_UPGRADING', `${method} needs release 0.6 or later. Start every member with it.`);
   }
 

@@ -93,8 +93,8 @@ export class Inbox {
     if (target !== shard) return { status: MALFORMED, cursor, digest: 0 };
     if (previousMs !== FIRST_PENDING && isAfter(previousMs, first - 1, cursor))
       return { status: WAITING, cursor, digest: 0 };
-    const { logTimeMs, calendarMs, slot, version = 0, hasCurrentRules } = batch;
-    Object.assign(call, { logTimeMs, calendarMs, slot, version, hasCurrentRules, session: -1 - source });
+    const { logTimeMs, calendarMs, slot, version = 0, rules } = batch;
+    Object.assign(call, { logTimeMs, calendarMs, slot, version, rules, session: -1 - source });
     const message = new RecordReader(payload);
     let [status, digest, count] = [DONE, 0, 0];
     for (let at = DELIVER_HEADER_BYTES, number = first; at + 4 <= payload.length; number++) {

@@ -12,6 +12,7 @@ import { align, fromWords } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { PREFETCH_COMMANDS_MAX, REPLY_BYTES_MAX } from '../../base/limits.ts';
+import { RULES_06 } from '../../base/rules.ts';
 import type { Slot } from '../../base/types.ts';
 import {
   emptyCommand,
@@ -89,7 +90,7 @@ export class MachineFailure extends Error {
 export class Applier {
   readonly #machine: StateMachine;
   readonly #sessions: SessionTable;
-  readonly #command: Command & { hasCurrentRules?: boolean };
+  readonly #command: Command;
   readonly #reply: Reply;
   readonly #query: Command;
   readonly #queryReply: Reply;
@@ -254,9 +255,9 @@ export class Applier {
 
   #beginBatch(flags: number): void {
     this.#command.allowsRequests = (flags & ALLOWS_REQUESTS) !== 0;
-    this.#command.hasCurrentRules = (flags & CURRENT_RULES) !== 0;
+    this.#command.rules = (flags & CURRENT_RULES) === 0 ? 0 : RULES_06;
     // A switch record has no stamp. Before the machine is installed, an image could not record the flag.
-    if (flags !== 0 && this.version.isInstalled) this.version.hasCurrentRules = this.#command.hasCurrentRules;
+    if (flags !== 0 && this.version.isInstalled) this.version.hasCurrentRules = this.#command.rules >= RULES_06;
     this.#mix(this.#machine.beginBatch?.(this.#command) ?? 0);
   }
 

@@ -6,7 +6,7 @@
 import { isMainThread } from 'node:worker_threads';
 import { crc32c } from '../../base/crc32c.ts';
 import { installEnvironment } from '../../machine/determinism.ts';
-import { loadHostedMachine } from '../../machine/load.ts';
+import { loadHostedMachine } from '../../machine/hosting/load.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
 import { makeNativeBulk, NativeWaker } from '../../platform/addon/memory.ts';
 import { SpinningWaker } from '../../platform/addon/spinning-waker.ts';

@@ -17,7 +17,7 @@ import {
 import { Prng } from '../../base/prng.ts';
 import type { GroupId } from '../../base/types.ts';
 import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.ts';
-import type { MachineFactory } from '../../machine/load.ts';
+import type { MachineFactory } from '../../machine/hosting/load.ts';
 import { NativeMachine, nativeOpener } from '../../machine/native-machine.ts';
 import { Configuration } from '../../paxos/configuration.ts';
 import type { ReplicaOptions, Timing } from '../../paxos/replica-state.ts';

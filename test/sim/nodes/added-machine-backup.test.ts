@@ -1,7 +1,7 @@
 /** A backup asks a store-backed machine about its messages, also while the machine is being added to a cluster. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { expectToPass } from './expect.ts';
 import { startVoters } from './scene.ts';
 import { deploy, sum } from './sum-scene.ts';

@@ -11,7 +11,7 @@ import { detectMachine } from '../../../src/coordinator/rollout/detect-machine.t
 import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts';
 import { restore } from '../../../src/engine/backup/restore.ts';
 import type { Node } from '../../../src/engine/node.ts';
-import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { GroupDriver } from '../../../src/replica/group/driver.ts';
 import { setStateAside } from '../../../src/storage/datadir/spare-state.ts';
 import { effort } from '../../support/effort.ts';

@@ -1,6 +1,6 @@
 /** A member that never knew the previous members must not lock out a removed voter that a shard still needs. */
 import { suite } from 'uvu';
-import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { expectToPass } from './expect.ts';
 import { urlOf } from './ledger.ts';
 import type { Script } from './simulate.ts';

@@ -6,7 +6,7 @@ import { openClient } from '../../../src/client/remote/client.ts';
 import { kv } from '../../../src/client/store/open.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import { backupStopped } from '../../../src/engine/backup/offline-source.ts';
-import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { GroupDriver } from '../../../src/replica/group/driver.ts';
 import { effort } from '../../support/effort.ts';
 import { codeOf, expectRefusals, hasStopped } from './bad-deployment.ts';

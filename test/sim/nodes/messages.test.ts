@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Node } from '../../../src/engine/node.ts';
 import type { Opened } from '../../../src/index.ts';
-import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { effort } from '../../support/effort.ts';
 import { ANN, BOB, SHARDS } from '../../support/message-shards.ts';
 import { expectToPass } from './expect.ts';

@@ -9,7 +9,7 @@ import { json } from '../../../src/api/codecs.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { kv } from '../../../src/client/store/open.ts';
 import type { Node } from '../../../src/engine/node.ts';
-import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { effort } from '../../support/effort.ts';
 import { expectToPass } from './expect.ts';
 import type { Host } from './host.ts';

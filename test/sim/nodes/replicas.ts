@@ -11,7 +11,7 @@ import { createHash } from 'node:crypto';
 import { align } from '../../../src/base/bits.ts';
 import type { Prng } from '../../../src/base/prng.ts';
 import { makeReplyMemory } from '../../../src/machine/command-batch.ts';
-import type { MachineFactory } from '../../../src/machine/load.ts';
+import type { MachineFactory } from '../../../src/machine/hosting/load.ts';
 import { Applier } from '../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';
 import { GroupDriver } from '../../../src/replica/group/driver.ts';

@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert';
 import { kv } from '../../../src/client/store/open.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
-import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { type NodeFile, readNodeFile } from '../../../src/storage/datadir/stored-formats.ts';
 import { effort } from '../../support/effort.ts';
 import { interrupt } from './episodes.ts';

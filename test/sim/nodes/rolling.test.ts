@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
-import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { interrupt } from './episodes.ts';
 import { expectToPass } from './expect.ts';
 import type { Host } from './host.ts';

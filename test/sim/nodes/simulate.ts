@@ -4,7 +4,7 @@
  */
 import { Prng } from '../../../src/base/prng.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
-import { loadHostedMachine, type MachineFactory } from '../../../src/machine/load.ts';
+import { loadHostedMachine, type MachineFactory } from '../../../src/machine/hosting/load.ts';
 import { Disk } from './disk.ts';
 import { History } from './history.ts';
 import type { Surroundings } from './host.ts';

@@ -1,6 +1,6 @@
 /** Steps for scripts that deploy variants of sum-machine.ts. */
 import * as assert from 'uvu/assert';
-import { loadHostedMachine } from '../../../src/machine/load.ts';
+import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { effort } from '../../support/effort.ts';
 import { expectToPass } from './expect.ts';
 import type { Host } from './host.ts';

@@ -3,10 +3,10 @@ import * as assert from 'uvu/assert';
 import { typedProtocol } from '../../../src/api/typed-protocol.ts';
 import { emptyCommand, emptyReply } from '../../../src/machine/command-batch.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
+import { KvSidecar } from '../../../src/machine/hosting/sidecar.ts';
 import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import { encodeRequest } from '../../../src/machine/kv/protocol/request.ts';
 import { KV_GET, KV_HEADER_BYTES } from '../../../src/machine/kv/protocol/single-key.ts';
-import { KvSidecar } from '../../../src/machine/kv/sidecar.ts';
 
 const test = suite('machine/read-predictor');
 

@@ -189,7 +189,7 @@ export const IMAGE_CHUNK_BYTES = 1 << 16;
 
 /**
  * The size of the prefix that routes a command or query to the kv machine running beside a user's machine, instead of
- * to the user's machine (machine/kv/sidecar).
+ * to the user's machine (machine/hosting).
  */
 export const SIDECAR_PREFIX_BYTES = 16;
 

@@ -1,6 +1,6 @@
 /**
  * Recognizes the sidecar mark, a 16-byte prefix that routes a payload to the kv machine running beside a user's machine
- * (machine/kv/sidecar). A standalone kv machine also accepts and skips the prefix. That is needed during a rolling
+ * (machine/hosting). A standalone kv machine also accepts and skips the prefix. That is needed during a rolling
  * deployment that adds a user's machine to a kv cluster, because the updated nodes already send prefixed payloads.
  * @hot
  */

@@ -6,6 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
 import { CounterMachine } from '../../../../src/machine/counter.ts';
+import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
 import { AUDIT_HEADER_BYTES, AuditMachine } from '../../../../src/machine/kv/audit.ts';
 import { bumpRevisions } from '../../../../src/machine/kv/bump-revisions.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
@@ -13,7 +14,6 @@ import { readHistory } from '../../../../src/machine/kv/protocol/decode.ts';
 import { encodeHistory, encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KV_VERSION_LATEST, sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { KV_NOT_FOUND, KV_OK, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { KvSidecar } from '../../../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 

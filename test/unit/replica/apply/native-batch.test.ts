@@ -5,10 +5,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
+import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { KvSidecar } from '../../../../src/machine/kv/sidecar.ts';
 import { nativeOpener } from '../../../../src/machine/native-machine.ts';
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { Applier, MachineFailure } from '../../../../src/replica/apply/applier.ts';

@@ -6,9 +6,9 @@
  *   release 0.1      no `contract`; `dueMs` and `elapse` count only if they look like the documented ones
  *   before 0.4       `defineMachine` has `isDistinctFromKv`, but no timers, and reads no extended payload
  */
-import type { Command, StateMachine } from '../api/state-machine.ts';
-import { extensionBytes } from '../api/typed-protocol.ts';
-import type { StoredTimer, Timers } from './timers.ts';
+import type { Command, StateMachine } from '../../api/state-machine.ts';
+import { extensionBytes } from '../../api/typed-protocol.ts';
+import type { StoredTimer, Timers } from '../timers.ts';
 
 /** A user's machine, with the members by which `defineMachine` connects it to the kv machine beside it. */
 export interface OwnMachine extends StateMachine {

@@ -7,10 +7,10 @@ import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
 import { ReplyRun } from '../../../../src/machine/command-batch.ts';
 import { CounterMachine } from '../../../../src/machine/counter.ts';
+import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
 import { encodeAtomic, encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { sidecarPrefix } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { KvSidecar } from '../../../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 import { bytes } from '../../../support/upgraded-kv.ts';
@@ -19,7 +19,7 @@ const one = new Uint8Array(Int32Array.of(1, 0).buffer);
 const marked = (payload: Uint8Array): Uint8Array => Uint8Array.of(...sidecarPrefix(), ...payload);
 const imageOf = (machine: StateMachine): Uint8Array[] => Array.from(machine.snapshot(), (chunk) => chunk.slice());
 
-const test = suite('machine/kv/sidecar');
+const test = suite('machine/hosting/sidecar');
 
 test("until its first command, the sidecar changes neither the replies nor the images of the user's machine", () => {
   const [machine, alone] = [new KvSidecar(new CounterMachine()), new CounterMachine()];

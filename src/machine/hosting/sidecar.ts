@@ -24,18 +24,18 @@ import type {
   StateMachine,
 } from '../../api/state-machine.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
-import { type AdaptedMachine, adaptMachine, type OwnMachine } from '../adapt-machine.ts';
 import { emptyCommand } from '../command-batch.ts';
+import { createMachine as createKv } from '../kv/builtin.ts';
+import { kvImageChunks } from '../kv/image-chunks.ts';
+import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from '../kv/protocol/layout.ts';
+import { REQUEST_HEADER_BYTES } from '../kv/protocol/request.ts';
+import { isMarked, KV_OPCODES_END, skipMark } from '../kv/protocol/sidecar-mark.ts';
 import { KvPort } from '../kv-port.ts';
 import { refuseUnfinished } from '../migration-result.ts';
 import { applyRequest, holdsRequest, prefetchRecords, startsRequest } from '../request-records.ts';
 import { stepsOf } from '../restore-steps.ts';
 import { Timers } from '../timers.ts';
-import { createMachine as createKv } from './builtin.ts';
-import { kvImageChunks } from './image-chunks.ts';
-import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from './protocol/layout.ts';
-import { REQUEST_HEADER_BYTES } from './protocol/request.ts';
-import { isMarked, KV_OPCODES_END, skipMark } from './protocol/sidecar-mark.ts';
+import { type AdaptedMachine, adaptMachine, type OwnMachine } from './adapt-machine.ts';
 
 /** A due time that is never reached. While a due time is finite, the leader logs the time once a second. */
 const KEEP_TIME_MS = Number.MAX_SAFE_INTEGER;
@@ -195,7 +195,7 @@ export class KvSidecar implements StateMachine {
   }
 
   beginBatch(batch: Command): number {
-    const { logTimeMs, calendarMs = 0, slot, version = 0, allowsRequests = false, hasCurrentRules = false } = batch;
+    const { logTimeMs, calendarMs = 0, slot, version = 0, allowsRequests = false, rules = 0 } = batch;
     this.#allowsRequests = allowsRequests;
     // A batch without the leader's wall clock, such as a version switch, has no `Date` for the handlers.
     if (!this.hasTimers || !this.#isInstalled || calendarMs === 0) return 0;
@@ -205,7 +205,7 @@ export class KvSidecar implements StateMachine {
       heartbeat.beat();
       number += 1;
       this.#timerCall ??= emptyCommand();
-      const call = Object.assign(this.#timerCall, { logTimeMs, calendarMs, slot, version, number, hasCurrentRules });
+      const call = Object.assign(this.#timerCall, { logTimeMs, calendarMs, slot, version, number, rules });
       digest = Math.imul(digest ^ number, 0x9e3779b1) ^ (this.own.fire?.(timer, call) ?? 0);
     }
     return digest;

@@ -5,24 +5,24 @@
 import { resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { types } from 'node:util';
-import type { Codec } from '../api/codecs.ts';
-import { MACHINE_NAME_LENGTH_MAX, type MachineIdentity } from '../api/machine-identity.ts';
+import type { Codec } from '../../api/codecs.ts';
+import { MACHINE_NAME_LENGTH_MAX, type MachineIdentity } from '../../api/machine-identity.ts';
 import {
   BUILTIN_MACHINES,
   KV_MACHINES,
   type MachineModule,
   type MachineOptions,
   type StateMachine,
-} from '../api/state-machine.ts';
-import type { MachineStatus } from '../api/status.ts';
-import type { CallerDefinition } from '../api/typed-protocol.ts';
-import { SynodError } from '../base/errors.ts';
-import { loadNative } from '../platform/addon/binding.ts';
-import { moduleUrl } from '../platform/module-url.ts';
+} from '../../api/state-machine.ts';
+import type { MachineStatus } from '../../api/status.ts';
+import type { CallerDefinition } from '../../api/typed-protocol.ts';
+import { SynodError } from '../../base/errors.ts';
+import { loadNative } from '../../platform/addon/binding.ts';
+import { moduleUrl } from '../../platform/module-url.ts';
+import { codecFormat } from '../codec-format.ts';
+import { unlessDeadlocked } from '../import-cycle.ts';
+import { type CodeFiles, changedFiles, codeChanged, type PinnedCode, readCode } from '../pinned-code.ts';
 import type { OwnMachine } from './adapt-machine.ts';
-import { codecFormat } from './codec-format.ts';
-import { unlessDeadlocked } from './import-cycle.ts';
-import { type CodeFiles, changedFiles, codeChanged, type PinnedCode, readCode } from './pinned-code.ts';
 
 export type MachineFactory = MachineModule['createMachine'];
 
@@ -146,7 +146,7 @@ export async function loadHostedMachine(
   if (KV_MACHINES.includes(name)) return create;
   // Import `KvSidecar` dynamically, as the built-in machines are imported, so that a worker does not load two copies of
   // the kv code.
-  const { KvSidecar } = (await import(moduleUrl('src/machine/kv/sidecar').href)) as SidecarModule;
+  const { KvSidecar } = (await import(moduleUrl('src/machine/hosting/sidecar').href)) as SidecarModule;
   const declared = { ...identityOf(name, module), beganAsKv };
   return (options) => {
     const own: OwnMachine = create(machineOptions === undefined ? options : { ...options, machineOptions });

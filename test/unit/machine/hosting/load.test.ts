@@ -5,13 +5,13 @@ import { basename, join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { BUILTIN_MACHINES } from '../../../src/api/state-machine.ts';
-import { SynodError } from '../../../src/base/errors.ts';
-import { KvMachine } from '../../../src/machine/kv/machine.ts';
+import { BUILTIN_MACHINES } from '../../../../src/api/state-machine.ts';
+import { SynodError } from '../../../../src/base/errors.ts';
+import { definitionOf, describeMachine, loadHostedMachine, loadMachine } from '../../../../src/machine/hosting/load.ts';
 
-import { KvSidecar } from '../../../src/machine/kv/sidecar.ts';
-import { definitionOf, describeMachine, loadHostedMachine, loadMachine } from '../../../src/machine/load.ts';
-import { readCode } from '../../../src/machine/pinned-code.ts';
+import { KvSidecar } from '../../../../src/machine/hosting/sidecar.ts';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import { readCode } from '../../../../src/machine/pinned-code.ts';
 
 const OPTIONS = { groupId: 3, replicaIndex: 1 };
 const WHOLE = `
@@ -19,7 +19,7 @@ export const createMachine = (options) => ({
   options, apply() {}, query() {}, snapshot: () => [], restore() {},
 });`;
 
-const test = suite('machine/load');
+const test = suite('machine/hosting/load');
 let directory = '';
 
 test.before(() => {
