@@ -9,3 +9,8 @@ export const RULES_07 = 2;
 
 /** The highest level that this release can apply. */
 export const LATEST_RULES = RULES_07;
+
+/** Names the release that introduced a level, for messages. */
+export function releaseOf(level: number): string {
+  return ['0.5', '0.6', '0.7'][level] ?? 'a later release';
+}

@@ -262,6 +262,7 @@ export class Coordinator implements DispatcherHost, PeersHost {
     if (message.kind === 'inspected') this.#inspections.settle(message);
     else if (message.kind === 'parcels') this.relay.carry(slot, message.groupId, message.parcels);
     else if (message.kind === 'machineVersion') this.rollout?.onActive(message.groupId, message.version);
+    else if (message.kind === 'rules') this.rollout?.onRules(message.groupId, message.level);
     else if (message.kind === 'stateHash') this.rollout?.states.onLocal(slot.replica, message);
     else if (message.kind === 'warning') this.reporter.warn(message.message);
     else if (message.kind === 'progress') this.#onProgress(slot, message);

@@ -36,6 +36,8 @@ export class GatheredCommands implements CommandBatch {
   logTimeMs = 0;
   slot = 0;
   version = 0;
+  /** The shard's logged level of rules. */
+  rules = 0;
   /** For each command, the index of its client session in the replica's session table. */
   readonly places = new Int32Array(BATCH_COMMANDS_MAX);
 

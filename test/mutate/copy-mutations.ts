@@ -54,11 +54,4 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     'copies: recover does not report the loss of messages (B3)',
     SIM,
   ),
-  m(
-    'replica/apply/machine-version',
-    'stored?.hasCurrentRules === true',
-    'false',
-    'copies: after a restart, no message is sent until every member is back',
-    SIM,
-  ),
 ];

@@ -6,6 +6,7 @@ import { makeReplyMemory } from '../../src/machine/command-batch.ts';
 import { KvSidecar } from '../../src/machine/hosting/sidecar.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { ALLOWS_REQUESTS, stampBatch } from '../../src/replica/apply/calendar-stamp.ts';
+import { rulesRecord } from '../../src/replica/apply/rules-record.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { RECORD_HEADER_BYTES, RECORD_TYPE_SHIFT, TYPE_SWITCH } from '../../src/rings/layout.ts';
 import { BatchWriter } from './batch-writer.ts';
@@ -99,7 +100,16 @@ export class AppliedMachine {
   /** Applies a switch to `version`, and calls `onPause` whenever the migration gives way to other work. */
   switchTo(version: number, { isEarlierRelease = false, onPause = (): void => {} } = {}): void {
     const calendarMs = isEarlierRelease ? undefined : START_MS + this.logTimeMs;
-    const text = Buffer.from(JSON.stringify({ ...this.#identity, version, calendarMs }));
+    this.#applySwitch({ ...this.#identity, version, calendarMs }, onPause);
+  }
+
+  /** Applies the record that raises the level of rules. Until then, the replica follows those of 0.6. */
+  raiseRules(level: number): void {
+    this.#applySwitch(rulesRecord(level));
+  }
+
+  #applySwitch(record: object, onPause?: () => void): void {
+    const text = Buffer.from(JSON.stringify(record));
     const batch = this.#batch.begin(this.logTimeMs);
     const at = batch.offset + batch.length;
     batch.padding(RECORD_HEADER_BYTES + text.length);

@@ -9,12 +9,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import {
   type AnnouncedMachine,
   codecConflict,
-  MACHINE_RULES,
   type MachineIdentity,
   machineLabel,
 } from '../../api/machine-identity.ts';
 import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { SynodError } from '../../base/errors.ts';
+import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
 import type { CommonConfig, Config, NodeConfig } from '../../config/index.ts';
 import { describeMachine, type HostingOptions, type MachineDescription } from '../../machine/hosting/load.ts';
 import { KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
@@ -96,7 +96,7 @@ export class MachineDeployment {
       code: machine.code,
       checksReplay: this.snapshotsAtClose,
       acceptChangedReplies,
-      agreement: { isAgreed: !isNode, version: identity.version, ...(!isNode && { hasCurrentRules: true }) },
+      agreement: { isAgreed: !isNode, version: identity.version, rules: isNode ? RULES_06 : LATEST_RULES },
     };
     if (machine.definition === undefined) return;
     const { migrate, migrations } = machine.definition as { migrate?: unknown; migrations?: unknown };
@@ -123,7 +123,7 @@ export class MachineDeployment {
       beganAsKv,
       activeVersion,
       isInstalled,
-      rules: MACHINE_RULES,
+      rules: LATEST_RULES,
       ...this.#optionHashes,
       ...(this.#hasLeft03 ? { kvVersion: KV_VERSION_LATEST } : { isNew: true }),
       ...this.#zone,

@@ -5,13 +5,7 @@
  *   handshake ─▶ announcements ─▶ agreement ─▶ workers ─▶ switch applied ─▶ machine.json, status, later handshakes
  */
 import { waitWithin } from '../../api/deadline.ts';
-import {
-  type AnnouncedMachine,
-  hasSameOptions,
-  isSameMachine,
-  knowsCurrentRules,
-  machineLabel,
-} from '../../api/machine-identity.ts';
+import { type AnnouncedMachine, hasSameOptions, isSameMachine, machineLabel } from '../../api/machine-identity.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -25,6 +19,7 @@ import type { MachineDeployment } from './machine-deployment.ts';
 import { StateChecks } from './machine-state-checks.ts';
 import { type ComparisonPorts, StateComparison } from './machine-state-comparison.ts';
 import { ZoneAgreement } from './machine-zone-agreement.ts';
+import { RulesAgreement } from './rules-agreement.ts';
 
 interface RolloutWorker {
   post(message: ControlMessage): void;
@@ -52,6 +47,7 @@ export class MachineRollout {
   readonly gate: CommandGate | undefined;
   readonly states: StateComparison;
   readonly checks: StateChecks;
+  readonly rules: RulesAgreement;
   readonly #deployment: MachineDeployment;
   readonly #ports: RolloutPorts;
   readonly #zone: ZoneAgreement;
@@ -74,6 +70,7 @@ export class MachineRollout {
     const { definition, identity, codecName = null } = deployment.machine;
     this.#deployment = deployment;
     this.#ports = ports;
+    this.rules = new RulesAgreement(ports.shards);
     this.#zone = new ZoneAgreement(deployment, (text) => ports.warn(text));
     this.#lowest = deployment.setup.beganAsKv === true ? NOT_INSTALLED : 0;
     this.#active = new Array<number>(ports.shards).fill(this.#lowest);
@@ -82,8 +79,7 @@ export class MachineRollout {
     const stopsIfDifferent = definition !== undefined && identity.kind === 'user' && identity.version > 0;
     this.checks = new StateChecks({
       shards: ports.shards,
-      canCompare: () =>
-        stopsIfDifferent && ports.others().length > 0 && deployment.setup.agreement.hasCurrentRules !== false,
+      canCompare: () => stopsIfDifferent && ports.others().length > 0,
       askLocally: (groupId) => {
         for (const worker of ports.workers()) worker.post({ kind: 'hash', groupId });
       },
@@ -95,6 +91,7 @@ export class MachineRollout {
   onHandshake(nodeId: number, machine: AnnouncedMachine): void {
     const before = this.#members.get(nodeId);
     this.#members.set(nodeId, machine);
+    this.rules.onMember(nodeId, machine.rules);
     this.states.onLink(nodeId);
     const own = this.#deployment.announced;
     if (isSameMachine(machine, own)) {
@@ -142,15 +139,15 @@ export class MachineRollout {
   update(): void {
     const { setup, announced } = this.#deployment;
     const others = this.#ports.others();
-    const machines = [...others, ...this.#ports.departing()].map((id) => this.#members.get(id));
-    const isAgreed = machines.every((machine) => runsSameCode(machine, announced));
-    const hasCurrentRules = allKnowCurrentRules(machines);
+    const members = [...others, ...this.#ports.departing()];
+    const isAgreed = members.every((id) => runsSameCode(this.#members.get(id), announced));
+    const rules = this.rules.supportedBy(members);
     if (announced.kvVersion === undefined && (this.#members.size > 0 || others.length === 0))
       this.#record(() => this.#deployment.noteLeft03());
     if (this.#zone.canSettle(others.map((id) => this.#members.get(id)))) this.#record(() => this.#zone.settle());
     const before = setup.agreement;
-    if (isAgreed === before.isAgreed && hasCurrentRules === before.hasCurrentRules) return;
-    setup.agreement = { isAgreed, hasCurrentRules, version: announced.version, epoch: this.#ports.epoch() };
+    if (isAgreed === before.isAgreed && rules === before.rules) return;
+    setup.agreement = { isAgreed, rules, version: announced.version, epoch: this.#ports.epoch() };
     for (const worker of this.#ports.workers()) this.notifyWorker(worker);
   }
 
@@ -170,6 +167,10 @@ export class MachineRollout {
 
   notifyWorker(worker: RolloutWorker): void {
     worker.post({ kind: 'machineAgreed', agreement: this.#deployment.setup.agreement });
+  }
+
+  onRules(shard: number, level: number): void {
+    this.rules.onApplied(shard, level);
   }
 
   onActive(shard: number, version: number): void {
@@ -195,11 +196,13 @@ export class MachineRollout {
   }
 
   /**
-   * True if all members run the new machine version, but the local replica of the shard has not yet applied the switch
-   * to that version.
+   * True if all members support a new machine version or level of rules, but the local replica of the shard has not yet
+   * applied the switch.
    */
   isSwitching(shard: number): boolean {
-    return this.#deployment.setup.agreement.isAgreed && this.#active[shard] < this.#deployment.machine.identity.version;
+    const { isAgreed, rules = 0 } = this.#deployment.setup.agreement;
+    if (this.rules.appliedIn(shard) < rules) return true;
+    return isAgreed && this.#active[shard] < this.#deployment.machine.identity.version;
   }
 
   /** True if the command is for a version of the user's machine that is not active in every shard yet. */
@@ -268,12 +271,6 @@ export class MachineRollout {
     };
     return { machine };
   }
-}
-
-/** Returns undefined if the answer depends on a member that has not announced its machine yet. */
-function allKnowCurrentRules(machines: readonly (AnnouncedMachine | undefined)[]): boolean | undefined {
-  if (machines.some((machine) => machine !== undefined && !knowsCurrentRules(machine))) return false;
-  return machines.includes(undefined) ? undefined : true;
 }
 
 function runsSameCode(theirs: AnnouncedMachine | undefined, own: AnnouncedMachine): boolean {

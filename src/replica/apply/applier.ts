@@ -12,7 +12,7 @@ import { align, fromWords } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { PREFETCH_COMMANDS_MAX, REPLY_BYTES_MAX } from '../../base/limits.ts';
-import { RULES_06 } from '../../base/rules.ts';
+import { RULES_06, RULES_BEFORE_06 } from '../../base/rules.ts';
 import type { Slot } from '../../base/types.ts';
 import {
   emptyCommand,
@@ -255,9 +255,7 @@ export class Applier {
 
   #beginBatch(flags: number): void {
     this.#command.allowsRequests = (flags & ALLOWS_REQUESTS) !== 0;
-    this.#command.rules = (flags & CURRENT_RULES) === 0 ? 0 : RULES_06;
-    // A switch record has no stamp. Before the machine is installed, an image could not record the flag.
-    if (flags !== 0 && this.version.isInstalled) this.version.hasCurrentRules = this.#command.rules >= RULES_06;
+    if ((flags & CURRENT_RULES) === 0 && this.version.level === RULES_06) this.#command.rules = RULES_BEFORE_06;
     this.#mix(this.#machine.beginBatch?.(this.#command) ?? 0);
   }
 
@@ -281,12 +279,14 @@ export class Applier {
     command.words = words;
     command.slot = slot;
     command.version = this.version.rules;
+    command.rules = this.version.level;
     command.logTimeMs = logTimeMs;
     const batch = this.#batch;
     batch.bytes = bytes;
     batch.words = words;
     batch.slot = slot;
     batch.version = this.version.rules;
+    batch.rules = this.version.level;
     batch.logTimeMs = logTimeMs;
     batch.count = 0;
   }
@@ -596,6 +596,7 @@ export class Applier {
     query.offset = offset;
     query.length = length;
     query.version = this.version.rules;
+    query.rules = this.version.level;
     query.logTimeMs = this.#logTime[0];
     const reply = this.#queryReply;
     reply.capacity = room < reply.bytes.length ? room : reply.bytes.length;

@@ -2,6 +2,7 @@
  * Reports to the application thread about a group's state machine: its active version, snapshots that could not capture
  * all of its state, and hashes of its state. It also requests the snapshots that spare changed code a replay.
  */
+import { RULES_06 } from '../../base/rules.ts';
 import { VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
 import type { StateHash, StateScanner } from '../apply/state-scanner.ts';
 import type { GroupDriver } from '../group/driver.ts';
@@ -21,6 +22,7 @@ export class MachineReporter {
    * that was added to existing kv data.
    */
   #version: number;
+  #level = RULES_06;
   #wasHashable = true;
   readonly #idle: IdleSnapshots | undefined;
 
@@ -41,7 +43,7 @@ export class MachineReporter {
   get isWaiting(): boolean {
     const { applier, appliedWatermark } = this.#driver;
     const { scanner } = applier;
-    if (this.#idle?.isPending === true) return true;
+    if (this.#idle?.isPending === true || applier.version.level > this.#level) return true;
     if (scanner === undefined) return false;
     if (scanner.isAsked || scanner.result !== undefined) return true;
     return applier.isComparable && !scanner.hasShared(appliedWatermark);
@@ -97,7 +99,9 @@ export class MachineReporter {
    * requests a snapshot, so that a restart does not replay the switch and run the `init` or `migrate` of newer code.
    */
   reportVersion(): void {
-    const { active, isInstalled, switchSlot } = this.#driver.applier.version;
+    const { active, isInstalled, switchSlot, level } = this.#driver.applier.version;
+    if (level > this.#level) this.#post({ kind: 'rules', groupId: this.#driver.groupId, level });
+    this.#level = level;
     if (!isInstalled || active === this.#version) return;
     this.#version = active;
     if (switchSlot >= 0) this.#snapshots?.request();

@@ -1,7 +1,7 @@
 /**
- * The leader's part of a version switch. No shard changes its rules before every member has announced the new ones
- * (coordinator/rollout/machine-rollout), and the leader enforces this for commands from every lane and every node: it proposes
- * the switch record itself, ahead of any further command.
+ * The leader's part of a switch of the machine's version or of the level of rules. No shard switches before every member
+ * has announced its support (coordinator/rollout/machine-rollout). The leader proposes the switch record itself, ahead
+ * of any further command from any lane or node.
  */
 import { align, highWord } from '../../base/bits.ts';
 import {
@@ -13,6 +13,7 @@ import {
   TYPE_SWITCH,
 } from '../../rings/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
+import { rulesRecord } from '../apply/rules-record.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { Agreement, MachineSetup } from './protocol.ts';
 
@@ -26,6 +27,8 @@ export class VersionSwitcher {
    * machine version, or -1 if it has not proposed the switch.
    */
   #proposedIn = -1;
+  /** The same for the level of rules. */
+  #raisedIn = -1;
 
   constructor(driver: GroupDriver, log: Wal, setup: MachineSetup) {
     this.#driver = driver;
@@ -35,14 +38,12 @@ export class VersionSwitcher {
   }
 
   get isDue(): boolean {
-    return this.#isAgreed && this.#driver.applier.version.isBehind;
+    return this.#isLevelDue || (this.#isAgreed && this.#driver.applier.version.isBehind);
   }
 
-  /** True if new batches get the bit CURRENT_RULES. While a member is unknown, the log's last batch decides. */
-  get hasCurrentRules(): boolean {
-    const { hasCurrentRules } = this.agreement;
-    if (hasCurrentRules === false) return false;
-    return (hasCurrentRules === true && this.#hasAgreedMembers) || this.#driver.applier.version.hasCurrentRules;
+  get #isLevelDue(): boolean {
+    const { applier } = this.#driver;
+    return (this.agreement.rules ?? 0) > applier.version.level && this.#hasAgreedMembers && !applier.isClosing;
   }
 
   /** True if all members have announced the very version that this worker has loaded. */
@@ -56,10 +57,22 @@ export class VersionSwitcher {
   }
 
   /**
-   * Proposes the switch to a new machine version if it is due. Returns false while the leader must not propose
-   * commands.
+   * Proposes the switches that are due. Returns false while the leader must not propose commands.
    */
   admitsCommands(): boolean {
+    return (!this.#isLevelDue || this.#raiseLevel()) && this.#switchVersion();
+  }
+
+  /** Does not wait for the slots of earlier leaders, because a second record of a level changes nothing. */
+  #raiseLevel(): boolean {
+    const { leadershipSerial } = this.#driver.replica.state;
+    if (this.#raisedIn === leadershipSerial) return true;
+    if (!this.#propose(Buffer.from(JSON.stringify(rulesRecord(this.agreement.rules ?? 0))))) return false;
+    this.#raisedIn = leadershipSerial;
+    return true;
+  }
+
+  #switchVersion(): boolean {
     const { applier, replica, appliedWatermark } = this.#driver;
     const { active, isBehind, isInstalled } = applier.version;
     if (!isBehind || this.#proposedIn === replica.state.leadershipSerial) return true;
@@ -68,13 +81,15 @@ export class VersionSwitcher {
     // switch, or it would run under version 0.
     if (!this.#isAgreed) return !(this.#beganVersioned && isInstalled && active === 0 && applier.commands === 0);
     // Wait until the slots of earlier leaders are applied, because one of them may already contain the version switch.
-    return appliedWatermark >= replica.recoveryEnd && this.#propose();
+    if (appliedWatermark < replica.recoveryEnd || !this.#propose(applier.version.switchRecord(Date.now())))
+      return false;
+    this.#proposedIn = replica.state.leadershipSerial;
+    return true;
   }
 
-  #propose(): boolean {
+  #propose(text: Uint8Array): boolean {
     const driver = this.#driver;
-    const { logTimeMs, version } = driver.applier;
-    const text = version.switchRecord(Date.now(), this.hasCurrentRules);
+    const { logTimeMs } = driver.applier;
     const size = RECORD_HEADER_BYTES + text.length;
     const length = BATCH_HEADER_BYTES + align(size, RECORD_ALIGNMENT);
     const at = driver.canPropose(length) ? this.#log.stage(length) : -1;
@@ -84,7 +99,6 @@ export class VersionSwitcher {
     stagedWords.set([BATCH_MAGIC, 0, logTimeMs, highWord(logTimeMs), size, TYPE_SWITCH << RECORD_TYPE_SHIFT], at >> 2);
     stagedBytes.set(text, at + BATCH_HEADER_BYTES + RECORD_HEADER_BYTES);
     driver.propose(at, length);
-    this.#proposedIn = driver.replica.state.leadershipSerial;
     return true;
   }
 }

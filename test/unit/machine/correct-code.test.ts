@@ -4,7 +4,6 @@ import * as assert from 'uvu/assert';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import type { StoreState } from '../../../src/machine/store-transaction.ts';
 import { AppliedMachine } from '../../support/applied-machine.ts';
-import { runSteps } from '../../support/run-steps.ts';
 
 const test = suite('machine/correct-code');
 
@@ -104,17 +103,6 @@ test('a restart just before a machine is added to kv data leaves the head of the
     return Buffer.from(replica.applier.image().next().value).toString('latin1');
   });
   assert.is(restarted, running);
-});
-
-test('a shard that stays idle after a switch remembers whether a member ran release 0.5', () => {
-  const [wallets] = storeWallets();
-  for (const hasCurrentRules of [false, true]) {
-    const replica = new AppliedMachine(wallets, {}, { kind: 'store', beganAsKv: true });
-    const { version } = replica.applier;
-    runSteps(version.apply(version.switchRecord(1, hasCurrentRules), { isUnused: true, slot: 1, logTimeMs: 0 }));
-    replica.restart(wallets);
-    assert.is(replica.applier.version.hasCurrentRules, hasCurrentRules);
-  }
 });
 
 test.run();
