@@ -6,7 +6,6 @@
  * `command.logTimeMs`), randomness or I/O. Replicas compare digests of their replies, and a replica that diverges stops
  * its shard.
  */
-import type { MachineIdentity } from './machine-identity.ts';
 
 /** One command or query. Its memory is valid only during the call, so copy anything that must outlive it. */
 export interface Command {
@@ -123,62 +122,11 @@ export interface Replies {
  * are synchronous, and `apply` must be deterministic. For most machines, `defineMachine` is simpler.
  */
 export interface StateMachine {
-  /** @internal Set by a `defineMachine` machine whose state is a JavaScript value. */
-  readonly plainState?: PlainState | undefined;
-  /** @internal The kind, name and version that the machine's module declares. Absent for the kv machine. */
-  readonly declared?: MachineIdentity | undefined;
-  /**
-   * @internal Called on the kv sidecar, the wrapper that runs the kv machine next to a user's machine. `beganAsKv` is
-   * true if the cluster ran only the kv machine before the user's machine was added. `isInstalled` is true once the
-   * user's machine accepts commands.
-   */
-  setOrigin?(beganAsKv: boolean, isInstalled: boolean): void;
-  /**
-   * @internal Tells the machine that the next snapshot is the one taken at shutdown. That snapshot must fail if it
-   * cannot capture the whole state, because replaying the log would have restored the missing part.
-   */
-  beforeFinalSnapshot?(): void;
-  /**
-   * @internal A stepwise variant of `restore`, for a machine whose public `restore` method runs to completion in one
-   * call.
-   */
-  restoreInSteps?(chunks: Iterable<Uint8Array>): Iterable<unknown>;
   /**
    * Optional, for modules that export a `version`: converts the state when the shard switches versions. It runs at the
    * same log position on every replica. `isUnused` is true if the machine has not applied a command yet.
    */
   migrate?(fromVersion: number, toVersion: number, isUnused: boolean): void;
-  /** @internal A stepwise variant of `migrate`. No command or query arrives until it has finished. */
-  migrateInSteps?(migration: Migration): Generator<void, Migrated>;
-  /**
-   * @internal Called with the times and the slot of each batch, before its commands. Handles the timers that are due,
-   * and returns a digest of what they did, or 0 if none was due.
-   */
-  beginBatch?(batch: Command): number;
-  /** @internal Set by a store-backed machine, which can send messages. */
-  readonly messages?: MessageSource | undefined;
-  /** @internal True if the machine has a handler for timers. */
-  readonly hasTimers?: boolean;
-  /** @internal Describes a timer whose handler threw. It stays set until the worker has reported it. */
-  timerFailure?: string | undefined;
-  /** @internal True once the machine has read the log time, which must then advance even while the shard is idle. */
-  readsTime?: boolean;
-  /** @internal The bytes that the kv machine's live data occupies. */
-  storeBytes?(): number;
-  /** @internal The bytes that the kv machine has taken from the system for its keys, including its free blocks. */
-  storeHeldBytes?(): number;
-  /** @internal The size of the buffer for the kv machine's history. */
-  storeHistoryBytes?(): number;
-  /** @internal The number of the kv machine's keys. */
-  storeKeys?(): number;
-  /** @internal A running count of the puts that were not the first of their PUTS command. It is not part of the state. */
-  extraPuts?(): number;
-  /** @internal If true, the leader adds its wall-clock time to each batch of commands in the log. */
-  readonly usesCalendar?: boolean;
-  /** @internal Called with the leader's wall-clock time for each log batch that contains no commands. */
-  setCalendar?(unixMs: number, logTimeMs: number): void;
-  /** @internal The command that made `apply` throw, as text. */
-  readonly failedCommand?: string | undefined;
   /**
    * Set this to 2 to declare that the machine's `applyBatch`, `dueMs` and `elapse` methods implement this interface.
    * The declaration is needed because machines written for Synod's first release may have unrelated methods of the same
@@ -249,75 +197,6 @@ export interface StateMachine {
    * old and new shards have different clocks, so add `shiftMs` to every log time stored in the entry.
    */
   importByKey?(key: string, entry: Uint8Array, shiftMs: number): void;
-}
-
-/** What a worker reads of a shard's messages (machine/messages). */
-export interface MessageSource {
-  readonly outbox: {
-    /** The number of messages that the shard has ever sent. */
-    readonly sent: number;
-    readonly pending: number;
-    /** The date of the oldest pending message, or 0. */
-    readonly oldestMs: number;
-    /** The shards for which messages are pending. */
-    readonly targets: ReadonlySet<number>;
-    firstPending(target: number): number;
-    /** Returns up to `limit` commands of about `bytesMax` bytes, which deliver the first messages to `target`. */
-    collect(target: number, bytesMax: number, limit: number): Uint8Array[];
-  };
-  readonly failed: number;
-  readonly lost: number;
-  readonly orphaned: number;
-  /** Counts the snapshots that have replaced the state. */
-  readonly restores: number;
-}
-
-/** A switch to another version of a machine. */
-export interface Migration {
-  fromVersion: number;
-  version: number;
-  /** True if the machine has not applied a command yet. */
-  isUnused: boolean;
-  slot: number;
-  logTimeMs: number;
-  /**
-   * The leader's wall-clock time. It is 0 if a member of an earlier release may apply the same switch, whose rules then
-   * hold: a `put` drops the key's expiry, and the writes are not compared.
-   */
-  calendarMs: number;
-}
-
-export interface Migrated {
-  /** A digest of the migration's writes, or 0. */
-  digest: number;
-  /** True if `migrate` changed the state without reading `context.version`, and so produced its own code's version. */
-  ignoredVersion: boolean;
-}
-
-/**
- * Extra operations of a machine whose state is a plain JavaScript value. The generator methods work in steps,
- * and no command may be applied until a generator has finished.
- */
-export interface PlainState {
-  /** Set by the worker. If true, a snapshot must fail if some part of the state cannot be serialized. */
-  mustBeExact: boolean;
-  /** True if the codec is a built-in one, which restores no function, getter or class instance. */
-  readonly keepsOnlyData?: boolean;
-  /**
-   * Set by the machine to describe the part of the state that its last snapshot could not preserve. It stays set until
-   * the worker has reported the loss.
-   */
-  loss: string | undefined;
-  /** Serializes the state in steps. The next call of `snapshot` returns the result. */
-  prepareImage(): Generator<void>;
-  fingerprint(): Generator<void, Fingerprint>;
-}
-
-export interface Fingerprint {
-  /** A hash of the machine's state, for comparison between replicas. Undefined if the state cannot be compared. */
-  hash: number | undefined;
-  /** The approximate number of values that were visited to compute the hash. */
-  cost: number;
 }
 
 /** What `createMachine` receives. */

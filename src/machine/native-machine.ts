@@ -1,10 +1,10 @@
 /**
- * Adapts a native state machine (native/include/synod_machine.h) to the `StateMachine` interface. Commands are passed
+ * Adapts a native state machine (native/include/synod_machine.h) to the `HostedMachine` interface. Commands are passed
  * in batches, and replies are written directly to the engine's buffers.
  * @hot
  */
 
-import type { Command, CommandBatch, Replies, Reply, StateMachine } from '../api/state-machine.ts';
+import type { Command, CommandBatch, Replies, Reply } from '../api/state-machine.ts';
 import { assert } from '../base/assert.ts';
 import { BATCH_COMMANDS_MAX, REPLY_BYTES_MAX } from '../base/limits.ts';
 import type { MachineBinding, NativeMachineState } from '../platform/addon/binding.ts';
@@ -18,6 +18,7 @@ import {
   REPLY_STATUS_WORD,
 } from '../rings/layout.ts';
 import { GatheredCommands, ReplyRun } from './command-batch.ts';
+import type { HostedMachine, HostedStore } from './hosting/hosted-machine.ts';
 
 /** The maximum size of one snapshot chunk. It must equal SYNOD_CHUNK_BYTES_MAX in the C header. */
 const CHUNK_BYTES = 1 << 21;
@@ -51,7 +52,11 @@ const NUMBERS = 13;
  */
 let single: { batch: GatheredCommands; replies: ReplyRun } | undefined;
 
-export class NativeMachine implements StateMachine {
+export class NativeMachine implements HostedMachine, HostedStore {
+  readonly user = undefined;
+  readonly store: HostedStore = this;
+  /** Set only for the built-in kv machine. */
+  setCalendar: HostedMachine['setCalendar'] = undefined;
   readonly contract = 2;
   readonly #addon: MachineBinding;
   readonly #state: NativeMachineState;
@@ -341,7 +346,7 @@ function failure(call: string, result: number): Error {
  * the path of a shared library. It returns the machine, or a string that says why it could not be opened.
  */
 export function nativeOpener(addon: MachineBinding | undefined, groupId: number, replicaIndex: number) {
-  return (name: string): StateMachine | string => {
+  return (name: string): NativeMachine | string => {
     if (addon === undefined) return 'it needs the native addon, which is missing or disabled';
     const state = addon.machineOpen(name, groupId, replicaIndex);
     return typeof state === 'string' ? state : new NativeMachine(addon, state);

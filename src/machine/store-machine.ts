@@ -6,12 +6,13 @@
 import { types } from 'node:util';
 import { readUtf8 } from '../api/calls.ts';
 import { json } from '../api/codecs.ts';
-import type { Command, MachineOptions, Migrated, Migration, Reply, StateMachine } from '../api/state-machine.ts';
+import type { Command, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
 import { type CallerDefinition, decodeAt, TYPED_BACKLOG, TYPED_REJECTED } from '../api/typed-protocol.ts';
 import { heartbeat } from '../base/heartbeat.ts';
 import { isPromise } from '../base/promises.ts';
 import { RULES_06 } from '../base/rules.ts';
 import { setStackLimit } from '../base/stack-limit.ts';
+import type { Migrated, Migration } from './hosting/hosted-machine.ts';
 import { OP_SUMMARY, operationOf } from './kv/protocol/message-commands.ts';
 import { MESSAGE_RETURN, type RecordReader } from './kv/protocol/message-format.ts';
 import type { AnyDefinition } from './machine-definition.ts';

@@ -7,12 +7,13 @@ import { types } from 'node:util';
 import { type Codec, json } from '../api/codecs.ts';
 import { refuseJsonLoss } from '../api/json-loss.ts';
 import { writeSmallJson } from '../api/small-json.ts';
-import type { Command, MachineOptions, Migrated, Migration, Reply } from '../api/state-machine.ts';
+import type { Command, MachineOptions, Reply } from '../api/state-machine.ts';
 import { encodeBriefly } from '../api/structured-codec.ts';
 import { decodeAt, TYPED_OK, TYPED_UNDEFINED } from '../api/typed-protocol.ts';
 import { isPromise } from '../base/promises.ts';
 import { RULES_06 } from '../base/rules.ts';
 import { CallContext } from './call-context.ts';
+import type { Migrated, Migration } from './hosting/hosted-machine.ts';
 import {
   type AnyDefinition,
   type ApplyContext,

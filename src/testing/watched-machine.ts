@@ -5,17 +5,10 @@
 
 import { json } from '../api/codecs.ts';
 import type { MachineIdentity } from '../api/machine-identity.ts';
-import type {
-  Command,
-  MachineModule,
-  MachineOptions,
-  MessageSource,
-  Reply,
-  StateMachine,
-} from '../api/state-machine.ts';
+import type { Command, MachineModule, MachineOptions, Reply } from '../api/state-machine.ts';
 import { TYPED_REFUSED, TYPED_REJECTED } from '../api/typed-protocol.ts';
 import type { Machine } from '../machine/define-machine.ts';
-import type { MachineFactory } from '../machine/hosting/load.ts';
+import type { HostedFactory, HostedMachine, MessageSource, UserMachine } from '../machine/hosting/hosted-machine.ts';
 import { KvSidecar } from '../machine/hosting/sidecar.ts';
 import { IMAGE_HEAD_BYTES, IMAGE_VERSION, SIDECAR_PREFIX_BYTES } from '../machine/kv/protocol/layout.ts';
 import { operationOf } from '../machine/kv/protocol/message-commands.ts';
@@ -42,6 +35,17 @@ const START_MS = Date.UTC(2030, 0, 1);
 const HISTORY_FLOOR_AT = 16;
 const HISTORY_BYTES_AT = 24;
 
+/** The simulation compares the states and reports failures itself, so the engine does not see them. */
+const UNWATCHED = {
+  plainState: undefined,
+  hasTimers: false,
+  failedCommand: undefined,
+  timerFailure: undefined,
+  readsTime: false,
+  setOrigin(): void {},
+  beforeFinalSnapshot(): void {},
+};
+
 export class WatchedMachines {
   readonly #module: MachineModule;
   readonly #invariant: ((state: unknown) => unknown) | undefined;
@@ -51,7 +55,7 @@ export class WatchedMachines {
   /** The expected replies by request number. */
   readonly #replies = new Map<number, { reply: Uint8Array; writesDigest: number; version: number }>();
   /** The machine instance that each replica created at its most recent start. */
-  readonly #machines: { machine: StateMachine; own: TypedMachine }[] = [];
+  readonly #machines: { machine: KvSidecar; own: TypedMachine }[] = [];
   /**
    * Maps each replica that has not been upgraded yet to the previous version of the machine, which it loads when it
    * starts.
@@ -66,7 +70,7 @@ export class WatchedMachines {
     this.#invariant = invariant;
   }
 
-  readonly create: MachineFactory = (options: MachineOptions): StateMachine => {
+  readonly create: HostedFactory = (options: MachineOptions): HostedMachine => {
     const module = this.previous.get(options.replicaIndex) ?? this.#module;
     this.#isUpgrade ||= module !== this.#module;
     const own = module.createMachine(options) as TypedMachine;
@@ -84,20 +88,7 @@ export class WatchedMachines {
     };
     const watch = this.#watch.bind(this);
     const messages = machine.messages as Messaging | undefined;
-    return {
-      // Catch errors from the machine and record them as the failure of the simulation run. Otherwise they would only
-      // stop the shard.
-      apply: (command, reply) =>
-        watch(() => {
-          const isRelayed = messages !== undefined && operationOf(command.bytes, command.offset, command.length) !== 0;
-          const handled = messages?.handled;
-          machine.apply(command, reply);
-          this.#compare(command.number, reply, declaredBy(module).version);
-          if (messages?.lastFailure !== undefined) throw new Error(`In the simulation, ${messages.lastFailure}`);
-          if (!isRelayed || messages.handled !== handled) check(command);
-          if (!isRelayed && options.replicaIndex === 0 && module === this.#module)
-            this.#queries?.runAfter(command, own);
-        }),
+    const user: UserMachine = {
       beginBatch(batch) {
         // Derive the calendar time from log time, because the leader's real clock would make a run impossible to
         // reproduce from its seed.
@@ -121,6 +112,27 @@ export class WatchedMachines {
       declared: declaredBy(module),
       usesCalendar: own.usesCalendar,
       messages: messages && oneByOne(messages),
+      ...UNWATCHED,
+    };
+    return {
+      user,
+      store: undefined,
+      setCalendar: undefined,
+      memoryShare: () => 0,
+      snapshotBytesKept: () => 0,
+      // Catch errors from the machine and record them as the failure of the simulation run. Otherwise they would only
+      // stop the shard.
+      apply: (command, reply) =>
+        watch(() => {
+          const isRelayed = messages !== undefined && operationOf(command.bytes, command.offset, command.length) !== 0;
+          const handled = messages?.handled;
+          machine.apply(command, reply);
+          this.#compare(command.number, reply, declaredBy(module).version);
+          if (messages?.lastFailure !== undefined) throw new Error(`In the simulation, ${messages.lastFailure}`);
+          if (!isRelayed || messages.handled !== handled) check(command);
+          if (!isRelayed && options.replicaIndex === 0 && module === this.#module)
+            this.#queries?.runAfter(command, own);
+        }),
       dueMs: () => (machine.hasTimers ? machine.dueMs() : Number.POSITIVE_INFINITY),
       elapse: (logTimeMs) => machine.elapse(logTimeMs),
       query: (query, reply) => machine.query(query, reply),

@@ -3,6 +3,7 @@
  * are split into values at random. The machine must see each session's commands once and in order, and the result must
  * depend only on the log.
  */
+
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -10,6 +11,7 @@ import type { Command, CommandBatch, Replies, Reply, StateMachine } from '../../
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { BatchWriter } from '../support/batch-writer.ts';
+import { hosted } from '../support/hosted.ts';
 import { runSteps } from '../support/run-steps.ts';
 
 const SESSIONS = 3;
@@ -61,7 +63,7 @@ class Rig {
 
   constructor(machine = new Ledger()) {
     this.machine = machine;
-    this.applier = new Applier(machine, this.sessions);
+    this.applier = new Applier(hosted(machine), this.sessions);
     const opening = new BatchWriter().begin(0);
     for (let nonce = 1; nonce <= SESSIONS; nonce++) opening.openSession(nonce, 0);
     this.apply(opening);

@@ -3,10 +3,11 @@
  * identical replies, digests and images in batches of any size, and each machine must restore the other's image. The
  * tests are skipped without the addon.
  */
+
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { StateMachine } from '../../src/api/state-machine.ts';
+import type { HostedMachine } from '../../src/machine/hosting/hosted-machine.ts';
 import { createMachine } from '../../src/machine/kv/builtin.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import {
@@ -39,7 +40,7 @@ import { runSteps } from '../support/run-steps.ts';
 const { binding } = loadNative('auto');
 const ROOM = 1 << 20;
 
-function makeNative(): StateMachine {
+function makeNative(): HostedMachine {
   const machine = createMachine({ groupId: 0, replicaIndex: 0, openNative: nativeOpener(binding, 0, 0) });
   assert.instance(machine, NativeMachine);
   return machine;
@@ -47,12 +48,12 @@ function makeNative(): StateMachine {
 
 /** A machine with the applier that feeds it batches. */
 class Replica {
-  machine: StateMachine;
+  machine: HostedMachine;
   readonly sessions = new SessionTable();
   applier: Applier;
   #slot = 0;
 
-  constructor(machine: StateMachine) {
+  constructor(machine: HostedMachine) {
     this.machine = machine;
     this.applier = new Applier(machine, this.sessions);
     const opening = new BatchWriter().begin(0).openSession(1, 0);

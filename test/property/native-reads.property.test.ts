@@ -2,6 +2,7 @@
  * Batched reads on the native kv machine must return the same answers as the TypeScript machine. The test is skipped
  * without the addon.
  */
+
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -20,6 +21,7 @@ import { createLane } from '../../src/rings/lane-writer.ts';
 import { LANE_READS_STALE } from '../../src/rings/layout.ts';
 import { createRing } from '../../src/rings/ring.ts';
 import { BatchWriter } from '../support/batch-writer.ts';
+import { hosted } from '../support/hosted.ts';
 import { portableBulk } from '../support/in-thread-cluster.ts';
 
 const test = suite('property: native reads');
@@ -32,7 +34,7 @@ const QUERY_BYTES_MAX = 64;
 /** Each value is written by its own session, so that the session table grows while the addon uses it. */
 function filled(machine: StateMachine): Applier {
   const sessions = new SessionTable();
-  const applier = new Applier(machine, sessions);
+  const applier = new Applier(hosted(machine), sessions);
   for (const [slot, size] of VALUE_BYTES.entries()) {
     const put = kv.put(`key-${size}`, new Uint8Array(size).fill(slot));
     const { bytes, words, offset, length } = new BatchWriter().begin(0).command(sessions.open(slot + 1, 0, 0), 1, put);

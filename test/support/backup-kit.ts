@@ -8,6 +8,7 @@ import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { kv } from '../../src/machine/kv/protocol/single-key.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
+import { hosted } from './hosted.ts';
 import { MachineCalls } from './machine-calls.ts';
 
 export const SLOT = 7 as Slot;
@@ -16,7 +17,7 @@ export const CLUSTER = 4711;
 export class KvShard {
   readonly machine = new KvMachine();
   readonly sessions = new SessionTable();
-  readonly applier = new Applier(this.machine, this.sessions);
+  readonly applier = new Applier(hosted(this.machine), this.sessions);
   readonly #calls = new MachineCalls(this.machine);
 
   constructor(keys: Readonly<Record<string, string>> = {}) {

@@ -16,6 +16,7 @@ import { BATCH_MAGIC, RECORD_SIZE_WORD, RECORD_TYPE_SHIFT, TYPE_FRAME } from '..
 import { decodeFrame, encodeFrame, FRAME_HEADER_BYTES } from '../../src/transport/frame.ts';
 import type { Transport } from '../../src/transport/transport.ts';
 import { type Fields, LEASE, message, TIMING } from './core.ts';
+import { hosted } from './hosted.ts';
 import { portableBulk } from './in-thread-cluster.ts';
 import { ListMachine } from './lane-kit.ts';
 import { type Fixture, open } from './log-fixture.ts';
@@ -131,7 +132,7 @@ export class DriverKit {
 
   constructor(self: MemberIndex, members: number, fixture = open(new TestMedium())) {
     this.fixture = fixture;
-    this.applier = new Applier(this.machine, this.sessions);
+    this.applier = new Applier(hosted(this.machine), this.sessions);
     const nodeIds = Array.from({ length: members }, (_, n) => n + 1);
     this.driver = new GroupDriver({
       groupId: GROUP,

@@ -1,6 +1,7 @@
 /** Two shards of a store-backed machine, between which a test carries the messages by hand. */
+
 import { groupOfKey } from '../../src/api/routing.ts';
-import type { MessageSource } from '../../src/api/state-machine.ts';
+import type { MessageSource } from '../../src/machine/hosting/hosted-machine.ts';
 import { encodeTrim, readOutcome } from '../../src/machine/kv/protocol/message-commands.ts';
 import { AppliedMachine } from './applied-machine.ts';
 

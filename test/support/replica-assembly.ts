@@ -1,4 +1,5 @@
 /** Builds the groups of one replica with the production `GroupBuilder`, for tests that run replicas in one thread. */
+
 import type { MessagePort } from 'node:worker_threads';
 import type { StateMachine } from '../../src/api/state-machine.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
@@ -15,6 +16,7 @@ import { StartProgress } from '../../src/replica/worker/status-reporter.ts';
 import { createStatusBlock } from '../../src/rings/status-block.ts';
 import type { Wal } from '../../src/storage/wal/wal.ts';
 import type { Transport } from '../../src/transport/transport.ts';
+import { hosted } from './hosted.ts';
 import { makeHostedLog, makeWorkerData } from './worker-data.ts';
 
 const replyMemory = makeReplyMemory();
@@ -60,7 +62,7 @@ export class ReplicaAssembly {
         tuning: { ...WORKER.tuning, timeStages: false, ...tuning },
       },
       ...{ transport, clock, post, replyMemory, bulk: makePortableBulk(crc32c), checksum: crc32c, addon: undefined },
-      createMachine: ({ groupId }) => createMachine(groupId),
+      createMachine: ({ groupId }) => hosted(createMachine(groupId)),
       notifyClient: () => {},
       progress: new StartProgress(post),
       simulation: {

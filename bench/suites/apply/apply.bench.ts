@@ -4,9 +4,10 @@
  * how much of a command's total cost is spent in applying it.
  */
 
-import type { StateMachine } from '../../../src/api/state-machine.ts';
 import { align, highWord } from '../../../src/base/bits.ts';
 import { CounterMachine } from '../../../src/machine/counter.ts';
+import type { HostedMachine } from '../../../src/machine/hosting/hosted-machine.ts';
+import { KvSidecar } from '../../../src/machine/hosting/sidecar.ts';
 import { KvMachine } from '../../../src/machine/kv/machine.ts';
 import { KV_PUT, kv, kvCommandBytes } from '../../../src/machine/kv/protocol/single-key.ts';
 import { nativeOpener } from '../../../src/machine/native-machine.ts';
@@ -35,9 +36,9 @@ const BATCH_COMMANDS = 1024;
 const VALUES = 64;
 
 export function applyCases(): BenchCase[] {
-  const native = (): StateMachine | string => nativeOpener(loadNative('auto').binding, 0, 0)('kv');
+  const native = (): HostedMachine | string => nativeOpener(loadNative('auto').binding, 0, 0)('kv');
   return [
-    windowed('apply', 'counter', ({ settings }) => applying(settings, new CounterMachine())),
+    windowed('apply', 'counter', ({ settings }) => applying(settings, new KvSidecar(new CounterMachine()))),
     windowed('apply', 'kv-portable', ({ settings }) => applying(settings, new KvMachine())),
     windowed('apply', 'kv-native', ({ settings }) => {
       const machine = native();
@@ -94,7 +95,7 @@ class Values {
   }
 }
 
-function applying(settings: Settings, machine: StateMachine): Subject {
+function applying(settings: Settings, machine: HostedMachine): Subject {
   const sessions = new SessionTable();
   const applier = new Applier(machine, sessions);
   const values = new Values(settings, sessions.open(1, 0, 0));

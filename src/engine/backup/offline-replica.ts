@@ -7,6 +7,7 @@
  * Votes beyond the chosen slots are applied too, because each may have been acknowledged. If the copies of several
  * members are given, each such slot gets the vote with the highest ballot, as it would from a new leader (I7).
  */
+
 import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { NativeChecksum, softwareChecksum } from '../../base/crc32c.ts';
@@ -16,7 +17,8 @@ import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { hostingOptionsOf, timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
 import { makeReplyMemory } from '../../machine/command-batch.ts';
 import { installEnvironment } from '../../machine/determinism.ts';
-import { loadHostedMachine, type MachineFactory } from '../../machine/hosting/load.ts';
+import type { HostedFactory } from '../../machine/hosting/hosted-machine.ts';
+import { loadHostedMachine } from '../../machine/hosting/load.ts';
 import { nativeOpener } from '../../machine/native-machine.ts';
 import { BALLOT_CHOSEN } from '../../paxos/ballot.ts';
 import { Configuration } from '../../paxos/configuration.ts';
@@ -105,14 +107,14 @@ export class OfflineReplica {
   readonly machine: string;
   /** A message for each damaged log. The records after the damage are lost. */
   readonly damages: string[] = [];
-  readonly #createMachine: MachineFactory;
+  readonly #createMachine: HostedFactory;
   readonly #binding: NativeBinding | undefined;
   readonly #crc: Crc;
   readonly #shards: ShardRecords[] = [];
   readonly #values: ValueReader;
   readonly #memory = makeReplyMemory();
 
-  private constructor(dataDir: OfflineDirectory, machine: string, createMachine: MachineFactory) {
+  private constructor(dataDir: OfflineDirectory, machine: string, createMachine: HostedFactory) {
     this.home = dataDir;
     this.machine = machineInHead(machine);
     this.#createMachine = createMachine;

@@ -3,12 +3,14 @@
  * bytes or was made by `defineMachine`. The methods run on temporary instances of the machine on the builder
  * thread (builder-thread.ts).
  */
+
 import { types } from 'node:util';
 import { isMainThread } from 'node:worker_threads';
 import type { MachineIdentity } from '../../api/machine-identity.ts';
 import { BUILTIN_MACHINES, type StateMachine } from '../../api/state-machine.ts';
 import type { MachineDefinition } from '../../machine/define-machine.ts';
 import { installEnvironment } from '../../machine/determinism.ts';
+import type { OwnMachine } from '../../machine/hosting/adapt-machine.ts';
 import { definitionOf, describeMachine, loadMachine } from '../../machine/hosting/load.ts';
 import type { PinnedCode } from '../../machine/pinned-code.ts';
 import { stepsOf } from '../../machine/restore-steps.ts';
@@ -122,7 +124,7 @@ export function keyedMachine(
   options?: unknown,
 ): KeyedMachine {
   const create = (shard: number): KeyedInstance => {
-    const machine = createMachine(shard) as StateMachine & { state?: unknown };
+    const machine = createMachine(shard) as OwnMachine & { state?: unknown };
     if (version > 0) machine.migrate?.(0, version, true);
     if (machine.plainState !== undefined) machine.plainState.mustBeExact = true;
     const common = {

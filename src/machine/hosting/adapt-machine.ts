@@ -6,12 +6,19 @@
  *   release 0.1      no `contract`; `dueMs` and `elapse` count only if they look like the documented ones
  *   before 0.4       `defineMachine` has `isDistinctFromKv`, but no timers, and reads no extended payload
  */
+
 import type { Command, StateMachine } from '../../api/state-machine.ts';
 import { extensionBytes } from '../../api/typed-protocol.ts';
+import { refuseUnfinished } from '../migration-result.ts';
 import type { StoredTimer, Timers } from '../timers.ts';
+import type { UserMachine } from './hosted-machine.ts';
+
+type Shared = Exclude<keyof UserMachine, 'declared' | 'setOrigin' | 'beginBatch' | 'beforeFinalSnapshot'>;
 
 /** A user's machine, with the members by which `defineMachine` connects it to the kv machine beside it. */
-export interface OwnMachine extends StateMachine {
+export interface OwnMachine extends StateMachine, Partial<Pick<UserMachine, Shared>> {
+  /** A stepwise variant of `restore`, which itself runs to completion. */
+  restoreInSteps?(chunks: Iterable<Uint8Array>): Iterable<unknown>;
   /** Present if the machine keeps its state in the kv machine (`state: 'store'`). */
   attachStore?(kv: StateMachine): void;
   attachTimers?(timers: Timers): void;
@@ -30,17 +37,37 @@ export interface AdaptedMachine {
   readonly timed: Pick<StateMachine, 'dueMs' | 'elapse'> | undefined;
   /** A machine that declares `contract: 2`, and thereby that these members have the documented meaning. */
   readonly declaring: Pick<StateMachine, 'applyBatch' | 'memoryShare'> | undefined;
+  readonly prefetching: Pick<StateMachine, 'prefetch'> | undefined;
+  readonly plainState: UserMachine['plainState'];
+  readonly usesCalendar: boolean;
+  readonly isStoreBacked: boolean;
+  /** True if no command of the machine can be mistaken for one of the kv machine. */
+  readonly isDistinctFromKv: boolean;
+  migrateInSteps: UserMachine['migrateInSteps'];
+  snapshotBytesKept(): number;
   restore(chunks: Iterable<Uint8Array>, version: number): ReturnType<StateMachine['restore']>;
 }
 
-/** `hasVersion` is true if the machine's module declares a version. */
-export function adaptMachine(own: OwnMachine, hasVersion: boolean): AdaptedMachine {
+/** `hasVersion` is true if the machine's module declares a version. A store-backed machine gets the result of `openKv`. */
+export function adaptMachine(own: OwnMachine, hasVersion: boolean, openKv: () => StateMachine): AdaptedMachine {
+  own.attachStore?.(openKv());
   const isTyped = own.usesCalendar === true && own.attachTimers !== undefined;
   return {
     calls: own.isDistinctFromKv !== undefined && !isTyped ? withoutExtension(own) : own,
     typed: isTyped ? own : undefined,
     timed: own.contract === 2 || hasTimeMethods(own) ? own : undefined,
     declaring: own.contract === 2 ? own : undefined,
+    prefetching: own.prefetch === undefined ? undefined : own,
+    plainState: own.plainState,
+    usesCalendar: own.usesCalendar === true,
+    isStoreBacked: own.attachStore !== undefined,
+    isDistinctFromKv: own.isDistinctFromKv === true,
+    *migrateInSteps(migration) {
+      if (isTyped && own.migrateInSteps !== undefined) return yield* own.migrateInSteps(migration);
+      refuseUnfinished('migrate', own.migrate?.(migration.fromVersion, migration.version, migration.isUnused));
+      return { digest: 0, ignoredVersion: false };
+    },
+    snapshotBytesKept: () => own.snapshotBytesKept?.() ?? 0,
     restore(chunks, version) {
       if (own.restoreInSteps !== undefined) return own.restoreInSteps(chunks);
       // A machine without a version may use the second parameter for something else.

@@ -2,6 +2,7 @@
  * Loads a machine module by built-in name, path or URL, and checks that it has the methods that the engine calls.
  * Relative paths are resolved against the current directory.
  */
+
 import { resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { types } from 'node:util';
@@ -23,8 +24,9 @@ import { codecFormat } from '../codec-format.ts';
 import { unlessDeadlocked } from '../import-cycle.ts';
 import { type CodeFiles, changedFiles, codeChanged, type PinnedCode, readCode } from '../pinned-code.ts';
 import type { OwnMachine } from './adapt-machine.ts';
+import type { HostedFactory, HostedMachine } from './hosted-machine.ts';
 
-export type MachineFactory = MachineModule['createMachine'];
+type MachineFactory = MachineModule['createMachine'];
 
 /** A module that does not use `defineMachine` declares its identity by exporting `name` and `version`. */
 type Declared = { name?: unknown; version?: unknown; state?: unknown; codec?: Codec<unknown> };
@@ -140,10 +142,10 @@ function factoryOf(name: string, module: LoadedModule): MachineFactory {
 export async function loadHostedMachine(
   name: string,
   { beganAsKv = false, machineOptions, code, checksQueries = false }: HostingOptions = {},
-): Promise<MachineFactory> {
+): Promise<HostedFactory> {
   const module = await importModule(name, code);
   const create = factoryOf(name, module);
-  if (KV_MACHINES.includes(name)) return create;
+  if (KV_MACHINES.includes(name)) return create as HostedFactory;
   // Import `KvSidecar` dynamically, as the built-in machines are imported, so that a worker does not load two copies of
   // the kv code.
   const { KvSidecar } = (await import(moduleUrl('src/machine/hosting/sidecar').href)) as SidecarModule;
@@ -165,7 +167,7 @@ export async function definitionOf(name: string, code?: PinnedCode): Promise<unk
 }
 
 interface SidecarModule {
-  KvSidecar: new (own: StateMachine, options: MachineOptions, declared: MachineIdentity) => StateMachine;
+  KvSidecar: new (own: StateMachine, options: MachineOptions, declared: MachineIdentity) => HostedMachine;
 }
 
 interface Imported {

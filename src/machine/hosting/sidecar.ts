@@ -13,16 +13,8 @@
  *   payload   mark │ kv command          snapshot with a kv machine:   mark │ kv chunks │ the user's chunks
  * @hot
  */
-import type {
-  Command,
-  CommandBatch,
-  MachineOptions,
-  Migrated,
-  Migration,
-  Replies,
-  Reply,
-  StateMachine,
-} from '../../api/state-machine.ts';
+
+import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
 import { emptyCommand } from '../command-batch.ts';
 import { createMachine as createKv } from '../kv/builtin.ts';
@@ -31,11 +23,11 @@ import { SIDECAR_PREFIX_BYTES, sidecarPrefix } from '../kv/protocol/layout.ts';
 import { REQUEST_HEADER_BYTES } from '../kv/protocol/request.ts';
 import { isMarked, KV_OPCODES_END, skipMark } from '../kv/protocol/sidecar-mark.ts';
 import { KvPort } from '../kv-port.ts';
-import { refuseUnfinished } from '../migration-result.ts';
 import { applyRequest, holdsRequest, prefetchRecords, startsRequest } from '../request-records.ts';
 import { stepsOf } from '../restore-steps.ts';
 import { Timers } from '../timers.ts';
 import { type AdaptedMachine, adaptMachine, type OwnMachine } from './adapt-machine.ts';
+import type { HostedMachine, HostedStore, Migrated, Migration, UserMachine } from './hosted-machine.ts';
 
 /** A due time that is never reached. While a due time is finite, the leader logs the time once a second. */
 const KEEP_TIME_MS = Number.MAX_SAFE_INTEGER;
@@ -46,14 +38,15 @@ const KEEP_TIME_MS = Number.MAX_SAFE_INTEGER;
  */
 let emptyKv: StateMachine | undefined;
 
-export class KvSidecar implements StateMachine {
+export class KvSidecar implements HostedMachine, UserMachine {
+  readonly user: UserMachine = this;
   readonly own: OwnMachine;
   readonly mark = sidecarPrefix();
   readonly usesCalendar: boolean;
-  readonly declared: StateMachine['declared'];
+  readonly declared: UserMachine['declared'];
   readonly #options: MachineOptions;
   /** Undefined while the shard has no kv state. */
-  #kv: StateMachine | undefined;
+  #kv: HostedMachine | undefined;
   readonly #isStoreBacked: boolean;
   /**
    * If true, a command that lacks the kv routing prefix still goes to the kv machine if it starts with a kv opcode.
@@ -65,7 +58,7 @@ export class KvSidecar implements StateMachine {
   applyBatch?: NonNullable<StateMachine['applyBatch']>;
 
   readonly hasTimers: boolean;
-  readonly messages: StateMachine['messages'];
+  readonly messages: UserMachine['messages'];
   readonly #adapted: AdaptedMachine;
   readonly #toOwn: AdaptedMachine['calls'];
   #port: KvPort | undefined;
@@ -80,15 +73,14 @@ export class KvSidecar implements StateMachine {
   constructor(
     own: OwnMachine,
     options: MachineOptions = { groupId: 0, replicaIndex: 0 },
-    declared: StateMachine['declared'] = undefined,
+    declared: UserMachine['declared'] = undefined,
   ) {
     this.own = own;
     this.declared = declared;
     this.#options = options;
-    this.usesCalendar = own.usesCalendar === true;
-    this.#isStoreBacked = own.attachStore !== undefined;
-    own.attachStore?.(this.#openKv());
-    this.#adapted = adaptMachine(own, (declared?.version ?? 0) > 0);
+    this.#adapted = adaptMachine(own, (declared?.version ?? 0) > 0, () => this.#openKv());
+    this.usesCalendar = this.#adapted.usesCalendar;
+    this.#isStoreBacked = this.#adapted.isStoreBacked;
     const { calls, typed, declaring } = this.#adapted;
     this.#toOwn = calls;
     this.hasTimers = typed?.hasTimers === true;
@@ -98,24 +90,17 @@ export class KvSidecar implements StateMachine {
     if (declaring?.applyBatch !== undefined) this.applyBatch = (batch, replies) => this.#applyBatch(batch, replies);
   }
 
-  migrate(fromVersion: number, toVersion: number, isUnused: boolean): void {
-    refuseUnfinished('migrate', this.own.migrate?.(fromVersion, toVersion, isUnused));
-  }
-
-  *migrateInSteps(migration: Migration): Generator<void, Migrated> {
-    const { typed } = this.#adapted;
-    if (typed?.migrateInSteps !== undefined) return yield* typed.migrateInSteps(migration);
-    this.migrate(migration.fromVersion, migration.version, migration.isUnused);
-    return { digest: 0, ignoredVersion: false };
+  migrateInSteps(migration: Migration): Generator<void, Migrated> {
+    return this.#adapted.migrateInSteps(migration);
   }
 
   setOrigin(beganAsKv: boolean, isInstalled: boolean): void {
-    this.#takesUnmarkedKv = beganAsKv && this.own.isDistinctFromKv === true;
+    this.#takesUnmarkedKv = beganAsKv && this.#adapted.isDistinctFromKv;
     this.#isInstalled = isInstalled;
     if (beganAsKv) this.#openKv();
   }
 
-  #openKv(): StateMachine {
+  #openKv(): HostedMachine {
     this.#kv ??= createKv(this.#options);
     return this.#kv;
   }
@@ -141,32 +126,16 @@ export class KvSidecar implements StateMachine {
     if (this.hasTimers) this.own.timerFailure = value;
   }
 
-  storeBytes(): number {
-    return this.#kv?.storeBytes?.() ?? 0;
-  }
-
-  storeHeldBytes(): number {
-    return this.#kv?.storeHeldBytes?.() ?? 0;
-  }
-
-  storeHistoryBytes(): number {
-    return this.#kv?.storeHistoryBytes?.() ?? 0;
-  }
-
-  extraPuts(): number {
-    return this.#kv?.extraPuts?.() ?? 0;
-  }
-
-  storeKeys(): number {
-    return this.#kv?.storeKeys?.() ?? 0;
+  get store(): HostedStore | undefined {
+    return this.#kv?.store;
   }
 
   memoryShare(): number {
-    return Math.max(this.#kv?.memoryShare?.() ?? 0, this.#adapted.declaring?.memoryShare?.() ?? 0);
+    return Math.max(this.#kv?.memoryShare() ?? 0, this.#adapted.declaring?.memoryShare?.() ?? 0);
   }
 
-  get plainState(): StateMachine['plainState'] {
-    return this.own.plainState;
+  get plainState(): UserMachine['plainState'] {
+    return this.#adapted.plainState;
   }
 
   get failedCommand(): string | undefined {
@@ -250,14 +219,15 @@ export class KvSidecar implements StateMachine {
   /** Prefetches the records of ids, and calls `prefetch` of the user's machine with the commands that are for it. */
   prefetch(words: Int32Array, payloads: Int32Array, count: number): void {
     if (this.#port !== undefined) prefetchRecords(this.#port, words, payloads, count);
-    if (this.own.prefetch === undefined || !this.#isInstalled) return;
+    const { prefetching } = this.#adapted;
+    if (prefetching === undefined || !this.#isInstalled) return;
     let own = 0;
     for (let i = 0; i < count; i++) {
       const word = payloads[i];
       if (!isMarked(words, word, SIDECAR_PREFIX_BYTES)) payloads[own++] = word;
       else if (this.#isStoreBacked && startsRequest(words, word)) payloads[own++] = word + REQUEST_HEADER_BYTES / 4;
     }
-    if (own > 0) this.own.prefetch(words, payloads, own);
+    if (own > 0) prefetching.prefetch?.(words, payloads, own);
   }
 
   dueMs(): number {
@@ -290,12 +260,12 @@ export class KvSidecar implements StateMachine {
    * may have a `snapshot()` stub that returns nothing, because it relied on replaying the whole log.
    */
   beforeFinalSnapshot(): void {
-    if (this.own.plainState !== undefined) this.own.plainState.mustBeExact = true;
+    if (this.#adapted.plainState !== undefined) this.#adapted.plainState.mustBeExact = true;
     else this.#needsOwnImage = !this.#isStoreBacked && (this.declared?.version ?? 0) === 0;
   }
 
   snapshotBytesKept(): number {
-    return (this.own.snapshotBytesKept?.() ?? 0) + (this.#kv?.snapshotBytesKept?.() ?? 0);
+    return this.#adapted.snapshotBytesKept() + (this.#kv?.snapshotBytesKept() ?? 0);
   }
 
   *restore(chunks: Iterable<Uint8Array>, version = 0): Generator<unknown> {

@@ -6,10 +6,11 @@
  * @hot
  */
 
-import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
+import type { Command, CommandBatch, MachineOptions, Replies, Reply } from '../../api/state-machine.ts';
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
 import { GatheredCommands } from '../command-batch.ts';
+import type { HostedMachine, HostedStore } from '../hosting/hosted-machine.ts';
 import { mixDigest, REPORT_CLIENT_WORDS, REPORT_HEADER_WORDS, REPORT_QUERY } from './audit-report.ts';
 import { createMachine as createKvMachine } from './builtin.ts';
 import { KvMachine } from './machine.ts';
@@ -26,11 +27,13 @@ const CLIENTS_MAX = 4096;
 /** The kv commands of the batch that is being applied. All audit machines of a thread share it. */
 const kvBatch = new GatheredCommands();
 
-export class AuditMachine implements StateMachine {
+export class AuditMachine implements HostedMachine {
   readonly contract = 2;
+  readonly user = undefined;
+  readonly setCalendar = undefined;
   /** Present if the kv machine takes batches, as the C++ one does. */
-  readonly applyBatch?: NonNullable<StateMachine['applyBatch']>;
-  readonly #kv: StateMachine;
+  readonly applyBatch?: NonNullable<HostedMachine['applyBatch']>;
+  readonly #kv: HostedMachine;
   readonly #ids = new Int32Array(CLIENTS_MAX);
   readonly #counts = new Float64Array(CLIENTS_MAX);
   readonly #numbers = new Float64Array(CLIENTS_MAX);
@@ -39,7 +42,7 @@ export class AuditMachine implements StateMachine {
   #last = 0;
   #outOfOrder = 0;
 
-  constructor(kv: StateMachine = new KvMachine()) {
+  constructor(kv: HostedMachine = new KvMachine()) {
     this.#kv = kv;
     if (kv.applyBatch !== undefined) this.applyBatch = this.#applyBatch;
   }
@@ -152,35 +155,27 @@ export class AuditMachine implements StateMachine {
   }
 
   snapshotBytesKept(): number {
-    return this.#kv.snapshotBytesKept?.() ?? 0;
+    return this.#kv.snapshotBytesKept();
   }
 
-  storeBytes(): number {
-    return this.#kv.storeBytes?.() ?? 0;
+  get store(): HostedStore | undefined {
+    return this.#kv.store;
   }
 
-  storeHeldBytes(): number {
-    return this.#kv.storeHeldBytes?.() ?? 0;
-  }
-
-  storeHistoryBytes(): number {
-    return this.#kv.storeHistoryBytes?.() ?? 0;
-  }
-
-  storeKeys(): number {
-    return this.#kv.storeKeys?.() ?? 0;
+  memoryShare(): number {
+    return this.#kv.memoryShare();
   }
 
   dueMs(): number {
-    return this.#kv.dueMs?.() ?? Number.POSITIVE_INFINITY;
+    return this.#kv.dueMs();
   }
 
   elapse(logTimeMs: number): void {
-    this.#kv.elapse?.(logTimeMs);
+    this.#kv.elapse(logTimeMs);
   }
 }
 
-export function createMachine(options: MachineOptions): StateMachine {
+export function createMachine(options: MachineOptions): HostedMachine {
   return new AuditMachine(createKvMachine(options));
 }
 

@@ -2,8 +2,11 @@
  * Creates the built-in kv machine: in C++ if the addon is loaded, otherwise in TypeScript. Both produce identical
  * replies, checksums and snapshots, so the replicas of one group may use different implementations.
  */
+
 import type { MachineOptions, StateMachine } from '../../api/state-machine.ts';
 import { emptyCommand, emptyReply } from '../command-batch.ts';
+import type { HostedMachine } from '../hosting/hosted-machine.ts';
+import type { NativeMachine } from '../native-machine.ts';
 import { KvMachine } from './machine.ts';
 import { readInfo } from './protocol/decode.ts';
 import { encodeAtomic, encodeInfo, item } from './protocol/encode.ts';
@@ -14,8 +17,8 @@ import { KV_VERSION_REQUIRED } from './protocol/layout.ts';
  */
 const REPLY_BYTES = 32;
 
-export function createMachine(options: MachineOptions): StateMachine {
-  const native = options.openNative?.('kv') ?? '';
+export function createMachine(options: MachineOptions): HostedMachine {
+  const native = (options.openNative?.('kv') ?? '') as NativeMachine | string;
   if (typeof native === 'string') return new KvMachine();
   native.setCalendar = (unixMs, logTimeMs) => {
     // Set the machine's wall-clock time only if it has been upgraded to kv protocol version 3. An earlier version

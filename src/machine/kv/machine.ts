@@ -5,10 +5,11 @@
  * @hot
  */
 
-import type { Command, MachineOptions, Reply, StateMachine } from '../../api/state-machine.ts';
+import type { Command, MachineOptions, Reply } from '../../api/state-machine.ts';
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
 import { KEY_BYTES_MAX, PREFETCH_COMMANDS_MAX } from '../../base/limits.ts';
+import type { HostedMachine, HostedStore } from '../hosting/hosted-machine.ts';
 import { CLASSES, lastWord } from './block.ts';
 import { UNIT_WORDS } from './copy-on-write.ts';
 import type { KvHashTable, KvView } from './hash-table.ts';
@@ -67,7 +68,9 @@ const NUMBER_BYTES = 8;
 const RUN_RESERVE_BYTES = 32;
 const DURATION_MAX = 2 ** 52;
 
-export class KvMachine implements StateMachine {
+export class KvMachine implements HostedMachine, HostedStore {
+  readonly user = undefined;
+  readonly store: HostedStore = this;
   readonly contract = 2;
   #records = new KvRecords();
   #store = this.#records.store;
@@ -572,6 +575,6 @@ function upgradeOf({ words, offset, length }: Command, isNested: boolean): numbe
   return version === KV_VERSION || (version > KV_VERSION && version <= KV_VERSION_LATEST && !isNested) ? version : 0;
 }
 
-export function createMachine(_options: MachineOptions): StateMachine {
+export function createMachine(_options: MachineOptions): HostedMachine {
   return new KvMachine();
 }

@@ -14,9 +14,11 @@
  * U8  Nothing is sent or delivered while a member may run release 0.5, and no caller can send the relay's commands.
  * U9  A replica hands a message to the relay only after a quorum has confirmed its digest.
  */
+
 import { readUtf8 } from '../../api/calls.ts';
-import type { Command, MachineOptions, MessageSource, Reply, StateMachine } from '../../api/state-machine.ts';
+import type { Command, MachineOptions, Reply, StateMachine } from '../../api/state-machine.ts';
 import type { CallerDefinition } from '../../api/typed-protocol.ts';
+import type { MessageSource } from '../hosting/hosted-machine.ts';
 import { item } from '../kv/protocol/encode.ts';
 import {
   ABSENT,

@@ -3,8 +3,9 @@
  * on values and their order, but not on object identity, because a restored replica has copies of constants that other
  * replicas share by reference.
  */
+
 import { types } from 'node:util';
-import type { Fingerprint } from '../../api/state-machine.ts';
+import type { Fingerprint } from '../hosting/hosted-machine.ts';
 import { bytesOfView, OBJECT, type StateVisitor, walkState } from './state-walk.ts';
 
 /** The hash of a container with more than this many members is cached, in case the container is referenced again. */

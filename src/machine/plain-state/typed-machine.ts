@@ -1,8 +1,10 @@
 /** A machine defined with `init`, whose state is a plain JavaScript value. */
+
 import { inspect } from 'node:util';
-import type { Command, Migrated, Migration, PlainState, Reply, StateMachine } from '../../api/state-machine.ts';
+import type { Command, Reply, StateMachine } from '../../api/state-machine.ts';
 import { TYPED_REFUSED } from '../../api/typed-protocol.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
+import type { Migrated, Migration, PlainState } from '../hosting/hosted-machine.ts';
 import { initialState } from '../initial-state.ts';
 import { refuseAsync } from '../migration-result.ts';
 import type { StoredTimer } from '../timers.ts';

@@ -6,7 +6,7 @@
  * @hot
  */
 
-import type { Command, Reply, StateMachine } from '../../api/state-machine.ts';
+import type { Command, Reply } from '../../api/state-machine.ts';
 import { assert } from '../../base/assert.ts';
 import { align, fromWords } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -24,6 +24,7 @@ import {
   type ReplyMemory,
   ReplyRun,
 } from '../../machine/command-batch.ts';
+import type { HostedMachine, UserMachine } from '../../machine/hosting/hosted-machine.ts';
 import { NativeMachine } from '../../machine/native-machine.ts';
 import { stepsOf } from '../../machine/restore-steps.ts';
 import {
@@ -88,7 +89,8 @@ export class MachineFailure extends Error {
 }
 
 export class Applier {
-  readonly #machine: StateMachine;
+  readonly #machine: HostedMachine;
+  readonly #user: UserMachine | undefined;
   readonly #sessions: SessionTable;
   readonly #command: Command;
   readonly #reply: Reply;
@@ -133,14 +135,16 @@ export class Applier {
   queryLength = 0;
   queryStatus = REPLY_OK;
 
-  constructor(machine: StateMachine, sessions: SessionTable, memory: ReplyMemory = makeReplyMemory()) {
+  constructor(machine: HostedMachine, sessions: SessionTable, memory: ReplyMemory = makeReplyMemory()) {
+    const { user } = machine;
     this.#machine = machine;
+    this.#user = user;
     this.#sessions = sessions;
     this.#memory = memory;
-    this.version = new MachineVersion(machine);
-    this.scanner = machine.plainState && new StateScanner(machine.plainState);
-    this.usesCalendar = machine.usesCalendar === true;
-    this.isStamped = this.usesCalendar || machine.beginBatch !== undefined;
+    this.version = new MachineVersion(user);
+    this.scanner = user?.plainState && new StateScanner(user.plainState);
+    this.usesCalendar = user?.usesCalendar === true;
+    this.isStamped = user !== undefined;
     this.#command = emptyCommand();
     this.#reply = emptyReply(memory.reply);
     this.#query = emptyCommand();
@@ -148,18 +152,18 @@ export class Applier {
     this.#runs = NativeBatch.of(machine, sessions);
   }
 
-  get plainState(): StateMachine['plainState'] {
-    return this.#machine.plainState;
+  get plainState(): UserMachine['plainState'] {
+    return this.#user?.plainState;
   }
 
   get hasTimers(): boolean {
-    return this.#machine.hasTimers === true;
+    return this.#user?.hasTimers === true;
   }
 
   /** Returns the description of a timer whose handler threw since the last call, if there is one. */
   takeTimerFailure(): string | undefined {
-    const failure = this.#machine.timerFailure;
-    if (failure !== undefined) this.#machine.timerFailure = undefined;
+    const failure = this.#user?.timerFailure;
+    if (this.#user !== undefined) this.#user.timerFailure = undefined;
     return failure;
   }
 
@@ -173,7 +177,7 @@ export class Applier {
 
   beforeFinalSnapshot(): void {
     this.isClosing = true;
-    this.#machine.beforeFinalSnapshot?.();
+    this.#user?.beforeFinalSnapshot();
   }
 
   /**
@@ -196,7 +200,7 @@ export class Applier {
    */
   get dueMs(): number {
     if (this.isRestoring || this.isMigrating) return Number.POSITIVE_INFINITY;
-    return this.#machine.dueMs?.() ?? Number.POSITIVE_INFINITY;
+    return this.#machine.dueMs();
   }
 
   /**
@@ -256,7 +260,7 @@ export class Applier {
   #beginBatch(flags: number): void {
     this.#command.allowsRequests = (flags & ALLOWS_REQUESTS) !== 0;
     if ((flags & CURRENT_RULES) === 0 && this.version.level === RULES_06) this.#command.rules = RULES_BEFORE_06;
-    this.#mix(this.#machine.beginBatch?.(this.#command) ?? 0);
+    this.#mix(this.#user?.beginBatch(this.#command) ?? 0);
   }
 
   /** Adds the digest of timers or of a migration to the reply digest. 0 leaves it as an earlier release has it. */
@@ -266,7 +270,7 @@ export class Applier {
 
   #elapse(): void {
     try {
-      this.#machine.elapse?.(this.#logTime[0]);
+      this.#machine.elapse(this.#logTime[0]);
     } catch (cause) {
       throw new MachineFailure(cause);
     }
@@ -297,7 +301,7 @@ export class Applier {
    */
   #applyRecords(words: Int32Array, from: number, end: number): void {
     const batch = this.#batch;
-    const extraPuts = this.#machine.extraPuts?.() ?? 0;
+    const extraPuts = this.#machine.store?.extraPuts() ?? 0;
     let at = this.#applyRuns(from, end);
     while (at < end) {
       const word = at >> 2;
@@ -317,7 +321,7 @@ export class Applier {
     }
     this.#applyGathered();
     // Each put of a pack counts as the command that it would have been alone.
-    this.commands += (this.#machine.extraPuts?.() ?? 0) - extraPuts;
+    this.commands += (this.#machine.store?.extraPuts() ?? 0) - extraPuts;
   }
 
   /**
@@ -429,7 +433,7 @@ export class Applier {
     } catch (cause) {
       const { bytes, offset, length } = command;
       const hex = Buffer.from(bytes.slice(offset, offset + Math.min(length, DETAIL_LENGTH_MAX))).toString('hex');
-      throw new MachineFailure(cause, this.#machine.failedCommand ?? `0x${hex}`);
+      throw new MachineFailure(cause, this.#user?.failedCommand ?? `0x${hex}`);
     }
     const fits = isLength(reply.length, REPLY_BYTES_MAX);
     const length = fits ? reply.length : 0;
@@ -529,7 +533,7 @@ export class Applier {
 
   /** Returns the number of bytes that the machine has copied on write for the snapshot in progress. */
   imageBytesKept(): number {
-    return this.#machine.snapshotBytesKept?.() ?? 0;
+    return this.#machine.snapshotBytesKept();
   }
 
   /**

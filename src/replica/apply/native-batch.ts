@@ -6,8 +6,8 @@
  * @hot
  */
 
-import type { StateMachine } from '../../api/state-machine.ts';
 import type { GatheredCommands, ReplyRun } from '../../machine/command-batch.ts';
+import type { HostedMachine } from '../../machine/hosting/hosted-machine.ts';
 import { NativeMachine } from '../../machine/native-machine.ts';
 import type { SessionTable } from './session-table.ts';
 
@@ -33,7 +33,7 @@ const NO_MARK = new Uint8Array(0);
  * others to the inner machine unchanged.
  */
 export interface Around {
-  readonly own: StateMachine;
+  readonly own: unknown;
   /** The prefix of commands that the wrapper handles itself instead of passing them to the inner machine. */
   readonly mark: Uint8Array;
 }
@@ -51,7 +51,7 @@ export class NativeBatch {
   commands = 0;
 
   /** Creates a NativeBatch if `machine` is native or wraps a native machine. Returns undefined otherwise. */
-  static of(machine: StateMachine & Partial<Around>, sessions: SessionTable): NativeBatch | undefined {
+  static of(machine: HostedMachine & Partial<Around>, sessions: SessionTable): NativeBatch | undefined {
     if (machine instanceof NativeMachine) return new NativeBatch(machine, sessions);
     if (!(machine.own instanceof NativeMachine)) return undefined;
     return new NativeBatch(machine.own, sessions, machine.mark);

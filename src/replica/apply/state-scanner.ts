@@ -9,8 +9,9 @@
  * uses the shortest period once. A small state is also hashed in between, only for the replica's own checkpoints.
  * @hot
  */
-import type { PlainState } from '../../api/state-machine.ts';
+
 import type { Slot } from '../../base/types.ts';
+import type { PlainState } from '../../machine/hosting/hosted-machine.ts';
 
 const PERIOD_MS_MIN = 1024;
 /**

@@ -5,7 +5,6 @@
 
 import { join } from 'node:path';
 import { isMainThread } from 'node:worker_threads';
-import type { StateMachine } from '../../api/state-machine.ts';
 import { SynodError } from '../../base/errors.ts';
 import {
   KEY_HEADROOM_BYTES,
@@ -17,7 +16,7 @@ import {
 import { Prng } from '../../base/prng.ts';
 import type { GroupId } from '../../base/types.ts';
 import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.ts';
-import type { MachineFactory } from '../../machine/hosting/load.ts';
+import type { HostedFactory, HostedMachine } from '../../machine/hosting/hosted-machine.ts';
 import { NativeMachine, nativeOpener } from '../../machine/native-machine.ts';
 import { Configuration } from '../../paxos/configuration.ts';
 import type { ReplicaOptions, Timing } from '../../paxos/replica-state.ts';
@@ -149,7 +148,7 @@ export interface GroupBuilderOptions {
   transport: Transport;
   bulk: BulkCopy;
   clock: WorkerClock;
-  createMachine: MachineFactory;
+  createMachine: HostedFactory;
   /** Wakes the application thread after a status block has changed. */
   notifyClient: () => void;
   post: Post;
@@ -171,7 +170,7 @@ export class GroupBuilder {
   readonly #transport: Transport;
   readonly #bulk: BulkCopy;
   readonly #clock: WorkerClock;
-  readonly #createMachine: MachineFactory;
+  readonly #createMachine: HostedFactory;
   readonly #notifyClient: () => void;
   readonly #post: Post;
   readonly progress: StartProgress;
@@ -188,7 +187,7 @@ export class GroupBuilder {
   #volumeAtMs = Number.NEGATIVE_INFINITY;
   readonly #status = new Map<GroupId, StatusWriter>();
   readonly #sessions = new Map<GroupId, SessionTable>();
-  readonly #machines = new Map<GroupId, StateMachine>();
+  readonly #machines = new Map<GroupId, HostedMachine>();
   readonly #gauge: MemoryGauge;
   readonly #idleBudget = new IdleBudget();
   readonly #divergences = new Map<GroupId, DivergenceRecord>();
@@ -274,12 +273,12 @@ export class GroupBuilder {
   }
 
   /** Returns the function that measures the memory of a group's state. */
-  #meter({ groupId, status }: GroupData, machine: StateMachine): StatusObserver['measure'] {
+  #meter({ groupId, status }: GroupData, machine: HostedMachine): StatusObserver['measure'] {
     const { snapshots } = this.#data;
     const store = new StoreMeter(machine, status, this.#gauge, snapshots.directory !== '' && snapshots.everyBytes > 0);
     this.#stores.set(groupId, store);
     // Only a thread of its own has a heap that says something about the state. Simulated workers share one.
-    if (machine.plainState !== undefined && this.#hasOwnHeap)
+    if (machine.user?.plainState !== undefined && this.#hasOwnHeap)
       this.#heap ??= new HeapMeter(threadHeap(), status, this.#gauge);
     store.measure(0);
     return (appliedWatermark) => {
@@ -371,7 +370,7 @@ export class GroupBuilder {
   }
 
   #makeCourier(driver: GroupDriver, status: StatusWriter): Courier | undefined {
-    const source = this.#machines.get(driver.groupId)?.messages;
+    const source = this.#machines.get(driver.groupId)?.user?.messages;
     if (source === undefined) return undefined;
     status.setMessages(source);
     const payloadBytesMax = this.#data.tuning.payloadBytesMax - KEY_HEADROOM_BYTES;
@@ -555,7 +554,7 @@ export class GroupBuilder {
     const status = this.#status.get(groupId) as StatusWriter;
     if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
     if ((this.#stores.get(groupId) as StoreMeter).tick()) snapshots?.request();
-    if (status.setStateFull(isStateFull(this.#machines.get(groupId) as StateMachine))) this.#notifyClient();
+    if (status.setStateFull(isStateFull(this.#machines.get(groupId) as HostedMachine))) this.#notifyClient();
     if (isRunning) status.setForked(driver.history.checkMismatch());
     const { leaderHint } = driver.replica.state;
     if (status.leaderHint !== leaderHint) {
@@ -586,6 +585,6 @@ export class GroupBuilder {
 }
 
 /** True if the state machine uses more than MEMORY_PERCENT_MAX of the most that one shard can hold. */
-function isStateFull(machine: StateMachine): boolean {
-  return machine.memoryShare !== undefined && 100 * machine.memoryShare() > MEMORY_PERCENT_MAX;
+function isStateFull(machine: HostedMachine): boolean {
+  return 100 * machine.memoryShare() > MEMORY_PERCENT_MAX;
 }

@@ -4,8 +4,9 @@
  * replay the deleted keys, so a snapshot is then wanted.
  * @hot
  */
-import type { StateMachine } from '../../api/state-machine.ts';
+
 import type { Slot } from '../../base/types.ts';
+import type { HostedMachine } from '../../machine/hosting/hosted-machine.ts';
 import { storeNumber } from '../../rings/counters.ts';
 import {
   REUSES_ALWAYS,
@@ -39,7 +40,7 @@ const HELD = 3;
 const SCATTERED = 4;
 const ARENA = 5;
 
-type Store = Pick<StateMachine, 'storeBytes' | 'storeHeldBytes' | 'storeHistoryBytes' | 'storeKeys' | 'plainState'>;
+type Store = Pick<HostedMachine, 'store' | 'user'>;
 
 export class StoreMeter {
   readonly #machine: Store;
@@ -69,12 +70,13 @@ export class StoreMeter {
   /** Call it after applying slots and before replying, so that a caller who has deleted keys can write at once. */
   measure(appliedWatermark: Slot): void {
     const sizes = this.#sizes;
-    const bytes = this.#machine.storeBytes?.() ?? 0;
-    this.#words[STATUS_KEYS_WORD] = this.#machine.storeKeys?.() ?? 0;
-    const history = this.#machine.storeHistoryBytes?.() ?? 0;
+    const { store, user } = this.#machine;
+    const bytes = store?.storeBytes() ?? 0;
+    this.#words[STATUS_KEYS_WORD] = store?.storeKeys() ?? 0;
+    const history = store?.storeHistoryBytes() ?? 0;
     const buffers = history + Math.min(2 * history, LANE_BYTES_MAX);
     this.#gauge.setBuffers(this.#words, STATUS_BUFFERS_SHARE_WORD, Math.floor(buffers / GAUGE_UNIT_BYTES));
-    const grown = Math.max(0, (this.#machine.storeHeldBytes?.() ?? 0) - sizes[ARENA]);
+    const grown = Math.max(0, (store?.storeHeldBytes() ?? 0) - sizes[ARENA]);
     if (bytes === sizes[BYTES] && grown === 0) return;
     sizes[BYTES] = bytes;
     storeNumber(this.#words, STATUS_STORE_BYTES_WORD, bytes);
@@ -86,7 +88,7 @@ export class StoreMeter {
     // The store grew although it had free blocks, so they are too small. Only further deletes can change that.
     if (grown > 0) sizes[SCATTERED] = freed + Math.min(freed, MERGED_SHARE * sizes[ARENA], bytes / 2);
     // The commands of a plain state grow the heap, which cannot use the store's free blocks.
-    const reuses = this.#machine.plainState === undefined ? REUSES_ALWAYS : REUSES_FOR_KEYS;
+    const reuses = user?.plainState === undefined ? REUSES_ALWAYS : REUSES_FOR_KEYS;
     this.#words[STATUS_REUSES_WORD] = freed > sizes[SCATTERED] ? reuses : 0;
     this.#gauge.setShare(this.#words, STATUS_STORE_SHARE_WORD, units);
     this.#gauge.setFreed(this.#words, STATUS_FREED_SHARE_WORD, freedUnits);

@@ -7,11 +7,12 @@
  *
  * Images are taken at some slots only, and less often as they grow.
  */
+
 import { createHash } from 'node:crypto';
 import { align } from '../../../src/base/bits.ts';
 import type { Prng } from '../../../src/base/prng.ts';
 import { makeReplyMemory } from '../../../src/machine/command-batch.ts';
-import type { MachineFactory } from '../../../src/machine/hosting/load.ts';
+import type { HostedFactory } from '../../../src/machine/hosting/hosted-machine.ts';
 import { Applier } from '../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';
 import { GroupDriver } from '../../../src/replica/group/driver.ts';
@@ -75,7 +76,7 @@ export class ReplicaOracle {
   static current: ReplicaOracle | undefined;
   readonly #operator: Operator;
   readonly #prng: Prng;
-  readonly #factories: ReadonlyMap<string, MachineFactory>;
+  readonly #factories: ReadonlyMap<string, HostedFactory>;
   readonly #replicas = new WeakMap<Applier, Replica>();
   /** The first member that reached each slot of each shard, by `log` or `state`, shard and slot. */
   readonly #witnesses = new Map<string, Witness>();
@@ -83,7 +84,7 @@ export class ReplicaOracle {
   #isAgreed = true;
   #isAfterEpisode = false;
 
-  constructor(operator: Operator, prng: Prng, factories: ReadonlyMap<string, MachineFactory>) {
+  constructor(operator: Operator, prng: Prng, factories: ReadonlyMap<string, HostedFactory>) {
     this.#operator = operator;
     this.#prng = prng;
     this.#factories = factories;
@@ -170,7 +171,7 @@ export class ReplicaOracle {
   }
 
   #restore(machine: string, groupId: number, shards: number, chunks: Uint8Array[]): Applier {
-    const create = this.#factories.get(machine) as MachineFactory;
+    const create = this.#factories.get(machine) as HostedFactory;
     const applier = new Applier(create({ groupId, shards, replicaIndex: 0 }), new SessionTable(), replyMemory);
     for (const _step of restore.call(applier, chunks.values()));
     return applier;

@@ -2,9 +2,11 @@
  * The node simulator: whole nodes, from `openNode` down, on a simulated operating system. A run follows either a script
  * or the story of its seed. The same seed on the same commit gives the same run.
  */
+
 import { Prng } from '../../../src/base/prng.ts';
 import type { NodeOptions } from '../../../src/config/index.ts';
-import { loadHostedMachine, type MachineFactory } from '../../../src/machine/hosting/load.ts';
+import type { HostedFactory } from '../../../src/machine/hosting/hosted-machine.ts';
+import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { Disk } from './disk.ts';
 import { History } from './history.ts';
 import type { Surroundings } from './host.ts';
@@ -45,8 +47,8 @@ function drawSettings(prng: Prng): NodeOptions {
 }
 
 /** Loading takes real time, so it happens before time becomes virtual. */
-async function loadMachines(names: readonly string[]): Promise<Map<string, MachineFactory>> {
-  const factories = new Map<string, MachineFactory>();
+async function loadMachines(names: readonly string[]): Promise<Map<string, HostedFactory>> {
+  const factories = new Map<string, HostedFactory>();
   for (const name of names) factories.set(name, await loadHostedMachine(name));
   return factories;
 }

@@ -1,4 +1,5 @@
 /** Gathering commands for one call of the machine, and the layout of its replies. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { CommandBatch, Replies, StateMachine } from '../../../src/api/state-machine.ts';
@@ -8,6 +9,7 @@ import { Applier, MachineFailure } from '../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';
 import { BATCH_HEADER_BYTES, REPLY_HEADER_BYTES, REPLY_OK, REPLY_TOO_LARGE } from '../../../src/rings/layout.ts';
 import { BatchWriter } from '../../support/batch-writer.ts';
+import { hosted } from '../../support/hosted.ts';
 
 const test = suite('machine/command-batch');
 
@@ -80,7 +82,7 @@ test('applyBatch fails like apply if it throws or completes too few replies', ()
       restore: () => {},
     };
     const sessions = new SessionTable();
-    const applier = new Applier(machine, sessions);
+    const applier = new Applier(hosted(machine), sessions);
     const opening = new BatchWriter().begin(0).openSession(1, 0);
     applier.applyValue(opening.bytes, opening.words, opening.offset, opening.length, 0);
     const value = new BatchWriter().begin(0).command(sessions.findByNonce(1, 0), 1, new Uint8Array(8));

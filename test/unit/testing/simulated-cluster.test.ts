@@ -1,8 +1,10 @@
 /** The single-threaded cluster answers commands and loses none while replicas crash or lose their disks. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CounterMachine } from '../../../src/machine/counter.ts';
 import { SimulatedCluster, SimulatedMemory } from '../../../src/testing/simulated-cluster.ts';
+import { hosted } from '../../support/hosted.ts';
 
 const COMMAND = new Uint8Array(Int32Array.of(3, 0).buffer);
 
@@ -22,7 +24,7 @@ function add(cluster: SimulatedCluster): number {
 }
 
 const memory = new SimulatedMemory(3);
-const createMachine = () => new CounterMachine();
+const createMachine = () => hosted(new CounterMachine());
 
 const test = suite('testing/simulated-cluster');
 

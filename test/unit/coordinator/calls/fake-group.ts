@@ -30,6 +30,7 @@ import {
 } from '../../../../src/rings/layout.ts';
 import { createRing } from '../../../../src/rings/ring.ts';
 import { createStatusBlock, StatusWriter } from '../../../../src/rings/status-block.ts';
+import { hosted } from '../../../support/hosted.ts';
 
 const RUN_BYTES_MAX = 1 << 16;
 const PAYLOAD_BYTES_MAX = 4096;
@@ -57,7 +58,7 @@ export class EchoMachine implements StateMachine {
 class FakeReplica {
   readonly machine = new EchoMachine();
   readonly sessions = new SessionTable();
-  readonly applier = new Applier(this.machine, this.sessions);
+  readonly applier = new Applier(hosted(this.machine), this.sessions);
   readonly statusBlock = createStatusBlock();
   readonly status = new StatusWriter(this.statusBlock);
   readonly block = new SharedArrayBuffer(WORKER_WORDS * 4);

@@ -171,7 +171,7 @@ test('pinned code follows relative imports and keeps its target when a link is s
   );
   rmSync(link);
   symlinkSync(second, link);
-  assert.is((await loadHostedMachine(link, { code }))(OPTIONS).declared?.name, 'first');
+  assert.is((await loadHostedMachine(link, { code }))(OPTIONS).user?.declared?.name, 'first');
   moduleOf('two.mjs', 'export const b = 2;');
   assert.match(await loadHostedMachine(link, { code }).then(String, String), /two\.mjs has changed/);
 });

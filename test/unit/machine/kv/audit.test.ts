@@ -92,7 +92,7 @@ const { binding } = loadNative('auto');
     expected.end(reply.length);
   }
   assert.is(replies.count, commands.length);
-  assert.is(native.storeKeys?.(), 2);
+  assert.is(native.store?.storeKeys(), 2);
   assert.equal(replies.bytes.slice(0, replies.offset), expected.bytes.slice(0, expected.offset));
   const report = single.query(reportQuery());
   assert.is(decodeReport(report).outOfOrder, 1);

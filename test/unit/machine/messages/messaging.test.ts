@@ -167,7 +167,7 @@ test('U4: a trim removes only what the target has applied, and leaves one key pe
   assert.is(source.messages.outbox.pending, 2499);
   source.run(encodeTrim(1, target.run(source.collect(1, 1 << 20)[0]).cursor));
   assert.equal([source.messages.outbox.pending, source.messages.outbox.targets.size], [0, 0]);
-  assert.equal([source.machine.storeKeys(), target.machine.storeKeys()], [2, 2]);
+  assert.equal([source.machine.store?.storeKeys(), target.machine.store?.storeKeys()], [2, 2]);
 });
 
 test('U5: a refusal returns its code and not its text, and undoes the writes and messages of the receiver', () => {
@@ -271,7 +271,7 @@ test('U8: nothing is sent or delivered in a batch that a member of release 0.5 m
   source.hasCurrentRules = target.hasCurrentRules = false;
   assert.throws(() => source.propose(ANN, toBob(2)), failsWith('ERR_SYNOD_REJECTED', /needs release 0.6/));
   assert.is(target.run(source.collect(1)[0]).status, UNSUPPORTED);
-  assert.equal([source.messages.outbox.pending, target.machine.storeKeys()], [1, 0]);
+  assert.equal([source.messages.outbox.pending, target.machine.store?.storeKeys()], [1, 0]);
 });
 
 test('a hold stops deliveries and trims until it is released or expires', () => {

@@ -1,10 +1,12 @@
 /** How the applier reports log time to a machine. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
 import { Applier, MachineFailure } from '../../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
 import { BatchWriter } from '../../../support/batch-writer.ts';
+import { hosted } from '../../../support/hosted.ts';
 
 const test = suite('replica/apply/applier: time');
 
@@ -18,7 +20,7 @@ test('elapse is called once per batch before its commands, even for an empty bat
     restore: () => {},
   };
   const sessions = new SessionTable();
-  const applier = new Applier(machine, sessions);
+  const applier = new Applier(hosted(machine), sessions);
   let slot = 0;
   const apply = ({ bytes, words, offset, length }: BatchWriter): void =>
     applier.applyValue(bytes, words, offset, length, slot++);

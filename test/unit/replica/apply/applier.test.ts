@@ -1,4 +1,5 @@
 /** Applying values: order, exactly once, log time, session records, digests, malformed batches, failures, queries. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Command, Reply, StateMachine } from '../../../../src/api/state-machine.ts';
@@ -15,6 +16,7 @@ import {
   TYPE_FRAME,
 } from '../../../../src/rings/layout.ts';
 import { BatchWriter } from '../../../support/batch-writer.ts';
+import { hosted } from '../../../support/hosted.ts';
 
 interface Applied {
   session: number;
@@ -59,7 +61,7 @@ class Recorder implements StateMachine {
 class Rig {
   readonly machine = new Recorder();
   readonly sessions = new SessionTable();
-  readonly applier = new Applier(this.machine, this.sessions);
+  readonly applier = new Applier(hosted(this.machine), this.sessions);
   slot = 0;
 
   apply(batch: BatchWriter): this {
@@ -297,7 +299,7 @@ test('a SynodError that the machine throws is wrapped in one MachineFailure', ()
   const apply = (): never => {
     throw thrown;
   };
-  const applier = new Applier({ ...noMachine, apply }, sessions);
+  const applier = new Applier(hosted({ ...noMachine, apply }), sessions);
   const opening = batch().openSession(1, 0);
   applier.applyValue(opening.bytes, opening.words, opening.offset, opening.length, 0);
   const value = batch().command(sessions.findByNonce(1, 0), 1, bytes(1));
@@ -309,7 +311,7 @@ test('a SynodError that the machine throws is wrapped in one MachineFailure', ()
 
 test('any thrown value or invalid reply length fails only that query', () => {
   const ask = (query: StateMachine['query']): [number, number] => {
-    const applier = new Applier({ ...noMachine, query }, new SessionTable());
+    const applier = new Applier(hosted({ ...noMachine, query }), new SessionTable());
     applier.query(new Uint8Array(8), new Int32Array(2), 0, 1, 100);
     return [applier.queryStatus, applier.queryLength];
   };

@@ -2,6 +2,7 @@
  * Compares passing a whole value to a native machine with applying it record by record. The tests are skipped without
  * the addon.
  */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
@@ -14,6 +15,7 @@ import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { Applier, MachineFailure } from '../../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
 import { BatchWriter } from '../../../support/batch-writer.ts';
+import { hosted } from '../../../support/hosted.ts';
 
 const test = suite('replica/apply/native-batch');
 const { binding } = loadNative('auto');
@@ -30,7 +32,7 @@ class Replica {
   #slot = 0;
 
   constructor(machine: StateMachine) {
-    this.applier = new Applier(machine, this.sessions);
+    this.applier = new Applier(hosted(machine), this.sessions);
     this.apply(new BatchWriter().begin(0).openSession(1, 0).openSession(2, 0).openSession(3, 0));
   }
 

@@ -1,4 +1,5 @@
 /** Linearizable reads: one round per batch, answered once it is confirmed and applied. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Command, Reply } from '../../../../src/api/state-machine.ts';
@@ -22,6 +23,7 @@ import {
   TYPE_QUERY,
 } from '../../../../src/rings/layout.ts';
 import { createRing, RingConsumer } from '../../../../src/rings/ring.ts';
+import { hosted } from '../../../support/hosted.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 import { ListMachine, put, takeCompletions } from '../../../support/lane-kit.ts';
 
@@ -39,7 +41,7 @@ class EchoMachine extends ListMachine {
 /** What a read queue asks of its driver. */
 class FakeDriver {
   readonly machine = new EchoMachine();
-  readonly applier = new Applier(this.machine, new SessionTable());
+  readonly applier = new Applier(hosted(this.machine), new SessionTable());
   /** What a follower was asked for and told, by mode. */
   readonly questions = [0, 0];
   readonly answers = [0, 0];

@@ -1,4 +1,5 @@
 /** What each control message does to the worker. */
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Command, Reply } from '../../../../src/api/state-machine.ts';
@@ -13,6 +14,7 @@ import type { ControlMessage, WorkerMessage } from '../../../../src/replica/work
 import { createLane } from '../../../../src/rings/lane-writer.ts';
 import { LANE_WRITES, REPLY_OK, REPLY_QUERY_FAILED } from '../../../../src/rings/layout.ts';
 import { createRing } from '../../../../src/rings/ring.ts';
+import { hosted } from '../../../support/hosted.ts';
 import { ListMachine } from '../../../support/lane-kit.ts';
 
 /** Answers a query with its bytes, twice. */
@@ -46,7 +48,7 @@ function make() {
         },
       },
       appliedWatermark: 40 + groupId,
-      applier: new Applier(new TwiceMachine(), new SessionTable()),
+      applier: new Applier(hosted(new TwiceMachine()), new SessionTable()),
       transfer: (member: number) => calls.push(['transfer', groupId, member]),
     },
   }));

@@ -1,5 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { HostedStore } from '../../../../src/machine/hosting/hosted-machine.ts';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { StoreMeter } from '../../../../src/replica/worker/store-meter.ts';
 import { REUSES_ALWAYS, REUSES_FOR_KEYS } from '../../../../src/rings/layout.ts';
 import { MemoryGauge } from '../../../../src/rings/memory-gauge.ts';
@@ -10,7 +12,12 @@ const MIB = 2 ** 20;
 function make(gauge = new MemoryGauge(new SharedArrayBuffer(128)), block = createStatusBlock(), takesSnapshots = true) {
   let bytes = 0;
   let slot = 0;
-  const meter = new StoreMeter({ storeBytes: () => bytes, storeKeys: () => 7 }, block, gauge, takesSnapshots);
+  const meter = new StoreMeter(
+    machineWith({ storeBytes: () => bytes, storeKeys: () => 7 }),
+    block,
+    gauge,
+    takesSnapshots,
+  );
   /** Measures a store of this many MiB for some ticks, and returns whether a snapshot became due. */
   const hold = (mebibytes: number, ticks: number): boolean => {
     bytes = mebibytes * MIB;
@@ -20,6 +27,9 @@ function make(gauge = new MemoryGauge(new SharedArrayBuffer(128)), block = creat
   const resize = (mebibytes: number): boolean => hold(mebibytes, 50);
   return { gauge, block, hold, resize, status: new StatusReader(block) };
 }
+
+const machineWith = (counters: Partial<HostedStore>) =>
+  Object.assign(new KvMachine(), { storeHeldBytes: () => 0 }, counters);
 
 const test = suite('replica/worker/store-meter');
 
@@ -55,7 +65,7 @@ function scripted(machine = {}, resident = () => 400 * MIB) {
   const block = createStatusBlock();
   let now = [0, 0, 0];
   const store = { storeBytes: () => now[0], storeHeldBytes: () => now[1], storeHistoryBytes: () => now[2] };
-  const meter = new StoreMeter({ ...store, ...machine }, block, gauge, true);
+  const meter = new StoreMeter({ ...machineWith(store), ...machine }, block, gauge, true);
   /** Returns whether the store may reuse freed memory. */
   const set = (live: number, held: number, history = 0): boolean => {
     now = [live * MIB, held * MIB, history * MIB];
@@ -74,7 +84,7 @@ test('free blocks that a store could not reuse count against the limit, until mo
 });
 
 test('a plain state cannot grow into the free blocks of the store beside it', () => {
-  const { set, status } = scripted({ plainState: {} });
+  const { set, status } = scripted({ user: { plainState: {} } });
   assert.equal([set(100, 100), set(0, 100), status.reuses], [false, false, REUSES_FOR_KEYS]);
 });
 
