@@ -133,6 +133,12 @@ export const SETTINGS: readonly Setting[] = [
     yesOrNoOr('rolling'),
     'move the data if shards or workers differs from the directory; with rolling, a node serves until all members agree',
   ),
+  node(
+    'maxPauseMs',
+    undefined,
+    integer(100, TIMER_MS_MAX),
+    'how long rolling resharding may pause calls before it gives up; by default it gives up after 20 s without progress',
+  ),
   both(
     'workers',
     'auto',

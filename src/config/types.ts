@@ -218,6 +218,11 @@ export interface NodeConfig extends CommonConfig {
   /** Makes this new node wait until a running cluster adds it. */
   join: boolean;
   /**
+   * How long rolling resharding may pause calls before the old shards serve again, in milliseconds. By default it gives
+   * up after 20 s without progress. Neither limit applies once this node has agreed to the switch.
+   */
+  maxPauseMs: number | undefined;
+  /**
    * The ids of the nodes that should be leaders. The leadership of the shards is spread over these nodes round-robin.
    */
   preferredNodes: readonly number[] | undefined;

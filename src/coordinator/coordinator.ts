@@ -36,6 +36,7 @@ import { describeCluster, type StatusParts } from './status.ts';
 import { WorkerCrashes } from './worker-crashes.ts';
 import { Allocations, type Inspection, Inspections } from './workers/inspections.ts';
 import type { SharedMemory } from './workers/shared-memory.ts';
+import type { SnapshotPublisher } from './workers/snapshot-publisher.ts';
 import type { Supervisor, WorkerSlot } from './workers/supervisor.ts';
 import type { Topology } from './workers/topology.ts';
 
@@ -51,6 +52,7 @@ export interface CoordinatorParts {
   runsWorkers?: boolean;
   /** Creates the workers of this process without starting them. */
   makeWorkers(coordinator: Coordinator): Supervisor;
+  publisher?: SnapshotPublisher;
   clusterId: number;
   machine?: MachineDeployment | undefined;
   /** Holds the integer last passed to `setVotePayload`, which restarted workers receive in their startup data. */

@@ -41,9 +41,7 @@ export function openWorkers(
   config.logger?.info({}, describeNative(load));
   const sharedThread = openSharedThread(factory);
   const runsWorkers = sharedThread instanceof CallingThread;
-  // The room that was just checked may be gone at the first snapshot, and V8 would then abort the process.
-  const keepsThread = Number.isFinite(addressSpaceLimit()) && directories.snapshotDirectory(0) !== '';
-  const publisher = new SnapshotPublisher(config.native, keepsThread);
+  const publisher = openPublisher(factory);
   closeLogsWithThread(factory, binding, true);
   /** The workers in which every group has confirmed that its state is not a stale copy. */
   const verified = new Set<WorkerSlot>();
@@ -58,6 +56,7 @@ export function openWorkers(
     leading,
     sharedThread,
     runsWorkers,
+    publisher,
     images: (replica, group) => openSnapshotReader(factory, replica, group),
     release: async () => {
       leading.end();
@@ -122,6 +121,12 @@ export function openWorkers(
 function wakerOf(block: SharedArrayBuffer, binding: NativeBinding | undefined, isOnThisThread: boolean): Waker {
   const waker = binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block);
   return isOnThisThread ? new LocalWaker(block, waker) : waker;
+}
+
+function openPublisher({ config, directories }: WorkerDataFactory): SnapshotPublisher {
+  // The room for its thread may be gone at the first snapshot, and V8 would then abort the process.
+  const keepsThread = Number.isFinite(addressSpaceLimit()) && directories.snapshotDirectory(0) !== '';
+  return new SnapshotPublisher(config.native, keepsThread);
 }
 
 /** Returns the thread for a node's group worker and transport, or undefined if each task gets its own. */

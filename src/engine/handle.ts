@@ -23,6 +23,7 @@ import type { Session } from '../coordinator/calls/session.ts';
 import { isTraced } from '../coordinator/calls/tracing.ts';
 import { invalidOption, laneKindOf, resolveTimeout, validatePayload } from '../coordinator/calls/validate.ts';
 import { LANE_WRITES } from '../rings/layout.ts';
+import { Pause } from './pause.ts';
 import { PausedCalls, type Send, timedOutInPause } from './paused-calls.ts';
 
 /** `tryPropose` has no options. It tolerates those that do not change a command's effect, as earlier releases did. */
@@ -43,7 +44,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   readonly #closeController = new AbortController();
   /** Sends the commands that a store has collected for this handle. */
   #flush: (() => void) | undefined;
-  #paused: PausedCalls | undefined;
+  /** @internal Set while the node is being resharded. */
+  protected pause: Pause | undefined;
   #closing: Promise<void> | undefined;
   #closeDeadline: number | undefined;
 
@@ -60,32 +62,37 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   /** The calls that wait while the node is being resharded. */
-  get #pause(): PausedCalls | undefined {
-    if (this.#paused === undefined && this.#calls.isRetired) {
-      const send: Send = (...call) => {
-        if (this.#paused === undefined) this.#flushCollected();
-        this.#dispatch(...call);
-      };
-      this.#paused = new PausedCalls(this.#calls.config, send, () => KvCalls.unroutedOf(this));
-      if (this.isClosing) this.#paused.end(closed());
-    }
-    return this.#paused;
+  get #held(): PausedCalls | undefined {
+    if (!this.#calls.isRetired) return this.pause?.held;
+    this.pause ??= new Pause();
+    this.pause.held ??= this.#holdCalls();
+    return this.pause.held;
+  }
+
+  #holdCalls(): PausedCalls {
+    const send: Send = (...call) => {
+      if (this.pause?.held === undefined) this.#flushCollected();
+      this.#dispatch(...call);
+    };
+    const held = new PausedCalls(this.#calls.config, send, () => KvCalls.unroutedOf(this));
+    if (this.isClosing) held.end(closed());
+    return held;
   }
 
   /** @internal While the node is being resharded, returns a promise that resolves afterwards, or rejects at the limits. */
   afterPause(limits: Limits): Promise<unknown> | undefined {
-    const pause = this.#pause;
-    if (pause === undefined) return undefined;
-    return waitWithin(pause.routing, limits, { late: timedOutInPause }).then(() => this.afterPause(limits));
+    const held = this.#held;
+    if (held === undefined) return undefined;
+    return waitWithin(held.routing, limits, { late: timedOutInPause }).then(() => this.afterPause(limits));
   }
 
   /** @internal Ends the pause of a resharding, and sends the waiting calls through `calls`. */
   protected useDispatcher(calls: Dispatcher, routing: Routing): void {
-    const pause = this.#pause;
+    const held = this.#held;
     this.#calls = calls;
     calls.sink = this as EventSink;
-    pause?.end(routing);
-    this.#paused = undefined;
+    held?.end(routing);
+    this.pause = undefined;
     KvCalls.reroute(this, routing);
   }
 
@@ -140,7 +147,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     const invalid = typeof options === 'object' && options !== null ? refuseTryOptions(options) : undefined;
     if (invalid !== undefined) return Promise.reject(invalid);
     this.#flushCollected();
-    if (this.#pause === undefined) return this.#calls.tryPropose(key, command);
+    if (this.#held === undefined) return this.#calls.tryPropose(key, command);
     return this.isClosing ? Promise.reject(closed()) : undefined;
   }
 
@@ -183,7 +190,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   /** @internal The largest pack of puts. It is 0 while calls are traced, because a trace describes one call. */
   get packBytesMax(): number {
-    return isTraced('propose') || this.isClosing || this.#pause !== undefined ? 0 : this.#calls.config.payloadBytesMax;
+    return isTraced('propose') || this.isClosing || this.#held !== undefined ? 0 : this.#calls.config.payloadBytesMax;
   }
 
   /** @internal The default timeout of a call. 0 means none. */
@@ -209,9 +216,9 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   #send<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): void {
-    const pause = this.#pause;
-    if (pause === undefined) this.#dispatch(kind, key, bytes, to, context, options);
-    else pause.add(kind, key, bytes, to, context, options);
+    const held = this.#held;
+    if (held === undefined) this.#dispatch(kind, key, bytes, to, context, options);
+    else held.add(kind, key, bytes, to, context, options);
   }
 
   #dispatch<C>(
@@ -262,7 +269,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    * @throws {SynodError} `ERR_SYNOD_NO_LEADER`: the node is being resharded. Await `routing`, and try again.
    */
   lane(key: string, options?: LaneOptions): Lane {
-    if (this.#pause === undefined) return this.#calls.lane(key, options);
+    if (this.#held === undefined) return this.#calls.lane(key, options);
     if (this.isClosing) throw closed();
     throw new SynodError(
       'ERR_SYNOD_NO_LEADER',
@@ -282,7 +289,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    * for (const command of commands.slice(session.lastApplied)) await session.propose(command);
    */
   session(options?: SessionOptions): Promise<Session> {
-    if (this.#pause === undefined) return this.#calls.session(options);
+    if (this.#held === undefined) return this.#calls.session(options);
     const limits = limitsOf(options, resolveTimeout(this.timeoutMs));
     const open = () => this.session({ ...options, ...optionsWithin(limits) });
     return (this.afterPause(limits) as Promise<unknown>).then(open);
@@ -290,7 +297,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   /** How keys map to shards. This is a promise until a new node has met its peers, and while a node is being resharded. */
   get routing(): Routing | Promise<Routing> {
-    return this.#pause?.routing ?? this.#calls.host.routing();
+    return this.#held?.routing ?? this.#calls.host.routing();
   }
 
   /** Returns the shard that owns `key`. */
@@ -331,7 +338,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     this.#flushCollected();
     this.#closing ??= this.leave(this.closeDeadline());
     this.#closeController.abort(closed());
-    this.#paused?.end(closed());
+    this.pause?.held?.end(closed());
     return this.#closing;
   }
 

@@ -34,7 +34,7 @@ import { isResharding } from '../storage/datadir/node-generation.ts';
 import type { TlsCertificates } from '../transport/tls/certificates.ts';
 import { checkServers } from './check-servers.ts';
 import { startNodeMonitor } from './start-monitor.ts';
-import { startNode } from './start-node.ts';
+import { type NodeStart, startNode } from './start-node.ts';
 import { type StartProbes, withStartProbes } from './start-probes.ts';
 
 /**
@@ -96,7 +96,7 @@ async function openWithLayout(
     const config = mayReshard ? { ...pinNodePaths(validateNodeOptions({ ...options, directory })), directory } : given;
     // After a pause the node runs the same code, even if the machine's path leads to another release by then.
     const code = await describeMachine(config.machine, config.machineOptions);
-    const start = async (shown?: StartProbes): Promise<NodeCoordinator> => {
+    const start = async (extra: Partial<NodeStart>): Promise<NodeCoordinator> => {
       const layout = config.reshard === false ? undefined : await presentLayout(config, material);
       const present = changeFrom(layout, config) === undefined ? config : configFor(layout as StoredLayout, config);
       const machine = new MachineDeployment(present, code, true);
@@ -104,7 +104,7 @@ async function openWithLayout(
       return startNode(present, {
         machine,
         material,
-        probes: shown,
+        ...extra,
         held: rolling.held ?? held,
         notice: rolling.notice,
       });
@@ -113,14 +113,14 @@ async function openWithLayout(
       config,
       {
         material,
-        reopen: () => {
+        reopen: (extra) => {
           keepThreadResponsive(storedStateBytes(directory, storedShards(directory) ?? 0));
-          return start();
+          return start(extra);
         },
       },
       config.reshard === false ? undefined : held,
     );
-    const node = new Node(await start(probes));
+    const node = new Node(await start({ probes }));
     node.rolling = rolling;
     return node;
   } catch (error) {

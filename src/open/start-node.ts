@@ -17,6 +17,7 @@ import { hostingOf, workersAsked } from '../coordinator/workers/topology.ts';
 import { WorkerDataFactory } from '../coordinator/workers/worker-data.ts';
 import { firstMembers } from '../paxos/member-set.ts';
 import { moduleUrl } from '../platform/module-url.ts';
+import { StatusWriter } from '../rings/status-block.ts';
 import { tlsFilesOf } from '../server/tls.ts';
 import type { HeldDirectory } from '../storage/datadir/lock.ts';
 import { openNodeDirectory, volatileNodeDirectory } from '../storage/datadir/node-directory.ts';
@@ -36,6 +37,8 @@ export interface NodeStart {
   /** True if the node is opened only to be resharded. No message may then move between its shards. */
   isSource?: boolean;
   probes?: StartProbes | undefined;
+  /** For each shard, the slot that the node's handles may have seen before a pause. */
+  floors?: readonly number[];
 }
 
 export async function startNode(given: NodeConfig, start: NodeStart): Promise<NodeCoordinator> {
@@ -87,6 +90,8 @@ function nodeParts(config: NodeConfig, directory: OpenedNodeDirectory, start: No
   });
   workerData.machine = machine;
   const { memory } = workerData;
+  for (const [shard, floor] of start.floors?.entries() ?? [])
+    new StatusWriter(memory.status[0][shard]).inheritApplied(floor);
   // Resharding replaces the WALs, and the new ones would seem to be rolled back if they were compared with these ends.
   const parts = openWorkers(workerData, ([ends]) => directory.release(reshard?.().reshard === undefined ? ends : []));
   const features = new FeatureNegotiation(parts.routing, othersOf(present, config.id), directory);

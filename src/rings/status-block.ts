@@ -137,6 +137,11 @@ export class StatusWriter {
     storeNumber(this.words, STATUS_LEADER_COMMIT_WORD, watermark);
   }
 
+  /** Carries `StatusReader.earlierApplied` over from an earlier block of the same replica, before the worker starts. */
+  inheritApplied(watermark: number): void {
+    storeNumber(this.words, STATUS_EARLIER_APPLIED_WORD, watermark);
+  }
+
   /** Returns the highest applied watermark of the worker's earlier runs. Call it before this run applies anything. */
   rememberApplied(): number {
     const { words } = this;
@@ -331,6 +336,11 @@ export class StatusReader {
 
   get applied(): number {
     return loadNumber(this.words, STATUS_APPLIED_WORD);
+  }
+
+  /** The highest applied watermark of the replica's earlier runs in this process. Reads may have seen it. */
+  get earlierApplied(): number {
+    return loadNumber(this.words, STATUS_EARLIER_APPLIED_WORD);
   }
 
   /**

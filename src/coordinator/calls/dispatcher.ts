@@ -172,6 +172,7 @@ export class Dispatcher implements LaneHost, SessionHost {
           }),
         announce: (lane, isKept) => host.announceLane(lane, isKept),
         withdraw: (laneId, group) => host.withdrawLane(laneId, group),
+        floorOf: (group) => (topology.isNode === true ? this.router.statusOf(group, 0).earlierApplied : 0),
       },
       laneCounts,
     );

@@ -29,6 +29,8 @@ export interface LaneWorkers {
    */
   announce(lane: LaneClient, isKept: boolean): void;
   withdraw(laneId: number, group: GroupId): void;
+  /** Returns the highest log position that the handle may have seen before it got this registry. */
+  floorOf?(group: GroupId): number;
 }
 
 /**
@@ -108,7 +110,7 @@ export class LaneRegistry {
       kind !== LANE_WRITES,
       payloadBytesMax,
     );
-    this.#seen[group] ??= new Float64Array(1);
+    this.#seen[group] ??= Float64Array.of(this.#workers.floorOf?.(group) ?? 0);
     client.seen = this.#seen[group];
     this.#lanes.set(client.laneId, client);
     this.#workers.announce(client, isKept);

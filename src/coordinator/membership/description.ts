@@ -41,8 +41,10 @@ export interface ReshardWish {
   isWilling?: boolean;
   /** What the member waits for before it can pause. */
   obstacle?: string | undefined;
-  /** True while the member waits for its calls in flight, before it publishes its first report. */
-  isPausing?: boolean;
+  /** What the member has yet to do while it serves. It begins once all wishes agree. */
+  pending?: string | undefined;
+  /** A random id of the member's call to `openNode`. */
+  run?: number;
 }
 
 /** How far a member has come in changing the shard count (resharding/agreement.ts). */
@@ -56,6 +58,8 @@ export interface ReshardReport {
   run: number;
   /** A random number that changes whenever the member opens the old shards. */
   nonce: number;
+  /** A count that rises while the member's work advances. Release 0.6 omits it. */
+  progress?: number;
   /** The attempt's name, from the step `captured` on. */
   attempt?: number;
   /** The checksum of the new shards, from the step `built` on. */

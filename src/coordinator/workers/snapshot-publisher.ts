@@ -14,6 +14,8 @@ export type PublishTask = Extract<WorkerMessage, { kind: 'publish' }>['task'];
 const IDLE_MS = 10_000;
 
 export class SnapshotPublisher {
+  /** Counts the tasks that have succeeded. A large snapshot has one for each part. */
+  steps = 0;
   readonly #pool: ThreadPool;
   readonly #native: 'auto' | 'required' | 'off';
   /** The latest failure of the thread outside a task, and the end of the clean-up after it. */
@@ -48,6 +50,7 @@ export class SnapshotPublisher {
     const earlier = this.#failure;
     try {
       await this.#pool.run({ ...task, native: this.#native });
+      this.steps += 1;
       return '';
     } catch (error) {
       if (this.#failure !== earlier) return `${THREAD_FAILED}: ${String(this.#failure?.error)}`;

@@ -62,7 +62,7 @@ export function noncesOf(id: number, own: ReshardReport, answers: readonly Answe
   return entries.sort().join();
 }
 
-function hasLeft({ about }: Answer, { attempt }: ReshardReport): boolean {
+export function hasLeft({ about }: Answer, { attempt }: ReshardReport): boolean {
   return about !== undefined && (about.reshard?.attempt !== attempt || about.reshard?.step === 'withdrawn');
 }
 

@@ -42,7 +42,7 @@ export async function reshardAtStart(config: DurableConfig, held: HeldDirectory,
   const layout = await presentLayout(config, ports.material);
   // Spare WALs do not keep the node from serving, so it drops them as with `reshard: 'rolling'`.
   if ([undefined, 'fewer logs'].includes(changeFrom(layout, config))) return;
-  // The user's `canLead` is left out because it expects the new shard numbers.
+  // The user's `canLead` may not allow any leader before the application has opened its node.
   const old = { ...configFor(layout as StoredLayout, config), canLead: undefined };
   for (let isDone = false; !isDone; ) {
     const machine = await prepareMachine(config, true);

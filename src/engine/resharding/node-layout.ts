@@ -33,9 +33,10 @@ export function changeFrom(layout: StoredLayout | undefined, config: NodeConfig)
   return layout && planLayout(config, layout).change;
 }
 
-/** Returns the settings with which a node runs `layout` until it is resharded. */
+/** Returns the settings with which a node runs `layout` until it is resharded. `canLead` speaks of the new shards. */
 export function configFor({ shards, logs }: StoredLayout, config: NodeConfig): NodeConfig {
-  return { ...config, shards, workers: Math.min(logs, workersAsked(config)) };
+  const canLead = shards === config.shards ? config.canLead : undefined;
+  return { ...config, shards, canLead, workers: Math.min(logs, workersAsked(config)) };
 }
 
 export function wishFor(config: NodeConfig, machine: string, needsChange: boolean): ReshardWish {

@@ -14,7 +14,7 @@ const STEPS = {
   prepare: 'agreeing on the switch',
   switch: 'switching to the new shards',
   done: 'done',
-  abandon: 'abandoned, because a member has left the attempt',
+  abandon: 'abandoned, because a member has left the attempt or took too long',
 } as const;
 
 export class ReshardProgress {
@@ -28,6 +28,8 @@ export class ReshardProgress {
   #awaited = '';
   /** The number of shards that the current step has finished. */
   done = 0;
+  /** Called whenever the builder reports that it is still working. */
+  onAdvance: () => void = () => {};
 
   /** `show` also receives each line. */
   constructor(logger: Logger | undefined, from: number, to: number, show = (_text: string): void => {}) {
@@ -48,6 +50,7 @@ export class ReshardProgress {
   advance(step: keyof typeof STEPS, done: number): void {
     if (step !== this.#step) this.begin(step);
     this.done = done;
+    this.onAdvance();
     this.tick();
   }
 

@@ -34,10 +34,12 @@ import {
 } from '../../storage/datadir/node-generation.ts';
 import { type NodeFile, type PreparedGeneration, readNodeFile } from '../../storage/datadir/stored-formats.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
+import type { Pause } from '../pause.ts';
 import {
   type Answer,
   asksAlike,
   attemptName,
+  hasLeft,
   idsOf,
   judgeBuilds,
   judgePrepared,
@@ -51,6 +53,7 @@ import type { DurableConfig } from './node-layout.ts';
 import { storedStateBytes } from './old-snapshot.ts';
 import { ReshardProgress } from './progress.ts';
 import { afterSwitch, cannotReshard, SINGLE_SHARD_WARNING } from './refusals.ts';
+import type { Failure } from './retries.ts';
 import { SourceNode } from './source-node.ts';
 
 /** The delay between two polls of the members grows with the length of a step, and while one does not take part. */
@@ -62,15 +65,17 @@ const SNAPSHOT_POLL_MS = { own: 15, members: 500 };
 /** A member that has finished keeps answering until the others have been finished or silent for this many polls. */
 const SILENT_POLLS = { committed: 1, refused: 20 };
 
-/** A node that has paused its callers serves again if the attempt makes no progress for this long before it prepares. */
-const PATIENCE_MS = 5000;
+/** A pause does not wait for its deadline if a member has not answered for this long. */
+const SILENCE_MS = 5000;
 
 export interface AttemptPorts {
   material: TlsCertificates | undefined;
   /** Shows the progress in the answers of `/readyz`. */
   show(text: string): void;
   wish(): ReshardWish | undefined;
-  /** Given if the node has paused its callers. It is aborted when the node closes. */
+  /** Given if the node has paused its callers. */
+  pause?: Pause;
+  /** Aborted when a node that has paused closes. */
   signal?: AbortSignal;
 }
 
@@ -86,7 +91,9 @@ export class NodeResharding {
   #line = '';
   #waiting: { awaited: number[]; detail: string } | undefined;
   #publishedAtMs = performance.now();
-  #stalledAtMs: number | undefined;
+  #silentSinceMs: number | undefined;
+  /** Set once the attempt has ended without a commit or a refusal. */
+  givenUp: Failure | undefined;
   /** True if another member has refused. That member announces its refusal itself. */
   isRefusedByPeer = false;
 
@@ -98,6 +105,7 @@ export class NodeResharding {
     this.#from = from;
     this.#progress = new ReshardProgress(config.logger, from, config.shards, this.#show);
     this.#report = { step: 'asking', shards: config.shards, machine: '', run, nonce: mintId() };
+    this.#progress.onAdvance = () => this.#advance();
   }
 
   readonly #show = (line: string): void => {
@@ -145,14 +153,18 @@ export class NodeResharding {
       ? loadImageOwner(config.machine, config.machineOptions, machine.setup.code)
       : Promise.resolve(undefined);
     const [captured] = await Promise.allSettled([owner.then(() => this.#capture(node))]);
+    if (captured.status === 'fulfilled' && captured.value === undefined) this.#giveUp();
     const about = node.describe();
     await node.close();
     const isCommitted = await this.#serve(about, async () => {
       try {
         if (captured.status === 'rejected') throw captured.reason;
-        if (captured.value === undefined || !(await this.#prepare(about, captured.value, await owner))) return false;
+        if (captured.value === undefined || !(await this.#prepare(about, captured.value, await owner)))
+          return this.#giveUp();
       } catch (error) {
         if (this.#ports.signal?.aborted === true) throw error;
+        if (this.#ports.pause?.signal.aborted === true && (error as SynodError).code === 'ERR_SYNOD_ABORTED')
+          return this.#giveUp();
         if (error instanceof SynodError && !this.isRefusedByPeer) await this.#announce(about, error);
         const { activeVersion, isInstalled } = machine.announced;
         const hasSwitched = before && (activeVersion !== before.activeVersion || isInstalled !== before.isInstalled);
@@ -176,6 +188,7 @@ export class NodeResharding {
     let cut: Slot[] | undefined;
     let passed = '';
     for (let pauseMs = 0; ; await delay(pauseMs)) {
+      if (this.#isOutOfTime) return undefined;
       pauseMs = this.#pollMs;
       const about = node.describe();
       const answers = await this.#poll(about);
@@ -189,20 +202,17 @@ export class NodeResharding {
       const absent = answers.filter((answer) => !asksAlike(answer.about, this.#report));
       if (node.isFrozen && absent.some((answer) => answer.about !== undefined)) return undefined;
       const obstacle = node.obstacle();
-      if (absent.length > 0 && !node.isFrozen && this.#ports.signal === undefined) pauseMs = IDLE_POLL_MS;
+      if (absent.length > 0 && !node.isFrozen && this.#ports.pause === undefined) pauseMs = IDLE_POLL_MS;
       if (absent.length > 0 || obstacle !== undefined) {
         this.#wait(idsOf(absent), absent.length > 0 ? this.#describeAbsent(absent) : (obstacle as string));
-        const isStalled = absent.length === 0 || absent.some((answer) => answer.about?.wish?.isPausing !== true);
-        if (this.#givesUp(isStalled) || this.#isDeclined(absent)) return undefined;
+        if (this.#isDeclined(absent)) return undefined;
         continue;
       }
       const nonces = noncesOf(this.#config.id, this.#report, answers);
-      if (nonces !== passed && !(await node.passBarrier())) {
+      if (nonces !== passed && !(await node.passBarrier(this.#ports.pause?.deadline))) {
         this.#wait([], 'a leader of every shard');
-        if (this.#givesUp(true)) return undefined;
         continue;
       }
-      this.#stalledAtMs = undefined;
       this.#waiting = undefined;
       passed = nonces;
       const slots = await this.#awaitSnapshots(node);
@@ -210,6 +220,8 @@ export class NodeResharding {
       cut = slots;
       this.#publish({ step: 'captured', attempt: attemptName(about.clusterId, nonces, cut) });
       node.republish();
+      const behind = laggards(this.#report, answers);
+      if (behind.length > 0) this.#wait(behind, `${listOf('node', behind)} to capture the old shards`);
     }
   }
 
@@ -218,8 +230,12 @@ export class NodeResharding {
     for (const untilMs = performance.now() + SNAPSHOT_POLL_MS.members; ; await delay(SNAPSHOT_POLL_MS.own)) {
       const slots = node.snapshotAll(this.#from).filter((slot) => slot !== undefined);
       this.#progress.done = slots.length;
-      this.#progress.tick();
-      if (slots.length === this.#from || performance.now() >= untilMs) return slots;
+      if (slots.length < this.#from) this.#progress.tick();
+      if (node.hasAdvanced()) {
+        this.#advance();
+        node.republish();
+      }
+      if (slots.length === this.#from || this.#isOutOfTime || performance.now() >= untilMs) return slots;
     }
   }
 
@@ -232,27 +248,44 @@ export class NodeResharding {
     this.#progress.wait(text);
   }
 
-  /** Returns true if the node has paused its callers, and the attempt has been stalled for too long. */
-  #givesUp(isStalled: boolean): boolean {
-    const now = performance.now();
-    this.#stalledAtMs = isStalled ? (this.#stalledAtMs ?? now) : undefined;
-    return this.#ports.signal !== undefined && now > (this.#stalledAtMs ?? now) + PATIENCE_MS;
+  /** Moves the deadline of the pause, here and at the members that poll this node. */
+  #advance(): void {
+    const progress = (this.#report.progress ?? 0) + 1;
+    this.#report = { ...this.#report, progress };
+    this.#ports.pause?.noteProgress(this.#config.id, progress);
+  }
+
+  /** True if the node has paused its callers, and they must wait no longer. */
+  get #isOutOfTime(): boolean {
+    const { pause } = this.#ports;
+    const isSilent = this.#silentSinceMs !== undefined && performance.now() > this.#silentSinceMs + SILENCE_MS;
+    return pause !== undefined && (pause.isOverdue || isSilent);
+  }
+
+  #giveUp(): false {
+    this.givenUp ??= { ...this.state, kind: this.#ports.pause?.isOverdue === true ? 'overdue' : 'left' };
+    return false;
   }
 
   /** True if the node has paused its callers, and one of the absent members is not about to follow. */
   #isDeclined(absent: readonly Answer[]): boolean {
     const declines = ({ about }: Answer): boolean =>
       about !== undefined && (about.wish?.shards !== this.#report.shards || about.wish.obstacle !== undefined);
-    return this.#ports.signal !== undefined && absent.some(declines);
+    return this.#ports.pause !== undefined && absent.some(declines);
   }
 
   #describeAbsent(absent: readonly Answer[]): string {
     const { shards, machine } = this.#report;
+    const isPaused = this.#ports.pause !== undefined;
     const stateOf = ({ about }: Answer): string => {
       if (about === undefined) return 'does not answer';
       if (about.reshard === undefined && about.wish?.shards !== shards) return 'runs without the request';
       if (about.reshard === undefined)
-        return about.wish?.obstacle === undefined ? 'still serves' : `waits for ${about.wish.obstacle}`;
+        return about.wish?.obstacle === undefined
+          ? isPaused
+            ? 'has not paused'
+            : 'still serves'
+          : `waits for ${about.wish.obstacle}`;
       if (about.reshard.refusal !== undefined) return 'has refused an earlier request';
       if (about.reshard.step === 'withdrawn' || about.reshard.step === 'prepared') return 'ends an earlier attempt';
       return about.reshard.shards === shards
@@ -260,12 +293,12 @@ export class NodeResharding {
         : `asks for ${about.reshard.shards} shards`;
     };
     const states = absent.map((answer) => `node ${answer.id} ${stateOf(answer)}`).join(', ');
-    const isPaused = this.#ports.signal !== undefined;
     return `every member to ${isPaused ? 'pause' : `start with shards: ${shards} and reshard: true`}; ${states}`;
   }
 
   /** Builds the new shards, and prepares once all members have. Resolves with false if the attempt has ended. */
   async #prepare(about: AboutCluster, cut: readonly Slot[], owner: ImageOwner | undefined): Promise<boolean> {
+    this.#waiting = undefined;
     const config = this.#config;
     const { directory, shards } = config;
     const old = { ...(readNodeFile(directory) as NodeFile), routesByTag: about.routesByTag === true, replicas: 1 };
@@ -276,14 +309,14 @@ export class NodeResharding {
     const next = { clusterId: this.#report.attempt as number, shards, logs: workersAsked(this.#config) };
     const { refusal } = planLayout(config, { ...old, stateBytes: storedStateBytes(directory, old.shards) });
     if (refusal !== undefined) throw refusal;
-    const build = { old, snapshots, next, owner, config, progress: this.#progress, signal: this.#ports.signal };
-    const checksum = await buildGeneration(directory, build);
+    const build = { old, snapshots, next, owner, config, progress: this.#progress, signal: this.#ports.pause?.signal };
+    const checksum = await this.#whileMembersStay(about, buildGeneration(directory, build));
     this.#publish({ step: 'built', checksum });
     for (; ; await delay(this.#pollMs)) {
       const answers = await this.#poll(about);
       const { outcome, awaited } = judgeBuilds(this.#report, answers);
+      if (outcome === 'retry' || this.#isOutOfTime) return false;
       if (outcome === 'prepare') break;
-      if (outcome === 'retry' || this.#givesUp(answers.some((answer) => answer.about === undefined))) return false;
       if (outcome === 'differ')
         throw cannotReshard(
           'the members built different shards. Make exportByKey and importByKey deterministic, and run the same code on every node.',
@@ -292,9 +325,27 @@ export class NodeResharding {
     }
     this.#checkLock();
     prepareGeneration(directory, { ...next, checksum, about: JSON.stringify(about) });
+    this.#ports.pause?.enter('prepared');
     this.#publish({ step: 'prepared' });
     this.#progress.begin('prepare');
     return true;
+  }
+
+  /** Aborts a build during a pause if a member leaves the attempt, because the build is then in vain. */
+  async #whileMembersStay<Result>(about: AboutCluster, build: Promise<Result>): Promise<Result> {
+    const { pause } = this.#ports;
+    if (pause === undefined) return build;
+    let isBuilding = true;
+    const look = async (): Promise<void> => {
+      const answers = await this.#exchange.poll(about.clusterId, about.set.members);
+      const isGone = (one: Answer): boolean => hasLeft(one, this.#report) && one.about?.reshard?.refusal === undefined;
+      if (isBuilding && answers.some(isGone)) pause.abort();
+    };
+    const timer = setInterval(look, SNAPSHOT_POLL_MS.members);
+    return build.finally(() => {
+      isBuilding = false;
+      clearInterval(timer);
+    });
   }
 
   /** Waits for the outcome of the prepared attempt, and carries it out. Resolves with true if that is the commit. */
@@ -312,7 +363,7 @@ export class NodeResharding {
         this.#checkLock();
         abandonGeneration(directory);
         this.#checkRefusals(answers);
-        return false;
+        return this.#giveUp();
       }
     }
     this.#checkLock();
@@ -374,6 +425,9 @@ export class NodeResharding {
     const answers = await this.#ask(about);
     this.#checkGeneration(about, answers);
     this.#checkRefusals(answers);
+    for (const { id, about: peer } of answers) this.#ports.pause?.noteProgress(id, peer?.reshard?.progress ?? 0);
+    const isSilent = answers.some((answer) => answer.about === undefined);
+    this.#silentSinceMs = isSilent ? (this.#silentSinceMs ?? performance.now()) : undefined;
     return answers;
   }
 
@@ -401,7 +455,10 @@ export class NodeResharding {
   }
 
   #publish(change: Partial<ReshardReport>): void {
-    if (change.step !== this.#report.step) this.#publishedAtMs = performance.now();
+    if (change.step !== this.#report.step) {
+      this.#publishedAtMs = performance.now();
+      this.#advance();
+    }
     this.#report = { ...this.#report, ...change };
     this.#waiting = undefined;
   }

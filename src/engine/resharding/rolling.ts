@@ -1,9 +1,9 @@
 /**
  * Reshards a node while its application keeps the handle. The node serves its present shards and watches the members'
- * wishes (wishes.ts). Once they agree, it pauses its callers and takes part in one attempt (reshard-node.ts). Whatever
- * the outcome, it then opens its directory again and gives the handle the new coordinator.
+ * wishes (wishes.ts). Once they agree, it gets ready (preparation.ts), pauses its callers and takes part in one attempt
+ * (reshard-node.ts). Whatever the outcome, it then opens its directory again and gives the handle the new coordinator.
  *
- *   serve ─▶ wishes agree ─▶ pause ─▶ attempt ─▶ open the new shards, or else the old ones ─▶ serve
+ *   serve ─▶ wishes agree ─▶ get ready ─▶ pause ─▶ attempt ─▶ open the new shards, or else the old ones ─▶ serve
  */
 import { machineLabel } from '../../api/machine-identity.ts';
 import type { ReshardStatus } from '../../api/status.ts';
@@ -18,27 +18,29 @@ import { mintId } from '../../storage/datadir/files.ts';
 import type { HeldDirectory } from '../../storage/datadir/lock.ts';
 import { isResharding } from '../../storage/datadir/node-generation.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
+import { Pause } from '../pause.ts';
 import type { Answer } from './agreement.ts';
 import { checkDiskSpace } from './disk-space.ts';
 import { loadImageOwner } from './keyed-machine.ts';
 import { MemberExchange } from './member-exchange.ts';
 import { changeFrom, type DurableConfig, wishFor } from './node-layout.ts';
 import { storedStateBytes } from './old-snapshot.ts';
+import { CATCHING_UP, Preparation } from './preparation.ts';
 import { NodeResharding } from './reshard-node.ts';
+import { type Failure, Retries } from './retries.ts';
 import { obstacleIn } from './source-node.ts';
 import { judgeWishes, type WishVerdict } from './wishes.ts';
 
 /** Members whose settings agree poll quickly after each change, so that they all pause at about the same time. */
 const POLL_MS = { quick: 25, slow: 500 };
 const CHECK_MS = 2000;
-/** The wait after each attempt that a member has left. After the last, the node tries no more until it is restarted. */
-const RETRY_MS = [2000, 20_000];
 
 /** The handle of the node, as resharding sees it. */
 export interface RollingHost {
   coordinator(): NodeCoordinator;
-  /** Holds back new calls, and resolves once the workers answer no caller. */
-  pause(): Promise<void>;
+  pause(): Pause | undefined;
+  /** Begins the pause, and resolves once the workers answer no caller. */
+  drain(pause: Pause): Promise<void>;
   resume(coordinator: NodeCoordinator): void;
   /** Closes the handle, because the directory cannot be opened again. */
   fail(error: unknown): void;
@@ -47,7 +49,7 @@ export interface RollingHost {
 export interface RollingPorts {
   material: TlsCertificates | undefined;
   /** Opens the directory again with the layout that it now has. */
-  reopen(): Promise<NodeCoordinator>;
+  reopen(start: Pick<Pause, 'floors'>): Promise<NodeCoordinator>;
 }
 
 export class RollingResharding {
@@ -60,11 +62,10 @@ export class RollingResharding {
   #wish: ReshardWish | undefined;
   #verdict: WishVerdict | undefined;
   #attempt: NodeResharding | undefined;
-  #isPaused = false;
-  /** Why this node takes part in no further attempt. */
-  #halt: string | undefined;
-  #failures = 0;
-  #retryAtMs = 0;
+  #host: RollingHost | undefined;
+  #preparation: Preparation | undefined;
+  readonly #retries: Retries;
+  readonly #run = mintId();
   /** The result of checking that the machine's state can be split. */
   #machineCheck: Promise<unknown> | undefined;
   #refusal: Error | undefined;
@@ -80,6 +81,11 @@ export class RollingResharding {
     this.#held = held;
     this.#exchange = new MemberExchange(config, ports.material);
     this.#isWilling = config.reshard === true;
+    this.#retries = new Retries(config.id, config.maxPauseMs);
+  }
+
+  get #isPaused(): boolean {
+    return this.#host?.pause() !== undefined;
   }
 
   /** The lock for the node's coordinators. A coordinator that closes during a pause does not release it. */
@@ -93,18 +99,26 @@ export class RollingResharding {
 
   get status(): ReshardStatus | undefined {
     if (this.#verdict === undefined) return undefined;
-    const { wishes, awaited, detail } = { ...this.#verdict, ...this.#attempt?.state };
-    return { isPaused: this.#isPaused, wishes, awaited, detail };
+    const { wishes, awaited, detail } = this.#verdict;
+    const phase = this.#host?.pause()?.phase;
+    if (phase === undefined) {
+      const all = new Set([...awaited, ...this.#retries.stalledBy]);
+      return { isPaused: false, wishes, awaited: [...all].sort((a, b) => a - b), detail };
+    }
+    const own = phase === 'draining' ? 'finishing the calls in flight' : 'opening the shards';
+    return { isPaused: true, wishes, awaited: [], detail: own, ...this.#attempt?.state };
   }
 
   /** Sets the wish. Call it before each coordinator starts, because the members ask as soon as their links are up. */
   prepare(config: NodeConfig, layout: StoredLayout | undefined, { machine }: MachineDeployment): void {
     if (this.#held === undefined) return;
     const wish = wishFor(config, machineLabel(machine.identity), changeFrom(layout, config) !== undefined);
-    this.#wish = { ...wish, isWilling: this.#isWilling, obstacle: this.#halt ?? 'its start to finish' };
+    const obstacle = this.#retries.obstacle ?? 'its start to finish';
+    this.#wish = { ...wish, run: this.#run, isWilling: this.#isWilling, obstacle, pending: CATCHING_UP };
   }
 
   start(host: RollingHost): void {
+    this.#host = host;
     this.#running = this.#watch(host).catch((error) => (this.#closing.signal.aborted ? undefined : host.fail(error)));
   }
 
@@ -117,6 +131,8 @@ export class RollingResharding {
   /** Resolves once a running attempt has ended. A prepared one stays in the directory, and continues at the next start. */
   async close(): Promise<void> {
     this.#closing.abort();
+    this.#endPreparation();
+    this.#host?.pause()?.abort();
     this.#wake();
     if (!this.#isPaused) return;
     await this.#running;
@@ -157,6 +173,7 @@ export class RollingResharding {
     const heard = await this.#exchange.poll(parts.clusterId, asked);
     const answers = peers.others.map((id): Answer => heard.find((one) => one.id === id) ?? { id, about: undefined });
     this.#hasNewLink ||= heard.some(({ about }) => about === undefined);
+    this.#retries.observe(answers);
     const judge = (): WishVerdict | undefined =>
       judgeWishes([{ id: this.#config.id, about: JSON.parse(peers.members.description) as AboutCluster }, ...answers]);
     const isWanted = judge() !== undefined;
@@ -164,6 +181,10 @@ export class RollingResharding {
     const obstacle = isWanted && this.#wish !== undefined ? await this.#obstacle(coordinator) : this.#wish?.obstacle;
     if (this.#closing.signal.aborted) return;
     this.#publish(coordinator, { obstacle, isWilling: this.#isWilling });
+    const { isAlike = false, isClear = false } = judge() ?? {};
+    if (isClear) this.#preparation ??= new Preparation(coordinator, () => this.#wake());
+    else if (!isAlike) this.#endPreparation();
+    this.#publish(coordinator, { pending: this.#preparation === undefined ? CATCHING_UP : this.#preparation.pending });
     const before = this.#verdict;
     this.#verdict = judge();
     if (this.#wish?.needsChange === true && this.#verdict?.isAlike === false && before?.detail !== this.#verdict.detail)
@@ -171,6 +192,11 @@ export class RollingResharding {
         { step: 'wait' },
         `Serving the present shards until all members agree to reshard: ${this.#verdict.detail}.`,
       );
+  }
+
+  #endPreparation(): void {
+    this.#preparation?.stop();
+    this.#preparation = undefined;
   }
 
   #publish({ peers }: NodeCoordinator, change: Partial<ReshardWish>): void {
@@ -181,7 +207,8 @@ export class RollingResharding {
 
   /** Says what must happen before this node can pause, if anything. */
   async #obstacle(coordinator: NodeCoordinator): Promise<string | undefined> {
-    if (this.#halt !== undefined) return this.#halt;
+    const { obstacle } = this.#retries;
+    if (obstacle !== undefined) return obstacle;
     if (performance.now() >= this.#checkAtMs) {
       const earlier = this.#refusal;
       this.#refusal = await this.#checkAhead(coordinator).then(
@@ -194,7 +221,6 @@ export class RollingResharding {
         coordinator.reporter.warn(`Resharding waits. ${this.#refusal.message}`);
     }
     if (this.#refusal !== undefined) return `a problem to be solved: ${this.#refusal.message}`;
-    if (performance.now() < this.#retryAtMs) return 'the delay after a failed attempt to end';
     const status = coordinator.peers.status();
     const unready = status.shards.find(({ shard, leader }) => leader === 0 || coordinator.calls.failureOf(shard));
     if (coordinator.backups > 0) return 'a backup to end';
@@ -220,38 +246,45 @@ export class RollingResharding {
   async #switch(host: RollingHost): Promise<void> {
     const old = host.coordinator();
     const { signal } = this.#closing;
-    const ports = { material: this.#ports.material, show: (): void => {}, signal, wish: () => this.#wish };
+    const pause = new Pause();
+    const ports = { material: this.#ports.material, show: (): void => {}, pause, signal, wish: () => this.#wish };
     const attempt = new NodeResharding(this.#config, ports, this.#held as HeldDirectory, mintId(), old.config.shards);
-    this.#isPaused = true;
-    this.#verdict &&= { ...this.#verdict, detail: 'finishing the calls in flight' };
-    this.#publish(old, { isPausing: true });
-    await host.pause();
+    this.#endPreparation();
+    pause.limit(this.#config.maxPauseMs);
+    await host.drain(pause);
+    pause.enter('moving');
     attempt.ask((this.#wish as ReshardWish).machine);
     this.#attempt = attempt;
     const outcome = await attempt.attempt(old).catch((error: unknown) => ({ error }));
+    pause.enter('opening');
     if (signal.aborted) return;
     // A prepared directory must not serve before it knows the outcome.
     if (typeof outcome === 'object' && isResharding(this.#config.directory)) throw outcome.error;
-    if (outcome !== true) this.#noteFailure(old, attempt, outcome === false ? undefined : outcome.error);
+    if (outcome !== true) {
+      const failure: Failure =
+        outcome === false
+          ? (attempt.givenUp as Failure)
+          : { kind: 'refused', message: String((outcome.error as Error).message), isOwn: !attempt.isRefusedByPeer };
+      old.reporter.warn(
+        `Resharding has failed, so the node serves its present shards again. ${this.#retries.note(failure)}`,
+      );
+      pause.floors = floorsOf(old);
+    }
     this.#attempt = undefined;
-    this.#verdict &&= { ...this.#verdict, awaited: [], detail: 'opening the shards' };
+    this.#verdict &&= { ...this.#verdict, detail: 'opening the shards' };
     // The old shards must be gone from memory before the workers load the new ones.
     freeDeadBuffers();
-    const next = await this.#ports.reopen();
-    this.#isPaused = false;
+    const next = await this.#ports.reopen({ floors: pause.floors });
     if (outcome === true) this.#verdict = undefined;
     this.#hasNewLink = true;
     host.resume(next);
   }
+}
 
-  #noteFailure({ reporter }: NodeCoordinator, attempt: NodeResharding, error: unknown): void {
-    const cause = error === undefined ? 'A member has left the attempt.' : String((error as Error).message);
-    const isOwn = error !== undefined && !attempt.isRefusedByPeer;
-    const retryMs = isOwn ? undefined : RETRY_MS[this.#failures++];
-    if (retryMs === undefined) this.#halt = `its restart, because resharding has failed: ${cause}`;
-    else this.#retryAtMs = performance.now() + retryMs;
-    const next =
-      retryMs === undefined ? 'To try again, restart this node.' : 'It continues when all members are ready.';
-    reporter.warn(`Resharding has failed, so the node serves its present shards again. ${cause} ${next}`);
-  }
+/** Returns, for each shard of a closed coordinator, the highest slot that a handle on any thread can have seen. */
+function floorsOf({ config, calls }: NodeCoordinator): number[] {
+  return Array.from({ length: config.shards }, (_, shard) => {
+    const { applied, earlierApplied } = calls.router.statusOf(shard, 0);
+    return Math.max(applied, earlierApplied);
+  });
 }

@@ -33,8 +33,9 @@ export class SourceNode {
   readonly #coordinator: NodeCoordinator;
   /** True once the members have agreed on the snapshots. */
   isCaptured = false;
-  /** For each shard, the last snapshot request, and the number of failed snapshots before the first one. */
-  readonly #requests = new Map<number, { applied: Slot; atMs: number; failures: number }>();
+  /** For each shard, the slot of the first snapshot request, the last request, and the number of failed snapshots before the first one. */
+  readonly #requests = new Map<number, { first: Slot; applied: Slot; atMs: number; failures: number }>();
+  #steps = 0;
 
   constructor(coordinator: NodeCoordinator) {
     this.#coordinator = coordinator;
@@ -66,12 +67,14 @@ export class SourceNode {
   }
 
   /** Resolves with true once this node has applied every command that was acknowledged before the call. */
-  async passBarrier(): Promise<boolean> {
+  async passBarrier(deadline = Number.POSITIVE_INFINITY): Promise<boolean> {
     const keys = keysOfShards(await this.#coordinator.routing());
     const port = barrierOf(this.#coordinator);
     for (let first = 0; first < keys.length; first += SHARDS_AT_ONCE) {
+      const limitMs = Math.ceil(Math.min(BARRIER_MS, deadline - performance.now()));
+      if (limitMs <= 0) return false;
       const some = keys.slice(first, first + SHARDS_AT_ONCE);
-      const results = await Promise.allSettled(some.map((key, i) => awaitApplied(port, first + i, key, BARRIER_MS)));
+      const results = await Promise.allSettled(some.map((key, i) => awaitApplied(port, first + i, key, limitMs)));
       const failure = results.find((result) => result.status === 'rejected');
       if (failure === undefined) continue;
       if (failure.reason instanceof SynodError && TRANSIENT.test(failure.reason.code)) return false;
@@ -97,14 +100,27 @@ export class SourceNode {
       // Each snapshot in progress holds buffers.
       if (++pending > SHARDS_AT_ONCE) return undefined;
       if (last?.applied === applied && performance.now() < last.atMs + REPEAT_MS) return undefined;
-      this.#requests.set(shard, { applied, atMs: performance.now(), failures });
+      this.#requests.set(shard, { first: last?.first ?? applied, applied, atMs: performance.now(), failures });
       this.#coordinator.slot(0, shard).post({ kind: 'snapshot', groupId: shard, isFinal: true });
       return undefined;
     });
   }
 
-  /** A transfer of leadership or another snapshot would only move the shards away from the agreed slots. */
+  /** True if the first snapshots have advanced since the last call. Later ones could be repeated without end. */
+  hasAdvanced(): boolean {
+    const { parts, calls } = this.#coordinator;
+    const before = this.#steps;
+    this.#steps = parts.publisher?.steps ?? 0;
+    const isFirst = ([shard, { first }]: [number, { first: Slot }]): boolean =>
+      calls.router.statusOf(shard, 0).snapshot(SNAPSHOT_WATERMARK) < first;
+    return this.#steps > before && [...this.#requests].some(isFirst);
+  }
+
+  /**
+   * A transfer of leadership or another snapshot would only move the shards away from the agreed slots, or keep paused
+   * callers waiting.
+   */
   close(): Promise<void> {
-    return this.#coordinator.close({ keepsSlots: this.isCaptured });
+    return this.#coordinator.close({ keepsSlots: this.isCaptured || this.#coordinator.calls.isRetired });
   }
 }

@@ -4,7 +4,8 @@
  *
  * R8  A node that serves pauses only if some member needs a change, and every member wishes for the same shard count,
  *     runs the same machine and reports no obstacle. A member that needs no change must also have the same `workers`
- *     setting as those that do, which shows that the deployment has reached it, or else be willing.
+ *     setting as those that do, which shows that the deployment has reached it, or else be willing. Each member
+ *     must then have finished what it can do while it serves (preparation.ts).
  *
  * The rule only avoids needless pauses. Safety does not depend on it.
  */
@@ -15,6 +16,8 @@ import { type Answer, isPursuing } from './agreement.ts';
 export interface WishVerdict extends Omit<ReshardStatus, 'isPaused'> {
   /** True if all settings agree, so that at most obstacles remain. */
   isAlike: boolean;
+  /** True if no member reports an obstacle either. */
+  isClear: boolean;
 }
 
 /** A member that has stopped serving for a change has no obstacle to it. One of release 0.5 publishes no wish. */
@@ -35,7 +38,11 @@ export function judgeWishes(members: readonly Answer[]): WishVerdict | undefined
     const state = difference ?? (wish?.obstacle === undefined ? undefined : `waits for ${wish.obstacle}`);
     return state === undefined ? [] : [{ id, text: `node ${id} ${state}`, differs: difference !== undefined }];
   });
+  const isClear = states.length === 0;
+  for (const { id, wish } of isClear ? all : [])
+    if (wish?.pending !== undefined) states.push({ id, text: `node ${id} ${wish.pending}`, differs: false });
   return {
+    isClear,
     wishes: needs.map(({ id, shards, workers }) => ({ node: id, shards, workers })),
     awaited: states.map(({ id }) => id),
     detail: states.map(({ text }) => text).join('; '),
