@@ -14,6 +14,7 @@
  *   record    length as 32 bits, little-endian, then the bytes. In a reply, the top bit marks a WireError as JSON.
  */
 import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../base/errors.ts';
+import type { ClusterIdentity } from './cluster-identity.ts';
 import type { Routing } from './routing.ts';
 import type { MachineStatus } from './status.ts';
 
@@ -50,6 +51,8 @@ export interface NodeHello {
   protocol: 1;
   /** The node's id; 0 for an in-process cluster. */
   node: number;
+  /** Absent before release 0.7. */
+  cluster?: ClusterIdentity | undefined;
   /** How keys map to shards. Null until a new node has completed its first handshakes with the other members. */
   routing: Routing | null;
   /** The user's machine, if there is one. */

@@ -36,7 +36,9 @@ export async function openNodeEndpoint(
   const tlsAt = (address: typeof listen) => (isRemote(address) ? material?.options : undefined);
   const keyOfCommand = config.machine === 'kv' ? keyOfKvCommand : undefined;
   const file = client.access === undefined ? undefined : await AccessFile.read(client.access, config.cluster);
-  const options = { target, payloadBytesMax, timeoutMs, insecure, keyOfCommand, warn, access: file?.access };
+  const lineage = target.peers?.members.lineage;
+  const cluster = lineage && { name: config.cluster, id: lineage[lineage.length - 1], origins: lineage.slice(0, -1) };
+  const options = { target, cluster, payloadBytesMax, timeoutMs, insecure, keyOfCommand, warn, access: file?.access };
   const replyBytesMax = replyBudgetBytes(config.memoryBytesMax);
   const limits = { connectionsMax: config.resp.connectionsMax, serverBytesMax: replyBytesMax };
   const http = { ...options, streamsMax, replyBytesMax };

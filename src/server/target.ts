@@ -19,6 +19,8 @@ export interface ClientTarget {
    * machine was created with `defineMachine`.
    */
   readonly rollout?: { readonly gate: PayloadGate | undefined } | undefined;
+  /** Holds the ids by which clients know a node's cluster (storage/datadir/lineage.ts). */
+  readonly peers?: { readonly members: { readonly lineage: readonly number[] } };
   shardOf(key: string): number;
   /** How keys map to shards. On a new node, this is a promise until the node has first connected to its peers. */
   readonly routing: Routing | Promise<Routing>;

@@ -5,7 +5,9 @@
 import { type IncomingMessage, Agent as PlainAgent, request as plainRequest } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
 import type { Socket } from 'node:net';
+import { CLUSTER_HEADER, MISDIRECTED, parseIdentity } from '../../api/cluster-identity.ts';
 import { ERROR_CODES, type ErrorCode, reportedError, SynodError } from '../../base/errors.ts';
+import { ClusterGuard } from './cluster-guard.ts';
 import { type Cancellation, NodePool, type PoolNode, type PoolRequest } from './node-pool.ts';
 import { type ClientTls, handshakeFailure, isAlert, readTls } from './tls-options.ts';
 
@@ -63,6 +65,9 @@ const ANSWER_BYTES_MAX = 1 << 26;
 
 export class HttpClient {
   readonly pool: NodePool;
+  /** Keeps all requests within one cluster. */
+  readonly guard = new ClusterGuard(() => this.onClusterMove?.());
+  onClusterMove: (() => void) | undefined;
   readonly #options: HttpClientOptions;
   /** The sockets of each node, and the node's rank when they were last used. */
   readonly #agents = new Map<PoolNode, { agent: PlainAgent; failure: number }>();
@@ -164,6 +169,19 @@ export class HttpClient {
     return agent;
   }
 
+  #checkCluster(
+    { statusCode = 0, headers }: IncomingMessage,
+    url: URL,
+    kind: HttpRequest['kind'],
+  ): SynodError | undefined {
+    const found = parseIdentity(headers[CLUSTER_HEADER]);
+    if (found === undefined || (statusCode >= 300 && statusCode !== MISDIRECTED)) return undefined;
+    const refusal = this.guard.check(found, url);
+    if (statusCode === MISDIRECTED) return refusal ?? noNodeAt(url, 'its cluster has just been replaced');
+    // The node has executed the request, but the client has chosen another cluster since it was sent.
+    return refusal !== undefined && kind !== 'read' ? noAnswer(kind, url, 'belongs to another cluster') : refusal;
+  }
+
   #exchange<T>(
     node: PoolNode,
     { method, kind, path, parameters = {}, body, passesTimeout, upgrade, isBackground }: HttpRequest,
@@ -178,6 +196,7 @@ export class HttpClient {
       const isTls = url.protocol === 'https:';
       const { token } = this.#options;
       const headers = {
+        [CLUSTER_HEADER]: this.guard.header,
         ...(method === 'POST' ? { 'content-type': BINARY, 'content-length': body?.length ?? 0 } : {}),
         ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
         ...(upgrade && { connection: 'upgrade', upgrade: upgrade.protocol }),
@@ -200,6 +219,12 @@ export class HttpClient {
       const broken = (what = 'closed the connection before it answered'): SynodError => noAnswer(kind, url, what);
       request.once('response', (response) => {
         const { statusCode = 0 } = response;
+        const refusal = this.#checkCluster(response, base, kind);
+        if (refusal !== undefined) {
+          reject(refusal);
+          request.destroy();
+          return;
+        }
         const taken =
           statusCode < 300
             ? take(response).then(resolve)

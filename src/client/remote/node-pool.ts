@@ -63,6 +63,11 @@ export class HandshakeError extends SynodError {
   }
 }
 
+/** A node belongs to another cluster, and has executed nothing. It is treated like a failed handshake. */
+export class OtherCluster extends HandshakeError {
+  readonly isOtherCluster = true;
+}
+
 /** A further connection to an address led to a node that the client already reaches. It never ends a call. */
 export class DuplicateConnection extends SynodError {
   readonly isDuplicate = true;
@@ -337,10 +342,7 @@ class PoolCall<T> {
       this.end(error);
       return;
     }
-    // When choosing the error to report, prefer one from a running node over ERR_SYNOD_UNREACHABLE, because it tells
-    // the caller more.
-    const isUnreachable = (one: SynodError): boolean => one.code === 'ERR_SYNOD_UNREACHABLE';
-    const isBetter = this.#lastError === undefined || isUnreachable(this.#lastError) || !isUnreachable(error);
+    const isBetter = this.#lastError === undefined || specificity(error) >= specificity(this.#lastError);
     if (isBetter && !('isDuplicate' in error)) this.#lastError = error;
     this.#hasOnlyHandshakeErrors &&= 'isHandshake' in error;
     this.#failed.add(node);
@@ -354,6 +356,12 @@ class PoolCall<T> {
     this.#outcome.forget();
     for (const attempt of this.#attempts.values()) attempt.abort();
   }
+}
+
+/** An error from a running node tells the caller most, and a wrong address more than a node that does not answer. */
+function specificity(error: SynodError): number {
+  if (error.code !== 'ERR_SYNOD_UNREACHABLE') return 2;
+  return 'isOtherCluster' in error ? 1 : 0;
 }
 
 const clientClosed = (): SynodError => new SynodError('ERR_SYNOD_CLOSED', 'The client is closed. Open a new one.');

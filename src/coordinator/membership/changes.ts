@@ -16,6 +16,7 @@ import { checkMembers, type Member } from '../../config/index.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
 import type { ControlMessage, EpochStatus, WorkerMessage } from '../../replica/worker/protocol.ts';
 import type { Exclusion } from '../../storage/datadir/exclusion.ts';
+import { lineageOf } from '../../storage/datadir/lineage.ts';
 import { describeSuperseded } from '../../storage/datadir/node-generation.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { createProber, NoAnswer, ProbeResult } from '../../transport/connection/probe.ts';
@@ -98,7 +99,7 @@ export function aboutCluster(
   exclusions: readonly Exclusion[] = [],
   reshard?: ReshardNotice,
 ): string {
-  const { clusterId, memberIds, routesByTag, givenName, ancestors } = directory;
+  const { clusterId, memberIds, routesByTag, givenName, ancestors, origins } = directory;
   return JSON.stringify({
     exclusions,
     ...(directory.dataDir === undefined ? {} : { sender: { id: nodeId, incarnation: directory.incarnation } }),
@@ -110,6 +111,7 @@ export function aboutCluster(
     ...(routesByTag === undefined ? {} : { routesByTag }),
     ...(givenName === undefined ? {} : { givenName }),
     ...(ancestors === undefined ? {} : { ancestors }),
+    origins,
     ...reshard,
     set,
     ...(progress === undefined ? {} : { progress }),
@@ -268,6 +270,10 @@ export class MembershipChanges {
   }
 
   /** The current members with their member indexes. */
+  get lineage(): readonly number[] {
+    return lineageOf(this.#parts.directory);
+  }
+
   get entries(): readonly MemberEntry[] {
     return this.#membership.set.members;
   }

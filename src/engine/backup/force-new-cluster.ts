@@ -148,9 +148,9 @@ async function begin(
         await turn();
       }
     }
-    const { routesByTag, clusterId: from } = member.home;
+    const { routesByTag, clusterId: from, lineage: origins } = member.home;
     const origin = { recovered: new Date().toISOString(), clusterId: from, node, members };
-    dataDir.finish({ clusterId, shards: shards.length, routesByTag, timeZone: timeZoneOf(directory), origin });
+    dataDir.finish({ clusterId, shards: shards.length, routesByTag, timeZone: timeZoneOf(directory), origin, origins });
   } catch (error) {
     dataDir.abandon();
     throw error;

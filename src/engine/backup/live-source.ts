@@ -24,6 +24,7 @@ export function liveBackupSource(coordinator: Coordinator): BackupSource {
   const failuresBefore = new Map<GroupId, number[]>();
   return {
     clusterId,
+    lineage: coordinator.peers?.members.lineage,
     shards: keys.length,
     routesByTag: Promise.resolve(coordinator.routing()).then(({ byTag }) => byTag),
     machine: machineInHead(machine?.announced.isInstalled === false ? 'kv' : config.machine),

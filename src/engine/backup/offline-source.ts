@@ -56,7 +56,7 @@ function stoppedSource(
   channels: MessageChannels,
 ): BackupSource {
   const { machine, home: dataDir } = member;
-  const { clusterId, shards, routesByTag } = dataDir;
+  const { clusterId, lineage, shards, routesByTag } = dataDir;
   const unknown = [...until.keys()].find((shard) => shard >= shards);
   if (unknown !== undefined) {
     throw new SynodError(
@@ -67,7 +67,7 @@ function stoppedSource(
   const reach = member.reach();
   const crc = snapshotChecksum(undefined);
   return {
-    ...{ clusterId, shards, routesByTag, machine, timeZone: timeZoneOf(dataDir.directory) },
+    ...{ clusterId, lineage, shards, routesByTag, machine, timeZone: timeZoneOf(dataDir.directory) },
     settle: async (shard) => {
       const held = reach[shard]?.held ?? 0;
       const end = until.get(shard) ?? Math.max(1, held);

@@ -142,7 +142,8 @@ async function restoreAll(
     const { machine, bytes, messageLosses }: Staged = await (owner === undefined
       ? stageBackup(reader, task, onProgress)
       : runOnBuilder('restore', { ...task, backup: reader.handOver() }, { config, onProgress }));
-    dataDir.finish({ clusterId, shards, routesByTag, timeZone, origin: { backup: id, clusterId: oldId, madeAt } });
+    const origin = { backup: id, clusterId: oldId, madeAt };
+    dataDir.finish({ clusterId, shards, routesByTag, timeZone, origin, origins: reader.head.lineage ?? [oldId] });
     const warning = from === 1 && shards > 1 ? { warning: SINGLE_SHARD_WARNING } : {};
     const losses = messageLosses.length > 0 ? { messageLosses } : {};
     return { directory: dataDir.directory, shards, madeAt, machine, bytes, ...warning, ...losses };

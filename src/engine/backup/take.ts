@@ -27,7 +27,7 @@ const HOLD_MS = [6000, 12_000, 24_000];
 const HOLD_MS_PER_SHARD = 5;
 
 /** The cluster, node or stopped directory from which a backup is taken. */
-export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'shards' | 'machine' | 'timeZone'> {
+export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'lineage' | 'shards' | 'machine' | 'timeZone'> {
   /**
    * True if a key's hash tag selects its shard. A new node that has not yet agreed on this with its peers supplies a
    * promise, which resolves before any shard answers a call.
@@ -83,7 +83,7 @@ export async function* takeBackup(source: BackupSource, options: BackupOptions =
     return part;
   };
   const head = { synod: 'backup', format: BACKUP_FORMAT, id, clusterId, shards, routesByTag, machine, madeAt } as const;
-  yield pass(lineOf({ ...head, timeZone }), 0);
+  yield pass(lineOf({ ...head, lineage: source.lineage, timeZone }), 0);
   let shard = 0;
   for await (const image of images) {
     try {

@@ -9,6 +9,15 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
+import {
+  CLUSTER_HEADER,
+  type ClusterIdentity,
+  describeCluster,
+  formatIdentity,
+  isSameCluster,
+  MISDIRECTED,
+  parseIdentity,
+} from '../../api/cluster-identity.ts';
 import { renderMetrics, type Sample } from '../../api/prometheus.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LogThrottle } from '../../base/log-throttle.ts';
@@ -33,6 +42,7 @@ import { UpgradableRequest } from './upgradable-request.ts';
 
 export interface ClientEndpointOptions {
   target: ClientTarget;
+  cluster?: ClusterIdentity | undefined;
   listen: Address;
   payloadBytesMax: number;
   /** The default deadline of a request, in milliseconds. */
@@ -271,10 +281,10 @@ export class HttpServer {
       this.#count(`${path} ${response.headersSent ? response.statusCode : 'gone'}`);
       this.#connections.endRequest(socket);
     });
-    void this.#answer(exchange, path);
+    void this.#answer(exchange, path, response);
   }
 
-  async #answer(exchange: HttpExchange, path: string): Promise<void> {
+  async #answer(exchange: HttpExchange, path: string, response: ServerResponse): Promise<void> {
     const { request } = exchange;
     try {
       // A load balancer's HTTP/1.0 probe has no Host header. A browser always sends one, so this admits no web page.
@@ -282,6 +292,7 @@ export class HttpServer {
       if (!isProbe) this.#checkHost(exchange.authority);
       const { run, role, isStream } = routeOf(exchange, this.#routes);
       this.#access?.admit(request, role);
+      if (role !== 'anybody') this.#checkCluster(request, response);
       if (this.#routes === ROUTES) checkParameterNames(exchange, path);
       if (role === 'anybody') await run(exchange, this.#context);
       else if (isStream) await this.#runStream(exchange, role, run);
@@ -356,6 +367,18 @@ export class HttpServer {
       .replace(/^\[(.*)\]$/, '$1');
     const message = 'This endpoint accepts only loopback host names. A proxy must send the header Host: localhost.';
     if (!isLoopback(host)) throw new AccessDenied(403, 'host', message);
+  }
+
+  /** Each request is checked, because a balancer or a new connection can lead to another cluster at any time. */
+  #checkCluster(request: IncomingMessage, response: ServerResponse): void {
+    const { cluster } = this.#options;
+    const header = request.headers[CLUSTER_HEADER];
+    if (cluster === undefined || header === undefined) return;
+    response.setHeader(CLUSTER_HEADER, formatIdentity(cluster));
+    const expected = parseIdentity(header);
+    if (expected === undefined || isSameCluster(expected, cluster)) return;
+    const names = `${describeCluster(cluster)}, not to ${describeCluster(expected)}`;
+    throw new HttpError(MISDIRECTED, `This node belongs to the cluster ${names}. Check the address.`);
   }
 
   #count(key: string): void {

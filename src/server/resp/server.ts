@@ -5,6 +5,7 @@
  */
 
 import type { Socket } from 'node:net';
+import type { ClusterIdentity } from '../../api/cluster-identity.ts';
 import type { Sample } from '../../api/prometheus.ts';
 import type { NodeHello } from '../../api/resp-runs.ts';
 import { isPromise } from '../../base/promises.ts';
@@ -23,6 +24,7 @@ import { ReplyBudget } from './reply-budget.ts';
 
 export interface RespServerOptions {
   target: RespTarget;
+  cluster?: ClusterIdentity | undefined;
   payloadBytesMax: number;
   /** The node's default deadline of a call. */
   timeoutMs: number;
@@ -53,6 +55,7 @@ export class RespServer implements RespContext {
   requests = 0;
   readonly #warn: (text: string) => void;
   readonly #warnings = new Set<string>();
+  readonly #cluster: ClusterIdentity | undefined;
   readonly #connections = new Set<Connection>();
   readonly #disconnects = new Map<DisconnectReason, number>();
   #sweeper: NodeJS.Timeout | undefined;
@@ -62,6 +65,7 @@ export class RespServer implements RespContext {
   #closing: Promise<void> | undefined;
 
   constructor(options: RespServerOptions) {
+    this.#cluster = options.cluster;
     this.target = options.target;
     this.payloadBytesMax = options.payloadBytesMax;
     this.timeoutMs = options.timeoutMs;
@@ -126,6 +130,7 @@ export class RespServer implements RespContext {
     this.#hello = {
       protocol: 1,
       node: id ?? 0,
+      cluster: this.#cluster,
       routing: isPromise(routing) ? null : routing,
       ...(machine !== undefined && { machine }),
       payloadBytesMax: this.payloadBytesMax,

@@ -151,6 +151,8 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
       routesByTag = byTag;
     },
     givenName: joined?.givenName,
+    ancestors: joined?.ancestors,
+    origins: joined?.origins,
     memberIds: joined?.memberIds ?? identity.memberIds,
     isJoined: joined !== undefined && joined.isBack !== 'founder',
     get state() {
@@ -267,6 +269,7 @@ function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
     },
     ...{ peers: {}, isJoined: isBack !== 'founder', ...(givenName !== undefined && { cluster: givenName }) },
     ...(joined.ancestors !== undefined && { ancestors: joined.ancestors }),
+    ...(joined.origins !== undefined && { origins: joined.origins }),
     ...(exclusions.length > 0 && { inheritedExclusions: exclusions }),
     // A rejoining member stores the membership in the same write as its identity. Otherwise, after a restart, it would
     // wait to be added as a new node.

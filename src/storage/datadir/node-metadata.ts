@@ -92,6 +92,8 @@ export interface OpenedNodeDirectory {
   readonly givenName: string | undefined;
   /** The ids that the cluster had before each change of its shard count. */
   readonly ancestors?: readonly number[] | undefined;
+  /** The clusters from which this one was restored or recovered (lineage.ts). */
+  readonly origins?: readonly number[] | undefined;
   /** The ids of the cluster's initial members, before any membership change. */
   readonly memberIds: readonly number[];
   readonly isJoined: boolean;
@@ -270,6 +272,10 @@ export class NodeMetadata implements OpenedNodeDirectory {
 
   get givenName(): string | undefined {
     return this.#file.cluster;
+  }
+
+  get origins(): readonly number[] | undefined {
+    return this.#file.origins;
   }
 
   get ancestors(): readonly number[] | undefined {
@@ -489,6 +495,8 @@ export interface JoinedCluster {
   givenName?: string;
   /** The ids that the cluster had before each change of its shard count. */
   ancestors?: readonly number[];
+  /** The clusters from which this one was restored or recovered (lineage.ts). */
+  origins?: readonly number[] | undefined;
   /**
    * Set if this node is already a member and has lost its directory. It is 'founder' if the membership has never
    * changed, and 'member' otherwise.

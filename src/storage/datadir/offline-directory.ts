@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path';
 import { dataFileMode } from '../../platform/private-files.ts';
 import { directoryState } from './directory-state.ts';
 import { mismatch } from './files.ts';
+import { lineageOf } from './lineage.ts';
 import { lockDirectory } from './lock.ts';
 import { finishGeneration } from './node-generation.ts';
 import { voterIdsOf } from './node-metadata.ts';
@@ -15,6 +16,7 @@ import { readNodeJson } from './stored-formats.ts';
 
 export interface OfflineDirectory extends Pick<NodeFile, 'clusterId' | 'nodeId' | 'memberIds' | 'shards' | 'logs'> {
   directory: string;
+  lineage: readonly number[];
   routesByTag: boolean;
   /**
    * The name of the state machine that the node last ran; undefined if an earlier version of Synod did not record it.
@@ -54,6 +56,7 @@ export function lockOfflineDirectory(path: string): OfflineDirectory {
     return {
       ...node,
       directory,
+      lineage: lineageOf(stored),
       routesByTag: routesByTag === true,
       machine,
       voterIds: voterIdsOf(stored),

@@ -31,6 +31,8 @@ export interface RestoredDirectory {
   timeZone?: string | undefined;
   /** Where the state came from. It is informational only. */
   origin: object;
+  /** The lineage of the source (lineage.ts). Releases before 0.7 did not record it. */
+  origins?: readonly number[];
 }
 
 /**
@@ -79,9 +81,9 @@ export function restoredNode(identity: NodeIdentity): Omit<NodeFile, 'format' | 
   const { directory, cluster, id, memberIds, shards, workers } = identity;
   const dataDir = readRestored(directory, shards);
   if (dataDir === undefined) return undefined;
-  const { clusterId, routesByTag } = dataDir;
+  const { clusterId, routesByTag, origins } = dataDir;
   return {
-    ...{ clusterId, cluster, nodeId: id, memberIds: [...memberIds], shards, logs: workers, routesByTag },
+    ...{ clusterId, cluster, nodeId: id, memberIds: [...memberIds], shards, logs: workers, routesByTag, origins },
     ...{ boots: 0, isSettled: false, isReplacement: false, isForgotten: false, peers: {} },
   };
 }

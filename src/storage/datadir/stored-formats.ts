@@ -90,7 +90,9 @@ export interface NodeFile {
    */
   inheritedExclusions?: readonly Exclusion[];
   /** The ids that the cluster had before each change of its shard count, oldest first. */
-  ancestors?: readonly number[];
+  ancestors?: readonly number[] | undefined;
+  /** The clusters from which this one was restored or recovered (lineage.ts). */
+  origins?: readonly number[] | undefined;
   /** Set from when the node has prepared a change of the shard count until that is decided (node-generation.ts). */
   prepared?: PreparedGeneration;
   /** True while the snapshots of a committed change replace the old data. */

@@ -1,0 +1,146 @@
+/** A remote client stays with its cluster, and follows it through resharding, restores and recoveries. */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { type Client, openClient } from '../../../../src/client/index.ts';
+import { forceNewCluster } from '../../../../src/engine/backup/force-new-cluster.ts';
+import { backupStopped } from '../../../../src/engine/backup/offline-source.ts';
+import { kv, type Node, type NodeOptions, openNode, restore } from '../../../../src/index.ts';
+import { freePorts } from '../../../support/node-process.ts';
+import { processWarningsOf } from '../../../support/process-warnings.ts';
+import { until } from '../../../support/until.ts';
+
+const timeout = 60_000;
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+/** One address at which clusters of one node take turns, and a client of that address for each protocol. */
+async function openSite() {
+  const root = mkdtempSync(join(tmpdir(), 'synod-identity-'));
+  const [peerPort, port] = await freePorts(2);
+  const proxy = createServer((incoming, outgoing) => {
+    const { upgrade: _upgrade, connection: _connection, ...headers } = incoming.headers;
+    const target = { host: '127.0.0.1', port, path: incoming.url, method: incoming.method, headers, agent: false };
+    const forwarded = request(target, (answer) =>
+      answer.pipe(outgoing.writeHead(answer.statusCode ?? 502, answer.headers)),
+    );
+    incoming.pipe(forwarded).on('error', () => outgoing.destroy());
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const clients = [port, (proxy.address() as AddressInfo).port].map((at) =>
+    openClient({ url: `http://127.0.0.1:${at}`, timeout }),
+  );
+  const members = `1@127.0.0.1:${peerPort}`;
+  let node: Node | undefined;
+  return {
+    clients,
+    members,
+    path: (name: string): string => join(root, name),
+    async serve(name: string, options: NodeOptions = {}): Promise<Node> {
+      await node?.close();
+      const common = { id: 1, members, cluster: 'orders', workers: 1, logger, client: { listen: `127.0.0.1:${port}` } };
+      node = await openNode({ ...common, directory: join(root, name), shards: 1, ...options });
+      await node.ready(timeout);
+      return node;
+    },
+    async [Symbol.asyncDispose](): Promise<void> {
+      await Promise.all([node, ...clients].map((handle) => handle?.close()));
+      proxy.close();
+      rmSync(root, { recursive: true, force: true });
+    },
+  };
+}
+
+const write = (clients: Client[]): Promise<string[]> =>
+  processWarningsOf(() => Promise.all(clients.map((client) => kv(client).increment('n'))));
+
+async function assertRefused(clients: Client[], node: Node, names: RegExp): Promise<void> {
+  await processWarningsOf(async () => {
+    for (const client of clients)
+      for (const call of [
+        () => kv(client).put('stray', ''),
+        () => kv(client).get('n'),
+        () => client.machineSession({ key: 'k' }),
+      ]) {
+        const error = await call().catch((thrown) => thrown);
+        assert.is(error?.code, 'ERR_SYNOD_UNREACHABLE');
+        assert.match(error.message, names);
+      }
+  });
+  assert.is(await kv(node).get('stray'), undefined);
+}
+
+const test = suite('integration: the identity of a cluster');
+
+test('a client refuses a cluster that takes over its address, and goes on when its own returns', async () => {
+  await using site = await openSite();
+  const { clients } = site;
+  await site.serve('orders', { bootstrap: true });
+  await write(clients);
+  assert.equal(
+    clients.map(({ protocol }) => protocol),
+    ['resp', 'http'],
+  );
+  const staging = await site.serve('staging', { bootstrap: true, cluster: 'staging', shards: 2 });
+  await assertRefused(clients, staging, /'staging' \(id \d+\).*'orders' \(id \d+\)/);
+  const orders = await site.serve('orders');
+  assert.equal(await write(clients), []);
+  assert.is(await kv(orders).increment('n'), 5);
+});
+
+test('a client follows resharding and descendants, but neither a renamed copy nor the cluster that it has left', async () => {
+  await using site = await openSite();
+  const { clients, path } = site;
+  const shards = 2;
+  await site.serve('first', { bootstrap: true });
+  await write(clients);
+  const resharded = await site.serve('first', { shards, reshard: true });
+  assert.equal(await write(clients), []);
+  await resharded.backup(path('live'));
+  await restore(path('live'), path('copy'));
+  const copy = await site.serve('copy', { shards, cluster: 'trial' });
+  await assertRefused(clients, copy, /'trial'.*'orders'/);
+
+  // The clients miss two generations.
+  await copy.close();
+  await writeFile(path('offline'), backupStopped(path('copy')));
+  await restore(path('offline'), path('last'));
+  await (await site.serve('last', { shards })).close();
+  await forceNewCluster(path('last'));
+  const recovered = await site.serve('last', { shards });
+  assert.equal(
+    (await write(clients)).map((text) => /has replaced 'orders'/.test(text)),
+    [true, true],
+  );
+  assert.is(await kv(recovered).increment('n'), 7);
+
+  const [port] = await freePorts(1);
+  const members = `${site.members},2@127.0.0.1:${port}`;
+  const joining = openNode({
+    id: 2,
+    members,
+    join: true,
+    cluster: 'orders',
+    directory: path('joiner'),
+    shards,
+    workers: 1,
+    logger,
+  });
+  await until(() =>
+    recovered.changeMembers(members, { standbys: [2], timeout }).then(
+      () => true,
+      () => false,
+    ),
+  );
+  await using joiner = await joining;
+  assert.equal(joiner.peers.members.lineage, recovered.peers.members.lineage);
+  await joiner.close();
+  await assertRefused(clients, await site.serve('first', { shards }), /'orders'.*'orders'/);
+});
+
+test.run();

@@ -1,0 +1,41 @@
+/** Tests which clusters a client accepts after its first. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { type ClusterIdentity, formatIdentity, parseIdentity } from '../../../../src/api/cluster-identity.ts';
+import { ClusterGuard } from '../../../../src/client/remote/cluster-guard.ts';
+import { processWarningsOf } from '../../../support/process-warnings.ts';
+
+const orders = (id: number, ...origins: number[]): ClusterIdentity => ({ name: 'orders', id, origins });
+
+const test = suite('client/remote/cluster-guard');
+
+test('a client moves only to a descendant of the same name, and never back', async () => {
+  let moves = 0;
+  const guard = new ClusterGuard(() => moves++);
+  const steps: [string, ClusterIdentity | undefined, boolean][] = [
+    ['an earlier release', undefined, true],
+    ['the first', orders(2, 1), true],
+    ['an earlier release again', undefined, true],
+    ['a stranger', orders(9), false],
+    ['its origin', orders(1), false],
+    ['the same backup under another name', { ...orders(2, 1), name: 'trial' }, false],
+    ['a grandchild', orders(4, 1, 2, 3), true],
+    ['the skipped child', orders(3, 1, 2), false],
+    ['another backup of the first', orders(5, 1, 2), true],
+    ['the abandoned restore', orders(4, 1, 2, 3), false],
+  ];
+  await processWarningsOf(() => {
+    for (const [what, found, isAccepted] of steps)
+      assert.is(guard.check(found, new URL('http://127.0.0.1')) === undefined, isAccepted, what);
+  });
+  assert.is(moves, 2);
+});
+
+test('any name survives the header', () => {
+  for (const name of ['', 'a/1', 'größe 100%']) {
+    const identity = { ...orders(2 ** 53 - 1, 7), name };
+    assert.equal(parseIdentity(formatIdentity(identity)), identity);
+  }
+});
+
+test.run();
