@@ -34,6 +34,15 @@ import { CANDIDATE, FOLLOWER, LEADER, type ReplicaState } from './replica-state.
  * succeed even if responses take up to this many election timeouts.
  */
 const TIMEOUT_FACTOR_MAX = 4;
+/**
+ * A campaign needs the candidate's flush and then a voter's, which may queue behind another (rule S2). Each tick that a
+ * promise waits for the local disk therefore gives the campaign this many more.
+ */
+const FLUSHES_PER_CAMPAIGN = 3;
+/** The most election timeouts that are added in this way. */
+const GRACE_TIMEOUTS_MAX = 64;
+/** The election timeouts that a campaign gets in addition if TIMEOUT_FACTOR_MAX was not enough for the voters' disks. */
+const LAST_GRACE_TIMEOUTS = 8;
 
 export class Election {
   readonly #state: ReplicaState;
@@ -161,6 +170,7 @@ export class Election {
     const state = this.#state;
     const isPlanned = this.#isDue || this.campaignAt > 0 || state.isQuorumAlone;
     const wasCandidate = state.role === CANDIDATE;
+    if (state.persistedSequence < state.promiseSequence) this.#awaitPromise();
     if (state.role === LEADER) this.#tickLeader();
     else if (state.role === FOLLOWER && this.#mayPreVote) this.#tickFollower();
     if (CONTRACTS)
@@ -185,6 +195,17 @@ export class Election {
     const { configuration, voting } = this.#state;
     const isRolledBack = voting === 'rolledBack' || voting === 'pairAsking' || voting === 'pairProvisional';
     return this.#mayPreVote && configuration.isVoter && !isRolledBack;
+  }
+
+  /**
+   * No candidate can count this replica's promise before it is durable, so that time does not count as a failed election.
+   * Otherwise members with slow disks would replace each ballot before it could win.
+   */
+  #awaitPromise(): void {
+    const { role, timing } = this.#state;
+    if (role === FOLLOWER) this.#deadline += 1;
+    else if (this.#proposer.graceTicks < GRACE_TIMEOUTS_MAX * timing.electionTimeoutTicks)
+      this.#proposer.graceTicks += FLUSHES_PER_CAMPAIGN;
   }
 
   #tickLeader(): void {
@@ -360,6 +381,8 @@ export class Election {
     this.#isDue = state.mayLead && !this.#lease.allowsCampaign(state.releasedBallot);
     if (this.#isDue || !state.mayLead || state.lagsNonVoters) return;
     state.isAppointed = isAppointed;
+    const isLast = this.#isRetry && state.timeoutFactor === TIMEOUT_FACTOR_MAX;
+    this.#proposer.graceTicks = isLast ? LAST_GRACE_TIMEOUTS * state.timing.electionTimeoutTicks : 0;
     // If the previous campaign failed, double the timeouts, because its responses may simply have arrived too late.
     if (this.#isRetry && state.timeoutFactor < TIMEOUT_FACTOR_MAX) state.timeoutFactor *= 2;
     this.#isRetry = true;

@@ -94,6 +94,8 @@ export class Proposer {
    * that it must propose again arrived.
    */
   #movedTick = 0;
+  /** The ticks that the current campaign may take beyond its timeout, because disks are slow (election.ts). */
+  graceTicks = 0;
   readonly #ledger: PromiseTracker;
 
   constructor(state: ReplicaState, acceptor: Acceptor, learner: Learner) {
@@ -457,7 +459,8 @@ export class Proposer {
    */
   onTick(): void {
     const { tick, timing, role, timeoutFactor } = this.#state;
-    const isLate = tick - this.#movedTick > timing.electionTimeoutTicks * timeoutFactor;
+    const graceTicks = role === CANDIDATE ? this.graceTicks : 0;
+    const isLate = tick - this.#movedTick - graceTicks > timing.electionTimeoutTicks * timeoutFactor;
     if (role === LEADER) sendAgain(this.#state, this.ballot);
     if (isLate && (role === CANDIDATE || this.awaitedValues > 0)) this.stepDown();
     else if (role === CANDIDATE && tick - this.#prepareTick >= timing.retryTicks * timeoutFactor) this.#sendPrepare();

@@ -11,6 +11,7 @@ import type { LogPosition } from '../../base/types.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
 import { durableWordOf, logErrorWordOf, WORKER_DOORBELL_WORD } from '../../rings/layout.ts';
 import { deviceError } from './device-errors.ts';
+import { FlushTimer } from './flush-timer.ts';
 import { READ_PENDING, type WalDevice } from './wal.ts';
 
 const REFUSED = -constants.errno.EINVAL;
@@ -33,6 +34,8 @@ export class NativeDevice implements WalDevice {
   readonly #durableWord: number;
   readonly #errorWord: number;
   readonly #attached: number[] = [];
+  readonly #timer: FlushTimer;
+  #submitted = 0;
 
   constructor(
     binding: NativeBinding,
@@ -55,6 +58,9 @@ export class NativeDevice implements WalDevice {
     this.#words = new Int32Array(block);
     this.#log = this.#check(binding.logOpen(directory, mode, mayUseRing), 'open');
     this.means = binding.logMeans(this.#log);
+    const clock = new SharedArrayBuffer(Float64Array.BYTES_PER_ELEMENT);
+    const clockId = this.#attach(clock);
+    this.#timer = new FlushTimer(new Float64Array(clock), () => binding.clockMs(clockId, 0));
     let result = 0;
     for (let index = 0; index < chunks.length && result >= 0; index++) {
       result = binding.logAttach(this.#log, index, this.#attach(chunks[index] as SharedArrayBuffer));
@@ -67,14 +73,25 @@ export class NativeDevice implements WalDevice {
     this.#check(result, 'attach memory to');
   }
 
+  /** A `buffered` log runs one fdatasync at a time, so a second write would only make the records after it wait longer. */
+  get isSerial(): boolean {
+    return this.#timer.isSlow && this.name === 'buffered';
+  }
+
   submit(chunkIndex: number, offset: number, size: number, segment: number, alone: boolean): boolean {
-    const result = this.#binding.logSubmit(this.#log, chunkIndex, offset, size, segment, alone);
+    const serial = (this.#submitted + 1) | 0;
+    if (this.#attached.length > 0) this.#timer.onSubmit(serial);
+    const result = this.#binding.logSubmit(this.#log, chunkIndex, offset, size, segment, alone && this.#timer.isBrief);
     assert(result !== REFUSED, 'a submission must consist of whole blocks inside one chunk and one segment');
+    if (result === 0) this.#submitted = serial;
     return result === 0;
   }
 
   durableCount(): number {
-    return Atomics.load(this.#words, this.#durableWord);
+    const count = Atomics.load(this.#words, this.#durableWord);
+    // Closing detaches the clock.
+    if (this.#attached.length > 0) this.#timer.onDurable(count);
+    return count;
   }
 
   error(): number {

@@ -30,6 +30,8 @@ export interface WalDevice {
    * LOG_BLOCK_BYTES.
    */
   readonly unitBytes?: number;
+  /** While this is true, records should gather until the writes in flight are durable. */
+  readonly isSerial?: boolean;
   /**
    * Starts writing the bytes [offset, offset + size) of a memory chunk to the same offset of a segment file. The range
    * starts at a disk block boundary, its size is a multiple of `unitBytes`, and it lies within the segment. The caller

@@ -268,7 +268,7 @@ export class WalWriter implements Wal {
     if (wantsNext && this.#opener.openedSegment <= this.#segment) this.#opener.goOn(this.#numbers[SEGMENT_BASE]);
     while (this.#queue.canAccept) {
       if (this.#queue.waiting === 0) {
-        if (this.#openRecords === 0) break;
+        if (this.#openRecords === 0 || (this.#queue.inFlight > 0 && this.device.isSerial === true)) break;
         this.#close();
       }
       if (!this.#handOver(alone && this.#queue.waiting === 1 && this.#queue.inFlight === 0)) break;

@@ -289,6 +289,7 @@ test('I18: a leader without answers steps down', () => {
 /** A status round that is answered, and so a candidacy. */
 function campaign({ state, proposer, election, wait }: ReturnType<typeof make>): void {
   if (state.role === CANDIDATE) proposer.stepDown();
+  state.persistedSequence = state.lastSequence;
   drain(state.outbox);
   wait();
   drain(state.outbox);
@@ -333,6 +334,46 @@ test('a leadership that an operator requested stays marked as such until the nex
   state.role = FOLLOWER;
   election.onTransfer(message(TRANSFER, { from: 1, ballot: state.promisedBallot }));
   assert.not(state.isAppointed);
+});
+
+/** Returns the ticks until an unanswered candidate gives up, if its promise is durable after `flushTicks`. */
+function candidacyTicks({ state, proposer, election }: ReturnType<typeof make>, flushTicks: number): number {
+  let ticks = 0;
+  for (; state.role === CANDIDATE; ticks++) {
+    if (ticks === flushTicks) state.persistedSequence = state.lastSequence;
+    state.tick += 1;
+    proposer.onTick();
+    election.onTick();
+    drain(state.outbox);
+  }
+  return ticks;
+}
+
+test('a campaign lasts three of its own flushes longer, up to a limit', () => {
+  const ticks = [0, 100, Number.POSITIVE_INFINITY].map((flushTicks) => {
+    const parts = make();
+    campaign(parts);
+    return candidacyTicks(parts, flushTicks);
+  });
+  assert.equal(ticks, [41, 341, 2603]);
+});
+
+test("repeated campaigns leave time for the voters' slow disks", () => {
+  const parts = make();
+  const ticks = Array.from({ length: 5 }, () => {
+    campaign(parts);
+    return candidacyTicks(parts, 0);
+  });
+  assert.equal(ticks, [41, 81, 161, 481, 481]);
+});
+
+test('the election timeout of a follower does not run while its promise waits for the disk', () => {
+  const { state, election, wait } = make();
+  state.promiseSequence = state.nextSequence();
+  election.promised();
+  assert.is(wait(), -1);
+  state.persistedSequence = state.lastSequence;
+  assert.ok(wait() >= 40);
 });
 
 test.run();

@@ -408,6 +408,22 @@ test('nothing is submitted to a latched device, even if it has capacity', () => 
   assert.is(device.submissions, 0);
 });
 
+test('records gather in one submission while a serial device has a write in flight', () => {
+  const { log, device } = open(new TestMedium());
+  Object.assign(device, { isSerial: true });
+  const submitted = [1, 2, 3].map((ballot) => {
+    appendPromise(log, ballot);
+    return log.submit(false);
+  });
+  assert.equal(submitted, [1, 0, 0]);
+  device.complete();
+  log.poll();
+  assert.is(log.submit(false), 1);
+  device.complete();
+  log.poll();
+  assert.not(log.isBusy);
+});
+
 test.run();
 
 // Tests the behavior that the durable and the in-memory log share.
