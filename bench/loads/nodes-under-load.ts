@@ -15,7 +15,7 @@ const NODES = 3;
 const CLUSTER = 'bench';
 const LANE_BYTES = 1 << 22;
 const START_MS_MAX = 30_000;
-/** Without preferred nodes, heavy load would spread the leaders again within ten seconds. */
+/** Without preferred nodes, heavy load would start a trial of spread leaders. */
 const PLACEMENTS = { here: { preferredNodes: [1] }, elsewhere: { preferredNodes: [2, 3] }, unchanged: {} };
 
 export interface NodesPlan {

@@ -9,6 +9,8 @@ export const WORKERS_MAX = 64;
  * worker per this many cores.
  */
 const CORES_PER_KV_WORKER = 4;
+/** With any other machine, a node leaves half of the cores to the application, the transport and the garbage collector. */
+const CORES_PER_WORKER = 2;
 /** The built-in machines, all of which are about as cheap as kv. */
 const BUILT_IN: readonly string[] = ['kv', 'counter', 'audit'];
 
@@ -39,7 +41,8 @@ export function autoWorkers(demand: WorkerDemand): number {
   const most = Math.max(1, Math.min(usable, shards, affordable, WORKERS_MAX));
   if (hasLogs) return most;
   if (replicas !== undefined && BUILT_IN.includes(machine)) return 1;
-  const wanted = machine === 'kv' ? Math.min(most, Math.ceil(cores / CORES_PER_KV_WORKER)) : most;
+  const share = machine === 'kv' ? Math.ceil(cores / CORES_PER_KV_WORKER) : Math.floor(cores / CORES_PER_WORKER);
+  const wanted = replicas === undefined ? Math.max(1, Math.min(most, share)) : most;
   // The worker with the most shards sets the pace, so three workers are no faster for four shards than two.
   return Math.ceil(shards / Math.ceil(shards / wanted));
 }

@@ -56,7 +56,7 @@ export interface CoordinatorParts {
   clusterId: number;
   machine?: MachineDeployment | undefined;
   /** Holds the integer last passed to `setVotePayload`, which restarted workers receive in their startup data. */
-  leading: { payload: number };
+  leading: PeersHost['parts']['leading'] & { payload: number };
   /** Returns a reader for the snapshots of a group on a replica in this process. */
   images(replica: number, group: GroupId): SnapshotReader;
   /** Releases the data directory. It is the last step of closing. */

@@ -17,6 +17,7 @@ import { awaitRelease } from '../storage/datadir/lock.ts';
 import { snapshotChecksum } from '../storage/snapshot/format.ts';
 import { fileSnapshotReader, memorySnapshotReader, type SnapshotReader } from '../storage/snapshot/reader.ts';
 import type { Coordinator, CoordinatorParts } from './coordinator.ts';
+import type { PlacementPorts } from './workers/leader-placement.ts';
 import { SnapshotPublisher } from './workers/snapshot-publisher.ts';
 import { Supervisor, type WorkerSlot } from './workers/supervisor.ts';
 import { CallingThread, PoolThread, type TaskThread } from './workers/task-thread.ts';
@@ -59,7 +60,7 @@ export function openWorkers(
     publisher,
     images: (replica, group) => openSnapshotReader(factory, replica, group),
     release: async () => {
-      leading.end();
+      factory.end();
       // Finish the pending snapshot files before unlocking the data directory. Otherwise a file could be renamed after
       // another process has opened the directory.
       await publisher.close();
@@ -108,9 +109,18 @@ export function openWorkers(
           onWarning: coordinator.reporter.warn,
         },
       );
-      factory.lead(workers, coordinator.reporter.warn);
+      factory.begin(placementPorts(coordinator));
       return workers;
     },
+  };
+}
+
+function placementPorts(coordinator: Coordinator): PlacementPorts {
+  return {
+    post: (replica, group, message) => coordinator.slot(replica, group).post(message),
+    send: (node, message) => coordinator.peers?.send(node, message),
+    info: (text) => coordinator.reporter.info({}, text),
+    warn: coordinator.reporter.warn,
   };
 }
 

@@ -5,12 +5,14 @@
  */
 import type { LimitsMessage } from './memory-limit.ts';
 import type { StateHashMessage } from './rollout/machine-state-comparison.ts';
+import type { SpreadMessage } from './workers/leader-placement.ts';
 
 export interface PeerMessages {
   /** Tells a peer of release 0.4 that the cluster has left 0.3, which the handshake may not have said yet. */
   kvVersion: { kvVersion: number };
   stateLimits: LimitsMessage;
   stateHash: StateHashMessage;
+  spreadLeaders: SpreadMessage;
   /** A request for a node's health, or the response (server/monitor/peer-status.ts). */
   status: Record<string, unknown>;
 }

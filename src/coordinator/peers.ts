@@ -22,6 +22,7 @@ import { deliverPeerMessage, encodePeerMessage, type PeerHandlers, type PeerMess
 import type { Reporter } from './reporter.ts';
 import type { MachineRollout } from './rollout/machine-rollout.ts';
 import { describeLinks, describeNode, type StatusParts } from './status.ts';
+import type { LeaderPlacement } from './workers/leader-placement.ts';
 import type { Supervisor, TransportSupervisor } from './workers/supervisor.ts';
 
 /** A node hosts a single replica of each shard, so the index of its local replica is always 0. */
@@ -29,6 +30,7 @@ export const HERE = 0;
 
 /** The parts of the coordinator that `Peers` uses. */
 export interface PeersHost {
+  readonly parts: { leading: Pick<LeaderPlacement, 'onHandshake' | 'onPeerMessage'> };
   readonly calls: Dispatcher;
   readonly workers: Supervisor;
   readonly rollout: MachineRollout | undefined;
@@ -67,6 +69,7 @@ export class Peers implements StampedNode {
     kvVersion: () => {},
     stateLimits: ({ id }, message) => this.#host.memoryLimit.onPeerMessage(id, message),
     stateHash: ({ id }, message) => this.#host.rollout?.states.onPeerMessage(id, message),
+    spreadLeaders: ({ memberIndex }, message) => this.#host.parts.leading.onPeerMessage(memberIndex, message),
     status: () => {},
   };
   onLinkUp: () => void = () => {};
@@ -197,7 +200,7 @@ export class Peers implements StampedNode {
     else if (message.kind === 'warning' || message.kind === 'refused') this.warn(message.message);
     else if (message.kind === 'link') this.#onLink(message);
     else if (message.kind === 'told') this.#onHandshake(message);
-    else if (message.kind === 'machine') this.#host.rollout?.onHandshake(message.nodeId, message.machine);
+    else if (message.kind === 'machine') this.#onMachine(message.nodeId, message.machine);
     else if (message.kind === 'announced') members.onAnnouncement(message.nodeId, message.text);
     else if (message.kind === 'wentBack') this.#onRollback(message);
     else if (message.kind === 'givenUp') stamps.onGivenUp(message);
@@ -217,6 +220,11 @@ export class Peers implements StampedNode {
     const decided = this.negotiation.heard(this.#idOf(memberIndex), keys);
     if (decided !== undefined) this.#transport.post({ kind: 'keys', keys: decided });
     this.#host.rollout?.update();
+  }
+
+  #onMachine(nodeId: number, machine: AnnouncedMachine): void {
+    this.#host.parts.leading.onHandshake(nodeId, machine.rules);
+    this.#host.rollout?.onHandshake(nodeId, machine);
   }
 
   #onRollback(message: Extract<TransportMessage, { kind: 'wentBack' }>): void {

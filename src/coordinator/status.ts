@@ -52,7 +52,7 @@ export function describeCluster(parts: StatusParts, shards: number): ClusterStat
     shards: Array.from({ length: shards }, (_, shard) => ({
       shard,
       leader: router.leaderOf(shard),
-      preferred: preferredMember(shard, topology),
+      preferred: preferredMember(shard, shards, topology),
       error: router.failureOf(shard)?.message,
       ...mismatchesOf(parts, shard),
       refusal: router.describeRefusal(shard),
@@ -79,7 +79,7 @@ export function describeNode(
       return {
         shard,
         leader: nodeIds[router.leaderOf(shard)] ?? 0,
-        preferred: nodeIds[preferredMember(shard, topology)] ?? 0,
+        preferred: nodeIds[preferredMember(shard, shards, topology)] ?? 0,
         error: router.failureOf(shard)?.message,
         ...mismatchesOf(parts, shard),
         refusal: router.describeRefusal(shard),

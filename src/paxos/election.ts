@@ -26,6 +26,7 @@ import {
   STATUS_REPLY_NONCE,
   TRANSFER_APPOINTS,
 } from './message.ts';
+import { FIRST_FIT } from './preferred-leader.ts';
 import type { Proposer } from './proposer.ts';
 import { CANDIDATE, FOLLOWER, LEADER, type ReplicaState } from './replica-state.ts';
 
@@ -81,7 +82,9 @@ export class Election {
   }
 
   get #isPreferred(): boolean {
-    return this.#state.preferred === this.#state.configuration.self;
+    const { preferred, configuration, selfBit } = this.#state;
+    const { voters } = configuration.quorums;
+    return preferred === FIRST_FIT ? (voters & -voters) === selfBit : preferred === configuration.self;
   }
 
   /**

@@ -1,7 +1,10 @@
 /**
- * Returns leadership to a group's preferred member, which keeps the leaders of many groups spread over the members.
+ * Returns leadership to a group's preferred member.
  * After a failover, the new leader transfers leadership back once the preferred member has been responsive, caught up
  * and willing for 25 to 50 election timeouts. An idle group waits only 5 to 10, and quiesces afterwards.
+ *
+ * With FIRST_FIT, that member is the fit voter with the lowest index. All groups thus find the same leader without knowing
+ * of each other, also while the first voter is down. Leadership moves only to lower indices, so it cannot circulate.
  *
  * If a transfer does not last, the wait doubles. After three failed transfers, an idle group quiesces with its current
  * leader. A leader that an operator has chosen stays. A leader that the application forbids to lead transfers to any
@@ -14,7 +17,12 @@ import type { CatchUp } from './catch-up.ts';
 import type { LeaderHeartbeat } from './leader-heartbeat.ts';
 import type { ReplicaState } from './replica-state.ts';
 
+/** In place of a preferred member: the first voter that is fit to lead. */
+export const FIRST_FIT = -2;
+
 const WAIT_TIMEOUTS = 25;
+/** The wait under FIRST_FIT for a member that has been fit since the election, which it merely lost. */
+const RIVAL_WAIT_TIMEOUTS = 2;
 /**
  * In an idle group, the wait before leadership returns to the preferred member is divided by this number, because a
  * transfer then delays no calls.
@@ -51,6 +59,9 @@ export class PreferredLeader {
    * elected again, so the wait for the preferred member starts over.
    */
   #serial = -1;
+  #electedTick: Tick = 0;
+  /** The member to which `#fitTick` refers. */
+  #awaited: MemberIndex = -1;
 
   constructor(state: ReplicaState, contact: LeaderHeartbeat, catchUp: CatchUp, prng: Prng) {
     this.#state = state;
@@ -63,33 +74,46 @@ export class PreferredLeader {
   /** Called on every tick of a leader. Returns the member to transfer leadership to now, or -1. */
   onTick(): MemberIndex {
     const state = this.#state;
-    const { preferred } = state;
     if (!state.mayLead) return this.#pickSuccessor();
-    if (preferred < 0 || preferred === state.configuration.self || state.isAppointed) return -1;
     if (this.#serial !== state.leadershipSerial) {
       this.#serial = state.leadershipSerial;
-      this.#fitTick = state.tick;
+      this.#electedTick = state.tick;
+      this.#awaited = -1;
       if (state.tick - this.#transferTick > this.#factor * this.#waitTicks) this.#factor = 1;
-      return -1;
     }
-    if (!this.isFit(preferred)) {
-      this.#fitTick = state.tick;
-      return -1;
-    }
-    const patience = state.isIdle ? this.#waitTicks / IDLE_WAIT_DIVISOR : this.#waitTicks;
-    if (state.tick - this.#fitTick < this.#factor * patience) return -1;
+    const { target } = this;
+    if (target !== this.#awaited) this.#fitTick = state.tick;
+    this.#awaited = target;
+    if (target < 0 || state.tick - this.#fitTick < this.#factor * this.#patience) return -1;
     if (this.#factor < WAIT_FACTOR_MAX) this.#factor *= 2;
     this.#fitTick = state.tick;
     this.#transferTick = state.tick;
-    return preferred;
+    return target;
+  }
+
+  /** The ticks for which the target must have been fit, before the backoff. */
+  get #patience(): number {
+    const { preferred, isIdle, timing } = this.#state;
+    const timeout = timing.electionTimeoutTicks;
+    const isRival = this.#factor === 1 && this.#fitTick - this.#electedTick <= timeout;
+    if (preferred === FIRST_FIT && isRival) return RIVAL_WAIT_TIMEOUTS * timeout;
+    // Groups that share a leader move together.
+    const ticks = preferred === FIRST_FIT ? WAIT_TIMEOUTS * timeout : this.#waitTicks;
+    return isIdle ? Math.ceil(ticks / IDLE_WAIT_DIVISOR) : ticks;
+  }
+
+  /** The fit member that should lead in place of this leader, or -1. */
+  get target(): MemberIndex {
+    const { preferred, configuration, isAppointed } = this.#state;
+    if (isAppointed) return -1;
+    if (preferred !== FIRST_FIT) return preferred >= 0 && this.isFit(preferred) ? preferred : -1;
+    for (let member = 0; member < configuration.self; member++) if (this.isFit(member)) return member;
+    return -1;
   }
 
   /** True if this leader is going to transfer leadership soon. */
   get isMoving(): boolean {
-    const { preferred, configuration, isAppointed, mayLead } = this.#state;
-    if (!mayLead) return this.successor >= 0;
-    const shouldStay = preferred < 0 || preferred === configuration.self || isAppointed;
-    return !shouldStay && this.#factor < IDLE_FACTOR_MAX && this.isFit(preferred);
+    return this.#state.mayLead ? this.#factor < IDLE_FACTOR_MAX && this.target >= 0 : this.successor >= 0;
   }
 
   /**

@@ -9,6 +9,7 @@ import { SynodError } from '../../src/base/errors.ts';
 import { FORWARD_RUN_BYTES, LOG_BLOCK_BYTES } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
+import { FIRST_FIT } from '../../src/paxos/preferred-leader.ts';
 import { LEADER } from '../../src/paxos/replica-state.ts';
 import type { GroupDriver } from '../../src/replica/group/driver.ts';
 import type { GroupObserver } from '../../src/replica/group/ports.ts';
@@ -109,7 +110,9 @@ export class SimMember {
     this.index = index;
     this.clock = new MemberClock(index, faults());
     this.#memberCount = memberCount;
-    this.#groups = Array.from({ length: groupCount }, (_, group) => groupData(group, group % memberCount));
+    this.#groups = Array.from({ length: groupCount }, (_, group) =>
+      groupData(group, group === 1 ? FIRST_FIT : group % memberCount),
+    );
     this.#onWayBack = new Array<boolean>(groupCount).fill(false);
     this.disk = new SimDisk(counts);
     this.points = new CrashPoints(counts);

@@ -1,5 +1,5 @@
 /**
- * Maps each group to its WAL, its worker and its preferred leader. The mapping must be the same in every process and in
+ * Maps each group to its WAL, its worker and its preferred leader. The WAL must be the same in every process and in
  * every release.
  *
  *   group ─ mod logs ─▶ log ─ mod workers ─▶ worker
@@ -79,15 +79,32 @@ export function groupsOfLog(log: number, logs: number, shards: number): GroupId[
   return Array.from({ length: shards }, (_, group) => group).filter((group) => logOfGroup(group, logs) === log);
 }
 
+/** With more shards, the failure of a node that led them all would take noticeably longer to overcome. */
+const ONE_LEADER_SHARDS_MAX = 64;
+
+type Members = Pick<Topology, 'nodeIds' | 'voters' | 'preferredNodes'>;
+
+/** True if one member leads all shards, except under a load at which spreading them is faster. */
+export function hasOneLeader(shards: number, { preferredNodes }: Members): boolean {
+  return preferredNodes === undefined && shards <= ONE_LEADER_SHARDS_MAX;
+}
+
+/** Returns the voter with the lowest member index. */
+export function firstVoter({ voters }: Members): MemberIndex {
+  return voters === undefined ? 0 : Math.min.apply(undefined, voters as MemberIndex[]);
+}
+
+/** Returns the member that should lead a group when all members are healthy. */
+export function preferredMember(groupId: GroupId, shards: number, members: Members): MemberIndex {
+  return hasOneLeader(shards, members) ? firstVoter(members) : spreadMember(groupId, members);
+}
+
 /**
- * Returns the member that should lead a group when all members are healthy. The groups are assigned round-robin to
+ * Returns the member that should lead a group if the leaders are spread. The groups are assigned round-robin to
  * `preferredNodes`, skipping nodes that do not vote. If no preferred node votes, the groups are assigned round-robin to
  * all voting members.
  */
-export function preferredMember(
-  groupId: GroupId,
-  { nodeIds, voters, preferredNodes = [] }: Pick<Topology, 'nodeIds' | 'voters' | 'preferredNodes'>,
-): MemberIndex {
+export function spreadMember(groupId: GroupId, { nodeIds, voters, preferredNodes = [] }: Members): MemberIndex {
   const count = preferredNodes.length;
   for (let i = 0; i < count; i++) {
     const member = nodeIds.indexOf(preferredNodes[(groupId + i) % count]);

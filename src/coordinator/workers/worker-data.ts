@@ -6,9 +6,9 @@ import type { HostedLog, LaneData, WorkerData } from '../../replica/worker/proto
 import type { ReplicaDirectories } from '../../storage/datadir/replica-directories.ts';
 import type { TransportWorker } from '../../transport/link/worker-protocol.ts';
 import type { MachineDeployment } from '../rollout/machine-deployment.ts';
-import { LeaderBalancer } from './leader-balancer.ts';
+import { LeaderPlacement, type PlacementPorts } from './leader-placement.ts';
+import { SaturationMonitor } from './saturation-monitor.ts';
 import { type LogMemory, SharedMemory, type WorkerMemory } from './shared-memory.ts';
-import type { Supervisor } from './supervisor.ts';
 import { groupsOfLog, isWhole, type Topology, workerOfGroup } from './topology.ts';
 
 /**
@@ -32,7 +32,8 @@ export class WorkerDataFactory {
   readonly topology: Topology;
   readonly directories: WorkerDirectories;
   readonly memory: SharedMemory;
-  readonly leading: LeaderBalancer;
+  readonly leading: LeaderPlacement;
+  readonly #saturation: SaturationMonitor;
   machine: MachineDeployment | undefined;
 
   constructor(config: CommonConfig, topology: Topology, directories: WorkerDirectories) {
@@ -40,7 +41,9 @@ export class WorkerDataFactory {
     this.topology = topology;
     this.directories = directories;
     this.memory = new SharedMemory(config, topology);
-    this.leading = new LeaderBalancer(config, topology, this.memory.status);
+    this.leading = new LeaderPlacement(config, topology, this.memory.status);
+    const blocks = this.memory.workers.flat().map(({ block }) => block);
+    this.#saturation = new SaturationMonitor(config.shards, topology, blocks);
   }
 
   of(replica: number, worker: number, lanesOf: LanesOf): Omit<WorkerData, 'ownerEpoch' | 'control'> {
@@ -96,15 +99,15 @@ export class WorkerDataFactory {
     return startId === undefined ? this.config.seed : new Prng(this.config.seed).fork(startId).seed;
   }
 
-  /**
-   * Starts the leader balancer, which tells the workers each shard's preferred leader and whether their replica may
-   * lead the shard.
-   */
-  lead(workers: Supervisor, warn: (text: string) => void): void {
-    this.leading.begin({
-      post: (replica, group, message) => workers.slot(replica, workerOfGroup(group, this.topology)).post(message),
-      warn,
-    });
+  /** Places the leaders and watches the workers' load, until `end` is called. */
+  begin(ports: PlacementPorts): void {
+    this.leading.begin(ports);
+    this.#saturation.begin(ports.warn);
+  }
+
+  end(): void {
+    this.leading.end();
+    this.#saturation.end();
   }
 
   /** Describes the workers of a replica to the transport worker. */

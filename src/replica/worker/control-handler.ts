@@ -103,13 +103,11 @@ export class ControlHandler {
     }
   }
 
-  #transfer({ groupId, memberIndex, isOffer, last }: Extract<ControlMessage, { kind: 'transfer' }>): void {
+  #transfer({ groupId, memberIndex, last }: Extract<ControlMessage, { kind: 'transfer' }>): void {
     const group = this.#worker.host.group(groupId);
     if (group === undefined) return;
-    const { driver } = group;
-    const { isLeader, preferredLeader } = driver.replica;
     if (last !== undefined) group.leaveWith(last, memberIndex);
-    else if (isOffer !== true || (isLeader && preferredLeader.isFit(memberIndex))) driver.transfer(memberIndex, true);
+    else group.driver.transfer(memberIndex, true);
   }
 
   #setLeaderPreference({
@@ -122,7 +120,8 @@ export class ControlHandler {
     if (driver === undefined) return;
     const { inputs, isLeader, preferredLeader } = driver.replica;
     inputs.setLeaderPolicy(preferredMember, mayLead);
-    if (isUrgent === true && isLeader && mayLead && preferredLeader.isMoving) driver.transfer(preferredMember);
+    if (isUrgent === true && isLeader && mayLead && preferredLeader.target >= 0)
+      driver.transfer(preferredLeader.target);
   }
 
   /**

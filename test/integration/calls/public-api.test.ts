@@ -64,7 +64,7 @@ test('commands are applied and read back, on every shard', () =>
     const { shards } = cluster.status();
     assert.is(shards.length, 4);
     for (const { shard, leader, preferred } of shards) {
-      assert.is(preferred, shard % 3);
+      assert.is(preferred, 0, `shard ${shard}`);
       assert.ok(leader >= 0 && leader < 3);
     }
   }));

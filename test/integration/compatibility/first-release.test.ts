@@ -116,7 +116,7 @@ test('the calls, events and status fields of the first release still work', asyn
   assert.is(new TextDecoder().decode(value), 'y');
   const shard = cluster.shardOf('a');
   const { shards, workers, durability }: api.ClusterStatus = cluster.status();
-  assert.equal([durability, shards.length, shards[shard].shard, shards[shard].preferred], ['memory', 2, shard, shard]);
+  assert.equal([durability, shards.length, shards[shard].shard, shards[shard].preferred], ['memory', 2, shard, 0]);
   for (const replica of shards[shard].replicas) {
     isThere(replica, REPLICA);
     isThere(replica.snapshot, SNAPSHOT);

@@ -189,6 +189,7 @@ export class System {
         return controller.signal;
       },
     });
+    this.#replace(process, { cpuUsage: () => ({ user: 0, system: 0 }) });
     this.#replace(performance, { now: () => this.#run.world.now });
     this.#replace(Date, { now: () => Math.floor(START_MS + this.#run.world.now) });
   }

@@ -30,7 +30,12 @@ const withBudget = (mib: number): Host => ({ ...HOST, budgetBytes: mib * MIB });
 test("a user's machine gets the cores that its replicas and the application leave, up to the shards", () => {
   assert.equal(byCores(CLUSTER), [1, 1, 1, 2, 4, 16]);
   assert.equal(byCores({ ...CLUSTER, replicas: 1 }), [1, 1, 3, 6, 8, 16]);
-  assert.equal(byCores(NODE), [1, 2, 4, 8, 16, 16]);
+});
+
+test("a user's machine gets half of a node's cores, but a directory with more logs stays as it is", () => {
+  assert.equal(byCores(NODE), [1, 1, 2, 4, 8, 16]);
+  const { workers, change, warnings } = planLayout(NODE, { shards: 16, logs: 2 }, { ...HOST, cores: 2 });
+  assert.equal([workers, change, warnings], [2, undefined, []]);
 });
 
 test('kv gets one worker in a cluster, and one per four cores in a node', () => {

@@ -9,7 +9,7 @@ function deliver(bytes: Uint8Array): unknown[] {
   const note = (kind: string) => (from: { id: number }, message: object) => void calls.push(kind, from.id, message);
   const handlers = {
     ...{ kvVersion: note('kvVersion'), stateLimits: note('stateLimits') },
-    ...{ stateHash: note('stateHash'), status: note('status') },
+    ...{ stateHash: note('stateHash'), spreadLeaders: note('spreadLeaders'), status: note('status') },
   };
   deliverPeerMessage(handlers, { id: 7, memberIndex: 1 }, bytes);
   return calls;

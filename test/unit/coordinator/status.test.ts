@@ -26,7 +26,7 @@ test('a shard reports its leader, its preferred leader and the state of each rep
       shards.map(({ shard, preferred, error }) => [shard, preferred, error]),
       [
         [0, 0, undefined],
-        [1, 1, undefined],
+        [1, 0, undefined],
       ],
     );
     assert.is(shards[1].replicas[0].role, 'leader');

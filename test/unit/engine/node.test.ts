@@ -105,7 +105,7 @@ test('ready waits until every shard has a known leader, up to its timeout', () =
       node.status().shards.map(({ leader, preferred }) => [leader, preferred]),
       [
         [30, 10],
-        [20, 20],
+        [20, 10],
       ],
     );
   }));

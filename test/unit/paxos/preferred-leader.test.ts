@@ -5,7 +5,7 @@ import { Prng } from '../../../src/base/prng.ts';
 import { CatchUp } from '../../../src/paxos/catch-up.ts';
 import { LeaderHeartbeat } from '../../../src/paxos/leader-heartbeat.ts';
 import { Lease, NO_LEASE } from '../../../src/paxos/lease.ts';
-import { PreferredLeader } from '../../../src/paxos/preferred-leader.ts';
+import { FIRST_FIT, PreferredLeader } from '../../../src/paxos/preferred-leader.ts';
 import { LEADER } from '../../../src/paxos/replica-state.ts';
 import { makeState, TIMING } from '../../support/core.ts';
 
@@ -73,6 +73,33 @@ test('an ineligible leader transfers at once, retries a lost transfer, and stays
   state.mayLead = false;
   assert.equal([wait(), wait()], [1, TIMING.electionTimeoutTicks]);
   assert.is(wait(true), -1);
+});
+
+/** Returns the first transfer of the new leader `self` under FIRST_FIT, if member m answers from tick `from[m]` on. */
+function firstTransfer(self: number, from: number[], burdened = -1): [member: number, timeouts: number] | undefined {
+  const state = Object.assign(makeState(self, 3), { role: LEADER, preferred: FIRST_FIT });
+  const contact = new LeaderHeartbeat(state, new Lease(state, NO_LEASE));
+  contact.reset();
+  const place = new PreferredLeader(state, contact, new CatchUp(state), new Prng(self));
+  for (; state.tick < 2 * LONGEST; state.tick++) {
+    for (const [member, tick] of from.entries())
+      if (member !== self && state.tick >= tick) contact.onReply(member, 0, member === burdened);
+    const member = place.onTick();
+    if (member >= 0) return [member, Math.floor(state.tick / TIMING.electionTimeoutTicks)];
+  }
+  return undefined;
+}
+
+test('the winner of an election soon yields to the first voter that is up and willing, but never to a later one', () => {
+  assert.equal(firstTransfer(2, [0, 0]), [0, 2]);
+  assert.equal(firstTransfer(2, [Number.POSITIVE_INFINITY, 0]), [1, 2]);
+  assert.equal(firstTransfer(2, [0, 0], 0), [1, 2]);
+  assert.is(firstTransfer(1, [Number.POSITIVE_INFINITY, 0, 0]), undefined);
+  assert.is(firstTransfer(0, [0, 0, 0]), undefined);
+});
+
+test('a first voter that returns gets all groups back after the same long wait', () => {
+  for (const self of [1, 2]) assert.equal(firstTransfer(self, [10 * TIMING.electionTimeoutTicks]), [0, 35]);
 });
 
 test.run();

@@ -154,6 +154,8 @@ test('I13, I15: the read index covers what phase 1 found', () => {
   const replica = make();
   replica.step(message(ACCEPT, { from: 1, ballot: makeBallot(1, 2), slot: 4, length: 8, crc: 1 }));
   drain(replica.outbox);
+  replica.persisted(replica.state.lastSequence);
+  drain(replica.outbox);
   stateOf(replica).leaderHint = -1;
   replica.suspect(1);
   for (let n = 0; n < 80 && !sent(drain(replica.outbox)).includes('STATUS_QUERY'); n++) replica.tick();

@@ -8,19 +8,20 @@ import {
   logsOfWorker,
   preferredMember,
   routingOf,
+  spreadMember,
   workerOfGroup,
   workersAsked,
 } from '../../../../src/coordinator/workers/topology.ts';
 
 const test = suite('coordinator/workers/topology');
 
-test('workers and preferred leaders are assigned round-robin', () => {
+test('workers and spread leaders are assigned round-robin', () => {
   assert.equal(
     [0, 1, 2, 3, 4].map((group) => workerOfGroup(group, { logs: 2, workers: 2 })),
     [0, 1, 0, 1, 0],
   );
   assert.equal(
-    [0, 1, 2, 3, 4].map((group) => preferredMember(group, { nodeIds: [7, 8, 9] })),
+    [0, 1, 2, 3, 4].map((group) => spreadMember(group, { nodeIds: [7, 8, 9] })),
     [0, 1, 2, 0, 1],
   );
 });
@@ -28,7 +29,7 @@ test('workers and preferred leaders are assigned round-robin', () => {
 test('preferred nodes lead shards round-robin, and the next one replaces a node that does not vote', () => {
   const leaders = (preferredNodes: number[], voters?: number[]) =>
     [0, 1, 2, 3].map((group) =>
-      preferredMember(group, { nodeIds: [7, 8, 9], preferredNodes, ...(voters === undefined ? {} : { voters }) }),
+      spreadMember(group, { nodeIds: [7, 8, 9], preferredNodes, ...(voters === undefined ? {} : { voters }) }),
     );
   assert.equal(leaders([9, 7]), [2, 0, 2, 0]);
   assert.equal(leaders([9, 7, 7], [1, 2]), [2, 2, 2, 2]);
@@ -90,6 +91,14 @@ test('every machine that handles no kv commands gets a kv sidecar', () => {
     ['/own.js', true],
   ] as const)
     assert.equal(routingOf({ shards: 3, machine }, true), { shards: 3, byTag: true, isKvBeside });
+});
+
+test('the first voter is preferred for every shard, unless there are many', () => {
+  const members = { nodeIds: [7, 8, 9], voters: [2, 1] };
+  assert.equal(
+    [4, 64, 65].map((shards) => preferredMember(2, shards, members)),
+    [1, 1, 2],
+  );
 });
 
 test.run();

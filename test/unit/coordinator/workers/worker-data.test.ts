@@ -8,6 +8,7 @@ import * as assert from 'uvu/assert';
 import { validateOptions } from '../../../../src/config/index.ts';
 import type { Topology } from '../../../../src/coordinator/workers/topology.ts';
 import { WorkerDataFactory } from '../../../../src/coordinator/workers/worker-data.ts';
+import { FIRST_FIT } from '../../../../src/paxos/preferred-leader.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
 import { replicaOfNode } from '../../../../src/storage/datadir/replica-directories.ts';
 
@@ -48,8 +49,8 @@ test('a worker has the logs of its replica, with their groups and lanes', () => 
   assert.equal(
     groups.map(({ groupId, preferredMember, lanes }) => [groupId, preferredMember, lanes.length]),
     [
-      [1, 1, 0],
-      [3, 0, 1],
+      [1, FIRST_FIT, 0],
+      [3, FIRST_FIT, 1],
     ],
   );
 });

@@ -40,7 +40,7 @@ function make() {
     driver: {
       replica: {
         isLeader: groupId === 8,
-        preferredLeader: { successor: 2, isFit: (member: number) => member === 1 },
+        preferredLeader: { successor: 2, target: 1 },
         quiescence: { recordActivity: () => calls.push(['stir', groupId]) },
         inputs: {
           setBurdened: (isBurdened: boolean) => calls.push(['burdened', groupId, isBurdened]),
@@ -115,13 +115,10 @@ test('all waiting messages are handled, in order', () => {
   ]);
 });
 
-test('an optional transfer happens only if the target is fit to lead', () => {
+test('an urgent preference moves the leader at once', () => {
   const { calls, handle } = make();
-  handle(
-    { kind: 'transfer', groupId: 8, memberIndex: 2, isOffer: true },
-    { kind: 'transfer', groupId: 8, memberIndex: 1, isOffer: true },
-  );
-  assert.equal(calls, [['transfer', 8, 1]]);
+  handle({ kind: 'leading', groupId: 8, preferredMember: 1, mayLead: true, isUrgent: true });
+  assert.equal(calls.at(-1), ['transfer', 8, 1]);
 });
 
 test('a transfer with a last command is passed to its group', () => {

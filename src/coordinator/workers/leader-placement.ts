@@ -1,0 +1,198 @@
+/**
+ * Tells the workers, at their start and then every second, which member should lead each shard and whether the local
+ * replica may. The first of these cases applies:
+ *
+ *   `preferredNodes` is set                        those nodes, round-robin
+ *   a voter runs a release before 0.7              none, because that voter would send the shards back
+ *   many shards, or spreading measurably helps     the voters, round-robin
+ *   otherwise                                      the first voter that is fit to lead (paxos/preferred-leader.ts)
+ *
+ * Only the first voter measures (spread-trial.ts), so the members cannot disagree for long. It repeats its decision to
+ * spread every second, and the others drop that decision when it falls silent.
+ */
+
+import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
+import { RULES_07 } from '../../base/rules.ts';
+import type { GroupId, MemberIndex } from '../../base/types.ts';
+import type { CommonConfig } from '../../config/index.ts';
+import { FIRST_FIT } from '../../paxos/preferred-leader.ts';
+import { usableCores } from '../../platform/cores.ts';
+import type { ControlMessage } from '../../replica/worker/protocol.ts';
+import { StatusReader } from '../../rings/status-block.ts';
+import { SpreadTrial } from './spread-trial.ts';
+import { firstVoter, hasOneLeader, spreadMember, type Topology } from './topology.ts';
+
+const TURN_MS = 1000;
+/** The turns for which the first voter's decision to spread holds at another node. */
+const SPREAD_TURNS = 10;
+/** A new preference wakes a quiesced shard, so thousands of shards get theirs over several turns. */
+const CHANGES_PER_TURN = 256;
+
+/** The leadership settings that a worker receives for a group. */
+export interface Place {
+  preferredMember: number;
+  mayLead: boolean;
+}
+
+export interface SpreadMessage {
+  spreadLeaders: boolean;
+}
+
+export interface PlacementPorts {
+  post(replica: number, group: GroupId, message: ControlMessage): void;
+  send(node: number, message: SpreadMessage): void;
+  info(text: string): void;
+  warn(text: string): void;
+}
+
+export class LeaderPlacement {
+  /**
+   * The integer that the application has set with `setVotePayload`. The workers attach it to all of their Paxos votes.
+   */
+  payload = 0;
+  readonly #config: Pick<CommonConfig, 'shards' | 'canLead'>;
+  readonly #topology: Topology;
+  /** The figures of WAL n are in the status of group n. */
+  readonly #logs: readonly StatusReader[];
+  /** The settings that were last sent to the workers, by replica and then by shard. */
+  readonly #sent: Place[][];
+  /** Undefined if spreading cannot help. */
+  readonly #trial: SpreadTrial | undefined;
+  /** By node id: whether the node places leaders as this one does. */
+  readonly #isAlike = new Map<number, boolean>();
+  #sampled: { atMs: number; bytes: number } | undefined;
+  #spreadTurns = 0;
+  #defers = false;
+  /** Describes what the preferred members depended on when all shards had last been told. */
+  #sentBasis = '';
+  #timer: NodeJS.Timeout | undefined;
+  #hasWarned = false;
+  #ports: PlacementPorts | undefined;
+
+  /** `status` holds the shared-memory status of each local replica, indexed by replica and then by group. */
+  constructor(
+    config: Pick<CommonConfig, 'shards' | 'canLead'>,
+    topology: Topology,
+    status: readonly (readonly SharedArrayBuffer[])[],
+    cores = usableCores(),
+  ) {
+    this.#config = config;
+    this.#topology = topology;
+    this.#logs = status[0].slice(0, topology.logs).map((block) => new StatusReader(block));
+    this.#sent = status.map(() => []);
+    const mayHelp = config.shards > 1 && hasOneLeader(config.shards, topology) && cores >= topology.hosted.length;
+    this.#trial = mayHelp ? new SpreadTrial() : undefined;
+  }
+
+  /** Returns a shard's settings for a worker that is starting. Later changes are sent to the worker as messages. */
+  placeOf(replica: number, shard: GroupId): Place {
+    const place = this.#currentPlace(replica, shard);
+    this.#sent[replica][shard] = place;
+    return place;
+  }
+
+  /** Calls `turn` once a second, until `end` is called. */
+  begin(ports: PlacementPorts): void {
+    this.#ports = ports;
+    this.#timer = setInterval(() => this.turn(), TURN_MS).unref();
+  }
+
+  end(): void {
+    clearInterval(this.#timer);
+  }
+
+  turn(nowMs = performance.now()): void {
+    const wasSpread = this.#spreadTurns > 0;
+    if (wasSpread) this.#spreadTurns -= 1;
+    this.#measure(nowMs, wasSpread);
+    this.#update(wasSpread);
+  }
+
+  /** Records the level of rules that a node has announced, which shows its release. */
+  onHandshake(node: number, rules = 0): void {
+    this.#isAlike.set(node, rules >= RULES_07);
+    if (this.#defers !== this.#hasOlderVoter) this.#update(this.#spreadTurns > 0);
+  }
+
+  onPeerMessage(from: MemberIndex, { spreadLeaders }: SpreadMessage): void {
+    if (from !== firstVoter(this.#topology)) return;
+    const wasSpread = this.#spreadTurns > 0;
+    this.#spreadTurns = spreadLeaders === true ? SPREAD_TURNS : 0;
+    if (wasSpread !== spreadLeaders) this.#update(wasSpread);
+  }
+
+  get #voterIds(): readonly number[] {
+    const { nodeIds, voters } = this.#topology;
+    return voters?.map((member) => nodeIds[member]) ?? nodeIds;
+  }
+
+  get #hasOlderVoter(): boolean {
+    return this.#voterIds.some((node) => this.#isAlike.get(node) === false);
+  }
+
+  #measure(atMs: number, wasSpread: boolean): void {
+    const trial = this.#trial;
+    const decides = this.#topology.hosted.includes(firstVoter(this.#topology)) && this.#voterIds.length > 1;
+    if (trial === undefined || !decides || this.#defers) return;
+    // Each WAL write is padded to whole blocks, and the padding is not sent to other nodes.
+    const bytes = this.#logs.reduce((sum, { logBytes, flushes }) => sum + logBytes - flushes * LOG_BLOCK_BYTES, 0);
+    const before = this.#sampled;
+    this.#sampled = { atMs, bytes };
+    if (before !== undefined) trial.sample((1000 * (bytes - before.bytes)) / (atMs - before.atMs));
+    const { isSpread } = trial;
+    this.#spreadTurns = isSpread ? SPREAD_TURNS : 0;
+    if (!isSpread && !wasSpread) return;
+    for (const node of this.#voterIds)
+      if (this.#isAlike.get(node) === true) this.#ports?.send(node, { spreadLeaders: isSpread });
+    if (!wasSpread) this.#ports?.info('The load is heavy, so the leaders are spread for as long as that is faster.');
+    if (!isSpread)
+      this.#ports?.info('Spread leaders are not faster at this load, so one member leads all shards again.');
+  }
+
+  /** Sends the settings that have changed. The start and the end of spreading move the leaders at once. */
+  #update(wasSpread: boolean): void {
+    const isSpread = this.#spreadTurns > 0;
+    this.#defers = this.#hasOlderVoter;
+    const basis = `${this.#topology.voters} ${this.#defers} ${isSpread}`;
+    if (basis === this.#sentBasis && this.#config.canLead === undefined) return;
+    this.#sentBasis = basis;
+    const urgency = isSpread !== wasSpread && { isUrgent: true };
+    for (const [replica, sent] of this.#sent.entries()) {
+      for (let shard = 0, changes = 0; shard < this.#config.shards; shard++) {
+        const place = this.#currentPlace(replica, shard);
+        const mayWait = sent[shard]?.mayLead === place.mayLead;
+        if (mayWait && sent[shard].preferredMember === place.preferredMember) continue;
+        if (mayWait && ++changes > CHANGES_PER_TURN) this.#sentBasis = '';
+        else {
+          sent[shard] = place;
+          this.#ports?.post(replica, shard, { kind: 'leading', groupId: shard, ...place, ...urgency });
+        }
+      }
+    }
+  }
+
+  #currentPlace(replica: number, shard: GroupId): Place {
+    const { nodeIds, hosted } = this.#topology;
+    return { preferredMember: this.#preferredMember(shard), mayLead: this.#mayLead(shard, nodeIds[hosted[replica]]) };
+  }
+
+  #preferredMember(shard: GroupId): MemberIndex {
+    const topology = this.#topology;
+    if (this.#defers && topology.preferredNodes === undefined) return -1;
+    const isTogether = this.#spreadTurns === 0 && hasOneLeader(this.#config.shards, topology);
+    return isTogether ? FIRST_FIT : spreadMember(shard, topology);
+  }
+
+  /** Calls the user's `canLead`. An exception counts as false, so that another node leads the shard. */
+  #mayLead(shard: GroupId, node: number): boolean {
+    const { canLead } = this.#config;
+    try {
+      return canLead === undefined || canLead(shard, node) === true;
+    } catch (error) {
+      if (!this.#hasWarned)
+        this.#ports?.warn(`canLead threw, so node ${node} does not lead shard ${shard}: ${String(error)}`);
+      this.#hasWarned = this.#ports !== undefined;
+      return false;
+    }
+  }
+}

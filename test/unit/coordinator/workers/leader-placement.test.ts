@@ -1,0 +1,143 @@
+/** Tests what workers are told about preferred and eligible leaders, and when. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { RULES_06, RULES_07 } from '../../../../src/base/rules.ts';
+import { LeaderPlacement } from '../../../../src/coordinator/workers/leader-placement.ts';
+import { FIRST_FIT } from '../../../../src/paxos/preferred-leader.ts';
+import type { ControlMessage } from '../../../../src/replica/worker/protocol.ts';
+import { createStatusBlock, StatusWriter } from '../../../../src/rings/status-block.ts';
+
+interface Options {
+  canLead?: (shard: number, node: number) => boolean;
+  preferredNodes?: number[];
+  shards?: number;
+  hosted?: number[];
+  cores?: number;
+}
+
+const TOGETHER = [FIRST_FIT, FIRST_FIT, FIRST_FIT];
+const HEAVY = 1e8;
+
+/** By default this is the first of the nodes 10, 20 and 30. */
+function make({ canLead, preferredNodes, shards = 3, hosted = [0], cores = 8 }: Options = {}) {
+  const voters = [0, 1, 2];
+  const block = createStatusBlock();
+  const writer = new StatusWriter(block);
+  const topology = { logs: 1, workers: 1, nodeIds: [10, 20, 30], hosted, voters, preferredNodes };
+  const placement = new LeaderPlacement({ shards, canLead }, topology, [[block]], cores);
+  const posted: ControlMessage[] = [];
+  const sent: [node: number, isSpread: boolean][] = [];
+  const warnings: string[] = [];
+  const places = Array.from({ length: shards }, (_, shard) => placement.placeOf(0, shard));
+  placement.begin({
+    post: (_replica, shard, message) => {
+      posted.push(message);
+      if (message.kind === 'leading') places[shard] = message;
+    },
+    send: (node, { spreadLeaders }) => sent.push([node, spreadLeaders]),
+    info: () => {},
+    warn: (text) => warnings.push(text),
+  });
+  placement.end();
+  const total = { ms: 0, bytes: 0, flushes: 0 };
+  /** Returns the preferred members after `seconds` with this load per second. */
+  const run = (seconds: number, bytes = 0, flushes = 0): number[] => {
+    for (let second = 0; second < seconds; second++) {
+      Object.assign(total, { ms: total.ms + 1000, bytes: total.bytes + bytes, flushes: total.flushes + flushes });
+      writer.setLog(total.flushes, total.bytes);
+      placement.turn(total.ms);
+    }
+    return places.map(({ preferredMember }) => preferredMember);
+  };
+  return { placement, voters, warnings, places, posted, sent, run };
+}
+
+const test = suite('coordinator/workers/leader-placement');
+
+test('all shards prefer the first fit voter from the start, and the padding of WAL writes is no load', () => {
+  const { run, posted } = make();
+  assert.equal(run(0), TOGETHER);
+  run(60, HEAVY, HEAVY / 4000);
+  assert.equal(posted, []);
+});
+
+test('a worker starts with its eligibility, and is notified of changes', () => {
+  let banned = 1;
+  const { places, posted, run } = make({ canLead: (shard, node) => node === 10 && shard !== banned });
+  assert.equal(
+    places.map(({ mayLead }) => mayLead),
+    [true, false, true],
+  );
+  banned = 2;
+  run(2);
+  assert.equal(posted, [
+    { kind: 'leading', groupId: 1, preferredMember: FIRST_FIT, mayLead: true },
+    { kind: 'leading', groupId: 2, preferredMember: FIRST_FIT, mayLead: false },
+  ]);
+});
+
+test('if canLead throws, other nodes lead and one warning is emitted', () => {
+  const canLead = (): never => {
+    throw new Error('asleep');
+  };
+  const { places, warnings, run } = make({ canLead });
+  assert.ok(places.every(({ mayLead }) => !mayLead));
+  run(2);
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0], /canLead threw.*node 10.*asleep/);
+});
+
+test('preferredNodes follows the voters, but neither the load nor the releases', () => {
+  const { placement, voters, run } = make({ preferredNodes: [20, 30] });
+  assert.equal(run(8, HEAVY), [1, 2, 1]);
+  placement.onHandshake(20, RULES_06);
+  voters.pop();
+  assert.equal(run(1), [1, 1, 1]);
+});
+
+test('the first voter starts and ends a trial at once, and tells the voters that know of trials', () => {
+  const { placement, posted, sent, run } = make();
+  placement.onHandshake(20, RULES_07);
+  assert.equal(run(8, HEAVY), [0, 1, 2]);
+  assert.equal(run(20, HEAVY), TOGETHER);
+  assert.equal(sent, [...Array(7).fill([20, true]), [20, false]]);
+  assert.ok(posted.every((message) => 'isUrgent' in message));
+});
+
+test('another node spreads only while the first voter says so', () => {
+  const { placement, run } = make({ hosted: [1] });
+  placement.onPeerMessage(2, { spreadLeaders: true });
+  assert.equal(run(8, HEAVY), TOGETHER);
+  placement.onPeerMessage(0, { spreadLeaders: true });
+  assert.equal([run(0), run(9), run(1)], [[0, 1, 2], [0, 1, 2], TOGETHER]);
+  for (const spreadLeaders of [true, false]) placement.onPeerMessage(0, { spreadLeaders });
+  assert.equal(run(0), TOGETHER);
+});
+
+test('the replicas of one process try spreading only if each has a core', () => {
+  assert.equal(
+    [2, 3].map((cores) => make({ hosted: [0, 1, 2], cores }).run(8, HEAVY)),
+    [TOGETHER, [0, 1, 2]],
+  );
+});
+
+test('no member is preferred until the last voter of an earlier release is upgraded or removed', () => {
+  const { placement, voters, sent, run } = make();
+  placement.onHandshake(20, RULES_06);
+  placement.onHandshake(30, undefined);
+  assert.equal(run(0), [-1, -1, -1]);
+  placement.onHandshake(20, RULES_07);
+  assert.equal([run(8, HEAVY), sent], [[-1, -1, -1], []]);
+  voters.pop();
+  assert.equal(run(1), TOGETHER);
+});
+
+test('many shards stay spread, and are not all woken at once by a new preference', () => {
+  const { placement, posted, run } = make({ shards: 4096 });
+  assert.equal(run(1).slice(0, 4), [0, 1, 2, 0]);
+  placement.onHandshake(20, RULES_06);
+  assert.is(posted.length, 256);
+  assert.ok(run(15).every((member) => member === -1));
+});
+
+test.run();
