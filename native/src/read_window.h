@@ -87,6 +87,9 @@ class WindowOwner {
     state_ = state;
   }
 
+  // Follows a machine whose state is replaced while it is hidden.
+  void setState(void* state) { state_ = state; }
+
   // Lets readers query the machine, which has applied `position` log slots.
   void publish(int64_t position, double logTimeMs) {
     if (!window_) return;

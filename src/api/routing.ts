@@ -130,6 +130,13 @@ export function tagOf(key: string): string {
   return end > start + 1 ? key.slice(start + 1, end) : key;
 }
 
+/** Returns the hash that lets the record of an id follow its key to a new shard, as a signed word. 0 means unknown. */
+export function routeHashOf(key: string): number {
+  // An invalid key is left for the call to refuse.
+  const tag = typeof key === 'string' ? tagOf(key) : '';
+  return tag === '' || 3 * tag.length > KEY_BYTES_MAX ? 0 : groupOfKey(tag, HASH_RANGE) | 0;
+}
+
 export function shardOf(key: string, { shards, byTag }: Routing): number {
   return groupOfKey(byTag && typeof key === 'string' ? tagOf(key) : key, shards);
 }

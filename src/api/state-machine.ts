@@ -85,6 +85,8 @@ export interface CommandBatch {
   sessions: Int32Array;
   /** Each command's request number within its session. */
   numbers: Float64Array;
+  /** @internal The level of rules, as in a command. */
+  rules?: number;
   /** The log time of the whole batch, as in a `Command`. */
   logTimeMs: number;
   /** The batch's position in the shard's log. */

@@ -7,6 +7,7 @@
  *                                 └▶ Peers (only in a node) ─▶ transport worker
  */
 
+import { deserialize } from 'node:v8';
 import type { MessagePort } from 'node:worker_threads';
 import type { EngineEvents, WorkerAllocation } from '../api/events.ts';
 import type { ProposeOptions } from '../api/options.ts';
@@ -16,7 +17,7 @@ import type { SynodError } from '../base/errors.ts';
 import { isPromise } from '../base/promises.ts';
 import type { GroupId } from '../base/types.ts';
 import type { CommonConfig } from '../config/types.ts';
-import type { LaneData, WorkerMessage } from '../replica/worker/protocol.ts';
+import type { LaneData, TrackedShard, TrackingRequest, WorkerMessage } from '../replica/worker/protocol.ts';
 import type { StatusReader } from '../rings/status-block.ts';
 import type { SnapshotReader } from '../storage/snapshot/reader.ts';
 import { describeLostMajority } from './availability.ts';
@@ -354,6 +355,15 @@ export class Coordinator implements DispatcherHost, PeersHost {
     return this.#inspections.request(slot, (requestId) =>
       slot.post({ kind: 'inspect', requestId, groupId: shard, query }),
     );
+  }
+
+  /** Resolves with undefined if the shard's worker is down or closing. */
+  async track(shard: number, request: TrackingRequest): Promise<TrackedShard | undefined> {
+    if (this.calls.isClosing) return undefined;
+    const slot = this.slot(0, shard);
+    const post = (requestId: number): void => slot.post({ kind: 'track', requestId, groupId: shard, ...request });
+    const answer = await this.#inspections.request(slot, post).catch(() => undefined);
+    return answer && deserialize(answer.reply);
   }
 
   /** Asks every replica of the shard in this process to take a snapshot. */

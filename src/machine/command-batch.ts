@@ -46,7 +46,7 @@ export class GatheredCommands implements CommandBatch {
   }
 
   /** Replaces the batch's contents with this single command. */
-  take({ bytes, words, offset, length, session, number, logTimeMs, slot }: Command): void {
+  take({ bytes, words, offset, length, session, number, logTimeMs, slot, rules = 0 }: Command): void {
     this.bytes = bytes;
     this.words = words;
     this.offsets[0] = offset;
@@ -55,6 +55,7 @@ export class GatheredCommands implements CommandBatch {
     this.numbers[0] = number;
     this.logTimeMs = logTimeMs;
     this.slot = slot;
+    this.rules = rules;
     this.count = 1;
   }
 

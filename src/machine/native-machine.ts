@@ -7,6 +7,7 @@
 import type { Command, CommandBatch, Replies, Reply } from '../api/state-machine.ts';
 import { assert } from '../base/assert.ts';
 import { BATCH_COMMANDS_MAX, REPLY_BYTES_MAX } from '../base/limits.ts';
+import { RULES_07 } from '../base/rules.ts';
 import type { MachineBinding, NativeMachineState } from '../platform/addon/binding.ts';
 import {
   QUERY_ANSWER_MAX,
@@ -72,6 +73,7 @@ export class NativeMachine implements HostedMachine, HostedStore {
 
   /** The serial number of the most recent snapshot. */
   #image = 0;
+  #keepsRoutes = false;
 
   constructor(addon: MachineBinding, state: NativeMachineState) {
     this.#addon = addon;
@@ -133,6 +135,7 @@ export class NativeMachine implements HostedMachine, HostedStore {
 
   applyBatch(batch: CommandBatch, replies: Replies): void {
     if (batch !== this.#batch || replies !== this.#replies) this.#bind(batch, replies);
+    this.#followRules(batch);
     this.#numbers[LOG_TIME] = batch.logTimeMs;
     const count = this.#addon.machineApply(this.#state, batch.bytes, batch.count, replies.offset);
     replies.endMany(count, this.#numbers[OFFSET]);
@@ -155,6 +158,7 @@ export class NativeMachine implements HostedMachine, HostedStore {
    */
   applyRuns(batch: CommandBatch, replies: Replies, from: number, end: number, digest: number): number {
     if (batch !== this.#batch || replies !== this.#replies) this.#bind(batch, replies);
+    this.#followRules(batch);
     const numbers = this.#numbers;
     numbers[LOG_TIME] = batch.logTimeMs;
     numbers[DIGEST] = digest;
@@ -296,6 +300,29 @@ export class NativeMachine implements HostedMachine, HostedStore {
       idleChunks.push(chunk);
       if (image === this.#image) this.#addon.machineThaw(this.#state);
     }
+  }
+
+  /** Tells the kv machine whether the records of ids keep their routing hashes in this batch. */
+  #followRules({ rules = 0 }: CommandBatch): void {
+    const keepsRoutes = rules >= RULES_07;
+    if (keepsRoutes !== this.#keepsRoutes) this.#addon.machineKeepRoutes(this.#state, keepsRoutes);
+    this.#keepsRoutes = keepsRoutes;
+  }
+
+  trackChanges(bytesMax: number): void {
+    this.#addon.machineTrack(this.#state, bytesMax);
+  }
+
+  changes(): Uint8Array | undefined {
+    return this.#addon.machineChanges(this.#state);
+  }
+
+  /** Takes the state of another kv machine, and closes that one. */
+  adopt(other: NativeMachineState): void {
+    this.#addon.machineAdopt(this.#state, other);
+    this.#addon.machineClose(other);
+    this.#addon.machineKeepRoutes(this.#state, this.#keepsRoutes);
+    this.#refresh();
   }
 
   snapshotBytesKept(): number {

@@ -5,22 +5,45 @@ namespace {
 
 constexpr int64_t kChunkWords = 1 << 14;
 constexpr int32_t kRecordWords = 6;
+constexpr size_t kChangesWordsMax = 1 << 26;
 constexpr int32_t kLoadedTogether = 32;
+
+// Returns the first chunk of an image without a history.
+std::vector<int32_t> headOf(const KvRecords& records) {
+  std::vector<int32_t> head(KvImage::kHeadWords);
+  head[0] = std::max(records.version + 1, KvImage::kVersion);
+  int32_t offset[2];
+  writeNumber(offset, records.calendarOffset);
+  head[1] = offset[0];
+  head[7] = offset[1];
+  writeNumber(head.data() + 2, records.revision);
+  writeNumber(head.data() + 8, static_cast<double>(records.store.count()));
+  return head;
+}
+
+// Appends the entry at `block` to `to` as a snapshot record, in 32-bit words:
+//   KEY_LENGTH | VALUE_LENGTH | expiry x2 | revision x2 | key | value
+void writeRecord(const KvStore& store, int32_t block, std::vector<int32_t>* to) {
+  const Text key = store.key(block);
+  const Text value = store.value(block);
+  const size_t at = to->size();
+  to->resize(at + static_cast<size_t>(kRecordWords + wordsOf(key.length) + wordsOf(value.length)));
+  int32_t* words = to->data() + at;
+  words[0] = key.length;
+  words[1] = value.length;
+  writeNumber(words + 2, store.expiry(block));
+  writeNumber(words + 4, store.revision(block));
+  copyText(key, words + kRecordWords);
+  if (value.length > 0) copyText(value, words + kRecordWords + wordsOf(key.length));
+}
 
 }  // namespace
 
 KvImage::KvImage(KvRecords* records)
     : store_(records->store), revision_(records->revision), history_(records->history.all()) {
-  chunk_.assign(kHeadWords, 0);
-  chunk_[0] = records->version + 1;
-  int32_t offset[2];
-  writeNumber(offset, records->calendarOffset);
-  chunk_[1] = offset[0];
-  chunk_[7] = offset[1];
-  writeNumber(chunk_.data() + 2, revision_);
+  chunk_ = headOf(*records);
   writeNumber(chunk_.data() + 4, records->history.floor);
   chunk_[6] = static_cast<int32_t>(records->history.bytes());
-  writeNumber(chunk_.data() + 8, static_cast<double>(store_.count()));
   store_.watcher = this;
 }
 
@@ -33,24 +56,8 @@ void KvImage::beforeChange(int32_t block) {
   const std::string_view key = textOf(block);
   if (key <= last_ || aside_.count(key) != 0) return;
   Words& kept = aside_[std::string(key)];
-  write(block, &kept);
+  writeRecord(store_, block, &kept);
   bytesKept_ += static_cast<int64_t>(kept.size()) * 4;
-}
-
-// Appends the entry at `block` to `to` as a snapshot record, in 32-bit words:
-//   KEY_LENGTH | VALUE_LENGTH | expiry x2 | revision x2 | key | value
-void KvImage::write(int32_t block, Words* to) const {
-  const Text key = store_.key(block);
-  const Text value = store_.value(block);
-  const size_t at = to->size();
-  to->resize(at + static_cast<size_t>(kRecordWords + wordsOf(key.length) + wordsOf(value.length)));
-  int32_t* words = to->data() + at;
-  words[0] = key.length;
-  words[1] = value.length;
-  writeNumber(words + 2, store_.expiry(block));
-  writeNumber(words + 4, store_.revision(block));
-  copyText(key, words + kRecordWords);
-  if (value.length > 0) copyText(value, words + kRecordWords + wordsOf(key.length));
 }
 
 const std::vector<int32_t>& KvImage::read() {
@@ -100,7 +107,7 @@ void KvImage::mergeKeys() {
     const std::string_view key = own == 0 ? std::string_view() : textOf(own);
     if (own != 0 && (kept == aside_.end() || key < kept->first)) {
       last_ = key;
-      write(own, &chunk_);
+      writeRecord(store_, own, &chunk_);
       store_.keys.next();
     } else {
       last_ = kept->first;
@@ -158,6 +165,50 @@ bool KvImageLoader::load(const int32_t* words, int64_t count) {
     }
   }
   return keys_ >= 0;
+}
+
+std::vector<int32_t> readChanges(const KvRecords& records) {
+  const KvStore& store = records.store;
+  if (!store.touched) return {};
+  std::vector<int32_t> changes = headOf(records);
+  std::vector<int32_t> tombstone;
+  for (const std::string_view key : store.touched->sorted()) {
+    const auto length = static_cast<int32_t>(key.size());
+    tombstone.assign(static_cast<size_t>(kRecordWords + wordsOf(length)), 0);
+    tombstone[0] = length;
+    memcpy(tombstone.data() + kRecordWords, key.data(), key.size());
+    const int32_t block = store.find(KvStore::keyOf(tombstone.data() + kRecordWords, length));
+    if (block != 0) writeRecord(store, block, &changes);
+    else changes.insert(changes.end(), tombstone.begin(), tombstone.end());
+    if (changes.size() > kChangesWordsMax) return {};
+  }
+  return changes;
+}
+
+bool applyChanges(KvRecords* records, const int32_t* words, int64_t count) {
+  if (count < KvImage::kHeadWords) return false;
+  KvStore& store = records->store;
+  records->version = words[0] - 1;
+  records->revision = numberAt(words + 2);
+  records->history.clear(records->revision);
+  records->calendarOffset = numberOf(words[1], words[7]);
+  for (int64_t at = KvImage::kHeadWords; at < count; at += kRecordWords + wordsOf(words[at]) + wordsOf(words[at + 1])) {
+    const int32_t* record = words + at;
+    const KvKey key = KvStore::keyOf(record + kRecordWords, record[0]);
+    const Text value{key.words + wordsOf(key.length), record[1]};
+    const int32_t found = store.find(key);
+    if (numberAt(record + 4) == 0) {
+      if (found != 0) store.remove(found, key.hash);
+      continue;
+    }
+    const double expiry = numberAt(record + 2);
+    const int32_t block = found == 0 ? store.insert(key, value.length, expiry != 0) : store.resize(found, key.hash, value.length);
+    if (block == 0) return false;
+    store.setRevision(block, numberAt(record + 4));
+    if (value.length > 0) copyText(value, store.valueAt(block));
+    if (store.setExpiry(block, key.hash, expiry) == 0) return false;
+  }
+  return static_cast<double>(store.count()) == numberAt(words + 8);
 }
 
 }  // namespace synod

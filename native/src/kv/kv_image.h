@@ -31,7 +31,6 @@ class KvImage final : public BlockWatcher {
  private:
   using Words = std::vector<int32_t>;
 
-  void write(int32_t block, Words* to) const;
   void readKeys();
   void seekNext();
   void mergeKeys();
@@ -78,5 +77,12 @@ class KvImageLoader {
   // The entry with the highest key so far, or 0.
   int32_t last_ = 0;
 };
+
+// Returns the changes since tracking began (src/machine/kv/image), or nothing if they are unknown or too large.
+std::vector<int32_t> readChanges(const KvRecords& records);
+
+// Applies changes to a loaded image, and empties its history. Returns false if memory is exhausted, or if the result
+// has another number of keys than their header states.
+bool applyChanges(KvRecords* records, const int32_t* words, int64_t count);
 
 }  // namespace synod

@@ -22,6 +22,9 @@ class KvOnce {
 
   explicit KvOnce(KvRecords* records) : records_(*records) {}
 
+  // True if a record keeps the routing hash that its command carries.
+  bool keepsRoutes = false;
+
   // True for a valid ONCE command, which wraps another command with an idempotency key. The time for which the reply is
   // retained must be positive, and the wrapped command must not have an idempotency key of its own.
   static bool isOnce(const int32_t* words, int32_t length, int32_t version) {
@@ -60,21 +63,24 @@ class KvOnce {
   // true. Returns false if the key is new, in which case the command must be applied.
   bool find(const int32_t* words, double logTimeMs, Reply* reply) {
     memcpy(key_ + 2, words + 2, 16);
-    head_[0] = (words[0] & 0xff) == kIdempotentOp ? kFingerprinted : 0;
-    if (head_[0] != 0) memcpy(head_ + 1, words + 6, 8);
+    const bool isRouted = keepsRoutes && words[1] != 0;
+    head_[0] = (words[0] & 0xff) != kIdempotentOp ? 0 : isRouted ? kRouted : kFingerprinted;
+    head_[1] = words[1];
+    if (head_[0] != 0) memcpy(head_ + headWordsOf(head_[0]) - 2, words + 6, 8);
     const int32_t block = records_.live(KvStore::keyOf(key_, sizeof(key_)), logTimeMs);
     if (block == 0) return false;
     const Text value = records_.store.value(block);
-    const bool hasFingerprint = records_.version >= 3 && value.length >= 4 * kHeadWords && value.words[0] == kFingerprinted;
-    if (hasFingerprint && head_[0] != 0 && memcmp(value.words, head_, sizeof(head_)) != 0) return refuse(reply, kIdReused, 0);
-    replay(value, hasFingerprint ? kHeadWords : 0, reply);
+    const int32_t marked = records_.version >= 3 && value.length >= 4 ? headWordsOf(value.words[0]) : 0;
+    const int32_t skipped = value.length >= 4 * marked ? marked : 0;
+    if (skipped > 0 && head_[0] != 0 && memcmp(value.words + skipped - 2, words + 6, 8) != 0) return refuse(reply, kIdReused, 0);
+    replay(value, skipped, reply);
     return true;
   }
 
   // Stores the reply to the command for which `find` just returned false. Returns false if memory is exhausted.
   bool keep(const Reply& reply, double expiryMs) {
     if (head_[0] != 0 && reply.words[0] == kMalformed) return true;
-    return store(KvStore::keyOf(key_, sizeof(key_)), head_, head_[0] == 0 ? 0 : kHeadWords, reply, expiryMs);
+    return store(KvStore::keyOf(key_, sizeof(key_)), head_, headWordsOf(head_[0]), reply, expiryMs);
   }
 
   // A RUN command is a numbered batch of commands. If it repeats the last batch, is older than the last batch, is past
@@ -112,8 +118,11 @@ class KvOnce {
   // Marks a stored reply that is preceded by a fingerprint of its command, which detects the reuse of an idempotency
   // key for a different command. No reply starts with this value, so the marker is unambiguous.
   static constexpr int32_t kFingerprinted = 0x80;
-  static constexpr int32_t kHeadWords = 3;
+  // Likewise, with the routing hash before the fingerprint.
+  static constexpr int32_t kRouted = 0x81;
   static constexpr int32_t kNumberWords = 2;
+
+  static int32_t headWordsOf(int32_t first) { return first == kRouted ? 4 : first == kFingerprinted ? 3 : 0; }
 
   // Points `runKey_` at the slot in the low byte of `slot`, and returns the address of its record or 0.
   int32_t findRecord(int32_t slot, double logTimeMs) {
@@ -158,9 +167,9 @@ class KvOnce {
   // The reserved keys that store the replies to the current ONCE or IDEMPOTENT command and to the current RUN command.
   int32_t key_[6] = {kReservedWord, reservedWord(kReservedId)};
   int32_t runKey_[7] = {kReservedWord, reservedWord(kReservedRun)};
-  // The header that is stored before the current command's reply: kFingerprinted, then the command's fingerprint. The
+  // The header that is stored before the current command's reply, which ends with the command's fingerprint. The
   // first word is 0 for a ONCE command, which has no fingerprint and stores no header.
-  int32_t head_[kHeadWords] = {};
+  int32_t head_[4] = {};
   double runExpiryMs_ = 0;
 };
 

@@ -7,6 +7,7 @@ namespace synod {
 bool KvStore::open() {
   thaw();
   watcher = nullptr;
+  touched.reset();
   isFine = false;
   count_ = liveWords_ = 0;
   if (!table_.open(KvTable::kSlotsMin) || !arena_.open()) return false;
@@ -16,6 +17,10 @@ bool KvStore::open() {
 
 void KvStore::clearIndexes() {
   for (KvOrder* index : {&keys, &expiries, &bound}) index->clear(at(0));
+}
+
+void KvStore::note(int32_t block) {
+  if (!touched->add(bytesOf(key(block)))) touched.reset();
 }
 
 // Allocates a key's block and links it in the hash table. Returns 0 if memory is exhausted.
@@ -31,7 +36,9 @@ int32_t KvStore::create(const KvKey& key, int32_t valueLength, int32_t extraWord
 
 int32_t KvStore::insert(const KvKey& key, int32_t valueLength, bool willExpire) {
   const int32_t block = create(key, valueLength, willExpire && isFine ? kExpiryWords : 0);
-  if (block != 0) keys.add(block);
+  if (block == 0) return 0;
+  keys.add(block);
+  if (touched) note(block);
   return block;
 }
 
@@ -68,6 +75,7 @@ int32_t KvStore::setExpiry(int32_t block, int32_t hash, double timeMs) {
   if (watcher != nullptr) watcher->beforeChange(block);
   const double before = expiry(block);
   if (before == timeMs) return block;
+  if (touched) note(block);
   if (before != 0) {
     dropExpiry(block);
     keepWhole(block);
@@ -96,6 +104,7 @@ int32_t KvStore::relocate(int32_t block, int32_t hash, int32_t valueLength, int3
 
 void KvStore::remove(int32_t block, int32_t hash) {
   if (watcher != nullptr) watcher->beforeChange(block);
+  if (touched) note(block);
   dropExpiry(block);
   keys.remove(block);
   table_.unlink(hash, block);

@@ -9,7 +9,7 @@ import { syncDirectory, unwritable, writeWhole } from '../../storage/datadir/fil
 import { snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { type Crc, SnapshotEncoder, type SnapshotName } from '../../storage/snapshot/format.ts';
 
-type SnapshotHeader = SnapshotName & { members?: MemberSet | undefined };
+export type SnapshotHeader = SnapshotName & { members?: MemberSet | undefined };
 
 /**
  * Encodes the chunks of a serialized state as the blocks of a snapshot file, without a worker thread. The generator
@@ -24,9 +24,7 @@ export function* encodeImage(
   const encoder = new SnapshotEncoder(name, crc, append, name.members);
   try {
     for (const chunk of chunks) {
-      let from = 0;
-      do from = encoder.put(chunk, from);
-      while (from < chunk.length);
+      encoder.putWhole(chunk);
       yield;
     }
     encoder.end();

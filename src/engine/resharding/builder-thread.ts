@@ -50,6 +50,8 @@ export interface BuilderOptions<Progress> {
   /** If it throws, the task is ended and rejects with that error. */
   onProgress(progress: Progress): void;
   signal?: AbortSignal | undefined;
+  /** A second input, for a task that waits for one. */
+  sequel?: Promise<unknown>;
 }
 
 /**
@@ -59,7 +61,7 @@ export interface BuilderOptions<Progress> {
 export async function runOnBuilder<Input, Progress, Result>(
   name: 'build' | 'restore',
   input: Input,
-  { config, onProgress, signal }: BuilderOptions<Progress>,
+  { config, onProgress, signal, sequel }: BuilderOptions<Progress>,
 ): Promise<Result> {
   if (signal?.aborted === true) throw aborted(signal);
   const planned = planMemory({ ...config, shards: 1 }, { replicas: 1, workers: 1, logs: 0 }).heapBytes;
@@ -98,6 +100,7 @@ export async function runOnBuilder<Input, Progress, Result>(
       onAbort = () => reject(aborted(signal));
       signal?.addEventListener('abort', onAbort);
       own.on('message', handle);
+      sequel?.then((value) => own.postMessage(value)).catch(reject);
       pool.on('error', onFailure);
       pool.run({ input, port } satisfies BuilderTask<Input>, { name, transferList: [port] }).catch(onFailure);
       threads = [...pool.threads];
@@ -111,7 +114,7 @@ export async function runOnBuilder<Input, Progress, Result>(
   }
 }
 
-function aborted(signal: AbortSignal | undefined): SynodError {
+export function aborted(signal: AbortSignal | undefined): SynodError {
   return new SynodError('ERR_SYNOD_ABORTED', 'The change of the shard count was aborted.', { cause: signal?.reason });
 }
 
@@ -142,18 +145,19 @@ function asSynodError(thrown: unknown): SynodError {
 }
 
 /** Runs `work` on the builder's side, and reports its outcome. `work` must report its progress every few milliseconds. */
-export async function serveTask<Input, Progress, Result>(
+export async function serveTask<Input, Progress, Result, Sequel>(
   { input, port }: BuilderTask<Input>,
-  work: (input: Input, onProgress: (progress: Progress) => void) => Promise<Result>,
+  work: (input: Input, onProgress: (progress: Progress) => void, sequel: () => Promise<Sequel>) => Promise<Result>,
 ): Promise<void> {
   const post = (message: Message<Progress, Result>): void => port.postMessage(message);
   const onProgress = (progress: Progress): void => {
     checkHeap();
     post({ kind: 'progress', progress });
   };
+  const sequel = (): Promise<Sequel> => new Promise((resolve) => port.on('message', resolve));
   postOutput(post);
   try {
-    post({ kind: 'result', result: await work(input, onProgress) });
+    post({ kind: 'result', result: await work(input, onProgress, sequel) });
   } catch (error) {
     const { code, message, cause } = asSynodError(error);
     try {

@@ -5,40 +5,47 @@
  * - Keys keep their revisions. Every new shard continues above the highest revision of any old shard, so fencing tokens
  *   never decrease. The change history is dropped, so a watch from an old revision is told that its history is gone.
  * - Each shard has its own replicated clock, the log time. Every new shard starts at the latest log time of any old
- *   shard, and stored times are shifted by the difference, so a key keeps its remaining time to live.
- * - Some internal records (idempotency, run and lease records) do not reveal the key that routed them to their shard.
+ *   shard, and stored times are shifted by the difference, so a key keeps its time to live (time-shift.ts).
+ * - Some internal records (runs, leases and older ids) do not reveal the key that routed them to their shard.
  *   These "unrouted" records are copied to every new shard that may need them (placement.ts).
  * - The keys that hold messages between shards are rewritten (message-repartition.ts).
+ *
+ * The old shards may change after the build. A changed record is then retired, its successor is added, and the merge is
+ * repeated for these keys alone:
+ *
+ *   read each ─▶ settle ─▶ image of each [ ─▶ update each ─▶ settle ─▶ patch of each ]
  */
-import { fromWords, highWord } from '../../base/bits.ts';
+import { assert } from '../../base/assert.ts';
+import { highWord } from '../../base/bits.ts';
+import { crc32c } from '../../base/crc32c.ts';
 import { MEMORY_PERCENT_MAX } from '../../base/limits.ts';
-import { parseRecipeKey } from '../../client/store/keyspace.ts';
-import { reservedKind } from '../../client/store/reserved-kind.ts';
 import { classOf, classWords, EXPIRY_WORDS } from '../../machine/kv/block.ts';
-import {
-  IMAGE_CHUNK_BYTES,
-  IMAGE_VERSION,
-  LEASE_ID_MAX,
-  RESERVED_BYTES,
-  RESERVED_LEASE,
-} from '../../machine/kv/protocol/layout.ts';
-import { messageEntryAt } from '../capture/message-channels.ts';
+import { IMAGE_CHUNK_BYTES, IMAGE_HEAD_BYTES, IMAGE_VERSION } from '../../machine/kv/protocol/layout.ts';
+import type { Edit } from '../../storage/snapshot/edits.ts';
+import { type MessageEntry, messageEntryAt } from '../capture/message-channels.ts';
+import { BuiltIndex, hashRecord, OutputChunk } from './built-records.ts';
 import { ChunkStore } from './chunk-store.ts';
-import { type KvHead, nextChunk, openKvImage, wordsOf } from './kv-source.ts';
+import { type KvHead, nextChunk, openKvImage, readKvHead, wordsOf } from './kv-source.ts';
 import { MessageRepartition } from './message-repartition.ts';
 import { type Placement, textOfKey, UNROUTED } from './placement.ts';
 import {
   compareRecords,
+  expiryOf,
+  isIdRecord,
+  isLive,
   keyOfRecord,
   RECORD_EXPIRY,
   RECORD_KEY,
-  RECORD_REVISION,
   RecordList,
   RecordMerge,
   recordWords,
+  retire,
+  revisionOf,
+  routeOfId,
   type SourceRecord,
 } from './record-merge.ts';
 import { cannotReshard, keyInTwoShards, megabytes } from './refusals.ts';
+import { type Clocks, EXACT_RECORDS_MAX, exactKind, plannedShift, TimeShift } from './time-shift.ts';
 
 /**
  * The maximum memory of one kv shard, in bytes. A kv machine can address 2^31 four-byte words (8 GiB), and rejects
@@ -46,54 +53,83 @@ import { cannotReshard, keyInTwoShards, megabytes } from './refusals.ts';
  */
 export const SHARD_BYTES_MAX = (2 ** 33 * MEMORY_PERCENT_MAX) / 100;
 const CHUNK_WORDS = IMAGE_CHUNK_BYTES / 4;
-const US_PER_MS = 1000;
-/**
- * The first byte of every internal key, whether it belongs to a recipe (such as a lock or a rate limiter) or to the kv
- * machine itself.
- */
-const RESERVED_FIRST_BYTE = 0xff;
-/**
- * The name of the rate limiter recipe. A rate limiter stores a reading of its shard's clock, as decimal microseconds,
- * so resharding must adjust that value to the new shard's clock.
- */
-const RATE_RECIPE = 'rate';
+/** A key's average share of the hash table and the ordered indexes. */
+const INDEX_BYTES = 36;
+const CHANGES_PER_STEP = 1024;
+const NOTHING = new Uint8Array(0);
+
+/** A 'base' is a build that will be patched. A 'check' builds nothing, and so keeps few of the records. */
+export type Purpose = 'build' | 'base' | 'check';
+
+export interface KvPatch {
+  /** For the image's chunks. */
+  edits: Iterable<Edit>;
+  /** The same for a machine that has loaded the image (machine/kv/image). */
+  changes: Uint8Array;
+}
 
 interface KvSource extends KvHead {
   logTimeMs: number;
-  /**
-   * The ids of the leases in this old shard that have expired but are still stored, because not all of their keys have
-   * been deleted yet.
-   */
-  expiredLeases: Set<number>;
+  shift: TimeShift;
+  /** For a base, all records of the snapshot, and those with an expiry that are not in `exact`. */
+  all: RecordList;
+  expiring: RecordList;
+  /** The leases and rate limiters. */
+  exact: RecordList;
+  messages: RecordList;
 }
 
-const numberAt = (words: Int32Array, at: number): number => fromWords(words[at], words[at + 1]);
+interface BuiltShard {
+  keys: number;
+  /** The sum of the records' hashes. */
+  sum: number;
+  index: BuiltIndex | undefined;
+}
 
 export class KvRepartition {
   readonly #placement: Placement;
+  readonly #purpose: Purpose;
+  readonly #hashesReplies: boolean;
   readonly #sources = new Map<number, KvSource>();
   readonly #store = new ChunkStore();
+  /** Each chunk as words and as bytes, and its old shard. */
   readonly #chunks: Int32Array[] = [];
+  readonly #bytes: Uint8Array[] = [];
+  readonly #sourceOf: number[] = [];
   readonly #output = new OutputChunk();
   /**
    * `#routed` has one list of kv records per new shard. `#unrouted` holds the internal records whose new shard cannot
    * be determined: list i has the records of all old shards whose number modulo `Placement.classes` is i, and is copied
-   * to all new shards with the same remainder.
+   * to all new shards with the same remainder. From the first update on, they hold only what must be merged again.
    */
-  readonly #routed: RecordList[];
-  readonly #unrouted: RecordList[];
-  /** Caches the number of distinct keys in each list of `#unrouted`, by the index of the list. */
-  readonly #distinct = new Map<number, number>();
-  readonly #messages: MessageRepartition;
+  #routed: RecordList[] = [];
+  #unrouted: RecordList[] = [];
+  /** The distinct keys in each list of `#unrouted`. An earlier resharding may have left many copies of each. */
+  #distinct: { count: number; memoryBytes: number }[] = [];
+  #placedMessages: { shard: number; chunk: number }[] = [];
+  readonly #built: BuiltShard[] = [];
+  #isUpdated = false;
+  /** The number of live records with an expiry. */
+  #expiring = 0;
   #version = 0;
   #revision = 0;
-  #calendarMs = Number.NEGATIVE_INFINITY;
+  #calendarOffset = 0;
 
-  constructor(placement: Placement) {
+  /** Unless `hashesReplies`, the checksums leave out the replies that are kept under ids. */
+  constructor(placement: Placement, purpose: Purpose, hashesReplies: boolean) {
     this.#placement = placement;
-    this.#messages = new MessageRepartition(placement.plan.to);
-    this.#routed = Array.from({ length: placement.plan.to }, () => new RecordList());
-    this.#unrouted = Array.from({ length: placement.classes }, () => new RecordList());
+    this.#purpose = purpose;
+    this.#hashesReplies = hashesReplies;
+    this.#clearLists();
+  }
+
+  #clearLists(): void {
+    this.#routed = Array.from({ length: this.#placement.plan.to }, () => new RecordList());
+    this.#unrouted = Array.from({ length: this.#placement.classes }, () => new RecordList());
+  }
+
+  #endRuns(): void {
+    for (const list of [...this.#routed, ...this.#unrouted]) list.endRun();
   }
 
   /** True if at least one old shard contained kv state. */
@@ -106,16 +142,26 @@ export class KvRepartition {
     return this.#routed.reduce((sum, list, shard) => sum + list.imageBytes + this.#unroutedOf(shard).imageBytes, 0);
   }
 
+  /** An estimate of what the new shards of one replica count toward the store's limit. */
+  get storeBytes(): number {
+    const lists = this.#routed.flatMap((list, shard) => [list, this.#distinctOf(shard)]);
+    return lists.reduce((sum, { memoryBytes, count }) => sum + memoryBytes + INDEX_BYTES * count, 0);
+  }
+
   /**
    * The extra memory that one replica needs because records with an unknown routing key are copied to several shards.
    */
   get copiedBytes(): number {
     const { plan, classes } = this.#placement;
-    return (plan.to / classes - 1) * this.#unrouted.reduce((sum, list) => sum + list.memoryBytes, 0);
+    return (plan.to / classes - 1) * this.#distinct.reduce((sum, list) => sum + list.memoryBytes, 0);
   }
 
   #unroutedOf(shard: number): RecordList {
     return this.#unrouted[shard % this.#unrouted.length];
+  }
+
+  #distinctOf(shard: number): { count: number; memoryBytes: number } {
+    return this.#distinct[shard % this.#unrouted.length];
   }
 
   /**
@@ -124,56 +170,180 @@ export class KvRepartition {
    */
   *read(shard: number, logTimeMs: number, first: Uint8Array, rest: Iterator<Uint8Array>): Generator<void> {
     const { head, chunks } = yield* openKvImage(first, rest);
-    const source = { ...head, logTimeMs, expiredLeases: new Set<number>() };
+    const [all, expiring, exact, messages] = Array.from({ length: 4 }, () => new RecordList());
+    const source = { ...head, logTimeMs, shift: new TimeShift(0, 0), all, expiring, exact, messages };
     this.#sources.set(shard, source);
-    this.#version = Math.max(this.#version, head.version);
-    this.#revision = Math.max(this.#revision, head.revision);
-    if (head.version > IMAGE_VERSION) this.#calendarMs = Math.max(this.#calendarMs, logTimeMs + head.calendarOffset);
-    for (let left = head.keys; left > 0; yield)
-      left -= this.#distribute(shard, source, this.#store.keep(nextChunk(chunks)));
+    const needed = (): number => this.#unroutedOf(shard).count + exact.count + messages.count;
+    for (let left = head.keys; left > 0; yield) {
+      const [bytes, before] = [nextChunk(chunks), needed()];
+      const chunk = this.#addChunk(shard, this.#purpose === 'check' ? bytes.slice() : this.#store.keep(bytes));
+      left -= this.#distribute(source, chunk);
+      if (this.#purpose === 'check' && needed() === before)
+        [this.#bytes[chunk], this.#chunks[chunk]] = [NOTHING, wordsOf(NOTHING)];
+    }
   }
 
-  /**
-   * Adds each kv record in a chunk of an old shard's snapshot to the list for the record's new shard. Returns the
-   * number of records in the chunk.
-   */
-  #distribute(shard: number, source: KvSource, chunk: Uint8Array): number {
-    const words = wordsOf(chunk);
-    const index = this.#chunks.push(words) - 1;
+  #addChunk(shard: number, bytes: Uint8Array): number {
+    this.#sourceOf.push(shard);
+    this.#bytes.push(bytes);
+    return this.#chunks.push(wordsOf(bytes)) - 1;
+  }
+
+  /** Admits the records of a snapshot's chunk, and returns their number. */
+  #distribute(source: KvSource, chunk: number): number {
+    const words = this.#chunks[chunk];
     let count = 0;
     for (let at = 0; at < words.length; at += recordWords(words, at), count++) {
-      const entry = this.#placement.isStoreBacked ? messageEntryAt(chunk, 4 * at) : undefined;
-      if (entry !== undefined) {
-        this.#messages.add(shard, entry);
-        continue;
-      }
-      const key = 4 * (at + RECORD_KEY);
-      const target = this.#placement.ofStoredKey(shard, chunk, key, key + words[at]);
-      if (target === UNROUTED) noteExpiredLease(source, words, at);
-      this.#add(target === UNROUTED ? this.#unroutedOf(shard) : this.#routed[target], shard, index, at);
+      if (this.#purpose === 'base') source.all.add(0, chunk, at);
+      this.#admit(source, chunk, at);
     }
     return count;
   }
 
-  #add(list: RecordList, source: number, chunk: number, at: number): void {
+  #admit(source: KvSource, chunk: number, at: number): void {
     const words = this.#chunks[chunk];
-    const size = recordWords(words, at);
-    const hasExpiry = (words[at + RECORD_EXPIRY] | words[at + RECORD_EXPIRY + 1]) !== 0;
-    list.add(source, chunk, at);
-    list.imageBytes += 4 * size;
-    list.memoryBytes += 4 * classWords(classOf(hasExpiry ? size : size - EXPIRY_WORDS, true));
+    if (this.#messageAt(chunk, at) !== undefined) {
+      source.messages.add(0, chunk, at);
+      return;
+    }
+    this.#route(chunk, at);
+    if (expiryOf(words, at) === 0) return;
+    this.#expiring += 1;
+    if (exactKind(words, at) !== undefined) source.exact.add(0, chunk, at);
+    else if (this.#purpose === 'base' && !this.#isUpdated) source.expiring.add(0, chunk, at);
   }
 
-  /** Call it once, after all old shards have been read. The messages are merged like those of one more old shard. */
-  placeMessages(): void {
-    for (const { shard, words } of this.#messages.records())
-      this.#add(this.#routed[shard], this.#placement.plan.from, this.#chunks.push(words) - 1, 0);
+  #messageAt(chunk: number, at: number): MessageEntry | undefined {
+    return this.#placement.isStoreBacked ? messageEntryAt(this.#bytes[chunk], 4 * at) : undefined;
+  }
+
+  /** Adds a record to the list of its new shard. */
+  #route(chunk: number, at: number): void {
+    const words = this.#chunks[chunk];
+    const shard = this.#sourceOf[chunk];
+    const key = 4 * (at + RECORD_KEY);
+    const target = isIdRecord(words, at)
+      ? this.#placement.ofId(shard, routeOfId(words, at))
+      : this.#placement.ofStoredKey(shard, this.#bytes[chunk], key, key + words[at]);
+    this.#add(target === UNROUTED ? this.#unroutedOf(shard) : this.#routed[target], chunk, at);
+  }
+
+  #add(list: RecordList, chunk: number, at: number): void {
+    const words = this.#chunks[chunk];
+    list.add(this.#sourceOf[chunk], chunk, at);
+    list.imageBytes += 4 * recordWords(words, at);
+    list.memoryBytes += blockBytes(words, at);
+  }
+
+  /** Reads the changes of an old shard (machine/kv/image), which may have begun before its snapshot. */
+  *update(shard: number, logTimeMs: number, changes: Uint8Array): Generator<void> {
+    if (!this.#isUpdated) this.#clearLists();
+    this.#isUpdated = true;
+    const source = this.#sources.get(shard) as KvSource;
+    const chunk = this.#addChunk(shard, new Uint8Array(changes));
+    const words = this.#chunks[chunk];
+    const { all } = source;
+    let { keys } = source;
+    Object.assign(source, readKvHead(words), { logTimeMs });
+    source.messages.endRun();
+    source.exact.endRun();
+    for (
+      let at = IMAGE_HEAD_BYTES / 4, index = 0, count = 1;
+      at < words.length;
+      at += recordWords(words, at), count++
+    ) {
+      index = all.seek(this.#chunks, index, words, at);
+      if (all.compare(this.#chunks, index, words, at) === 0) {
+        this.#retire(all.references[2 * index], all.references[2 * index + 1]);
+        keys -= 1;
+      }
+      if (isLive(words, at)) {
+        this.#admit(source, chunk, at);
+        keys += 1;
+      }
+      if (count % CHANGES_PER_STEP === 0) yield;
+    }
+    assert(keys === source.keys, "a shard's snapshot and changes must add up to its keys");
+  }
+
+  #retire(chunk: number, at: number): void {
+    retire(this.#chunks[chunk], at);
+    if (this.#messageAt(chunk, at) !== undefined) return;
+    if (expiryOf(this.#chunks[chunk], at) !== 0) this.#expiring -= 1;
+    this.#route(chunk, at);
+  }
+
+  /** Decides what depends on all old shards. `logTimeMs` is the log time at which the new shards start. */
+  settle(logTimeMs: number, clocks?: Clocks): void {
+    const isFinal = this.#purpose !== 'base' || this.#isUpdated;
+    const plan = isFinal && this.#expiring <= EXACT_RECORDS_MAX ? undefined : clocks;
+    let calendarMs = Number.NEGATIVE_INFINITY;
+    for (const [shard, source] of this.#sources) {
+      this.#version = Math.max(this.#version, source.version);
+      this.#revision = Math.max(this.#revision, source.revision);
+      if (source.version > IMAGE_VERSION) calendarMs = Math.max(calendarMs, source.logTimeMs + source.calendarOffset);
+      this.#shift(source, new TimeShift(source.logTimeMs, logTimeMs, plan && plannedShift(plan, shard), isFinal));
+    }
+    this.#calendarOffset = this.#version > IMAGE_VERSION ? calendarMs - logTimeMs : 0;
+    this.#placeMessages();
+    if (!this.#isUpdated) this.#distinct = this.#unrouted.map((list) => this.#measureDistinct(list));
+  }
+
+  /** Sets an old shard's shift. The records that were written with another result are merged again. */
+  #shift(source: KvSource, shift: TimeShift): void {
+    const before = source.shift;
+    source.shift = shift;
+    const repeats = this.#isUpdated && source.exact.count + source.expiring.count > 0;
+    if (repeats) this.#endRuns();
+    for (const { words, chunk, at } of this.#liveRecords(source.exact)) {
+      if (exactKind(words, at) === 'lease') shift.noteLease(words, at);
+      if (repeats) this.#route(chunk, at);
+    }
+    if (!repeats) return;
+    this.#endRuns();
+    source.expiring.forEach((chunk, at) => {
+      const expiry = expiryOf(this.#chunks[chunk], at);
+      if (shift.expiry(expiry, false) !== before.expiry(expiry, false)) this.#route(chunk, at);
+    });
+  }
+
+  *#liveRecords(list: RecordList): Generator<SourceRecord> {
+    for (const merge = new RecordMerge(this.#chunks, [list]); merge.current !== undefined; merge.advance())
+      if (isLive(merge.current.words, merge.current.at)) yield merge.current;
+  }
+
+  /** The messages are merged like the keys of one more old shard. One delivery renumbers them, so all are replaced. */
+  #placeMessages(): void {
+    const { from, to } = this.#placement.plan;
+    for (const { shard, chunk } of this.#placedMessages) {
+      retire(this.#chunks[chunk], 0);
+      this.#add(this.#routed[shard], chunk, 0);
+    }
+    this.#endRuns();
+    const messages = new MessageRepartition(to);
+    for (const [shard, source] of this.#sources)
+      for (const { chunk, at } of this.#liveRecords(source.messages))
+        messages.add(shard, this.#messageAt(chunk, at) as MessageEntry);
+    this.#placedMessages = messages
+      .records()
+      .map(({ shard, words }) => ({ shard, chunk: this.#addChunk(from, new Uint8Array(words.buffer)) }));
+    for (const { shard, chunk } of this.#placedMessages) this.#add(this.#routed[shard], chunk, 0);
+  }
+
+  #measureDistinct(...lists: RecordList[]): { count: number; memoryBytes: number } {
+    const distinct = { count: 0, memoryBytes: 0 };
+    const record = blankRecord();
+    for (const merge = new RecordMerge(this.#chunks, lists); merge.current !== undefined; distinct.count++) {
+      this.#takeNext(merge, record);
+      distinct.memoryBytes += blockBytes(record.words, record.at);
+    }
+    return distinct;
   }
 
   /** Throws ERR_SYNOD_RESHARD if a new shard would be too large for a kv machine. */
   checkCapacity(bytesMax = SHARD_BYTES_MAX): void {
     for (const [shard, list] of this.#routed.entries()) {
-      const bytes = list.memoryBytes + this.#unroutedOf(shard).memoryBytes;
+      const bytes = list.memoryBytes + this.#distinctOf(shard).memoryBytes;
       if (bytes <= bytesMax) continue;
       throw cannotReshard(
         `the new shard ${shard} would hold ${megabytes(bytes)}, and the limit is ${megabytes(bytesMax)}. Choose more shards, or spread the keys over more tags.`,
@@ -181,55 +351,119 @@ export class KvRepartition {
     }
   }
 
-  /**
-   * Yields the serialized kv state of a new shard in chunks. `logTimeMs` is the starting value of the shard's
-   * replicated clock. Each chunk is valid only until the next chunk is requested.
-   */
-  *image(shard: number, logTimeMs: number): Generator<Uint8Array> {
-    const revision = this.#revision + 1;
-    const offset = this.#version > IMAGE_VERSION ? this.#calendarMs - logTimeMs : 0;
-    const keys = this.#routed[shard].count + this.#countDistinct(shard % this.#unrouted.length);
+  /** Yields the serialized kv state of a new shard. Each chunk is valid only until the next is requested. */
+  *image(shard: number): Generator<Uint8Array> {
+    const lists = [this.#routed[shard], this.#unroutedOf(shard)];
+    const index = this.#purpose === 'base' ? new BuiltIndex(lists[0].count + lists[1].count) : undefined;
+    const built = { keys: this.#countKeys(shard), sum: 0, index };
+    this.#built[shard] = built;
+    yield this.#head(built.keys);
+    const merge = new RecordMerge(this.#chunks, lists);
+    let chunk = 0;
+    for (; merge.current !== undefined; chunk++) {
+      this.#fill(built, chunk, merge);
+      yield this.#output.take();
+    }
+    index?.setPlace(index.records.count, chunk, 0, 0, 0);
+  }
+
+  /** An id may have a routed record in one old shard and a copy in another, so the ids must be merged to be counted. */
+  #countKeys(shard: number): number {
+    const routed = this.#routed[shard];
+    const ids = new RecordList();
+    routed.forEach((chunk, at) => {
+      if (isIdRecord(this.#chunks[chunk], at)) ids.add(this.#sourceOf[chunk], chunk, at);
+    });
+    const { count } = ids.count === 0 ? this.#distinctOf(shard) : this.#measureDistinct(ids, this.#unroutedOf(shard));
+    return routed.count - ids.count + count;
+  }
+
+  #head(keys: number): Uint8Array {
+    const [revision, offset] = [this.#revision + 1, this.#calendarOffset];
     const revisions = [revision, highWord(revision), revision, highWord(revision)];
-    yield new Uint8Array(
+    return new Uint8Array(
       Int32Array.of(this.#version, offset, ...revisions, 0, highWord(offset), keys, highWord(keys)).buffer,
     );
+  }
+
+  #fill(built: BuiltShard, chunk: number, merge: RecordMerge): void {
+    const { index } = built;
+    const output = this.#output;
+    const record = blankRecord();
+    while (merge.current !== undefined && output.size < CHUNK_WORDS) {
+      const first = index?.records.count ?? 0;
+      const at = output.size;
+      this.#takeNext(merge, record, index);
+      const hash = this.#write(record);
+      built.sum = (built.sum + hash) | 0;
+      index?.setPlace(first, chunk, at, output.size - at, hash);
+    }
+  }
+
+  /** Returns what brings a new shard up to date, which is valid until the next call. Its head is chunk `headChunk`. */
+  *patch(shard: number, headChunk: number): Generator<void, KvPatch> {
+    const built = this.#built[shard];
+    const index = built.index as BuiltIndex;
+    const { records } = index;
     const merge = new RecordMerge(this.#chunks, [this.#routed[shard], this.#unroutedOf(shard)]);
-    const chunk = this.#output;
-    while (merge.current !== undefined) {
-      this.#fill(chunk, merge, logTimeMs);
-      yield chunk.take();
-    }
-  }
-
-  #fill(chunk: OutputChunk, merge: RecordMerge, logTimeMs: number): void {
-    const record: SourceRecord = { source: 0, words: chunk.words, at: 0 };
-    while (merge.current !== undefined && chunk.size < CHUNK_WORDS) {
+    const record = blankRecord();
+    const places = new OutputChunk();
+    const output = this.#output;
+    output.size = IMAGE_HEAD_BYTES / 4;
+    for (let next = 0, count = 1; merge.current !== undefined; count++) {
       this.#takeNext(merge, record);
-      this.#write(chunk, record, logTimeMs);
+      const first = records.seek(this.#chunks, next, record.words, record.at);
+      for (next = first; records.compare(this.#chunks, next, record.words, record.at) === 0; next++) {
+        const chunk = records.references[2 * next];
+        this.#prefer(
+          { source: this.#sourceOf[chunk], chunk, words: this.#chunks[chunk], at: records.references[2 * next + 1] },
+          record,
+        );
+      }
+      const { chunk, at, size, hash } = index.placeOf(first);
+      const [existed, exists] = [next > first, isLive(record.words, record.at)];
+      if (!exists) output.appendTombstone(record.words, record.at);
+      built.sum = (built.sum + (exists ? this.#write(record) : 0) - (existed ? hash : 0)) | 0;
+      built.keys += Number(exists) - Number(existed);
+      places.append(Int32Array.of(headChunk + 1 + chunk, 4 * at, existed ? 4 * size : 0), 0, 3);
+      if (count % CHANGES_PER_STEP === 0) yield;
     }
+    const changes = output.take();
+    changes.set(this.#head(built.keys));
+    return { changes, edits: editsOf(changes, headChunk, places.words) };
   }
 
-  #countDistinct(unroutedClass: number): number {
-    let count = this.#distinct.get(unroutedClass);
-    if (count !== undefined) return count;
-    const merge = new RecordMerge(this.#chunks, [this.#unrouted[unroutedClass]]);
-    const record: SourceRecord = { source: 0, words: new Int32Array(), at: 0 };
-    for (count = 0; merge.current !== undefined; count++) this.#takeNext(merge, record);
-    this.#distinct.set(unroutedClass, count);
-    return count;
+  /** The checksum of a new shard, as of its image or its patch. */
+  checksum(shard: number): number {
+    const built = this.#built[shard];
+    return built === undefined ? 0 : crc32c(this.#head(built.keys), 0, IMAGE_HEAD_BYTES, built.sum);
   }
 
   /**
    * Consumes all records that have the next key in the merge. If several old shards have a record with that key, only
    * one is kept; it is returned through the `kept` argument.
    */
-  #takeNext(merge: RecordMerge, kept: SourceRecord): void {
+  #takeNext(merge: RecordMerge, kept: SourceRecord, index?: BuiltIndex): void {
     copyRecord(merge.current as SourceRecord, kept);
+    index?.add(kept);
     merge.advance();
-    for (let next = merge.current; next !== undefined && haveSameKey(kept, next); next = merge.current) {
-      if (this.#supersedes(next, kept)) copyRecord(next, kept);
+    for (let next = merge.current; next !== undefined && this.#haveSameKey(kept, next); next = merge.current) {
+      index?.add(next);
+      this.#prefer(next, kept);
       merge.advance();
     }
+  }
+
+  /** The keys within one snapshot are distinct, so they need no comparison. */
+  #haveSameKey(one: SourceRecord, other: SourceRecord): boolean {
+    return (one.source !== other.source || this.#isUpdated) && compareRecords(one, other) === 0;
+  }
+
+  /** Replaces `kept` if `one` is the better record of their key. An old shard has at most one that is live. */
+  #prefer(one: SourceRecord, kept: SourceRecord): void {
+    if (!isLive(one.words, one.at)) return;
+    if (!isLive(kept.words, kept.at) || (one.source !== kept.source && this.#supersedes(one, kept)))
+      copyRecord(one, kept);
   }
 
   /**
@@ -241,95 +475,63 @@ export class KvRepartition {
     const key = keyOfRecord(one.words, one.at);
     if (this.#placement.ofStoredKey(one.source, key, 0, key.length) !== UNROUTED)
       throw keyInTwoShards(textOfKey(key), [Math.min(one.source, other.source), Math.max(one.source, other.source)]);
-    const newer = numberAt(one.words, one.at + RECORD_REVISION) - numberAt(other.words, other.at + RECORD_REVISION);
+    const newer = revisionOf(one.words, one.at) - revisionOf(other.words, other.at);
     // Of two records with the same key, the one with the higher revision is kept. Leases are an exception: a lease has
     // a record in each shard, and the record that expires last is kept, so that the lease does not end before its
     // holder expects.
-    if (newer !== 0 && reservedKind(key) !== RESERVED_LEASE) return newer > 0;
-    return this.#remainingMs(one) > this.#remainingMs(other);
+    const isLease = exactKind(one.words, one.at) === 'lease';
+    if (newer !== 0 && !isLease) return newer > 0;
+    const [end, otherEnd] = [this.#endMs(one, isLease), this.#endMs(other, isLease)];
+    return end === otherEnd ? one.source < other.source : end > otherEnd;
   }
 
-  #remainingMs({ source, words, at }: SourceRecord): number {
-    const expiry = numberAt(words, at + RECORD_EXPIRY);
-    return expiry > 0 ? expiry - (this.#sources.get(source) as KvSource).logTimeMs : Number.POSITIVE_INFINITY;
+  #endMs({ source, words, at }: SourceRecord, isExact: boolean): number {
+    const expiry = expiryOf(words, at);
+    return expiry > 0
+      ? (this.#sources.get(source) as KvSource).shift.expiry(expiry, isExact)
+      : Number.POSITIVE_INFINITY;
   }
 
-  #write(chunk: OutputChunk, { source: shard, words, at }: SourceRecord, logTimeMs: number): void {
-    const expiry = numberAt(words, at + RECORD_EXPIRY);
-    if (expiry === 0) {
-      chunk.append(words, at);
-      return;
+  /** Appends a record to the output with its times shifted, and returns its hash. */
+  #write({ source, words, at }: SourceRecord): number {
+    const output = this.#output;
+    const to = output.size;
+    const expiry = expiryOf(words, at);
+    if (expiry === 0) output.append(words, at);
+    else {
+      const { shift } = this.#sources.get(source) as KvSource;
+      const kind = exactKind(words, at);
+      if (kind === 'rate') output.append(shift.rate(words, at), 0);
+      else output.append(words, at);
+      const moved = shift.expiry(expiry, kind !== undefined);
+      output.words[to + RECORD_EXPIRY] = moved;
+      output.words[to + RECORD_EXPIRY + 1] = highWord(moved);
     }
-    const source = this.#sources.get(shard) as KvSource;
-    const shiftMs = logTimeMs - source.logTimeMs;
-    const isRecipe = (words[at + RECORD_KEY] & 0xff) === RESERVED_FIRST_BYTE;
-    const isRate = isRecipe && shiftMs > 0 && parseRecipeKey(keyOfRecord(words, at))?.recipe === RATE_RECIPE;
-    const to = isRate ? chunk.append(shiftRate(words, at, shiftMs), 0) : chunk.append(words, at);
-    // If the key's lease had already expired in the old shard, make the key expire at once. Otherwise an unexpired
-    // record of the same lease, merged in from another old shard, could revive the key.
-    const hasExpired = expiry >= -LEASE_ID_MAX && source.expiredLeases.has(-expiry);
-    const moved = expiry > 0 ? expiry + shiftMs : hasExpired ? logTimeMs : expiry;
-    chunk.words[to + RECORD_EXPIRY] = moved;
-    chunk.words[to + RECORD_EXPIRY + 1] = highWord(moved);
+    return hashRecord(output.words, to, this.#hashesReplies || !isIdRecord(words, at));
   }
 }
 
+const blankRecord = (): SourceRecord => ({ source: 0, chunk: 0, words: new Int32Array(0), at: 0 });
+
 function copyRecord(from: SourceRecord, to: SourceRecord): void {
   to.source = from.source;
+  to.chunk = from.chunk;
   to.words = from.words;
   to.at = from.at;
 }
 
-/** The keys within one old shard are distinct, so they need no comparison. */
-const haveSameKey = (one: SourceRecord, other: SourceRecord): boolean =>
-  one.source !== other.source && compareRecords(one, other) === 0;
-
-function noteExpiredLease(source: KvSource, words: Int32Array, at: number): void {
-  const expiry = numberAt(words, at + RECORD_EXPIRY);
-  if (expiry > 0 && expiry <= source.logTimeMs && reservedKind(keyOfRecord(words, at)) === RESERVED_LEASE)
-    source.expiredLeases.add(numberAt(words, at + RECORD_KEY + RESERVED_BYTES / 4));
+/** The memory of a record in a kv machine. */
+function blockBytes(words: Int32Array, at: number): number {
+  const size = recordWords(words, at);
+  return 4 * classWords(classOf(expiryOf(words, at) === 0 ? size - EXPIRY_WORDS : size, true));
 }
 
-/** Returns a copy of a rate limiter's kv record, with the timestamp in its value moved forward by `shiftMs`. */
-function shiftRate(words: Int32Array, at: number, shiftMs: number): Int32Array {
-  const value = RECORD_KEY + ((words[at] + 3) >> 2);
-  const before = Buffer.from(words.buffer, words.byteOffset + 4 * (at + value), words[at + 1]).toString('latin1');
-  const after = String(Number(before) + shiftMs * US_PER_MS);
-  const record = new Int32Array(value + ((after.length + 3) >> 2));
-  record.set(words.subarray(at, at + value));
-  record[1] = Buffer.from(record.buffer).write(after, 4 * value, 'latin1');
-  return record;
-}
-
-/**
- * Collects whole records into one chunk of a new shard's serialized state. The buffer is reused for every chunk. It is
- * shared memory, because only then can the addon compute its checksum.
- */
-class OutputChunk {
-  words: Int32Array = new Int32Array(new SharedArrayBuffer(2 * IMAGE_CHUNK_BYTES));
-  size = 0;
-
-  /**
-   * Appends a copy of the kv record that starts at `words[at]`, and returns the copy's offset in the chunk, in 32-bit
-   * words.
-   */
-  append(words: Int32Array, at: number): number {
-    const to = this.size;
-    const count = recordWords(words, at);
-    if (to + count > this.words.length) {
-      const grown = new Int32Array(new SharedArrayBuffer(8 * (to + count)));
-      grown.set(this.words);
-      this.words = grown;
-    }
-    const own = this.words;
-    for (let i = 0; i < count; i++) own[to + i] = words[at + i];
-    this.size = to + count;
-    return to;
-  }
-
-  take(): Uint8Array {
-    const bytes = new Uint8Array(this.words.buffer, 0, 4 * this.size);
-    this.size = 0;
-    return bytes;
+/** `places` has the chunk, the offset and the removed bytes for each record of `changes`. */
+function* editsOf(changes: Uint8Array, headChunk: number, places: Int32Array): Generator<Edit> {
+  yield { chunk: headChunk, offset: 0, removed: IMAGE_HEAD_BYTES, inserted: changes.subarray(0, IMAGE_HEAD_BYTES) };
+  const words = wordsOf(changes);
+  for (let at = IMAGE_HEAD_BYTES / 4, i = 0; at < words.length; at += recordWords(words, at), i += 3) {
+    const inserted = isLive(words, at) ? changes.subarray(4 * at, 4 * (at + recordWords(words, at))) : NOTHING;
+    yield { chunk: places[i], offset: places[i + 1], removed: places[i + 2], inserted };
   }
 }

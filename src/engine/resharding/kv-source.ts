@@ -45,9 +45,17 @@ export function* openKvImage(
   // Skip the change history that watches use. It cannot be merged, because the revisions of different shards have no
   // common order.
   for (let left = words[6]; left > 0; ) left -= nextChunk(rest).length;
+  return { head: readKvHead(words), chunks: rest };
+}
+
+export function readKvHead(words: Int32Array): KvHead {
   const revision = fromWords(words[2], words[3]);
-  const calendarOffset = fromWords(words[1], words[7]);
-  return { head: { version, revision, calendarOffset, keys: fromWords(words[8], words[9]) }, chunks: rest };
+  return {
+    version: words[0],
+    revision,
+    calendarOffset: fromWords(words[1], words[7]),
+    keys: fromWords(words[8], words[9]),
+  };
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import { type CommonConfig, validateOptions } from '../../config/index.ts';
+import { planMemory } from '../../config/memory-budget.ts';
 import { timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
 import { replicaDirectoryOf, type StoredCluster, switchGeneration } from '../../storage/datadir/cluster-directory.ts';
 import { mintId } from '../../storage/datadir/files.ts';
@@ -16,7 +17,7 @@ import { StepRunner } from './steps.ts';
 
 export { OldSnapshot };
 
-export interface GenerationBuild extends Pick<GenerationTask, 'old' | 'next' | 'owner'> {
+export interface GenerationBuild extends Pick<GenerationTask, 'old' | 'next' | 'owner' | 'clocks'> {
   snapshots: readonly OldSnapshot[];
   config?: MemoryConfig & Pick<CommonConfig, 'native'>;
   progress: ReshardProgress;
@@ -74,16 +75,26 @@ export async function buildGeneration(dataDir: string, plan: GenerationBuild): P
   return await build({ dataDir, timeZone: timeZoneOf(dataDir), isCompared: true }, plan);
 }
 
+/** Returns the limit that the state of a process will have with its new shards. */
+export function storeLimit(
+  config: MemoryConfig,
+  replicas: number,
+  { shards, logs }: { shards: number; logs: number },
+): number {
+  return planMemory({ ...config, shards }, { replicas, workers: logs, logs }).stateBytes || Number.POSITIVE_INFINITY;
+}
+
 async function build(
   place: Pick<GenerationTask, 'dataDir' | 'timeZone' | 'isCompared'>,
   plan: GenerationBuild,
   writer?: Writer,
 ): Promise<number> {
-  const { next, owner, progress, signal, config = validateOptions({ durability: 'memory' }) } = plan;
+  const { next, owner, clocks, progress, signal, config = validateOptions({ durability: 'memory' }) } = plan;
   const snapshots = plan.snapshots.map(({ address }) => address);
   const { shards, logs, routesByTag, replicas } = plan.old;
   const old = { shards, logs, routesByTag, replicas };
-  const task = { ...place, old, snapshots, next, owner, native: config.native };
+  const storeBytesMax = storeLimit(config, replicas, next);
+  const task = { ...place, old, snapshots, next, owner, clocks, storeBytesMax, native: config.native };
   const onProgress = ({ step, done }: BuildProgress): void => progress.advance(step, done);
   progress.begin('read');
   return await (writer?.(task, onProgress) ?? runOnBuilder('build', task, { config, onProgress, signal }));

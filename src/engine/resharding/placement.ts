@@ -90,6 +90,12 @@ export class Placement {
     return this.ofRoute(source, isMachineKey ? tagOf(route) : route);
   }
 
+  /** Returns the new shard of an id's record. `hash` is that of its routing key's tag, or -1. */
+  ofId(source: number, hash: number): number {
+    const { from, to, routesByTag } = this.plan;
+    return routesByTag && hash >= 0 && remainder(hash, from) === source ? remainder(hash, to) : UNROUTED;
+  }
+
   /** Returns the hash of a routing key, or -1 if the string is not a valid key. */
   #hash(route: string): number {
     return route === '' || Buffer.byteLength(route) > KEY_BYTES_MAX ? -1 : shardOf(route, this.#hashing);

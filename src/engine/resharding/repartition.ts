@@ -8,19 +8,27 @@
  */
 import { freemem } from 'node:os';
 import { codecConflict, isSameMachine, machineLabel } from '../../api/machine-identity.ts';
-import { crc32cPair } from '../../base/crc32c.ts';
+import { crc32c, crc32cPair } from '../../base/crc32c.ts';
 import { isMark } from '../../machine/hosting/sidecar.ts';
 import { sidecarPrefix } from '../../machine/kv/protocol/layout.ts';
-import { IMAGE_HEAD_BYTES, machineOfImage } from '../../replica/apply/machine-version.ts';
+import {
+  encodeHead,
+  IMAGE_HEAD_BYTES,
+  machineOfImage,
+  rulesOfImage,
+  type StoredMachine,
+} from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
+import type { ShardChanges } from '../../replica/apply/shard-changes.ts';
+import type { Edit } from '../../storage/snapshot/edits.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
 import type { ImageOwner } from './keyed-machine.ts';
-import { KvRepartition } from './kv-repartition.ts';
-import { nextChunk, wordsOf } from './kv-source.ts';
+import { type KvPatch, KvRepartition, type Purpose } from './kv-repartition.ts';
+import { nextChunk } from './kv-source.ts';
 import { type BuiltState, MachineRepartition } from './machine-repartition.ts';
 import { Placement, type ReshardPlan } from './placement.ts';
-import { isIdRecord, recordWords } from './record-merge.ts';
 import { cannotReshard, megabytes } from './refusals.ts';
+import type { Clocks } from './time-shift.ts';
 
 /** The memory that the new shards may use. */
 export interface MemoryLimits {
@@ -28,6 +36,8 @@ export interface MemoryLimits {
   replicas: number;
   freeBytes?: number;
   shardBytes?: number;
+  /** The store's limit for all those replicas together. */
+  storeBytesMax?: number;
 }
 
 export class Repartition {
@@ -42,38 +52,57 @@ export class Repartition {
   #logTimeMs = 0;
   #commands = 0;
   #sessionSerial = 0;
-  /**
-   * The last part of the snapshot header, which names the state machine and its active version. It is copied to every
-   * new shard.
-   */
-  #identity: Uint8Array = new Uint8Array(0);
+  /** The machine that the old heads name, and their highest level of rules. Every new shard continues with both. */
+  #machine: StoredMachine | undefined;
+  #rules = 0;
   /**
    * The distinct state machine versions found in the old shards' snapshots. Resharding is rejected if there is more
    * than one.
    */
   readonly #states = new Set<string>();
   readonly #crc: Crc | undefined;
+  readonly #purpose: Purpose;
+  #ownChecksum = 0;
+  /** The size of the user machine's chunks that a check has skipped. */
+  #skippedBytes = 0;
+  /** The chunks before the store in every new image. */
+  #front: Uint8Array[] = [];
+
+  constructor(plan: ReshardPlan, owner: ImageOwner, crc?: Crc, purpose: Purpose = 'build') {
+    this.#crc = crc;
+    this.#owner = owner;
+    this.#purpose = purpose;
+    this.#placement = new Placement(plan, owner.kind === 'store');
+    this.#kv = new KvRepartition(this.#placement, purpose, owner.kind === 'kv');
+    this.#own = owner.keyed && new MachineRepartition(owner.keyed, this.#placement);
+  }
+
   /**
-   * The checksum of the new shards whose chunks have been read, if `crc` was given. Replicas with equal states get
-   * equal checksums, even though the bytes of their images can differ in three ways:
+   * The checksum of the new shards, once their images or patches have been read, if `crc` was given. Equal states get
+   * equal checksums, whatever their base was, even though the bytes of their images can differ in three ways:
    *
    * - The head records whether the machine has read the log time, which a query does at one replica only.
    * - A plain state keeps shared references, and a replica that has restarted has copies of the module's constants.
    * - The record of an id keeps the text of a refusal, which may differ between versions of the machine or of Node.js.
    */
-  checksum = 0;
+  get checksum(): number {
+    const counters = new Uint8Array(
+      Float64Array.of(this.#logTimeMs, this.#commands, this.#sessionSerial, this.#rules).buffer,
+    );
+    let checksum = crc32c(counters, 0, counters.length, this.#ownChecksum);
+    for (let shard = 0; shard < this.#placement.plan.to; shard++)
+      checksum = crc32cPair(shard, this.#kv.checksum(shard), checksum);
+    return checksum;
+  }
 
-  constructor(plan: ReshardPlan, owner: ImageOwner, crc?: Crc) {
-    this.#crc = crc;
-    this.#owner = owner;
-    this.#placement = new Placement(plan, owner.kind === 'store');
-    this.#kv = new KvRepartition(this.#placement);
-    this.#own = owner.keyed && new MachineRepartition(owner.keyed, this.#placement);
+  /** An estimate of what the new shards of one replica count toward the store's limit. */
+  get storeBytes(): number {
+    return this.#kv.storeBytes + (this.#own?.imageBytes ?? this.#skippedBytes);
   }
 
   /** An estimate of the total size of the new shards' serialized state. */
   get imageBytes(): number {
-    return this.#kv.imageBytes + (this.#own?.imageBytes ?? 0);
+    return this.#kv.imageBytes + (this.#own?.imageBytes ?? this.#skippedBytes);
   }
 
   /**
@@ -89,10 +118,14 @@ export class Repartition {
     const isKvOnly = this.#owner.kind === 'kv';
     const isMarked = !isKvOnly && first !== undefined && isMark(first);
     const own: Uint8Array[] = [];
+    const keep = (chunk: Uint8Array): void => {
+      if (this.#purpose === 'check') this.#skippedBytes += chunk.length;
+      else own.push(new Uint8Array(chunk));
+    };
     if (isMarked || isKvOnly)
       yield* this.#kv.read(shard, logTimeMs, isMarked ? nextChunk(chunks) : (first as Uint8Array), chunks);
-    else if (first !== undefined) own.push(new Uint8Array(first));
-    for (let next = chunks.next(); next.done !== true; next = chunks.next()) own.push(new Uint8Array(next.value));
+    else if (first !== undefined) keep(first);
+    for (let next = chunks.next(); next.done !== true; next = chunks.next()) keep(next.value);
     if (this.#own === undefined && own.length > 0) {
       throw cannotReshard(
         'the data holds the state of a user machine, which only its exportByKey and importByKey can split. Name its module with the machine option (--machine).',
@@ -111,9 +144,11 @@ export class Repartition {
     // The new shards inherit the count of applied commands. A shard with a count of 0 is taken to be empty, so a later
     // switch of the machine's version would skip `migrate` for it.
     this.#commands = Math.max(this.#commands, commands);
-    const identity = head.slice(IMAGE_HEAD_BYTES);
-    if (identity.length > this.#identity.length) this.#identity = identity;
-    this.#checkMachine(machineOfImage(head));
+    const machine = machineOfImage(head);
+    // Heads may differ in optional fields, such as whether the machine has read the time. The fullest one is kept.
+    if (JSON.stringify(machine ?? 0).length > JSON.stringify(this.#machine ?? 0).length) this.#machine = machine;
+    this.#rules = Math.max(this.#rules, rulesOfImage(head));
+    this.#checkMachine(machine);
     return logTimeMs;
   }
 
@@ -153,17 +188,52 @@ export class Repartition {
    * Throws ERR_SYNOD_RESHARD if the data cannot be moved to the new shards. Call it once, after all old shards have
    * been read and before the first `image`.
    */
-  check({ replicas, freeBytes = freeMemory(), shardBytes }: MemoryLimits): void {
+  check(
+    { replicas, freeBytes = freeMemory(), shardBytes, storeBytesMax = Number.POSITIVE_INFINITY }: MemoryLimits,
+    clocks?: Clocks,
+  ): void {
     const { from, to } = this.#placement.plan;
-    this.#kv.placeMessages();
+    this.#kv.settle(this.#logTimeMs, clocks);
     this.#placement.strays.check(from);
     this.#own?.check();
     this.#kv.checkCapacity(shardBytes);
     const copied = replicas * this.#kv.copiedBytes;
-    if (copied <= freeBytes) return;
+    const copies = `each idempotency id whose key is unknown must be copied to ${to / this.#placement.classes} shards, which needs ${megabytes(copied)} of memory`;
+    const remedy = `Wait until the ids have expired, or choose a count that has a larger common divisor with ${from}.`;
+    if (copied > freeBytes) throw cannotReshard(`${copies}, and ${megabytes(freeBytes)} are free. ${remedy}`);
+    const needed = replicas * this.storeBytes;
+    if (needed <= storeBytesMax) return;
+    const excess = `the new shards would hold ${megabytes(needed)}, and the store's limit would be ${megabytes(storeBytesMax)}`;
     throw cannotReshard(
-      `each idempotency id must be copied to ${to / this.#placement.classes} shards, which needs ${megabytes(copied)} of memory, and ${megabytes(freeBytes)} are free. Wait until the ids have expired, or choose a count that has a larger common divisor with ${from}.`,
+      needed - copied > storeBytesMax
+        ? `${excess}. Raise memoryBytesMax, delete data, or choose fewer shards.`
+        : `${excess}, because ${copies}. ${remedy} Raising memoryBytesMax also helps.`,
     );
+  }
+
+  /** Reads the changes of all old shards. Call it once, after every `image` of a base and before the first `patch`. */
+  *update(shards: readonly ShardChanges[], clocks?: Clocks): Generator<void> {
+    this.#states.clear();
+    this.#machine = undefined;
+    this.#sessionSerial = 0;
+    for (const [shard, { head, sessionSerial, records }] of shards.entries()) {
+      this.#sessionSerial = Math.max(this.#sessionSerial, sessionSerial);
+      yield* this.#kv.update(shard, this.#readHead(new Uint8Array(head)), records);
+    }
+    this.#kv.settle(this.#logTimeMs, clocks);
+    this.#placement.strays.check(this.#placement.plan.from);
+  }
+
+  /** Returns what turns the image of a base into that of the final state. It is valid until the next call. */
+  *patch(shard: number): Generator<void, KvPatch> {
+    const [before, after] = [this.#front, this.#frontChunks()];
+    const store = yield* this.#kv.patch(shard, before.length);
+    function* edits(): Generator<Edit> {
+      for (const [chunk, inserted] of after.entries())
+        yield { chunk, offset: 0, removed: before[chunk].length, inserted };
+      yield* store.edits;
+    }
+    return { changes: store.changes, edits: edits() };
   }
 
   /**
@@ -175,41 +245,24 @@ export class Repartition {
     return this.#chunks(shard, yield* this.#own.build(shard, this.#logTimeMs, this.#crc !== undefined));
   }
 
-  *#chunks(shard: number, own: BuiltState): Generator<Uint8Array> {
+  #frontChunks(): Uint8Array[] {
     const counters = new Uint8Array(Float64Array.of(this.#logTimeMs, 0, this.#commands).buffer);
-    yield Uint8Array.of(...this.#summed(counters), ...this.#identity);
     const sessions = new Float64Array(IMAGE_HEADER);
     sessions[0] = this.#sessionSerial;
-    yield this.#summed(new Uint8Array(sessions.buffer));
-    if (this.#kv.isUsed) {
-      if (this.#owner.kind !== 'kv') yield sidecarPrefix();
-      const chunks = this.#kv.image(shard, this.#logTimeMs);
-      yield this.#summed(nextChunk(chunks));
-      for (const chunk of chunks) yield this.#owner.kind === 'kv' ? this.#summed(chunk) : this.#summedWithoutIds(chunk);
-    }
-    if (own.hash !== undefined) this.checksum = crc32cPair(shard, own.hash, this.checksum);
-    for (const chunk of own.chunks) yield own.hash === undefined ? this.#summed(chunk) : chunk;
+    const mark = this.#kv.isUsed && this.#owner.kind !== 'kv' ? [sidecarPrefix()] : [];
+    return [encodeHead(counters, this.#machine, this.#rules), new Uint8Array(sessions.buffer), ...mark];
   }
 
-  /** Leaves the records of ids out of the checksum. The replicas have compared those replies when they applied them. */
-  #summedWithoutIds(chunk: Uint8Array): Uint8Array {
-    if (this.#crc === undefined) return chunk;
-    const words = wordsOf(chunk);
-    let from = 0;
-    for (let at = 0; at < words.length; at += recordWords(words, at)) {
-      if (!isIdRecord(words, at)) continue;
-      if (at > from) this.#summed(chunk.subarray(4 * from, 4 * at));
-      from = at + recordWords(words, at);
+  *#chunks(shard: number, own: BuiltState): Generator<Uint8Array> {
+    this.#front = this.#frontChunks();
+    yield* this.#front;
+    if (this.#kv.isUsed) yield* this.#kv.image(shard);
+    if (own.hash !== undefined) this.#ownChecksum = crc32cPair(shard, own.hash, this.#ownChecksum);
+    for (const chunk of own.chunks) {
+      if (own.hash === undefined && this.#crc !== undefined)
+        this.#ownChecksum = this.#crc(chunk, 0, chunk.length, this.#ownChecksum);
+      yield chunk;
     }
-    this.#summed(chunk.subarray(4 * from));
-    return chunk;
-  }
-
-  #summed(chunk: Uint8Array): Uint8Array {
-    // The addon registers the first view of a buffer that it is given, so that view must cover the whole buffer.
-    if (this.#crc !== undefined)
-      this.checksum = this.#crc(new Uint8Array(chunk.buffer), chunk.byteOffset, chunk.length, this.checksum);
-    return chunk;
   }
 }
 
@@ -217,6 +270,6 @@ export class Repartition {
  * Returns the free memory in bytes, respecting a container's limit if possible. Early releases of Node.js 20 lack
  * `availableMemory`.
  */
-function freeMemory(): number {
+export function freeMemory(): number {
   return (process as { availableMemory?(): number }).availableMemory?.() ?? freemem();
 }

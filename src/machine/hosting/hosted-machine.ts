@@ -31,6 +31,10 @@ export interface HostedStore {
   storeKeys(): number;
   /** A running count of the puts that were not the first of their PUTS command. It is not part of the state. */
   extraPuts(): number;
+  /** Begins to note which keys change, or stops if `bytesMax` is 0. A restore or a lack of that memory also stops it. */
+  trackChanges(bytesMax: number): void;
+  /** Returns the changes since then (machine/kv/image), or undefined if tracking has stopped. */
+  changes(): Uint8Array | undefined;
 }
 
 /** What only a shard with a user's machine has. */

@@ -185,7 +185,7 @@ export class KvSidecar implements HostedMachine, UserMachine {
    * Otherwise routes and applies the commands one by one.
    */
   #applyBatch(batch: CommandBatch, replies: Replies): void {
-    const { bytes, words, count, offsets, lengths, sessions, numbers, logTimeMs, slot, version = 0 } = batch;
+    const { bytes, words, count, offsets, lengths, sessions, numbers, logTimeMs, slot, version = 0, rules = 0 } = batch;
     let isOwn = this.#isInstalled;
     for (let i = 0; i < count && isOwn; i++) isOwn = !isMarked(words, offsets[i] >> 2, lengths[i]);
     if (isOwn) {
@@ -201,7 +201,7 @@ export class KvSidecar implements HostedMachine, UserMachine {
         capacity: replies.capacity,
         length: 0,
       };
-      this.apply({ bytes, words, offset, length, session, number, logTimeMs, slot, version }, reply);
+      this.apply({ bytes, words, offset, length, session, number, logTimeMs, slot, version, rules }, reply);
       replies.end(reply.length);
     }
   }

@@ -32,6 +32,7 @@ import {
 import { CopyOnWriteView, UNIT_WORDS } from './copy-on-write.ts';
 import { OrderedIndex } from './ordered-index.ts';
 import { SearchKey } from './search-key.ts';
+import type { TouchedKeys } from './touched-keys.ts';
 
 const TABLE_MIN = 1 << 12;
 /**
@@ -88,6 +89,8 @@ export class KvHashTable {
    * contents.
    */
   watcher: BlockWatcher | undefined;
+  /** Set while changes are tracked. It is dropped if it outgrows its memory. */
+  touchedKeys: TouchedKeys | undefined;
   /**
    * If true, the allocator may use block sizes between the powers of two, and may merge free blocks. It must stay false
    * while snapshots are raw memory dumps (format 2), which support neither.
@@ -188,7 +191,13 @@ export class KvHashTable {
     this.seekKey(words, at, length);
     this.keys.add(block);
     this.count += 1;
+    this.#note(block);
     return block;
+  }
+
+  #note(block: number): void {
+    if (this.touchedKeys?.add(this.page(block), keyAt(block), this.keyLength(block)) === false)
+      this.touchedKeys = undefined;
   }
 
   /**
@@ -253,6 +262,7 @@ export class KvHashTable {
     this.watcher?.beforeChange(block);
     const before = this.expiry(block);
     if (before === timeMs) return block;
+    this.#note(block);
     if (before !== 0) this.#dropExpiry(block, before);
     if (timeMs === 0) {
       this.#keep(block);
@@ -297,6 +307,7 @@ export class KvHashTable {
    */
   resize(block: number, hash: number, valueLength: number): number {
     this.watcher?.beforeChange(block);
+    this.#note(block);
     const expires = (this.#word(block, SIZES_WORD) & EXPIRES) !== 0;
     const room = this.#withRoom(block, hash, valueLength, expires ? EXPIRY_WORDS : 0);
     this.#keep(room);
@@ -340,6 +351,7 @@ export class KvHashTable {
 
   remove(block: number, hash: number): void {
     this.watcher?.beforeChange(block);
+    this.#note(block);
     const expiry = this.expiry(block);
     if (expiry !== 0) this.#dropExpiry(block, expiry);
     const isFound = this.keys.seek(this.#sought.block(block));

@@ -5,12 +5,14 @@
  *
  *   ONCE        reply, or its first 16 bytes if it is too long
  *   IDEMPOTENT  FINGERPRINTED | fingerprint ×2 | reply, or KV_REPLY_EVICTED | status | revision ×2
+ *               From RULES_07 on, ROUTED_ID | routing hash replace FINGERPRINTED if the command has a hash.
  *   RUN         number ×2 | reply, or a reply header with KV_REPLY_EVICTED
  *
  * @hot
  */
 import type { Command, Reply } from '../../api/state-machine.ts';
 import { fromWords } from '../../base/bits.ts';
+import { RULES_07 } from '../../base/rules.ts';
 import { copyWords } from './block.ts';
 import {
   KV_EXPIRED,
@@ -22,6 +24,7 @@ import {
   ONCE_REPLY_BYTES_MAX,
   RESERVED_BYTES,
   RESERVED_RUN,
+  ROUTED_ID,
   RUN_CHAINED,
 } from './protocol/layout.ts';
 import { reservedKey } from './protocol/reserved-keys.ts';
@@ -35,7 +38,13 @@ const ID_WORD = RESERVED_BYTES / 4;
  */
 const FINGERPRINTED = 0x80;
 const FINGERPRINTED_WORDS = 3;
+const ROUTED_WORDS = 4;
 const NUMBER_WORDS = 2;
+
+/** Returns the length of a record's header from its first word. The header ends with the fingerprint. */
+function headWordsOf(first: number): number {
+  return first === ROUTED_ID ? ROUTED_WORDS : first === FINGERPRINTED ? FINGERPRINTED_WORDS : 0;
+}
 
 export class IdempotencyTable {
   readonly #records: KvRecords;
@@ -50,7 +59,7 @@ export class IdempotencyTable {
    * command, and `#number` holds the sequence number of a RUN command. A ONCE command has no header, which `#head[0]
    * === 0` indicates.
    */
-  readonly #head = new Int32Array(FINGERPRINTED_WORDS);
+  readonly #head = new Int32Array(ROUTED_WORDS);
   readonly #number = new Int32Array(NUMBER_WORDS);
   #runExpiryMs = 0;
 
@@ -64,22 +73,25 @@ export class IdempotencyTable {
    * If a ONCE or IDEMPOTENT command's idempotency key was seen before, writes the stored reply (or KV_ID_REUSED if the
    * request differs) and returns true. Returns false if the key is new.
    */
-  find({ words, offset, logTimeMs }: Command, reply: Reply): boolean {
+  find({ words, offset, logTimeMs, rules = 0 }: Command, reply: Reply): boolean {
     const word = offset >> 2;
     const head = this.#head;
     copyWords(words, word + 2, ONCE_ID_BYTES / 4, this.#key, ID_WORD);
-    head[0] = (words[word] & 0xff) === KV_IDEMPOTENT ? FINGERPRINTED : 0;
-    if (head[0] !== 0) copyWords(words, word + 6, 2, head, 1);
+    const isRouted = rules >= RULES_07 && words[word + 1] !== 0;
+    head[0] = (words[word] & 0xff) !== KV_IDEMPOTENT ? 0 : isRouted ? ROUTED_ID : FINGERPRINTED;
+    head[1] = words[word + 1];
+    if (head[0] !== 0) copyWords(words, word + 6, 2, head, headWordsOf(head[0]) - 2);
     const block = this.#live(this.#key, logTimeMs);
     if (block === 0) return false;
     const { store, version } = this.#records;
     const page = store.page(block);
     const at = store.valueAt(block);
-    const hasFingerprint =
-      version >= 3 && store.valueLength(block) >= 4 * FINGERPRINTED_WORDS && page[at] === FINGERPRINTED;
-    if (hasFingerprint && head[0] !== 0 && (page[at + 1] !== head[1] || page[at + 2] !== head[2]))
+    const marked = version >= 3 ? headWordsOf(page[at]) : 0;
+    const skipped = store.valueLength(block) >= 4 * marked ? marked : 0;
+    const end = at + skipped;
+    if (skipped > 0 && head[0] !== 0 && (page[end - 2] !== words[word + 6] || page[end - 1] !== words[word + 7]))
       this.#refuse(reply, KV_ID_REUSED, 0);
-    else this.#replay(block, hasFingerprint ? FINGERPRINTED_WORDS : 0, reply);
+    else this.#replay(block, skipped, reply);
     return true;
   }
 
@@ -90,7 +102,7 @@ export class IdempotencyTable {
   keep(reply: Reply, expiryMs: number): void {
     if (this.#head[0] === 0) this.#store(this.#key, this.#head, 0, reply, expiryMs);
     else if (reply.words[reply.offset >> 2] !== KV_MALFORMED)
-      this.#store(this.#key, this.#head, FINGERPRINTED_WORDS, reply, expiryMs);
+      this.#store(this.#key, this.#head, headWordsOf(this.#head[0]), reply, expiryMs);
   }
 
   /**

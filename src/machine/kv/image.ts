@@ -8,16 +8,18 @@
  *                 last key read
  */
 import { fromWords, highWord } from '../../base/bits.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { ARENA_PAGE_MASK } from './arena.ts';
 import { BLOCK_HEADER_WORDS, blockWords, compareKeys, lastWord } from './block.ts';
 import { type BlockWatcher, KvHashTable } from './hash-table.ts';
 import { KvHistory } from './history.ts';
-import { IMAGE_CHUNK_BYTES, IMAGE_HEAD_BYTES, IMAGE_RECORD_BYTES } from './protocol/layout.ts';
+import { IMAGE_CHUNK_BYTES, IMAGE_HEAD_BYTES, IMAGE_RECORD_BYTES, IMAGE_VERSION } from './protocol/layout.ts';
 import type { KvRecords } from './records.ts';
 
 const CHUNK_WORDS = IMAGE_CHUNK_BYTES / 4;
 const HEAD_WORDS = IMAGE_HEAD_BYTES / 4;
 const RECORD_WORDS = IMAGE_RECORD_BYTES / 4;
+const CHANGES_WORDS_MAX = 2 ** 26;
 
 export class KvImage implements BlockWatcher {
   readonly #store: KvHashTable;
@@ -40,15 +42,9 @@ export class KvImage implements BlockWatcher {
   bytesKept = 0;
 
   constructor(records: KvRecords, history: KvHistory) {
-    const revision = records.revision[0];
-    const { floor, bytes } = history;
-    const { count } = records.store;
     this.#store = records.store;
-    this.#revision = revision;
-    this.#head = Int32Array.of(
-      ...[records.version + 1, records.calendarOffset, revision, highWord(revision), floor, highWord(floor)],
-      ...[bytes, highWord(records.calendarOffset), count, highWord(count)],
-    );
+    this.#revision = records.revision[0];
+    this.#head = headOf(records, history);
     this.#history = history.copy();
     records.store.watcher = this;
   }
@@ -165,6 +161,39 @@ export class KvImage implements BlockWatcher {
   }
 }
 
+function headOf(records: KvRecords, { floor, bytes }: Pick<KvHistory, 'floor' | 'bytes'>): Int32Array {
+  const [revision] = records.revision;
+  const { version, calendarOffset, store } = records;
+  return Int32Array.of(
+    ...[Math.max(version + 1, IMAGE_VERSION), calendarOffset, revision, highWord(revision), floor, highWord(floor)],
+    ...[bytes, highWord(calendarOffset), store.count, highWord(store.count)],
+  );
+}
+
+/**
+ * Returns the changes since tracking began, or undefined if they are unknown or too large. They consist of the head of
+ * an image without a history, and the present record of each touched key, in order. A deleted key has a tombstone: a
+ * record with revision 0 and no value.
+ */
+export function readChanges(records: KvRecords): Uint8Array | undefined {
+  const { store } = records;
+  if (store.touchedKeys === undefined) return undefined;
+  const chunk = new Chunk();
+  chunk.append(headOf(records, { floor: 0, bytes: 0 }));
+  const tombstone = new Int32Array(RECORD_WORDS + KEY_BYTES_MAX);
+  const bytes = Buffer.from(tombstone.buffer);
+  for (const key of store.touchedKeys.sorted()) {
+    const size = RECORD_WORDS + ((key.length + 3) >> 2);
+    tombstone[size - 1] = 0;
+    tombstone[0] = bytes.write(key, IMAGE_RECORD_BYTES, 'latin1');
+    const block = store.find(tombstone, RECORD_WORDS, key.length, store.hash(tombstone, RECORD_WORDS, key.length));
+    if (block === 0) chunk.append(tombstone.subarray(0, size));
+    else chunk.add(store, block);
+    if (chunk.size > CHANGES_WORDS_MAX) return undefined;
+  }
+  return bytesOf(chunk.words, chunk.size);
+}
+
 function keyIn(store: KvHashTable, block: number): Int32Array {
   const key = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
   return store.page(block).slice(key, key + ((store.keyLength(block) + 3) >> 2));
@@ -176,16 +205,25 @@ class Chunk {
   words = new Int32Array(CHUNK_WORDS / 16);
   size = 0;
 
+  #reserve(end: number): void {
+    if (end <= this.words.length) return;
+    const grown = new Int32Array(Math.max(end, 2 * CHUNK_WORDS, 2 * this.size));
+    grown.set(this.words);
+    this.words = grown;
+  }
+
+  append(words: Int32Array): void {
+    this.#reserve(this.size + words.length);
+    this.words.set(words, this.size);
+    this.size += words.length;
+  }
+
   add(store: KvHashTable, block: number): void {
     const keyLength = store.keyLength(block);
     const length = store.valueLength(block);
     const count = ((keyLength + 3) >> 2) + ((length + 3) >> 2);
     const end = this.size + RECORD_WORDS + count;
-    if (end > this.words.length) {
-      const grown = new Int32Array(Math.max(end, 2 * CHUNK_WORDS));
-      grown.set(this.words);
-      this.words = grown;
-    }
+    this.#reserve(end);
     const [expiry, revision] = [store.expiry(block), store.revision(block)];
     this.words.set([keyLength, length, expiry, highWord(expiry), revision, highWord(revision)], this.size);
     const from = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;

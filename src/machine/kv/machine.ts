@@ -14,7 +14,7 @@ import { CLASSES, lastWord } from './block.ts';
 import { UNIT_WORDS } from './copy-on-write.ts';
 import type { KvHashTable, KvView } from './hash-table.ts';
 import { IdempotencyTable } from './idempotency.ts';
-import { KvImage, loadImage } from './image.ts';
+import { KvImage, loadImage, readChanges } from './image.ts';
 import {
   CHANGE_DELETE,
   IDEMPOTENT_GUARDED,
@@ -57,6 +57,7 @@ import {
 import { applyPuts } from './puts.ts';
 import { KvRange } from './range.ts';
 import { KvRecords } from './records.ts';
+import { TouchedKeys } from './touched-keys.ts';
 import { KvTransaction } from './transaction.ts';
 
 const NUMBER_BYTES = 8;
@@ -416,6 +417,14 @@ export class KvMachine implements HostedMachine, HostedStore {
     }
     const view = this.#store.freeze();
     return readView(this.#store, view, imageHead(view, revision[0])); // reason: snapshots are not on the hot path
+  }
+
+  trackChanges(bytesMax: number): void {
+    this.#store.touchedKeys = bytesMax > 0 ? new TouchedKeys(bytesMax) : undefined;
+  }
+
+  changes(): Uint8Array | undefined {
+    return readChanges(this.#records);
   }
 
   memoryShare(): number {

@@ -60,6 +60,7 @@ import { IMAGE_HEAD_BYTES, MachineVersion } from './machine-version.ts';
 import { NativeBatch } from './native-batch.ts';
 import { encodeMessage, messageOf } from './query-error.ts';
 import { FRESH, type SessionTable } from './session-table.ts';
+import type { ShardChanges } from './shard-changes.ts';
 import { StateScanner } from './state-scanner.ts';
 
 const NONCE_BYTES = 8;
@@ -518,8 +519,23 @@ export class Applier {
     return scanner === undefined ? this.#freeze() : scanner.image(() => this.#freeze());
   }
 
+  #head(): Uint8Array {
+    return this.version.extendHead(
+      new Uint8Array(Float64Array.of(this.#logTime[0], this.digest, this.commands).buffer),
+    ); // reason: snapshots are not on the hot path
+  }
+
+  trackChanges(bytesMax: number): void {
+    this.#machine.store?.trackChanges(bytesMax);
+  }
+
+  /** Returns what has changed since `trackChanges`, or undefined if that is no longer known. */
+  changes(): ShardChanges | undefined {
+    const records = this.#machine.store?.changes();
+    return records && { head: this.#head(), sessionSerial: this.#sessions.serial, records };
+  }
+
   #freeze(): Iterator<Uint8Array> {
-    const head = Float64Array.of(this.#logTime[0], this.digest, this.commands);
     const sessions = this.#sessions.image();
     const machine = this.#machine.snapshot()[Symbol.iterator]();
     // Request the first chunk of the session table and of the machine's state now. A machine may capture its state only
@@ -528,7 +544,7 @@ export class Applier {
       { first: sessions.next(), rest: sessions },
       { first: machine.next(), rest: machine },
     ];
-    return chainParts(this.version.extendHead(new Uint8Array(head.buffer)), parts); // reason: snapshots are not on the hot path
+    return chainParts(this.#head(), parts);
   }
 
   /** Returns the number of bytes that the machine has copied on write for the snapshot in progress. */

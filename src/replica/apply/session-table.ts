@@ -338,6 +338,11 @@ export class SessionTable {
     return this.#chunks(new Uint8Array(table.buffer), frozen);
   }
 
+  /** The serial number of the newest session. */
+  get serial(): number {
+    return this.#serial;
+  }
+
   *#chunks(table: Uint8Array, frozen: FrozenSessions): Generator<Uint8Array> {
     try {
       yield table;

@@ -91,6 +91,8 @@ export interface GroupSnapshotsOptions {
   forceTruncationBytes?: number;
   /** Called at startup with the progress of restoring the state machine from a snapshot. */
   onRestoring?(bytes: number, total: number): void;
+  /** If the keys of this snapshot are already in memory, returns the function that gives them to the machine. */
+  claimKeys?(watermark: Slot): (() => void) | undefined;
   everyMs: number;
   /** The number of completed snapshots to keep. */
   kept: number;
@@ -223,7 +225,9 @@ export class SnapshotManager {
       size = total;
       onRestoring?.(bytes, total);
     };
-    for (const _step of restoreSnapshot(store, clusterId, watermark, driver, crc, onBytes));
+    const adoptKeys = this.#options.claimKeys?.(watermark);
+    for (const _step of restoreSnapshot(store, clusterId, watermark, driver, crc, onBytes, adoptKeys !== undefined));
+    adoptKeys?.();
     driver.startFrom(watermark, size, members, tail);
     driver.restored(watermark);
     this.#lowerSwitchEnd();

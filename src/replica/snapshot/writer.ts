@@ -23,6 +23,7 @@ import {
   type SnapshotTarget,
 } from '../../storage/snapshot/store.ts';
 import { machineOfImage, type StoredMachine } from '../apply/machine-version.ts';
+import { withoutKeys } from '../apply/preloaded-store.ts';
 import type { GroupDriver } from '../group/driver.ts';
 
 /**
@@ -347,11 +348,12 @@ export function* restoreSnapshot(
   driver: GroupDriver,
   crc: Crc,
   onBytes: (bytes: number, size: number) => void = () => {},
+  skipsKeys = false,
 ): Generator<void> {
   const source = store.open(watermark);
   try {
     const chunks = readSnapshot(source, { clusterId, group: driver.groupId, watermark }, crc);
-    yield* driver.applier.restore(counted(chunks, source.size, onBytes));
+    yield* driver.applier.restore(counted(skipsKeys ? withoutKeys(chunks) : chunks, source.size, onBytes));
   } finally {
     source.close();
   }

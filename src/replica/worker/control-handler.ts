@@ -2,13 +2,14 @@
  * Handles the application thread's control messages inside the event loop. They are rare, so this code may allocate.
  */
 
+import { serialize } from 'node:v8';
 import { REPLICA_IS_RESTORING } from '../../base/errors.ts';
 import type { AllocationMeter } from '../../platform/allocation-meter.ts';
-import { REPLY_QUERY_FAILED } from '../../rings/layout.ts';
+import { REPLY_OK, REPLY_QUERY_FAILED } from '../../rings/layout.ts';
 import { DivergenceError } from '../group/divergence-guard.ts';
 import type { BuiltWorker } from './build.ts';
 import { makeTap } from './group-builder.ts';
-import type { ControlMessage, WorkerMessage } from './protocol.ts';
+import type { ControlMessage, TrackedShard, WorkerMessage } from './protocol.ts';
 
 export class ControlHandler {
   readonly #worker: BuiltWorker;
@@ -97,6 +98,9 @@ export class ControlHandler {
       case 'allocation':
         this.#measure(message.phase);
         break;
+      case 'track':
+        this.#track(message);
+        break;
       case 'inspect':
         this.#inspect(message.requestId, message.groupId, message.query);
         break;
@@ -133,6 +137,20 @@ export class ControlHandler {
     const group = this.#worker.host.group(groupId);
     if (isFinal) group?.driver.applier.beforeFinalSnapshot();
     group?.snapshots?.request(isFinal);
+  }
+
+  #track({ requestId, groupId, bytesMax, isFinal = false }: Extract<ControlMessage, { kind: 'track' }>): void {
+    const driver = this.#worker.host.group(groupId)?.driver;
+    let shard: TrackedShard | undefined;
+    if (driver !== undefined) {
+      const { applier, appliedWatermark: applied, border } = driver;
+      const isWhole = !applier.isRestoring && !applier.isMigrating && !driver.replica.state.lacksImage;
+      if (bytesMax !== undefined) applier.trackChanges(isWhole ? bytesMax : 0);
+      if (isFinal) applier.beforeFinalSnapshot();
+      const changes = isFinal && isWhole ? applier.changes() : undefined;
+      shard = { applied, logTimeMs: applier.logTimeMs, members: border.applied, changes };
+    }
+    this.#post({ kind: 'inspected', requestId, status: REPLY_OK, applied: 0, reply: serialize(shard) });
   }
 
   #requestHash(groupId: number): void {

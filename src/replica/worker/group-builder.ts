@@ -41,11 +41,12 @@ import { MemoryGauge } from '../../rings/memory-gauge.ts';
 import { StageTimes } from '../../rings/stage-times.ts';
 import { StatusReader, StatusWriter, windowIdOf } from '../../rings/status-block.ts';
 import { FileSnapshotStore } from '../../storage/snapshot/file-store.ts';
-import type { Crc } from '../../storage/snapshot/format.ts';
+import type { Crc, SnapshotName } from '../../storage/snapshot/format.ts';
 import { MemorySnapshotStore, volatileInterval } from '../../storage/snapshot/memory-store.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { Transport } from '../../transport/transport.ts';
 import { Applier, MachineFailure } from '../apply/applier.ts';
+import { preloadName } from '../apply/preloaded-store.ts';
 import { SessionTable } from '../apply/session-table.ts';
 import { DivergenceError } from '../group/divergence-guard.ts';
 import { GroupDriver } from '../group/driver.ts';
@@ -475,10 +476,18 @@ export class GroupBuilder {
       turn: this.#turn,
       prng: new Prng(this.#data.seed).fork(`snapshots ${groupId} member ${memberIndex} epoch ${ownerEpoch}`),
       warn: (message) => this.#post({ kind: 'warning', message }),
+      claimKeys: (watermark) => this.#claimKeys({ clusterId, group: groupId, watermark }),
       onRestoring: (bytes, total) => this.progress.report('snapshot', bytes, total),
       onFailure: (reason) => this.#status.get(groupId)?.setSnapshotFailure(reason),
       ...where,
     });
+  }
+
+  #claimKeys(name: SnapshotName): (() => void) | undefined {
+    const store = this.#machines.get(name.group)?.store;
+    if (!(store instanceof NativeMachine)) return undefined;
+    const loaded = this.#addon?.machineClaim(preloadName(this.#data.snapshots.directory, name));
+    return loaded && (() => store.adopt(loaded));
   }
 
   #observer(groupId: GroupId, block: SharedArrayBuffer): StatusObserver {

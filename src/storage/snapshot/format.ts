@@ -16,6 +16,13 @@
  * first membership change, adds the membership as of the watermark (rule M13). The payload of END is the number of
  * preceding blocks (two words) and two zero words. A replica adds the hashes of its log up to the watermark, followed by
  * their origin (two words) and their number. Release 0.3 ignores those words.
+ *
+ * Resharding writes the body of a snapshot before its name is known, then edits of it (edits.ts), and its front last:
+ *
+ *   | HEADER | JOIN | DATA of the chunks … | DATA of the edits … | END |
+ *
+ * JOIN (KIND 5) pads the front to FRONT_BYTES. The blocks after it have the watermark 0, and their chain starts at a
+ * random seed. Its payload is that seed, and the index, seed and offset (two words) of the first block of the edits.
  */
 import { assert } from '../../base/assert.ts';
 import { align, fromWords, highWord, lowWord } from '../../base/bits.ts';
@@ -25,6 +32,7 @@ import { SynodError } from '../../base/errors.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../base/limits.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import { decodeMembers, encodeMembers, type MemberSet } from '../../paxos/member-set.ts';
+import { applyEdits, decodeEdits } from './edits.ts';
 
 export const SNAPSHOT_FORMAT_VERSION = 2;
 /** The format version in which the snapshot's header also lists the cluster's members. */
@@ -35,6 +43,9 @@ const KIND_HEADER = 1;
 const KIND_DATA = 2;
 const KIND_CHUNK_END = 3;
 const KIND_END = 4;
+const KIND_JOIN = 5;
+/** It holds the longest list of members. */
+export const FRONT_BYTES = 1 << 14;
 const PAYLOAD_MAX = SNAPSHOT_BLOCK_BYTES - SNAPSHOT_BLOCK_HEADER_BYTES;
 const CRC_AT = 12;
 const CRC_END = 16;
@@ -57,6 +68,15 @@ export interface ChainTail {
   /** The hashes at consecutive watermarks, of which the last is the snapshot's. */
   hashes: Int32Array;
 }
+
+/** The place of a block in the body of an edited snapshot. `seed` is the checksum that its own one continues. */
+export interface BodyPosition {
+  index: number;
+  seed: number;
+  offset: number;
+}
+
+export const startOfBody = (seed: number): BodyPosition => ({ index: 2, seed, offset: FRONT_BYTES });
 
 export type Crc = (bytes: Uint8Array, offset: number, length: number, seed: number) => number;
 
@@ -91,24 +111,29 @@ function takeScratch(): Scratch {
  * Splits the serialized state of a state machine into checksummed blocks, and passes each finished block to `append`.
  */
 export class SnapshotEncoder {
-  readonly #name: SnapshotName;
+  readonly #watermark: Slot;
   readonly #crc: Crc;
   readonly #append: (block: Uint8Array) => void;
   readonly #scratch = takeScratch();
   readonly #bytes = this.#scratch.bytes;
   readonly #words = this.#scratch.words;
   #blocks = 0;
+  #offset = 0;
   #chained = 0;
   #isClosed = false;
 
   /**
    * `members` is the membership that applies to the slots after the snapshot. It is undefined if the membership has
-   * never changed.
+   * never changed. Given a position instead of a name, it continues the body of an edited snapshot there.
    */
-  constructor(name: SnapshotName, crc: Crc, append: (block: Uint8Array) => void, members?: MemberSet) {
-    this.#name = name;
+  constructor(name: SnapshotName | BodyPosition, crc: Crc, append: (block: Uint8Array) => void, members?: MemberSet) {
+    this.#watermark = 'seed' in name ? 0 : name.watermark;
     this.#crc = crc;
     this.#append = append;
+    if ('seed' in name) {
+      [this.#blocks, this.#chained, this.#offset] = [name.index, name.seed, name.offset];
+      return;
+    }
     const payload = this.#words.subarray(SNAPSHOT_BLOCK_HEADER_BYTES / 4);
     const version = members === undefined ? SNAPSHOT_FORMAT_VERSION : VERSION_WITH_MEMBERS;
     payload.set([version, name.group, lowWord(name.clusterId), highWord(name.clusterId)]);
@@ -129,6 +154,27 @@ export class SnapshotEncoder {
     const end = from + length;
     this.#finish(end === chunk.length ? KIND_CHUNK_END : KIND_DATA, length);
     return end;
+  }
+
+  putWhole(chunk: Uint8Array): void {
+    let from = 0;
+    do from = this.put(chunk, from);
+    while (from < chunk.length);
+  }
+
+  /** The place of the next block. */
+  get position(): BodyPosition {
+    return { index: this.#blocks, seed: this.#chained, offset: this.#offset };
+  }
+
+  /** Completes the front of an edited snapshot, whose body begins with `seed`. Call it in place of `put` and `end`. */
+  join(seed: number, edits: BodyPosition): void {
+    const payload = [seed, edits.index, edits.seed, lowWord(edits.offset), highWord(edits.offset)];
+    const length = FRONT_BYTES - this.#offset - SNAPSHOT_BLOCK_HEADER_BYTES;
+    assert(this.#blocks === 1 && length >= 4 * payload.length, 'the front of a snapshot must hold its header');
+    this.#words.fill(0, 0, FRONT_BYTES / 4).set(payload, SNAPSHOT_BLOCK_HEADER_BYTES / 4);
+    this.#finish(KIND_JOIN, length);
+    this.close();
   }
 
   end(tail?: ChainTail): void {
@@ -164,13 +210,14 @@ export class SnapshotEncoder {
   #finish(kind: number, length: number): void {
     const size = align(SNAPSHOT_BLOCK_HEADER_BYTES + length, 8);
     this.#bytes.fill(0, SNAPSHOT_BLOCK_HEADER_BYTES + length, size);
-    const { watermark } = this.#name;
+    const watermark = this.#watermark;
     this.#words.set([MAGIC, kind, length, 0, lowWord(this.#blocks), highWord(this.#blocks)]);
     this.#words.set([lowWord(watermark), highWord(watermark)], 6);
     this.#chained = blockCrc(this.#crc, this.#bytes, 0, size, this.#chained);
     this.#words[3] = this.#chained;
     this.#append(this.#bytes.subarray(0, size));
     this.#blocks += 1;
+    this.#offset += size;
   }
 }
 
@@ -204,30 +251,52 @@ export function* readSnapshot(
   crc: Crc,
   isBorrowed = false,
 ): Generator<Uint8Array> {
-  const scratch = takeScratch();
+  const scratches = [takeScratch()];
   try {
-    const blocks = new BlockReader(source, name, crc, scratch);
-    let chunk = NOTHING;
-    let length = 0;
+    const blocks = new BlockReader(source, name, crc, scratches[0]);
     blocks.next();
     if (!blocks.isHeader()) throw blocks.foreign();
-    for (blocks.next(); blocks.kind !== KIND_END; blocks.next()) {
-      const payload = blocks.payload();
-      if (length + payload.length > chunk.length)
-        chunk = grown(chunk, length + payload.length, blocks.kind === KIND_CHUNK_END);
-      chunk.set(payload, length);
-      length += payload.length;
-      if (blocks.kind === KIND_DATA) continue;
-      yield chunk.subarray(0, length);
-      // Start a new buffer for the next chunk. The state machine may keep a reference to the yielded chunk, so reusing
-      // its memory could corrupt the restored state.
-      if (!isBorrowed) chunk = NOTHING;
-      length = 0;
-    }
-    if (length > 0 || !blocks.isEnd()) throw blocks.damaged('it ends too early');
+    blocks.next();
+    const { edits } = blocks;
+    if (edits === undefined) return yield* readChunks(blocks, isBorrowed);
+    scratches.push(takeScratch());
+    const tail = new BlockReader(source, name, crc, scratches[1], edits);
+    blocks.next();
+    tail.next();
+    yield* applyEdits(readChunks(blocks, isBorrowed, edits.offset), decodeEdits(readChunks(tail, false)));
   } finally {
-    idleScratch.push(scratch);
+    idleScratch.push(...scratches);
   }
+}
+
+/** Yields the chunks from the current block up to the END block, or else up to the offset `end`. */
+function* readChunks(blocks: BlockReader, isBorrowed: boolean, end = Number.POSITIVE_INFINITY): Generator<Uint8Array> {
+  let chunk = NOTHING;
+  let length = 0;
+  for (; blocks.kind !== KIND_END && blocks.end <= end; blocks.next()) {
+    const payload = blocks.payload();
+    if (length + payload.length > chunk.length)
+      chunk = grown(chunk, length + payload.length, blocks.kind === KIND_CHUNK_END);
+    chunk.set(payload, length);
+    length += payload.length;
+    if (blocks.kind === KIND_DATA) continue;
+    yield chunk.subarray(0, length);
+    // Start a new buffer for the next chunk. The state machine may keep a reference to the yielded chunk, so reusing
+    // its memory could corrupt the restored state.
+    if (!isBorrowed) chunk = NOTHING;
+    length = 0;
+  }
+  if (length > 0 || (blocks.end <= end && !blocks.isEnd())) throw blocks.damaged('it ends too early');
+}
+
+/** True if a snapshot has edits. Reading it then needs random access. */
+export function isEdited(source: SnapshotSource): boolean {
+  const first = readFirstBlock(source);
+  if (first === undefined || source.size < Math.max(FRONT_BYTES, first.byteLength + SNAPSHOT_BLOCK_HEADER_BYTES))
+    return false;
+  const second = new Int32Array(2);
+  source.read(first.byteLength, new Uint8Array(second.buffer), second.byteLength);
+  return second[1] === KIND_JOIN;
 }
 
 /** Returns the cluster, group and watermark from the first block, or undefined if that block is invalid. */
@@ -359,14 +428,19 @@ class BlockReader {
   #size = 0;
   #index = -1;
   #chained = 0;
+  #watermark: Slot;
   kind = 0;
+  /** Where the edits begin, once a JOIN block has been read. */
+  edits: BodyPosition | undefined;
 
-  constructor(source: SnapshotSource, name: SnapshotName, crc: Crc, { bytes, words }: Scratch) {
+  constructor(source: SnapshotSource, name: SnapshotName, crc: Crc, { bytes, words }: Scratch, from?: BodyPosition) {
     this.#source = source;
     this.#name = name;
     this.#crc = crc;
     this.#bytes = bytes;
     this.#words = words;
+    this.#watermark = from === undefined ? name.watermark : 0;
+    if (from !== undefined) [this.#index, this.#chained, this.#base] = [from.index - 1, from.seed, from.offset];
   }
 
   next(): void {
@@ -380,9 +454,16 @@ class BlockReader {
     if (this.#word(3) !== crc) throw this.damaged('a block does not match its checksum');
     this.#chained = crc;
     this.kind = this.#word(1);
-    if (this.kind !== KIND_HEADER && this.kind !== KIND_DATA && this.kind !== KIND_CHUNK_END && this.kind !== KIND_END)
-      throw this.damaged('a block has an unknown kind');
+    if (this.kind === KIND_JOIN && this.#index === 1) this.#join();
+    else if (this.kind < KIND_HEADER || this.kind > KIND_END) throw this.damaged('a block has an unknown kind');
     if ((this.kind === KIND_HEADER) !== (this.#index === 0)) throw this.damaged('its header is not the first block');
+  }
+
+  #join(): void {
+    const [first, index, seed, low, high] = this.#words.subarray((this.#at + SNAPSHOT_BLOCK_HEADER_BYTES) / 4);
+    this.#chained = first;
+    this.#watermark = 0;
+    this.edits = { index, seed, offset: fromWords(low, high) };
   }
 
   #readHeader(): number {
@@ -393,7 +474,7 @@ class BlockReader {
       length >= 0 &&
       length <= PAYLOAD_MAX &&
       fromWords(this.#word(4), this.#word(5)) === this.#index &&
-      fromWords(this.#word(6), this.#word(7)) === this.#name.watermark;
+      fromWords(this.#word(6), this.#word(7)) === this.#watermark;
     if (!isHeader) throw this.damaged('a block header is invalid');
     return length;
   }

@@ -1,11 +1,23 @@
 /** Reads a shard's snapshots from outside its worker, either from files or from the memory that the worker shares. */
+import { readSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
+import { crc32c } from '../../base/crc32c.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import type { ImageMemory } from '../../platform/memory/volatile-memory.ts';
 import { listSnapshots, snapshotFileName } from './file-store.ts';
-import { type Crc, SnapshotVerifier } from './format.ts';
+import {
+  type Crc,
+  isEdited,
+  readSnapshot,
+  readSnapshotMembers,
+  readSnapshotName,
+  SnapshotEncoder,
+  type SnapshotName,
+  type SnapshotSource,
+  SnapshotVerifier,
+} from './format.ts';
 import { MemorySnapshotStore } from './memory-store.ts';
 
 /** The size of the parts in which a snapshot is read. */
@@ -45,9 +57,40 @@ export function fileSnapshotReader(directory: string): SnapshotReader {
           yield part.subarray(0, bytesRead);
         }
       }
-      return { slot, bytes, parts, close: () => file.close() };
+      const close = (): Promise<void> => file.close();
+      const source: SnapshotSource = {
+        size: bytes,
+        read: (at, target, size) => void readSync(file.fd, target, 0, size, at),
+      };
+      try {
+        if (!isEdited(source)) return { slot, bytes, parts, close };
+        let plainBytes = 0;
+        for await (const { length } of withoutEdits(source)) plainBytes += length;
+        return { slot, bytes: plainBytes, parts: () => withoutEdits(source), close };
+      } catch (error) {
+        await close();
+        throw error;
+      }
     },
   };
+}
+
+/** Encodes an edited snapshot as a plain one, because a backup is restored from a stream. */
+async function* withoutEdits(source: SnapshotSource): AsyncGenerator<Uint8Array> {
+  const name = readSnapshotName(source) as SnapshotName;
+  const blocks: Uint8Array[] = [];
+  const encoder = new SnapshotEncoder(name, crc32c, (block) => blocks.push(block.slice()), readSnapshotMembers(source));
+  try {
+    for (const chunk of readSnapshot(source, name, crc32c, true)) {
+      encoder.putWhole(chunk);
+      yield* blocks.splice(0);
+      await turn();
+    }
+    encoder.end();
+    yield* blocks;
+  } finally {
+    encoder.close();
+  }
 }
 
 /**

@@ -83,9 +83,16 @@ export class CommandWriter {
   }
 
   /** Wraps a command with an id; see `encodeIdempotent`. The command must not lie in this writer's buffer. */
-  idempotent(id: Uint8Array, fingerprint: Uint8Array, keptMs: number, command: Uint8Array, flags: number): Uint8Array {
+  idempotent(
+    id: Uint8Array,
+    fingerprint: Uint8Array,
+    keptMs: number,
+    command: Uint8Array,
+    flags: number,
+    routeHash = 0,
+  ): Uint8Array {
     const out = this.#out;
-    this.#begin(KV_IDEMPOTENT | flags, 0, 0, 0);
+    this.#begin(KV_IDEMPOTENT | flags, routeHash, 0, 0);
     out.bytes.set(id, ONCE_HEADER_BYTES - ONCE_ID_BYTES);
     out.bytes.set(fingerprint, ONCE_HEADER_BYTES);
     out.words[KEPT_MS_WORD] = keptMs;

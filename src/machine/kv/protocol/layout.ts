@@ -98,7 +98,7 @@
  *               negates a check. ITEM_GUARD makes it an operation that skips TTL_MS items if the check fails.
  *   ATOMIC      Is also a query, if it does not write.
  *   RANGE       Is also a command. The flag 8 omits the values.
- *   IDEMPOTENT  11 | 0 | id, 16 bytes | fingerprint, 8 bytes | KEPT_MS ×2 | the command
+ *   IDEMPOTENT  11 | routing hash or 0 | id, 16 bytes | fingerprint, 8 bytes | KEPT_MS ×2 | the command
  *   RUN         See machine/kv/protocol/run.
  *   CHANGES     13 | FLAGS << 8, SKIP, AFTER ×2, RANGES, then for each range FROM_LENGTH, TO_LENGTH, from, to. The reply
  *               is that of HISTORY, with one more word before each key: index in its revision << 1 | 1 if it is the last.
@@ -280,6 +280,8 @@ export const CLAIM_BYTES_MAX = 60_000;
  */
 export const SPLICE_BYTES_MAX = (1 << 20) - 4096;
 
+/** The first word of the record of an id whose second word is the hash of its routing key. No reply starts with it. */
+export const ROUTED_ID = 0x81;
 export const FINGERPRINT_BYTES = 8;
 export const IDEMPOTENT_HEADER_BYTES = 40;
 export const RUN_HEADER_BYTES = 40;

@@ -117,7 +117,7 @@ function moveTimes(changes: Partial<Times>, { to = 3, states = STATES, identitie
   repartition.check({ replicas: 1 });
   return Array.from({ length: to }, (_, shard) => {
     const [first, , image] = copyChunks(finish(repartition.image(shard)));
-    assert.is(Buffer.from(first.subarray(24)).toString(), identities[0]);
+    assert.is(Buffer.from(first.subarray(24)).toString().trimEnd(), identities[0]);
     return JSON.parse(Buffer.from(image).toString()) as Record<string, number>;
   });
 }
@@ -160,6 +160,7 @@ test('the state of a user machine whose module was not named is refused', () => 
 function checksumOf(owner: ImageOwner, chunks: Iterable<Uint8Array>, identity = '', crc: Crc = crc32c): number {
   const repartition = new Repartition({ from: 1, to: 2, routesByTag: true }, owner, crc);
   finish(repartition.read(0, lent(imageOf(0, chunks, identity))));
+  repartition.check({ replicas: 1 });
   for (const shard of [0, 1]) copyChunks(finish(repartition.image(shard)));
   return repartition.checksum;
 }

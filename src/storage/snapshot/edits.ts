@@ -1,0 +1,93 @@
+/**
+ * Edits of a snapshot's chunks. Resharding writes its snapshots while the old shards still change, and appends what has
+ * changed as edits (format.ts). Readers see only the result.
+ *
+ *   edit   CHUNK │ OFFSET │ REMOVED bytes │ INSERTED bytes │ those bytes, padded to a multiple of 4
+ */
+import { align } from '../../base/bits.ts';
+
+/** Edits are sorted by position. An edited chunk may be split before or after an insertion, and is dropped if empty. */
+export interface Edit {
+  /** The index of a chunk. The index after the last chunk names an empty one. */
+  chunk: number;
+  offset: number;
+  removed: number;
+  inserted: Uint8Array;
+}
+
+const HEADER_BYTES = 16;
+const CHUNK_BYTES = 1 << 16;
+
+/** Packs edits into chunks, each of which is valid until the next is requested. */
+export function* encodeEdits(edits: Iterable<Edit>): Generator<Uint8Array> {
+  let bytes = new Uint8Array(CHUNK_BYTES);
+  let words = new Int32Array(bytes.buffer);
+  let end = 0;
+  for (const { chunk, offset, removed, inserted } of edits) {
+    const size = HEADER_BYTES + align(inserted.length, 4);
+    if (end + size > bytes.length) {
+      yield bytes.subarray(0, end);
+      end = 0;
+      bytes = new Uint8Array(Math.max(size, CHUNK_BYTES));
+      words = new Int32Array(bytes.buffer);
+    }
+    words.set([chunk, offset, removed, inserted.length], end / 4);
+    bytes.set(inserted, end + HEADER_BYTES);
+    end += size;
+  }
+  yield bytes.subarray(0, end);
+}
+
+export function* decodeEdits(chunks: Iterable<Uint8Array>): Generator<Edit> {
+  for (const bytes of chunks) {
+    const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length / 4);
+    for (let at = 0; at < words.length; at += (HEADER_BYTES + align(words[at + 3], 4)) / 4) {
+      const from = 4 * at + HEADER_BYTES;
+      yield {
+        chunk: words[at],
+        offset: words[at + 1],
+        removed: words[at + 2],
+        inserted: bytes.subarray(from, from + words[at + 3]),
+      };
+    }
+  }
+}
+
+export function* applyEdits(chunks: Iterable<Uint8Array>, edits: Iterator<Edit>): Generator<Uint8Array> {
+  let edit: Edit | undefined = edits.next().value;
+  let index = 0;
+  function* piecesOf(chunk: Uint8Array): Generator<Uint8Array> {
+    let from = 0;
+    for (; edit?.chunk === index; edit = edits.next().value) {
+      yield chunk.subarray(from, edit.offset);
+      yield edit.inserted;
+      from = edit.offset + edit.removed;
+    }
+    yield chunk.subarray(from);
+  }
+  for (const chunk of chunks) {
+    if (edit?.chunk === index) yield* joined(piecesOf(chunk));
+    else yield chunk;
+    index += 1;
+  }
+  yield* joined(piecesOf(new Uint8Array(0)));
+}
+
+function* joined(pieces: Iterable<Uint8Array>): Generator<Uint8Array> {
+  const pending: Uint8Array[] = [];
+  let length = 0;
+  const take = (): Uint8Array => {
+    const chunk = new Uint8Array(length);
+    for (let piece = pending.pop(); piece !== undefined; piece = pending.pop()) {
+      length -= piece.length;
+      chunk.set(piece, length);
+    }
+    return chunk;
+  };
+  for (const piece of pieces) {
+    pending.push(piece);
+    length += piece.length;
+    if (length >= CHUNK_BYTES) yield take();
+  }
+  if (length > 0) yield take();
+}
