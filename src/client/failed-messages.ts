@@ -2,7 +2,7 @@
 import { readUtf8 } from '../api/calls.ts';
 import { type Codec, json } from '../api/codecs.ts';
 import { SynodError } from '../base/errors.ts';
-import { RANGE_AFTER, RESERVED_BYTES } from '../machine/kv/protocol/layout.ts';
+import { RANGE_AFTER, RANGE_KEYS, RANGE_REVERSE, RESERVED_BYTES } from '../machine/kv/protocol/layout.ts';
 import {
   DONE,
   encodeOperation,
@@ -36,7 +36,7 @@ export interface FailedMessage<Command> {
 
 /** The failed messages of all shards, from `failedMessages`. */
 export interface FailedMessages<Command> {
-  /** Lists them shard by shard, oldest first. */
+  /** Lists them shard by shard, oldest first. One that fails again during the listing is not listed twice. */
   list(): AsyncIterable<FailedMessage<Command>>;
   /** Sends the command again, after its sender's other messages. Resolves with false if no failed message has this id. */
   retry(id: string): Promise<boolean>;
@@ -87,13 +87,17 @@ async function* listShard<Command>(
   route: string,
   codec: Codec<Command>,
 ): AsyncGenerator<FailedMessage<Command>> {
-  for (let range = { ...rangeOfKind(RESERVED_FAILED), flags: 0 }; ; ) {
+  // A retried message may fail again under a new id, so the listing covers only those that exist now.
+  const all = rangeOfKind(RESERVED_FAILED);
+  const start = await calls.range(route, { ...all, limit: 1, flags: RANGE_REVERSE | RANGE_KEYS });
+  if (start.entries.length === 0) return;
+  for (let range = { from: all.from, to: Uint8Array.of(...start.entries[0].key, 0), flags: 0 }; ; ) {
     const { entries } = await calls.range(route, range);
     if (entries.length === 0) return;
     range = { ...range, from: entries[entries.length - 1].key, flags: RANGE_AFTER };
-    for (const { key, value } of entries) {
+    for (const { key, value, revision } of entries) {
       const returned = readMessage(value);
-      if (returned === undefined) continue;
+      if (returned === undefined || revision > start.revision) continue;
       const from = textOf(returned.to);
       yield {
         id: `${Buffer.from(key.subarray(RESERVED_BYTES)).toString('hex')}:${from}`,

@@ -5,13 +5,21 @@
  *
  *   parcel ─ DELIVER ─▶ target ─ cursor ─▶ TRIM ─▶ source ─▶ 'relayed', after a pause if something has to wait
  */
-import { DONE, encodeTrim, HELD, MALFORMED, readOutcome, WAITING } from '../machine/kv/protocol/message-commands.ts';
+import {
+  DELIVER_HEADER_BYTES,
+  DONE,
+  encodeTrim,
+  HELD,
+  MALFORMED,
+  readOutcome,
+  WAITING,
+} from '../machine/kv/protocol/message-commands.ts';
 import type { ControlMessage, Parcel } from '../replica/worker/protocol.ts';
 
 /** The pause after an attempt that did not get through. It doubles with each further one. */
 const PAUSE_MS_FIRST = 2;
 const PAUSE_MS_MAX = 250;
-/** A channel is reported once its pauses add up to this. Failovers and backups take less. */
+/** A channel is reported once its oldest message has waited this long. Failovers and backups take less. */
 const WARNING_MS = 10_000;
 
 export interface RelayPorts {
@@ -25,10 +33,27 @@ export interface Sender {
   post(message: ControlMessage): void;
 }
 
+interface Channel {
+  readonly source: number;
+  readonly target: number;
+  /** How long its attempts have paused since it last moved. */
+  pausedMs: number;
+  /** The number of messages that the target has deferred, by its last answer. */
+  deferred: number;
+  isReported: boolean;
+}
+
+/** The result of an attempt. `obstacle` has kept the parcel from being delivered and trimmed. */
+interface Attempt {
+  hasMoved: boolean;
+  obstacle?: string;
+}
+
 export class Relay {
   readonly #ports: RelayPorts;
-  /** By channel, how long its attempts have paused since one last got through. */
-  readonly #pausedMs = new Map<string, number>();
+  /** The channels that are in use or delayed. */
+  readonly #channels = new Map<string, Channel>();
+  readonly #startMs = Date.now();
   readonly #timers = new Set<NodeJS.Timeout>();
   readonly #running = new Set<Promise<void>>();
   #isStopped = false;
@@ -40,11 +65,17 @@ export class Relay {
   carry(sender: Sender, source: number, parcels: readonly Parcel[]): void {
     if (this.#isStopped) return;
     for (const parcel of parcels) {
-      const running: Promise<void> = this.#attempt(source, parcel)
-        .catch((error: Error) => error.message)
-        .then((obstacle) => {
+      const channel = this.#channelOf(source, parcel.target);
+      const unanswered = this.#after(WARNING_MS, () => this.#report(channel, 'One of the two shards does not answer.'));
+      const running: Promise<void> = this.#attempt(channel, parcel)
+        .catch((error: Error): Attempt => ({ hasMoved: false, obstacle: error.message }))
+        .then((attempt) => {
           this.#running.delete(running);
-          if (!this.#isStopped) this.#finish(sender, source, parcel.target, obstacle);
+          this.#timers.delete(unanswered);
+          clearTimeout(unanswered);
+          if (this.#isStopped) return;
+          this.#checkAge(channel, parcel, attempt);
+          this.#finish(sender, channel, attempt);
         });
       this.#running.add(running);
     }
@@ -57,45 +88,75 @@ export class Relay {
     await Promise.all(this.#running);
   }
 
-  /** Returns what has kept the parcel from being delivered and trimmed, if anything. */
-  async #attempt(source: number, { target, commands }: Parcel): Promise<string | undefined> {
+  #channelOf(source: number, target: number): Channel {
+    const name = `${source} ${target}`;
+    const channel = this.#channels.get(name) ?? { source, target, pausedMs: 0, deferred: 0, isReported: false };
+    this.#channels.set(name, channel);
+    return channel;
+  }
+
+  async #attempt(channel: Channel, { commands }: Parcel): Promise<Attempt> {
+    const { source, target, deferred: deferredBefore } = channel;
     const { send } = this.#ports;
     const outcomes = await Promise.allSettled(commands.map((command) => send(target, command).then(readOutcome)));
     const answers = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
-    const reached = answers.findLast(({ cursor }) => cursor.number > 0);
+    const reached = answers.findLast(({ cursor, deferred }) => cursor.number > 0 || deferred.through > 0);
     if (reached !== undefined && !this.#isStopped) {
-      const { status } = readOutcome(await send(source, encodeTrim(target, reached.cursor)));
-      if (status !== DONE) return describeOutcome(status);
+      const { status } = readOutcome(await send(source, encodeTrim(target, reached.cursor, reached.deferred)));
+      if (status !== DONE) return { hasMoved: false, obstacle: describeOutcome(status) };
+      channel.deferred = reached.deferred.count;
     }
     // If only a later command has failed, the channel has moved, and its next parcel need not wait.
     const [first] = outcomes;
     if (first?.status === 'rejected') throw first.reason;
-    return first === undefined || first.value.status === DONE ? undefined : describeOutcome(first.value.status);
+    if (first !== undefined && first.value.status !== DONE)
+      return { hasMoved: false, obstacle: describeOutcome(first.value.status) };
+    return { hasMoved: commands[0]?.length !== DELIVER_HEADER_BYTES || channel.deferred !== deferredBefore };
   }
 
-  #finish(sender: Sender, groupId: number, target: number, obstacle: string | undefined): void {
-    const channel = `shard ${groupId} to shard ${target}`;
-    if (obstacle === undefined) {
-      this.#pausedMs.delete(channel);
-      sender.post({ kind: 'relayed', groupId, target, isStalled: false });
-      return;
-    }
-    const pausedMs = this.#pausedMs.get(channel) ?? 0;
-    const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_FIRST + pausedMs);
-    this.#pausedMs.set(channel, pausedMs + pauseMs);
-    if (pausedMs < WARNING_MS && pausedMs + pauseMs >= WARNING_MS)
-      this.#ports.warn(`The messages from ${channel} are waiting. None is lost. ${obstacle}`);
+  /** The time during which this process was down does not count. */
+  #checkAge(channel: Channel, { oldestMs }: Parcel, { obstacle }: Attempt): void {
+    const ageMs = Date.now() - Math.max(oldestMs, this.#startMs);
+    if (ageMs < WARNING_MS / 2) channel.isReported = false;
+    if (ageMs < WARNING_MS) return;
+    const delay =
+      channel.deferred > 0
+        ? `Their handlers send too, and the backlog of shard ${channel.target} is full.`
+        : `Shard ${channel.target} applies them more slowly than they were sent.`;
+    this.#report(channel, obstacle ?? delay);
+  }
+
+  #report(channel: Channel, cause: string): void {
+    const { source, target, isReported } = channel;
+    channel.isReported = true;
+    if (!isReported)
+      this.#ports.warn(`The messages from shard ${source} to shard ${target} are waiting. None is lost. ${cause}`);
+  }
+
+  #finish(sender: Sender, channel: Channel, { hasMoved, obstacle }: Attempt): void {
+    const { source: groupId, target } = channel;
+    const release = (): void => sender.post({ kind: 'relayed', groupId, target, isStalled: obstacle !== undefined });
+    const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_FIRST + channel.pausedMs);
+    channel.pausedMs = hasMoved ? 0 : channel.pausedMs + pauseMs;
+    if (hasMoved && channel.deferred === 0 && !channel.isReported) this.#channels.delete(`${groupId} ${target}`);
+    if (hasMoved) release();
+    else this.#after(pauseMs, release);
+  }
+
+  #after(ms: number, run: () => void): NodeJS.Timeout {
     const timer = setTimeout(() => {
       this.#timers.delete(timer);
-      sender.post({ kind: 'relayed', groupId, target, isStalled: true });
-    }, pauseMs);
+      run();
+    }, ms);
     this.#timers.add(timer.unref());
+    return timer;
   }
 }
 
 function describeOutcome(status: number): string {
   if (status === HELD) return 'A backup holds them.';
   if (status === WAITING) return "The target has not switched to the machine's version that sent them.";
-  if (status === MALFORMED) return 'One of them is malformed. Please report this.';
+  if (status === MALFORMED)
+    return 'The target cannot read one of them. Please report this if every member runs this release.';
   return 'Start every member with release 0.6 or later.';
 }

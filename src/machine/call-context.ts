@@ -12,7 +12,7 @@ import { refuseJsonLoss } from '../api/json-loss.ts';
 import type { Command, MachineOptions } from '../api/state-machine.ts';
 import { decodeAt, EXTENDED_BYTES, isExtended, KEYED_HEADER_BYTES, keyEnd } from '../api/typed-protocol.ts';
 import { describeUnixTime, looksLikeUnixTime } from '../base/durations.ts';
-import { RULES_06 } from '../base/rules.ts';
+import { RULES_06, RULES_07 } from '../base/rules.ts';
 import { isShortAscii } from '../base/utf8.ts';
 import { emptyCommand } from './command-batch.ts';
 import { CommandRandom, deterministicSources, WideRandom } from './determinism.ts';
@@ -178,22 +178,23 @@ export class CallContext implements Origin {
 
   /** Fixes the clock and the random numbers until `leave`, and returns the context for a command or timer. */
   enter(call: Command): ApplyContext {
-    const { session, number, slot, logTimeMs, version = 0 } = call;
+    const { session, number, slot, logTimeMs, version = 0, rules = 0 } = call;
     this.#contextRandom.seed = Math.imul(session ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(number | 0, 0xc2b2ae35) ^ slot;
     this.#fixSources(call);
     this.#call = call;
     const { options } = this;
     const random = this.#contextRandom.next;
-    if (this.drafts !== undefined && (call.rules ?? 0) >= RULES_06) {
+    // A command that an earlier release logged must see the same enumerable fields again, as its reply may hold them.
+    const isComplete = this.isExtended || rules >= RULES_07;
+    if (isComplete && this.drafts !== undefined && rules >= RULES_06) {
       const { send, enqueue } = this.drafts;
       const setTimer = this.#setTimer;
       const cancelTimer = this.#cancelTimer;
       const sender = this.#sender;
       const all = { logTimeMs, random, version, options, key: '', setTimer, cancelTimer, send, enqueue, sender };
-      if (this.isExtended) return new Proxy(all, this.#handler) as StoreContext;
+      return new Proxy(all, this.#handler) as StoreContext;
     }
-    // A command that an earlier release logged must see the same enumerable fields again, as its reply may hold them.
-    const fields = this.isExtended
+    const fields = isComplete
       ? { logTimeMs, random, version, options, key: '', setTimer: this.#setTimer, cancelTimer: this.#cancelTimer }
       : { logTimeMs, random, version, options };
     return new Proxy(fields, this.#handler) as ApplyContext;

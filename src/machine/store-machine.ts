@@ -10,7 +10,7 @@ import type { Command, MachineOptions, Reply, StateMachine } from '../api/state-
 import { type CallerDefinition, decodeAt, TYPED_BACKLOG, TYPED_REJECTED } from '../api/typed-protocol.ts';
 import { heartbeat } from '../base/heartbeat.ts';
 import { isPromise } from '../base/promises.ts';
-import { RULES_06 } from '../base/rules.ts';
+import { RULES_06, RULES_07 } from '../base/rules.ts';
 import { setStackLimit } from '../base/stack-limit.ts';
 import type { Migrated, Migration } from './hosting/hosted-machine.ts';
 import { OP_SUMMARY, operationOf } from './kv/protocol/message-commands.ts';
@@ -79,12 +79,18 @@ export class StoreMachine extends ValueMachine implements StateMachine {
     const stackLimit = setStackLimit(0);
     try {
       this.#attempt(command, reply);
-    } catch (error) {
-      reply.isRetryable = isBacklog(error);
-      if (this.#hasHandler && !reply.isRetryable && isBug(error))
+    } catch (thrown) {
+      const error = this.messages.drafts.refusal ?? thrown;
+      const isFull = isBacklog(error);
+      // A later version may have the handler.
+      reply.isRetryable = isFull || (!this.#hasHandler && (command.rules ?? 0) >= RULES_07);
+      if (this.#hasHandler && !isFull && isBug(error))
         this.reportBug('apply', error, () => framesOfThrow(() => this.#attempt(command, reply)));
-      const status = reply.isRetryable ? TYPED_BACKLOG : TYPED_REJECTED;
-      writeReply(reply, status, encodeRejection(error, this.context.isExtended && !reply.isRetryable));
+      writeReply(
+        reply,
+        isFull ? TYPED_BACKLOG : TYPED_REJECTED,
+        encodeRejection(error, this.context.isExtended && !isFull),
+      );
       // Include only the status byte in the checksum that replicas compare. The error message is left out, because its
       // wording can differ between V8 versions.
       reply.digestedLength = 1;
@@ -108,6 +114,7 @@ export class StoreMachine extends ValueMachine implements StateMachine {
     const handler = this.applierOf(value, command);
     this.#hasHandler = handler !== undefined;
     this.answer(reply, this.run(handler, this.#transaction, value, command));
+    if (this.messages.drafts.refusal !== undefined) throw this.messages.drafts.refusal;
     this.#transaction.prepare();
   }
 

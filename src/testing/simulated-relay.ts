@@ -30,8 +30,10 @@ export class SimulatedRelay {
   }
 
   carry({ target, commands }: Parcel, onRelayed: () => void): void {
-    const trim = (reply: Uint8Array): void =>
-      void this.#steps.push({ command: encodeTrim(target, readOutcome(reply).cursor), onReply: onRelayed });
+    const trim = (reply: Uint8Array): void => {
+      const { cursor, deferred } = readOutcome(reply);
+      this.#steps.push({ command: encodeTrim(target, cursor, deferred), onReply: onRelayed });
+    };
     for (const command of commands) {
       if (this.#random.chance(REPEATED_SHARE)) this.#steps.push({ command, onReply: () => {} });
       this.#steps.push({ command, onReply: command === commands.at(-1) ? trim : () => {} });

@@ -60,7 +60,7 @@ export async function openTestCluster<M = unknown>(
     await Promise.all(Array.from({ length: shards }, (_, shard) => (inBytes as Cluster).advanceLogTime(shard, ms)));
     advancedMs += ms;
     await onEachShard(inBytes as Cluster, async (calls, key) => {
-      await applyDue(calls, key, definition?.onTimer !== undefined);
+      await applyDue(calls, key, definition?.onTimer !== undefined, (inBytes as Cluster).timeoutMs);
       await setCalendar(calls, key, keysNow());
     });
   };
@@ -98,7 +98,14 @@ const setCalendar = (calls: KvCalls, key: string, unixMs: number): Promise<unkno
  * Sends transactions that change nothing. Each carries the advanced time to every replica, where keys expire and a
  * limited number of timers fire before it is applied.
  */
-async function applyDue(calls: KvCalls, key: string, hasTimers: boolean): Promise<void> {
+async function applyDue(calls: KvCalls, key: string, hasTimers: boolean, timeoutMs: number): Promise<void> {
   const operations = hasTimers ? [item.first(DUE_RANGE.from, DUE_RANGE.to)] : [];
-  while ((await calls.atomic(key, { operations })).results[0]?.status === KV_OK);
+  for (let waiting = { revision: 0, sinceMs: 0 }; ; ) {
+    const [first] = (await calls.atomic(key, { operations })).results;
+    if (first?.status !== KV_OK) return;
+    if (first.revision !== waiting.revision) waiting = { revision: first.revision, sinceMs: performance.now() };
+    if (timeoutMs === 0 || performance.now() < waiting.sinceMs + timeoutMs) continue;
+    const text = `A timer has waited for ${timeoutMs} ms, because the backlog of its shard is full.`;
+    throw new SynodError('ERR_SYNOD_TIMEOUT', `${text} Check for failed messages, and for an endless loop of sends.`);
+  }
 }

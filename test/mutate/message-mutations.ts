@@ -2,9 +2,13 @@
 import { type Mutation, m } from './mutation.ts';
 
 const UNIT = ['unit/machine/messages/messaging'];
+const WAITING = ['unit/machine/messages/backlog', 'sim/backlog'];
+const SIDECAR = 'machine/hosting/sidecar';
 const CLUSTER = ['integration/machines/messages'];
 const NODES = ['sim/nodes/messages'];
-const [DRAFTS, INBOX, OUTBOX] = ['drafts', 'inbox', 'outbox'].map((name) => `machine/messages/${name}`);
+const [DRAFTS, INBOX, OUTBOX, BACKLOG] = ['drafts', 'inbox', 'outbox', 'backlog'].map(
+  (name) => `machine/messages/${name}`,
+);
 
 export const MESSAGE_MUTATIONS: readonly Mutation[] = [
   m('machine/call-context', 'this.drafts?.discard();', '', 'messages: a refused command still sends (U1)', UNIT),
@@ -22,7 +26,7 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
   m(INBOX, 'return drafts.commit(call);', 'return 0;', 'messages: a refused message is dropped (U5)', UNIT),
   m(INBOX, 'drafts.discard();', '', 'messages: a receiver that refuses still sends (U5)', UNIT),
   m(INBOX, 'message.version > version', 'false', 'messages: a message is applied by an older version (U6)', UNIT),
-  m(DRAFTS, 'drafted > limit', 'false', 'messages: the backlog has no limit (U6)', UNIT),
+  m(DRAFTS, 'backlog.bytes + drafted <=', '0 <=', 'messages: the backlog has no limit (U6)', UNIT),
   m(
     'machine/request-records',
     'reply.isRetryable === true',
@@ -47,6 +51,28 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
     'false',
     'messages: a replica relays what no quorum has confirmed (U9)',
     NODES,
+  ),
+  m(SIDECAR, 'messages?.delaysTimers === true', 'false', 'messages: timers ignore the backlog (U10)', WAITING),
+  m(
+    INBOX,
+    'this.#deferred.holdsPairOf(source, message)',
+    'false',
+    'messages: one passes a deferred one (U10)',
+    WAITING,
+  ),
+  m(INBOX, 'this.#deferred.rebuild();', '', 'messages: a restore forgets the deferred ones (U10)', WAITING),
+  m(INBOX, 'count === 1 ? granted', 'false ? granted', 'messages: timers starve a deferred one (U10)', WAITING),
+  m(OUTBOX, 'report.through < channel.trimmed.number', 'false', 'messages: a late report counts (U10)', WAITING),
+  m(BACKLOG, 'deferredRank < rankOf(depth, atMs)', 'false', 'messages: a handler ignores those it sent (U10)', WAITING),
+  m(BACKLOG, 'deferredRank < rankOf(depth, atMs)', 'true', 'messages: a cycle deadlocks (U10)', WAITING),
+  m(DRAFTS, 'toSelf.length === 1', 'false', 'messages: a loop outruns its work (U10)', WAITING),
+  m(DRAFTS, 'this.refusal = error;', ';', 'messages: an id keeps a caught backlog error (U10)', WAITING),
+  m(
+    'engine/resharding/message-repartition',
+    '...this.#deferred, ',
+    '',
+    'messages: resharding drops the deferred ones (U10)',
+    ['sim/nodes/backlog'],
   ),
   m('replica/worker/courier', 'this.#takeOver();', ';', 'messages: only the leader relays', NODES),
 ];

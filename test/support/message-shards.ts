@@ -1,8 +1,19 @@
-/** Two shards of a store-backed machine, between which a test carries the messages by hand. */
-
+/** The shards of a store-backed machine, between which a test carries the messages by hand. */
 import { groupOfKey } from '../../src/api/routing.ts';
-import type { MessageSource } from '../../src/machine/hosting/hosted-machine.ts';
+import type { MachineOptions } from '../../src/api/state-machine.ts';
+import { LATEST_RULES } from '../../src/base/rules.ts';
+import { readRange } from '../../src/machine/kv/protocol/decode.ts';
+import { encodeRange } from '../../src/machine/kv/protocol/encode.ts';
+import { RANGE_COUNT, RESERVED_BYTES, sidecarPrefix } from '../../src/machine/kv/protocol/layout.ts';
 import { encodeTrim, readOutcome } from '../../src/machine/kv/protocol/message-commands.ts';
+import {
+  type KeyRange,
+  type Message,
+  RESERVED_FAILED,
+  rangeOfKind,
+  readMessage,
+} from '../../src/machine/kv/protocol/message-format.ts';
+import type { Messaging } from '../../src/machine/messages/messaging.ts';
 import { AppliedMachine } from './applied-machine.ts';
 
 export const SHARDS = 2;
@@ -13,16 +24,51 @@ const keysOf = (shard: number): string[] =>
 export const [ANN, ABE] = keysOf(0);
 export const [BOB] = keysOf(1);
 
+export const BACKLOG_BYTES = 2048;
+
+/** Returns the machine with BACKLOG_BYTES as the limit of its backlog. */
+export function withSmallBacklog<M extends { createMachine(options: MachineOptions): unknown }>(machine: M): M {
+  const small = { backlogBytesMax: BACKLOG_BYTES };
+  return { ...machine, createMachine: (options: MachineOptions) => machine.createMachine({ ...options, ...small }) };
+}
+
 export class MessageShard extends AppliedMachine {
   readonly shard: number;
 
-  constructor(machine: ConstructorParameters<typeof AppliedMachine>[0], shard: number) {
-    super(machine, { groupId: shard, shards: SHARDS });
+  constructor(machine: ConstructorParameters<typeof AppliedMachine>[0], shard: number, shards = SHARDS) {
+    super(machine, { groupId: shard, shards });
     this.shard = shard;
   }
 
-  get messages(): MessageSource {
-    return this.machine.messages as MessageSource;
+  withLatestRules(): this {
+    this.raiseRules(LATEST_RULES);
+    return this;
+  }
+
+  get messages(): Messaging {
+    return this.machine.messages as Messaging;
+  }
+
+  #range({ from, to }: KeyRange, flags = 0): ReturnType<typeof readRange> {
+    const query = Buffer.concat([sidecarPrefix(), encodeRange(from, to, 0, flags)]);
+    const bytes = Uint8Array.of(...query, ...new Uint8Array(-query.length & 7));
+    this.applier.query(bytes, new Int32Array(bytes.buffer), 0, query.length, Number.MAX_SAFE_INTEGER);
+    return readRange(this.applier.queryBytes.slice(0, this.applier.queryLength));
+  }
+
+  /** Returns the first page of the failed messages. */
+  failed<Command>(): { id: Uint8Array; from: string; to: string; command: Command; code: unknown }[] {
+    return this.#range(rangeOfKind(RESERVED_FAILED)).entries.map(({ key, value }) => {
+      const returned = readMessage(value) as Message;
+      const parts = [returned.to, returned.from, returned.body, returned.extra];
+      const [from, to, command, code] = parts.map((part) => Buffer.from(part).toString());
+      return { id: key.subarray(RESERVED_BYTES), from, to, command: JSON.parse(command), code: JSON.parse(code) };
+    });
+  }
+
+  countJobs(queue: string): number {
+    const from = Buffer.from(`\xffsynod\0queue\0${queue}\0job/`, 'latin1');
+    return this.#range({ from, to: Uint8Array.of(...from, 0xff) }, RANGE_COUNT).count;
   }
 
   /** Returns the commands that deliver the pending messages to `target`. By default there is one for each message. */
@@ -36,7 +82,9 @@ export class MessageShard extends AppliedMachine {
 
   /** Delivers and trims all pending messages to `target`. */
   relayTo(target: MessageShard): void {
-    for (const command of this.collect(target.shard, 1 << 16))
-      this.run(encodeTrim(target.shard, target.run(command).cursor));
+    for (const command of this.collect(target.shard, 1 << 16)) {
+      const { cursor, deferred } = target.run(command);
+      this.run(encodeTrim(target.shard, cursor, deferred));
+    }
   }
 }

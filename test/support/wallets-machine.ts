@@ -17,6 +17,7 @@ export default defineMachine({
       send(to, { type: 'receive', amount, ...(note !== undefined && { note }) });
       if (note === 'receipt') enqueue('receipts', { from: key, to, amount });
     },
+    payLater: (_state, payment: { to: string; amount: number }, { setTimer }) => setTimer('pay', 60_000, payment),
     receive(state, { amount }: { amount: number }, { sender }) {
       if (sender === undefined || state.get('closed') === true) throw refusal('CLOSED');
       state.put('balance', (state.get('balance') ?? 0) + amount);
@@ -26,6 +27,10 @@ export default defineMachine({
     multiply(state, _command: object, { key, send }) {
       if (state.get('closed') !== true) for (let i = 0; i < 2; i++) send(key, { type: 'multiply' });
     },
+  },
+  onTimer(state, { value: { to, amount } }, { send }) {
+    state.put('balance', state.get('balance') - amount);
+    send(to, { type: 'receive', amount });
   },
   onReturn(state, { command }) {
     if (command.note === 'unwanted') throw refusal('UNWANTED');

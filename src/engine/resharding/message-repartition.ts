@@ -1,7 +1,8 @@
 /**
  * Moves the messages of a store-backed machine to the channels of the new shards (rule B2). Messages that their target
  * has applied are dropped, and the others are numbered from 1 in each new channel. Two routing keys have one channel
- * before and after, so their messages keep their order.
+ * before and after, so their messages keep their order. A deferred message returns to its channel, ahead of those that
+ * were not delivered.
  *
  * Each old shard is captured at its own moment, so the relays must have stopped before the barrier.
  */
@@ -16,6 +17,7 @@ import {
   type Message,
   messageKey,
   numberOfKey,
+  RESERVED_DEFERRED,
   RESERVED_DELIVERED,
   RESERVED_FAILED,
   RESERVED_MESSAGE,
@@ -45,6 +47,7 @@ export class MessageRepartition {
   readonly #shards: number;
   readonly #channels = new MessageChannels();
   readonly #sent: Stored[] = [];
+  readonly #deferred: Stored[] = [];
   readonly #failed: Stored[] = [];
 
   constructor(shards: number) {
@@ -55,10 +58,11 @@ export class MessageRepartition {
   add(shard: number, entry: MessageEntry): void {
     this.#channels.note(shard, entry);
     const { kind, key, value } = entry;
-    if (kind !== RESERVED_MESSAGE && kind !== RESERVED_FAILED) return;
+    if (kind !== RESERVED_MESSAGE && kind !== RESERVED_FAILED && kind !== RESERVED_DEFERRED) return;
     const message = readMessage(value);
     if (message === undefined) throw cannotReshard(`shard ${shard} holds a malformed message. Please report this.`);
-    (kind === RESERVED_MESSAGE ? this.#sent : this.#failed).push({ shard, key, message });
+    if (kind === RESERVED_DEFERRED) this.#deferred.push({ shard: shardOfKey(key), key: messageKey(shard, 0), message });
+    else (kind === RESERVED_MESSAGE ? this.#sent : this.#failed).push({ shard, key, message });
   }
 
   /** Returns the kv records of the new shards in the order of their keys. Call it after all old shards have been read. */
@@ -81,7 +85,7 @@ export class MessageRepartition {
     const earliestMs = this.#failed.reduce((latest, { message }) => Math.max(latest, message.atMs + 1), 0);
     const counts = new Map<string, number>();
     // Dates must not decrease within a channel. The sort is stable, so it keeps the order of each old one.
-    return pending
+    return [...this.#deferred, ...pending]
       .sort((one, other) => one.message.atMs - other.message.atMs)
       .map(({ shard: oldSource, key, message }) => {
         const [shard, target] = [this.#place(oldSource, message.from), this.#place(shardOfKey(key), message.to)];

@@ -84,6 +84,7 @@ export interface MessageSource {
     readonly oldestMs: number;
     /** The shards for which messages are pending. */
     readonly targets: ReadonlySet<number>;
+    oldestMsTo(target: number): number;
     firstPending(target: number): number;
     /** Returns up to `limit` commands of about `bytesMax` bytes, which deliver the first messages to `target`. */
     collect(target: number, bytesMax: number, limit: number): Uint8Array[];
@@ -93,7 +94,16 @@ export interface MessageSource {
   readonly orphaned: number;
   /** Counts the snapshots that have replaced the state. */
   readonly restores: number;
+  /** True while due timers must wait for the backlog. */
+  readonly delaysTimers: boolean;
+  /** What the backlog allows the next deferred message, or 'wait' if there is none. */
+  readonly nextAdmission: Admission;
+  /** Runs deferred messages while the backlog allows it, the first of them with `granted`. Returns their checksum. */
+  resume(batch: Command, granted: Admission): number;
 }
+
+/** What becomes of a message whose handler sends (machine/messages/backlog). */
+export type Admission = 'send' | 'wait' | 'fail';
 
 /** A switch to another version of a machine. */
 export interface Migration {

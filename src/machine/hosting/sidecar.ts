@@ -16,6 +16,7 @@
 
 import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
+import { RULES_07 } from '../../base/rules.ts';
 import { emptyCommand } from '../command-batch.ts';
 import { createMachine as createKv } from '../kv/builtin.ts';
 import { kvImageChunks } from '../kv/image-chunks.ts';
@@ -37,6 +38,8 @@ const KEEP_TIME_MS = Number.MAX_SAFE_INTEGER;
  * yet.
  */
 let emptyKv: StateMachine | undefined;
+
+const delaysTimers = (messages: UserMachine['messages']): boolean => messages?.delaysTimers === true;
 
 export class KvSidecar implements HostedMachine, UserMachine {
   readonly user: UserMachine = this;
@@ -164,11 +167,22 @@ export class KvSidecar implements HostedMachine, UserMachine {
   }
 
   beginBatch(batch: Command): number {
-    const { logTimeMs, calendarMs = 0, slot, version = 0, allowsRequests = false, rules = 0 } = batch;
+    const { calendarMs = 0, allowsRequests = false, rules = 0 } = batch;
     this.#allowsRequests = allowsRequests;
     // A batch without the leader's wall clock, such as a version switch, has no `Date` for the handlers.
-    if (!this.hasTimers || !this.#isInstalled || calendarMs === 0) return 0;
-    if (!this.#timers.hasDue(logTimeMs)) return 0;
+    if (!this.#isInstalled || calendarMs === 0) return 0;
+    const messages = rules >= RULES_07 ? this.messages : undefined;
+    // This is decided first, so that timers which fill the backlog again cannot starve the deferred messages.
+    const granted = messages?.nextAdmission ?? 'wait';
+    const digest = this.hasTimers ? this.#fireTimers(batch, messages) : 0;
+    if (messages === undefined || granted === 'wait') return digest;
+    return Math.imul(digest, 31) ^ messages.resume(batch, granted);
+  }
+
+  /** Fires due timers until `messages` delays them. The others stay due. */
+  #fireTimers(batch: Command, messages: UserMachine['messages']): number {
+    const { logTimeMs, calendarMs = 0, slot, version = 0, rules = 0 } = batch;
+    if (delaysTimers(messages) || !this.#timers.hasDue(logTimeMs)) return 0;
     let [digest, number] = [0, 0];
     for (const timer of this.#timers.takeDue(logTimeMs, calendarMs) /* reason: only if timers are due */) {
       heartbeat.beat();
@@ -176,6 +190,7 @@ export class KvSidecar implements HostedMachine, UserMachine {
       this.#timerCall ??= emptyCommand();
       const call = Object.assign(this.#timerCall, { logTimeMs, calendarMs, slot, version, number, rules });
       digest = Math.imul(digest ^ number, 0x9e3779b1) ^ (this.own.fire?.(timer, call) ?? 0);
+      if (delaysTimers(messages)) break;
     }
     return digest;
   }
@@ -234,8 +249,10 @@ export class KvSidecar implements HostedMachine, UserMachine {
     const due = (this.#isInstalled ? this.#adapted.timed?.dueMs?.() : undefined) ?? Number.POSITIVE_INFINITY;
     const idle = this.readsTime ? Math.min(due, KEEP_TIME_MS) : due;
     if (this.#kv === undefined) return idle;
-    if (this.hasTimers && (this.#hasDueTimer ??= this.#timers.hasDue(this.#logTimeMs[0]))) return this.#logTimeMs[0];
-    return Math.min(idle, this.#kv.dueMs?.() ?? idle);
+    if ((this.messages?.nextAdmission ?? 'wait') !== 'wait') return this.#logTimeMs[0];
+    const next = Math.min(idle, this.#kv.dueMs?.() ?? idle);
+    if (!this.hasTimers || !(this.#hasDueTimer ??= this.#timers.hasDue(this.#logTimeMs[0]))) return next;
+    return delaysTimers(this.messages) ? Math.min(next, KEEP_TIME_MS) : this.#logTimeMs[0];
   }
 
   elapse(logTimeMs: number): void {

@@ -18,29 +18,26 @@ import {
 } from '../../api/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
-import { RULES_06 } from '../../base/rules.ts';
+import { RULES_06, RULES_07 } from '../../base/rules.ts';
 import { encodeUtf8, isShortAscii } from '../../base/utf8.ts';
 import { mixReply } from '../command-batch.ts';
 import {
+  DEPTH_AT,
+  DEPTH_MAX,
   MESSAGE_COMMAND,
   MESSAGE_JOB,
   type Message,
   RECORD_HEADER_BYTES,
+  RecordReader,
   viewOf,
   writeRecordHeader,
 } from '../kv/protocol/message-format.ts';
 import { NAME_CHARACTERS_MAX } from '../kv/protocol/queue-jobs.ts';
+import type { Backlog } from './backlog.ts';
 import { MESSAGE_OVERHEAD_BYTES, type Outbox } from './outbox.ts';
 
 /** The largest encoded command or job. */
 export const MESSAGE_BYTES_MAX = 1 << 16;
-/**
- * A caller's command cannot send while a shard's pending and failed messages take this much. Handlers of messages and
- * timers have no caller that could retry, so they get twice as much. Neither limit may ever change, because a replayed
- * log must refuse the same commands.
- */
-export const BACKLOG_BYTES_MAX = 1 << 24;
-const HANDLER_BACKLOG_BYTES_MAX = 2 * BACKLOG_BYTES_MAX;
 const DELAY_MS_MAX = 2 ** 40;
 const BUFFER_BYTES = 1 << 12;
 
@@ -61,7 +58,8 @@ export interface DraftsParts {
   definition: CallerDefinition;
   origin: Origin;
   outbox: Outbox;
-  failed: { readonly count: number; readonly bytes: number };
+  backlog: Backlog;
+  failed: { readonly count: number };
   shard: number;
   shards: number | undefined;
 }
@@ -94,12 +92,36 @@ export class Drafts {
   #sizes: number[] = [];
   #count = 0;
   #end = 0;
+  /** The error with which the backlog has refused a send of the current command, even if the machine has caught it. */
+  refusal: SynodError | undefined;
 
   constructor(parts: DraftsParts) {
     this.#parts = parts;
   }
 
+  get isEmpty(): boolean {
+    return this.#count === 0;
+  }
+
+  /**
+   * Ranks the messages before `cause`, whose handler has sent them at `depth`. A key that works through a list by sending
+   * itself the next step keeps its depth, so that it waits for the work that it hands out.
+   */
+  deepen(cause: RecordReader, depth: number): void {
+    const { backlog } = this.#parts;
+    if (backlog.bytes + this.#end < backlog.limit) return;
+    const draft = new RecordReader(bytes);
+    const mayLoop = this.#count > 1 && cause.isToSelf && !backlog.isOverflowing;
+    const toSelf: number[] = [];
+    for (let i = 0, at = 0; i < this.#count; at += align(this.#sizes[i++], 4)) {
+      bytes[at + DEPTH_AT] = Math.min(depth + 1, DEPTH_MAX);
+      if (mayLoop && draft.read(at, at + this.#sizes[i]) && draft.isToSelf) toSelf.push(at);
+    }
+    if (toSelf.length === 1) bytes[toSelf[0] + DEPTH_AT] = depth;
+  }
+
   discard(): void {
+    this.refusal = undefined;
     if (this.#count === 0) return;
     if (this.#end > MESSAGE_BYTES_MAX) {
       resize(BUFFER_BYTES);
@@ -171,15 +193,24 @@ export class Drafts {
 
   /** Begins a record that comes from the current routing key, and returns the offset of its part `to`. */
   #beginFromOrigin(call: Command, kind: number, target: number, to: number, extra: number, body: number): number {
-    const { origin, outbox, failed, shard } = this.#parts;
+    const { origin } = this.#parts;
     const from = origin.keyEnd - origin.keyAt;
     const drafted = this.#end + from + to + extra + body + (this.#count + 1) * MESSAGE_OVERHEAD_BYTES;
-    const limit = call.session > 0 ? BACKLOG_BYTES_MAX : HANDLER_BACKLOG_BYTES_MAX;
-    if (drafted > BACKLOG_BYTES_MAX)
-      throw new RangeError(`The command sends more than ${BACKLOG_BYTES_MAX} bytes of messages and jobs. Split it.`);
-    if (outbox.pendingBytes + failed.bytes + drafted > limit) throw backlog(shard, outbox.pending, failed.count);
+    this.#checkLimits(call, drafted);
     const at = this.#begin({ kind, version: call.version ?? 0 }, target, from, to, extra, body);
     return copy(at, origin.bytes, origin.keyAt, origin.keyEnd);
+  }
+
+  #checkLimits({ session, rules = 0 }: Command, drafted: number): void {
+    const { backlog, outbox, failed, shard } = this.#parts;
+    if (drafted > backlog.limit)
+      throw new RangeError(`The command sends more than ${backlog.limit} bytes of messages and jobs. Split it.`);
+    // Timers and messages wait for the backlog. Under earlier rules, they were refused at twice the limit.
+    if (session <= 0 && rules >= RULES_07) return;
+    if (backlog.bytes + drafted <= (session > 0 ? 1 : 2) * backlog.limit) return;
+    const error = backlogError(shard, outbox.pending, failed.count);
+    if (rules >= RULES_07) this.refusal = error;
+    throw error;
   }
 
   /** Begins a record whose parts have these lengths, and returns the offset of the first. */
@@ -203,7 +234,7 @@ export class Drafts {
   }
 }
 
-function backlog(shard: number, pending: number, failed: number): SynodError {
+function backlogError(shard: number, pending: number, failed: number): SynodError {
   const remedy = failed > pending ? 'Retry or remove the failed ones with failedMessages.' : 'Try again later.';
   const error = new SynodError(
     'ERR_SYNOD_FULL',

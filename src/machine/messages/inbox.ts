@@ -3,18 +3,22 @@
  * machine does with it, so it is right even on a replica that has diverged, and a trim needs no confirmation.
  *
  *   command ─▶ apply ─ throws ─▶ a return to the sender ─▶ onReturn ─ absent or throws ─▶ failed          job ─▶ queue
+ *                └─ sends while the backlog is full ─▶ discarded and deferred ─▶ resume, before a later batch
  */
 import { readUtf8 } from '../../api/calls.ts';
 import { json } from '../../api/codecs.ts';
 import type { Command } from '../../api/state-machine.ts';
 import { decodeAt } from '../../api/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
+import { RULES_07 } from '../../base/rules.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { emptyCommand } from '../command-batch.ts';
+import type { Admission } from '../hosting/hosted-machine.ts';
 import { item } from '../kv/protocol/encode.ts';
 import { ONCE_KEY } from '../kv/protocol/layout.ts';
 import {
   DELIVER_HEADER_BYTES,
+  type DeferredReport,
   DONE,
   FIRST_PENDING,
   MALFORMED,
@@ -25,17 +29,23 @@ import {
   type Cursor,
   channelKey,
   encodeCursor,
+  encodeMessage,
   failedId,
   isAfter,
+  MESSAGE_FAILURE,
   MESSAGE_JOB,
   MESSAGE_RETURN,
+  type Position,
   RESERVED_DELIVERED,
   RecordReader,
   rangeOfKind,
+  rankOf,
   readCursor,
   readNumbers,
 } from '../kv/protocol/message-format.ts';
 import { addJob } from '../kv/protocol/queue-jobs.ts';
+import type { Backlog } from './backlog.ts';
+import { DeferredMessages } from './deferred.ts';
 import type { Drafts } from './drafts.ts';
 import type { FailedMessages } from './failed.ts';
 import type { ReservedStore } from './reserved-store.ts';
@@ -51,16 +61,32 @@ export interface Recipient {
 
 export interface InboxParts {
   store: ReservedStore;
+  backlog: Backlog;
   drafts: Drafts;
   failed: FailedMessages;
   recipient: Recipient;
   shard: number;
 }
 
+interface Delivery {
+  status: number;
+  cursor: Cursor;
+  digest: number;
+  deferred?: DeferredReport;
+}
+
+/** The most deferred messages that run before one batch. A replayed log must run the same ones. */
+const RESUMED_PER_BATCH = 500;
 const RECIPE_PREFIX = Uint8Array.from(ONCE_KEY.slice(0, -1));
+const NOT_TAKEN = 'onReturn is missing or threw';
+const OVERFLOWED = 'cannot wait, because failed or multiplying messages fill the backlog';
 const NO_CURSOR = new Uint8Array(0);
 /** What a message's handler gets in place of a command. Its session is negative, which that of no command is. */
 const call = emptyCommand();
+
+function prepareCall({ logTimeMs, calendarMs, slot, version = 0, rules = 0 }: Command, source: number): void {
+  Object.assign(call, { logTimeMs, calendarMs, slot, version, rules, session: -1 - source });
+}
 
 export class Inbox {
   /** The sums of the counts in all cursors. */
@@ -70,12 +96,15 @@ export class Inbox {
   handled = 0;
   lastFailure: string | undefined;
   readonly #parts: InboxParts;
+  readonly #deferred: DeferredMessages;
 
   constructor(parts: InboxParts) {
     this.#parts = parts;
+    this.#deferred = new DeferredMessages(parts.store);
   }
 
   rebuild(): void {
+    this.#deferred.rebuild();
     this.lost = this.orphaned = 0;
     for (const { value } of this.#parts.store.list(rangeOfKind(RESERVED_DELIVERED))) {
       const { lost, orphaned } = readCursor(value);
@@ -85,21 +114,21 @@ export class Inbox {
   }
 
   /** `payload` is the DELIVER command of `batch`. */
-  deliver(payload: Uint8Array, batch: Command): { status: number; cursor: Cursor; digest: number } {
+  deliver(payload: Uint8Array, batch: Command): Delivery {
     const { store, shard } = this.#parts;
     const [source, target, first, previousMs] = readNumbers(payload.subarray(OPERATION_BYTES), 4);
     const key = channelKey(RESERVED_DELIVERED, source);
     const cursor = readCursor(store.get(key) ?? NO_CURSOR);
     if (target !== shard) return { status: MALFORMED, cursor, digest: 0 };
-    if (previousMs !== FIRST_PENDING && isAfter(previousMs, first - 1, cursor))
-      return { status: WAITING, cursor, digest: 0 };
-    const { logTimeMs, calendarMs, slot, version = 0, rules } = batch;
-    Object.assign(call, { logTimeMs, calendarMs, slot, version, rules, session: -1 - source });
+    const { version = 0, rules = 0 } = batch;
+    const isEarly = previousMs !== FIRST_PENDING && isAfter(previousMs, first - 1, cursor);
+    prepareCall(batch, source);
     const message = new RecordReader(payload);
-    let [status, digest, count] = [DONE, 0, 0];
-    for (let at = DELIVER_HEADER_BYTES, number = first; at + 4 <= payload.length; number++) {
+    let [status, digest, count] = [isEarly ? WAITING : DONE, 0, 0];
+    for (let at = DELIVER_HEADER_BYTES, number = first; !isEarly && at + 4 <= payload.length; number++) {
       const end = at + 4 + message.view.getUint32(at, true);
       if (end > payload.length || !message.read(at + 4, end)) status = MALFORMED;
+      else if (rules < RULES_07 && (message.depth > 0 || message.kind === MESSAGE_FAILURE)) status = MALFORMED;
       else if (message.version > version) status = WAITING;
       if (status !== DONE) break;
       at = align(end, 4);
@@ -108,10 +137,38 @@ export class Inbox {
       cursor.number = call.number = number;
       cursor.atMs = message.atMs;
       count += 1;
-      digest = Math.imul(digest ^ count, 0x9e3779b1) ^ this.#apply(message, source, cursor);
+      digest = Math.imul(digest ^ count, 0x9e3779b1) ^ this.#receive(message, source, cursor);
     }
     if (count > 0) store.write([item.put(key, encodeCursor(cursor))]);
-    return { status, cursor, digest };
+    if (rules < RULES_07) return { status, cursor, digest };
+    // If this shard has lost writes, its cursor is behind the messages that the source has trimmed.
+    const through = Math.max(cursor.number, previousMs === FIRST_PENDING ? first - 1 : 0);
+    return { status, cursor, digest, deferred: this.#deferred.report(source, through) };
+  }
+
+  get nextAdmission(): Admission {
+    const { next } = this.#deferred;
+    return next === undefined ? 'wait' : this.#parts.backlog.admit(next.depth, next.atMs);
+  }
+
+  resume(batch: Command, granted: Admission): number {
+    let digest = 0;
+    for (let count = 1; count <= RESUMED_PER_BATCH; count++) {
+      const [turn, admission] = [this.#deferred.next, count === 1 ? granted : this.nextAdmission];
+      if (turn === undefined || admission === 'wait') break;
+      const taken = this.#deferred.take(turn);
+      if (taken === undefined) continue;
+      const { message, position } = taken;
+      prepareCall(batch, turn.source);
+      call.number = position.number;
+      const code = this.#attempt(message);
+      const effects =
+        code === undefined
+          ? this.#finish(message, turn.source, position, turn.depth, admission)
+          : this.#refuse(message, turn.source, position, turn.depth, code);
+      digest = Math.imul(digest ^ count, 0x9e3779b1) ^ effects;
+    }
+    return digest;
   }
 
   /** Counts what a recovery has done to a channel whose next message has this unexpected number. */
@@ -128,24 +185,67 @@ export class Inbox {
     this.#parts.recipient.warn(`${kind} ${source} ${number}`, () => text);
   }
 
-  /** Returns a checksum of the message's effects. */
-  #apply(message: RecordReader, source: number, cursor: Cursor): number {
-    const { recipient, drafts, failed, shard } = this.#parts;
-    if (message.kind === MESSAGE_JOB) return this.#addJob(message);
+  /** Handles a message that has just arrived. Like the methods below, it returns a checksum of the effects. */
+  #receive(message: RecordReader, source: number, position: Position): number {
+    const { recipient, drafts, backlog } = this.#parts;
+    const { kind, depth, atMs } = message;
+    if (kind === MESSAGE_JOB) return this.#addJob(message);
+    if (kind === MESSAGE_FAILURE) return this.#keep(message, source, position, OVERFLOWED);
+    if (this.#deferred.holdsPairOf(source, message)) return this.#defer(message, source, position);
+    const code = this.#attempt(message);
+    if (code !== undefined) return this.#refuse(message, source, position, depth, code);
+    if (drafts.isEmpty || (call.rules ?? 0) < RULES_07) return recipient.commit(call);
+    const { next } = this.#deferred;
+    const admission = next !== undefined && next.rank <= rankOf(depth, atMs) ? 'wait' : backlog.admit(depth, atMs);
+    if (admission === 'wait') return this.#defer(message, source, position);
+    return this.#finish(message, source, position, depth, admission);
+  }
+
+  #attempt(message: RecordReader): string | number | undefined {
     this.handled += 1;
-    const code = recipient.attempt(message, call);
-    if (code === undefined) return recipient.commit(call);
+    return this.#parts.recipient.attempt(message, call);
+  }
+
+  #defer(message: RecordReader, source: number, position: Position): number {
+    this.#deferred.add(source, position, message);
+    return 2;
+  }
+
+  /** Commits an attempt that has succeeded, unless it sends and must not. */
+  #finish(message: RecordReader, source: number, position: Position, depth: number, admission: Admission): number {
+    const { recipient, drafts } = this.#parts;
+    if (admission === 'fail' && !drafts.isEmpty)
+      return this.#refuse(message, source, position, depth, 'ERR_SYNOD_FULL', MESSAGE_FAILURE);
+    drafts.deepen(message, depth);
+    return recipient.commit(call);
+  }
+
+  #refuse(
+    message: RecordReader,
+    source: number,
+    position: Position,
+    depth: number,
+    code: string | number,
+    kind = MESSAGE_RETURN,
+  ): number {
+    const { drafts } = this.#parts;
     drafts.discard();
-    if (message.kind === MESSAGE_RETURN) {
-      failed.add(failedId(source, shard, cursor), message.bytes.subarray(message.start, message.end));
-      this.lastFailure = describeFailure(message);
-      const remedy = 'It is kept as failed, like any further ones. Retry or remove them with failedMessages.';
-      recipient.warn('failed', () => `${this.lastFailure} ${remedy}`);
-      return 1;
-    }
+    if (message.kind === MESSAGE_RETURN)
+      return this.#keep(message, source, position, kind === MESSAGE_RETURN ? NOT_TAKEN : OVERFLOWED);
     const { from, to, body, version } = message.message;
-    drafts.add(source, { kind: MESSAGE_RETURN, version, from: to, to: from, extra: json.encode(code), body });
+    drafts.add(source, { kind, version, from: to, to: from, extra: json.encode(code), body });
+    if ((call.rules ?? 0) >= RULES_07) drafts.deepen(message, depth);
     return drafts.commit(call);
+  }
+
+  #keep(message: RecordReader, source: number, position: Position, reason: string): number {
+    const { recipient, failed, shard } = this.#parts;
+    // The clients of release 0.6 list only plain returns.
+    failed.add(failedId(source, shard, position), encodeMessage({ ...message.message, kind: MESSAGE_RETURN }));
+    this.lastFailure = `${describeFailure(message)}, and ${reason}.`;
+    const remedy = 'It is kept as failed, like any further ones. Retry or remove them with failedMessages.';
+    recipient.warn(reason, () => `${this.lastFailure} ${remedy}`);
+    return 1;
   }
 
   #addJob({ bytes, toAt, extraAt, bodyAt, end }: RecordReader): number {
@@ -162,5 +262,5 @@ function describeFailure({ bytes, fromAt, toAt, extraAt, bodyAt }: RecordReader)
   const [receiver, sender] = [readUtf8(bytes, fromAt, toAt), readUtf8(bytes, toAt, extraAt)].map((key) =>
     JSON.stringify(key),
   );
-  return `a message from ${sender} to ${receiver} was refused with the code ${readUtf8(bytes, extraAt, bodyAt)}, and onReturn is missing or threw.`;
+  return `a message from ${sender} to ${receiver} was refused with the code ${readUtf8(bytes, extraAt, bodyAt)}`;
 }

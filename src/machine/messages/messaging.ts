@@ -7,22 +7,25 @@
  * U1  A message is a write: it commits or is discarded with its command, and enters its digest.
  * U2  Each pair of shards is a channel with numbered messages. No id is kept per message, and nothing expires.
  * U3  The target applies only the message that follows its cursor, so a second or late relay is harmless.
- * U4  The source removes a message only after the target has applied it.
+ * U4  The source removes a message only after the target has applied or deferred it.
  * U5  A refusal is a message back, with a code and no text. If the sender does not take it, it is kept as failed.
  * U6  A message waits for its version, and is delivered to a full store. A deterministic limit bounds the backlog.
  * U7  A job is a message to the shard of its queue, and has its id from the moment at which it is sent.
  * U8  Nothing is sent or delivered while a member may run release 0.5, and no caller can send the relay's commands.
  * U9  A replica hands a message to the relay only after a quorum has confirmed its digest.
+ * U10  A full backlog delays timers and handlers. A deferred message counts in its source, and holds up only its two keys.
  */
 
 import { readUtf8 } from '../../api/calls.ts';
 import type { Command, MachineOptions, Reply, StateMachine } from '../../api/state-machine.ts';
 import type { CallerDefinition } from '../../api/typed-protocol.ts';
-import type { MessageSource } from '../hosting/hosted-machine.ts';
+import { RULES_07 } from '../../base/rules.ts';
+import type { Admission, MessageSource } from '../hosting/hosted-machine.ts';
 import { item } from '../kv/protocol/encode.ts';
 import {
   ABSENT,
   DONE,
+  encodeReport,
   HELD,
   MALFORMED,
   OP_DELIVER,
@@ -32,6 +35,7 @@ import {
   OP_RETRY,
   OP_TRIM,
   OPERATION_BYTES,
+  readReport,
 } from '../kv/protocol/message-commands.ts';
 import {
   encodeCursor,
@@ -44,6 +48,7 @@ import {
   readMessage,
   readNumbers,
 } from '../kv/protocol/message-format.ts';
+import { Backlog } from './backlog.ts';
 import { Drafts, type Origin } from './drafts.ts';
 import { FailedMessages } from './failed.ts';
 import { Inbox, type Recipient } from './inbox.ts';
@@ -60,25 +65,42 @@ export interface MessagingParts extends Partial<Pick<MachineOptions, 'groupId' |
   definition: CallerDefinition;
   origin: Origin;
   recipient: Recipient;
+  /** Replaces BACKLOG_BYTES_MAX in Synod's own tests. */
+  backlogBytesMax?: number;
 }
 
 export class Messaging implements MessageSource {
   readonly drafts: Drafts;
   readonly outbox: Outbox;
+  readonly backlog: Backlog;
   readonly #store: ReservedStore;
   readonly #failed: FailedMessages;
   readonly #inbox: Inbox;
   readonly #recipient: Recipient;
   restores = 0;
 
-  constructor({ kv, definition, origin, recipient, groupId: shard = 0, shards }: MessagingParts) {
+  constructor({ kv, definition, origin, recipient, groupId: shard = 0, shards, backlogBytesMax }: MessagingParts) {
     const store = new ReservedStore(kv);
     this.#store = store;
     this.#recipient = recipient;
     this.#failed = new FailedMessages(store);
     this.outbox = new Outbox(store, shard);
-    this.drafts = new Drafts({ definition, origin, outbox: this.outbox, failed: this.#failed, shard, shards });
-    this.#inbox = new Inbox({ store, drafts: this.drafts, failed: this.#failed, recipient, shard });
+    this.backlog = new Backlog(this.outbox, this.#failed, backlogBytesMax);
+    const shared = { backlog: this.backlog, failed: this.#failed, shard };
+    this.drafts = new Drafts({ ...shared, definition, origin, outbox: this.outbox, shards });
+    this.#inbox = new Inbox({ ...shared, store, drafts: this.drafts, recipient });
+  }
+
+  get delaysTimers(): boolean {
+    return !this.backlog.admitsTimers;
+  }
+
+  get nextAdmission(): Admission {
+    return this.#inbox.nextAdmission;
+  }
+
+  resume(batch: Command, granted: Admission): number {
+    return this.#inbox.resume(batch, granted);
   }
 
   get failed(): number {
@@ -122,12 +144,17 @@ export class Messaging implements MessageSource {
     const isMove = operation === OP_DELIVER || operation === OP_TRIM;
     if (isMove && this.#store.readPage(HOLDS.from, HOLDS.to, 1)) answer(reply, HELD);
     else if (operation === OP_DELIVER) {
-      const { status, cursor, digest } = this.#inbox.deliver(payload, command);
-      answer(reply, status, encodeCursor(cursor));
+      const { status, cursor, digest, deferred } = this.#inbox.deliver(payload, command);
+      answer(
+        reply,
+        status,
+        Buffer.concat([encodeCursor(cursor), deferred === undefined ? NOTHING : encodeReport(deferred)]),
+      );
       reply.writesDigest = digest;
     } else if (operation === OP_TRIM) {
       const [target, number, atMs] = readNumbers(rest, 3);
       if (!this.outbox.trim(target, { number, atMs })) this.#warnOfLoss(target);
+      if ((command.rules ?? 0) >= RULES_07) this.outbox.setDeferred(target, readReport(rest, 3));
       answer(reply, DONE, encodeNumbers(this.outbox.firstPending(target)));
     } else if (operation === OP_HOLD) answer(reply, this.#hold(readNumbers(rest, 1)[0], rest.subarray(8)));
     else if (operation === OP_RELEASE) answer(reply, this.#release(rest));

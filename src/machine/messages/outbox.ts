@@ -1,13 +1,23 @@
 /**
  * The messages that a shard has sent and not yet trimmed. They are keys of its kv machine. This class mirrors only their
- * dates and sizes, and rebuilds those after a restore.
+ * dates and sizes, and rebuilds those after a restore. A trimmed message stays pending while its target reports it as
+ * deferred.
  *
  *   append ─▶ | trimmed | pending … sent | ─ collect ─▶ DELIVER commands          trim ◀─ the target's cursor
  */
 import { align } from '../../base/bits.ts';
-import { item } from '../kv/protocol/encode.ts';
+import { type Item, item } from '../kv/protocol/encode.ts';
 import { ENTRY_HEADER_BYTES, EXPIRIES_MAX, ITEM_PUT, PAGE_HEADER_BYTES } from '../kv/protocol/layout.ts';
-import { DELIVER_HEADER_BYTES, encodeOperation, FIRST_PENDING, OP_DELIVER } from '../kv/protocol/message-commands.ts';
+import {
+  DELIVER_HEADER_BYTES,
+  type DeferredReport,
+  encodeOperation,
+  encodeReport,
+  FIRST_PENDING,
+  NONE_DEFERRED,
+  OP_DELIVER,
+  readReport,
+} from '../kv/protocol/message-commands.ts';
 import {
   channelKey,
   encodeNumbers,
@@ -32,7 +42,8 @@ export const MESSAGE_OVERHEAD_BYTES = 64;
 
 interface Channel {
   trimmed: Position;
-  /** The dates and record sizes of the pending messages, in order. */
+  deferred: DeferredReport;
+  /** The dates and record sizes of the stored messages, in order. */
   dates: number[];
   sizes: number[];
 }
@@ -41,11 +52,21 @@ const key = new KeyBuffer(messageKey(0, 0));
 const date = new Float64Array(1);
 const dateWords = new Int32Array(date.buffer);
 
+function putChannel(target: number, { trimmed, deferred }: Channel): Item {
+  const position = encodePosition(trimmed);
+  const value = deferred.count === 0 ? position : Buffer.concat([position, encodeReport(deferred)]);
+  return item.put(channelKey(RESERVED_TRIMMED, target), value);
+}
+
 export class Outbox {
   /** The number of messages that this shard has ever sent. */
   sent = 0;
   pending = 0;
-  pendingBytes = 0;
+  /** The size of the pending messages that are stored here, and of those that their targets have deferred. */
+  storedBytes = 0;
+  deferredBytes = 0;
+  /** The lowest rank of a deferred message. */
+  deferredRank = Number.POSITIVE_INFINITY;
   /** The shards for which messages are pending. */
   readonly targets = new Set<number>();
   readonly #store: ReservedStore;
@@ -60,11 +81,13 @@ export class Outbox {
   rebuild(): void {
     this.#channels.clear();
     this.targets.clear();
-    this.sent = this.pending = this.pendingBytes = 0;
+    this.sent = this.pending = this.storedBytes = this.deferredBytes = 0;
+    this.deferredRank = Number.POSITIVE_INFINITY;
     for (const { key, value } of this.#store.list(rangeOfKind(RESERVED_TRIMMED))) {
       const { number, atMs } = readCursor(value);
       this.#channelTo(shardOfKey(key)).trimmed = { number, atMs };
       this.sent += number;
+      this.#noteDeferred(shardOfKey(key), readReport(value, 2));
     }
     for (const { key, value } of this.#store.list(rangeOfKind(RESERVED_MESSAGE)))
       this.#note(shardOfKey(key), this.#channelTo(shardOfKey(key)), readNumbers(value, 1)[0], value.length);
@@ -73,7 +96,7 @@ export class Outbox {
   #channelTo(target: number): Channel {
     let channel = this.#channels.get(target);
     if (channel === undefined) {
-      channel = { trimmed: { number: 0, atMs: 0 }, dates: [], sizes: [] };
+      channel = { trimmed: { number: 0, atMs: 0 }, deferred: NONE_DEFERRED, dates: [], sizes: [] };
       this.#channels.set(target, channel);
     }
     return channel;
@@ -85,7 +108,7 @@ export class Outbox {
     sizes.push(size);
     this.sent += 1;
     this.pending += 1;
-    this.pendingBytes += size + MESSAGE_OVERHEAD_BYTES;
+    this.storedBytes += size + MESSAGE_OVERHEAD_BYTES;
   }
 
   /** Stores the record of `size` bytes at `words[word]`, which is padded with zeros, and sets its date. */
@@ -121,18 +144,42 @@ export class Outbox {
     while (isPassed(count) && count < cursorAt + Number(isKnown)) count += 1;
     const last = trimmed.number + count;
     channel.trimmed = { number: last, atMs: isKnown ? cursor.atMs : cursor.atMs + 1 };
-    const operations = [item.put(channelKey(RESERVED_TRIMMED, target), encodePosition(channel.trimmed))];
+    const operations = [putChannel(target, channel)];
     for (let first = trimmed.number + 1; first <= last; first += EXPIRIES_MAX)
       operations.push(
         item.clear(messageKey(target, first), messageKey(target, Math.min(first + EXPIRIES_MAX, last + 1))),
       );
     this.#store.write(operations);
     dates.splice(0, count);
-    for (const size of sizes.splice(0, count)) this.pendingBytes -= size + MESSAGE_OVERHEAD_BYTES;
+    for (const size of sizes.splice(0, count)) this.storedBytes -= size + MESSAGE_OVERHEAD_BYTES;
     this.pending -= count;
-    if (dates.length === 0) this.targets.delete(target);
+    if (dates.length + channel.deferred.count === 0) this.targets.delete(target);
     if (!isKnown) this.#redate(target, channel);
     return isKnown;
+  }
+
+  /** Stores the target's report, unless it is a late one that does not cover all trimmed messages. */
+  setDeferred(target: number, report: DeferredReport): void {
+    const channel = this.#channels.get(target);
+    if (channel === undefined || report.through < channel.trimmed.number) return;
+    if (Buffer.compare(encodeReport(report), encodeReport(channel.deferred)) === 0) return;
+    if (this.#noteDeferred(target, report)) this.#store.write([putChannel(target, channel)]);
+  }
+
+  /** Returns false if nothing was or is deferred, or if the report is damaged. */
+  #noteDeferred(target: number, report: DeferredReport): boolean {
+    const channel = this.#channelTo(target);
+    if (report.count === 0 && channel.deferred.count === 0) return false;
+    if (!Object.values(report).every((figure) => Number.isSafeInteger(figure) && figure >= 0)) return false;
+    this.pending += report.count - channel.deferred.count;
+    this.deferredBytes += report.bytes - channel.deferred.bytes;
+    channel.deferred = report;
+    if (channel.dates.length + report.count > 0) this.targets.add(target);
+    else this.targets.delete(target);
+    this.deferredRank = Number.POSITIVE_INFINITY;
+    for (const { deferred } of this.#channels.values())
+      if (deferred.count > 0) this.deferredRank = Math.min(this.deferredRank, deferred.rank);
+    return true;
   }
 
   #redate(target: number, { trimmed, dates }: Channel): void {
@@ -142,7 +189,7 @@ export class Outbox {
     }
   }
 
-  /** Returns the number of the first pending message to `target`. */
+  /** Returns the number of the first stored message to `target`. */
   firstPending(target: number): number {
     return (this.#channels.get(target)?.trimmed.number ?? 0) + 1;
   }
@@ -151,18 +198,25 @@ export class Outbox {
   get oldestMs(): number {
     let oldest = 0;
     for (const target of this.targets) {
-      const [first] = this.#channelTo(target).dates;
+      const first = this.oldestMsTo(target);
       if (oldest === 0 || first < oldest) oldest = first;
     }
     return oldest;
   }
 
+  oldestMsTo(target: number): number {
+    const { deferred, dates } = this.#channelTo(target);
+    return deferred.count > 0 ? deferred.oldestMs : (dates[0] ?? 0);
+  }
+
   /**
    * Returns up to `limit` commands that deliver the first pending messages to `target`. Each has at most `bytesMax`
-   * bytes, unless its only message needs more.
+   * bytes, unless its only message needs more. If all are deferred, one command asks for the target's report.
    */
   collect(target: number, bytesMax: number, limit: number): Uint8Array[] {
-    const { trimmed, dates, sizes } = this.#channelTo(target);
+    const { trimmed, deferred, dates, sizes } = this.#channelTo(target);
+    if (sizes.length === 0 && deferred.count > 0)
+      return [encodeOperation(OP_DELIVER, [this.#shard, target, trimmed.number + 1, FIRST_PENDING])];
     const commands: Uint8Array[] = [];
     for (let first = 0, end = 0; first < sizes.length && commands.length < limit; first = end) {
       let length = DELIVER_HEADER_BYTES;

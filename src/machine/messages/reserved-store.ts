@@ -3,6 +3,7 @@ import type { StateMachine } from '../../api/state-machine.ts';
 import { type RangeEntry, readRange } from '../kv/protocol/decode.ts';
 import { encodeAtomic, encodeRange, type Item } from '../kv/protocol/encode.ts';
 import { KV_VERSION_REQUIRED, RANGE_AFTER } from '../kv/protocol/layout.ts';
+import type { KeyRange } from '../kv/protocol/message-format.ts';
 import { KV_OK, KV_REPLY_BYTES } from '../kv/protocol/single-key.ts';
 import { KeyBuffer, KvPort } from '../kv-port.ts';
 
@@ -30,7 +31,12 @@ export class ReservedStore {
     return reply.words[0] === KV_OK && reply.words[1] > 0;
   }
 
-  *list({ from, to }: { from: Uint8Array; to: Uint8Array }): Generator<RangeEntry> {
+  first({ from, to }: KeyRange): RangeEntry | undefined {
+    const { reply } = this.port.buffers;
+    return this.readPage(from, to, 1) ? readRange(reply.bytes.slice(0, reply.length)).entries[0] : undefined;
+  }
+
+  *list({ from, to }: KeyRange): Generator<RangeEntry> {
     const { reply } = this.port.buffers;
     for (let start = from, flags = 0; this.readPage(start, to, 0, flags); flags = RANGE_AFTER) {
       const { entries } = readRange(reply.bytes.slice(0, reply.length));

@@ -3,6 +3,7 @@
 import { inspect } from 'node:util';
 import type { Command, Reply, StateMachine } from '../../api/state-machine.ts';
 import { TYPED_REFUSED } from '../../api/typed-protocol.ts';
+import { RULES_07 } from '../../base/rules.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import type { Migrated, Migration, PlainState } from '../hosting/hosted-machine.ts';
 import { initialState } from '../initial-state.ts';
@@ -62,6 +63,8 @@ export class TypedMachine extends ValueMachine implements StateMachine {
   }
 
   apply(command: Command, reply: Reply): void {
+    // A later version may decode and handle a command that is refused here.
+    reply.isRetryable = (command.rules ?? 0) >= RULES_07;
     let value: unknown;
     try {
       value = this.decode(command, this.context.begin(command));
@@ -74,6 +77,7 @@ export class TypedMachine extends ValueMachine implements StateMachine {
       writeReply(reply, TYPED_REFUSED, encodeUtf8(UNKNOWN_TYPE));
       return;
     }
+    reply.isRetryable = false;
     try {
       this.answer(reply, this.run(handler, this.state, value, command));
     } catch (error) {

@@ -96,7 +96,8 @@ export class Courier {
       if (this.#busy.has(target)) continue;
       this.#busy.add(target);
       const limit = this.#stalled.has(target) ? 1 : COMMANDS_PER_PARCEL;
-      parcels.push({ target, commands: this.#outbox.collect(target, Math.min(COMMAND_BYTES, payloadBytesMax), limit) });
+      const commands = this.#outbox.collect(target, Math.min(COMMAND_BYTES, payloadBytesMax), limit);
+      parcels.push({ target, commands, oldestMs: this.#outbox.oldestMsTo(target) });
     }
     if (parcels.length === 0) return 0;
     this.#unconfirmed = { parcels, restores: source.restores };

@@ -81,6 +81,20 @@ test('failed messages are counted, listed, retried and removed', () =>
     assert.equal(await cluster.read('bob', 'ann'), [2]);
   }));
 
+test('a listing of failed messages ends although each retry fails again', () =>
+  withWallets({}, async (cluster) => {
+    await cluster.propose('bob', { type: 'close', isClosed: true });
+    for (const amount of [1, 2]) await cluster.propose('ann', { type: 'pay', to: 'bob', amount, note: 'unwanted' });
+    await cluster.delivered();
+    const [failed, amounts] = [failedMessages(cluster), [] as number[]];
+    for await (const { id, command } of failed.list()) {
+      if (amounts.push(command.amount) > 2) break;
+      await failed.retry(id);
+      await cluster.delivered();
+    }
+    assert.equal(amounts, [1, 2]);
+  }));
+
 test('U8: no entrance takes the commands of the relay from a caller', () =>
   withWallets({}, async ({ inBytes }) => {
     const command = encodeTrim(0, { number: 9, atMs: 9 });
@@ -120,17 +134,18 @@ test('a remote client manages failed messages, and cannot send the commands of t
     assert.is(await codeOf(client.propose('ann', command, options)), 'ERR_SYNOD_VALUE');
 });
 
-test('U6: a full store still delivers its messages, and the status shows those that wait', () =>
+test('U6: a full store still fires its timers and delivers its messages, and the status shows those that wait', () =>
   withWallets({ shards: 1, memoryBytesMax: 64 << 20 }, async (cluster) => {
     await cluster.inBytes.coordinator.calls.sendInternal(0, encodeHold(Uint8Array.of(1), 3_600_000));
     await cluster.propose('ann', { type: 'pay', to: 'bob', amount: 5 });
+    await cluster.propose('ann', { type: 'payLater', to: 'bob', amount: 6 });
     const filler = 'x'.repeat(200_000);
     for (let i = 0; (await codeOf(kv(cluster).put(`filler${i}`, filler))) !== 'ERR_SYNOD_STATE_FULL'; i++);
     await until(() => (cluster.status().shards[0].replicas[0].messages?.oldestMs ?? 0) > 0);
     assert.is(cluster.status().shards[0].replicas[0].messages?.pending, 1);
-    await cluster.inBytes.advanceLogTime(0, 3_600_000);
+    await cluster.advance(3_600_000);
     await cluster.delivered();
-    assert.equal([await cluster.read('bob', 'ann'), cluster.status().memory.isFull], [[5], true]);
+    assert.equal([await cluster.read('bob', 'ann'), cluster.status().memory.isFull], [[5, 6], true]);
   }));
 
 test('a machine that sends without end does not starve other commands', () =>

@@ -6,10 +6,12 @@
  *   command   0xfc 's' 'y' 'n' 'm' 0 0 OPERATION │ doubles │ bytes
  *   DELIVER   source, target, the first message's number, the date of the message before it or FIRST_PENDING │
  *             for each message: its length, 4 bytes │ its record, padded to a multiple of 4
- *   TRIM      target, number, date: the target's cursor
+ *             Without messages, it only asks for the report.
+ *   TRIM      target, number, date: the target's cursor, and then its report
  *   HOLD      ttlMs │ id          RELEASE, RETRY, REMOVE   │ id          SUMMARY, a query
  *
- *   reply     OUTCOME, 8 bytes │ doubles: the cursor after DELIVER, or the figures of SUMMARY
+ *   reply     OUTCOME, 8 bytes │ doubles: the cursor and the report after DELIVER, or the figures of SUMMARY
+ *   report    the fields of DeferredReport, from RULES_07 on
  */
 import { type Cursor, encodeNumbers, type Position, readCursor, readNumbers } from './message-format.ts';
 import { isRequest, REQUEST_HEADER_BYTES } from './request.ts';
@@ -66,17 +68,40 @@ export function encodeOperation(operation: number, numbers: number[], bytes?: Ui
   return command;
 }
 
-export const encodeTrim = (target: number, { number, atMs }: Position): Uint8Array =>
-  encodeOperation(OP_TRIM, [target, number, atMs]);
+/** The messages of a channel that its target has deferred (machine/messages/deferred). */
+export interface DeferredReport {
+  /** The number of the last message that the report covers. */
+  through: number;
+  count: number;
+  bytes: number;
+  /** The lowest rank among them. */
+  rank: number;
+  oldestMs: number;
+}
+
+export const NONE_DEFERRED: DeferredReport = { through: 0, count: 0, bytes: 0, rank: 0, oldestMs: 0 };
+
+export const encodeReport = ({ through, count, bytes, rank, oldestMs }: DeferredReport): Uint8Array =>
+  encodeNumbers(through, count, bytes, rank, oldestMs);
+
+/** Reads the report that follows `skipped` doubles. If there is none, the result covers no message. */
+export function readReport(numbers: Uint8Array, skipped: number): DeferredReport {
+  const [through, count, bytes, rank, oldestMs] = readNumbers(numbers.subarray(8 * skipped), 5);
+  return { through, count, bytes, rank, oldestMs };
+}
+
+export const encodeTrim = (target: number, { number, atMs }: Position, deferred = NONE_DEFERRED): Uint8Array =>
+  encodeOperation(OP_TRIM, [target, number, atMs], encodeReport(deferred));
 
 /** Stops a shard's deliveries and trims until `encodeRelease(id)`, or for `ttlMs` of log time. `id` has up to 64 bytes. */
 export const encodeHold = (id: Uint8Array, ttlMs: number): Uint8Array => encodeOperation(OP_HOLD, [ttlMs], id);
 export const encodeRelease = (id: Uint8Array): Uint8Array => encodeOperation(OP_RELEASE, [], id);
 export const encodeSummary = (): Uint8Array => encodeOperation(OP_SUMMARY, []);
 
-export function readOutcome(reply: Uint8Array): { status: number; cursor: Cursor } {
+export function readOutcome(reply: Uint8Array): { status: number; cursor: Cursor; deferred: DeferredReport } {
   const status = reply[0] >= DONE && reply[0] <= MALFORMED ? reply[0] : UNSUPPORTED;
-  return { status, cursor: readCursor(reply.subarray(status === UNSUPPORTED ? reply.length : OPERATION_BYTES)) };
+  const numbers = reply.subarray(status === UNSUPPORTED ? reply.length : OPERATION_BYTES);
+  return { status, cursor: readCursor(numbers), deferred: readReport(numbers, 4) };
 }
 
 /** `sent` counts all messages of the shard since it was created, including jobs and returns. */

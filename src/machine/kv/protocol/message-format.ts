@@ -3,12 +3,15 @@
  * from 1 without gaps. All of it is in reserved keys, in which numbers are big-endian.
  *
  *   in the source   MESSAGE │ target, 4 bytes │ number, 8 bytes ─▶ a record
- *                   TRIMMED │ target, 4 bytes                   ─▶ the position of the last message that was removed
- *   in the target   DELIVERED │ source, 4 bytes                 ─▶ the cursor: the position of the last message applied
+ *                   TRIMMED │ target, 4 bytes                   ─▶ the position of the last message that was removed, and
+ *                                                                  the target's report while it defers messages
+ *   in the target   DELIVERED │ source, 4 bytes                 ─▶ the cursor: the position of the last message taken
+ *                   DEFERRED │ source │ pair of keys │ position ─▶ a record that the cursor has passed, and that waits
+ *                   DEFERRED_ORDER │ source │ DEPTH_MAX − depth │ position ─▶ its pair of keys
  *   in any shard    FAILED │ id, 24 bytes                       ─▶ the record of a return that the sender did not take
  *                   HOLD │ id                                   ─▶ nothing, with an expiry
  *
- *   record   0 AT_MS, a double   8 VERSION, a double   16 KIND   18, 20, 22 the next three lengths
+ *   record   0 AT_MS, a double   8 VERSION, a double   16 KIND   17 DEPTH   18, 20, 22 the next three lengths
  *            24 from │ to │ extra │ body
  */
 import { highWord } from '../../../base/bits.ts';
@@ -20,6 +23,8 @@ export const RESERVED_TRIMMED = 7;
 export const RESERVED_DELIVERED = 8;
 export const RESERVED_FAILED = 9;
 export const RESERVED_HOLD = 10;
+export const RESERVED_DEFERRED = 11;
+export const RESERVED_DEFERRED_ORDER = 12;
 
 /** A command for the routing key `to`. */
 export const MESSAGE_COMMAND = 1;
@@ -27,6 +32,15 @@ export const MESSAGE_COMMAND = 1;
 export const MESSAGE_JOB = 2;
 /** A command that `from` has refused, on its way back to its sender `to`. `extra` is the JSON of the error's code. */
 export const MESSAGE_RETURN = 3;
+/** A return that its sender keeps as failed without calling `onReturn`, because Synod has refused it. From RULES_07 on. */
+export const MESSAGE_FAILURE = 4;
+
+/** A message's depth counts the handlers that have led to it while their shards had a backlog. It is 0 before RULES_07. */
+export const DEPTH_MAX = 8;
+export const DEPTH_AT = 17;
+
+/** The deferred message with the lowest rank runs first: the deepest, and among those the oldest. */
+export const rankOf = (depth: number, atMs: number): number => (DEPTH_MAX - depth) * 2 ** 48 + atMs;
 
 export const RECORD_HEADER_BYTES = 24;
 export const FAILED_ID_BYTES = 24;
@@ -78,7 +92,12 @@ export function readCursor(value: Uint8Array): Cursor {
   return { number, atMs, lost, orphaned };
 }
 
-export const rangeOfKind = (kind: number): { from: Uint8Array; to: Uint8Array } => ({
+export interface KeyRange {
+  from: Uint8Array;
+  to: Uint8Array;
+}
+
+export const rangeOfKind = (kind: number): KeyRange => ({
   from: reservedKey(kind, 0),
   to: reservedKey(kind + 1, 0),
 });
@@ -86,7 +105,7 @@ export const rangeOfKind = (kind: number): { from: Uint8Array; to: Uint8Array } 
 /** Returns the RESERVED_* constant of one of this file's keys, or 0 for any other key. */
 export function messageKeyKind(key: Uint8Array): number {
   const kind = key[RESERVED_BYTES - 1];
-  if (!(kind >= RESERVED_MESSAGE && kind <= RESERVED_HOLD)) return 0;
+  if (!(kind >= RESERVED_MESSAGE && kind <= RESERVED_DEFERRED_ORDER)) return 0;
   return ONCE_KEY.every((byte, at) => at === RESERVED_BYTES - 1 || key[at] === byte) ? kind : 0;
 }
 
@@ -109,11 +128,35 @@ export function rewriteMessageKey(key: Uint8Array, target: number, number: numbe
   writeWord(key, NUMBER_AT + 4, number);
 }
 
-/** Returns the channel's other end, from a result of `channelKey` or `messageKey`. */
+/** Returns the channel's other end, from a result of `channelKey`, `messageKey` or `deferredKey`. */
 export const shardOfKey = (key: Uint8Array): number => readWord(key, RESERVED_BYTES);
 
-export const numberOfKey = (key: Uint8Array): number =>
-  readWord(key, NUMBER_AT) * 2 ** 32 + readWord(key, NUMBER_AT + 4);
+export const numberOfKey = (key: Uint8Array): number => readLong(key, NUMBER_AT);
+
+type DeferredKind = typeof RESERVED_DEFERRED | typeof RESERVED_DEFERRED_ORDER;
+
+function keyOfWords(kind: number, words: readonly number[]): Uint8Array {
+  const key = reservedKey(kind, 4 * words.length);
+  for (let i = 0; i < words.length; i++) writeWord(key, RESERVED_BYTES + 4 * i, words[i]);
+  return key;
+}
+
+/** `group` stands for the pair of keys or for the depth. Within it, the keys sort by position. */
+export const deferredKey = (
+  kind: DeferredKind,
+  source: number,
+  group: number,
+  { atMs, number }: Position,
+): Uint8Array => keyOfWords(kind, [source, group, highWord(atMs), atMs, highWord(number), number]);
+
+/** Returns the range of a source's keys, or of one group of them. */
+export function deferredRange(kind: DeferredKind, ...prefix: [number] | [number, number]): KeyRange {
+  return { from: keyOfWords(kind, prefix), to: keyOfWords(kind, [...prefix, -1]) };
+}
+
+export function readDeferredKey(key: Uint8Array): Position & { group: number } {
+  return { group: readWord(key, NUMBER_AT), atMs: readLong(key, NUMBER_AT + 4), number: readLong(key, NUMBER_AT + 12) };
+}
 
 /** Returns the key of a failed message or of a hold. */
 export function keyWithId(kind: typeof RESERVED_FAILED | typeof RESERVED_HOLD, id: Uint8Array): Uint8Array {
@@ -141,6 +184,8 @@ function readWord(bytes: Uint8Array, at: number): number {
   return ((bytes[at] << 24) | (bytes[at + 1] << 16) | (bytes[at + 2] << 8) | bytes[at + 3]) >>> 0;
 }
 
+const readLong = (bytes: Uint8Array, at: number): number => readWord(bytes, at) * 2 ** 32 + readWord(bytes, at + 4);
+
 /** A message. It is stored in the shard of the routing key `from`, and goes to that of `to`. */
 export interface Message {
   kind: number;
@@ -154,7 +199,7 @@ export interface Message {
   body: Uint8Array;
 }
 
-/** Writes what precedes a record's four parts, except for its date. */
+/** Writes what precedes a record's four parts, except for its date. The depth becomes 0. */
 export function writeRecordHeader(
   view: DataView,
   at: number,
@@ -184,6 +229,7 @@ export class RecordReader {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   kind = 0;
+  depth = 0;
   atMs = 0;
   version = 0;
   start = 0;
@@ -204,14 +250,25 @@ export class RecordReader {
     const { view } = this;
     this.atMs = view.getFloat64(start, true);
     this.version = view.getFloat64(start + 8, true);
-    this.kind = view.getUint16(start + 16, true);
+    this.kind = view.getUint8(start + 16);
+    this.depth = view.getUint8(start + DEPTH_AT);
     this.start = start;
     this.fromAt = start + RECORD_HEADER_BYTES;
     this.toAt = this.fromAt + view.getUint16(start + 18, true);
     this.extraAt = this.toAt + view.getUint16(start + 20, true);
     this.bodyAt = this.extraAt + view.getUint16(start + 22, true);
     this.end = end;
-    return this.bodyAt <= end && this.kind >= MESSAGE_COMMAND && this.kind <= MESSAGE_RETURN;
+    return (
+      this.bodyAt <= end && this.kind >= MESSAGE_COMMAND && this.kind <= MESSAGE_FAILURE && this.depth <= DEPTH_MAX
+    );
+  }
+
+  /** True if the current record is a command from a key to itself. */
+  get isToSelf(): boolean {
+    const { bytes, kind, fromAt, toAt, extraAt } = this;
+    return (
+      kind === MESSAGE_COMMAND && Buffer.compare(bytes.subarray(fromAt, toAt), bytes.subarray(toAt, extraAt)) === 0
+    );
   }
 
   /** The current record. Its parts are views of `bytes`. */

@@ -219,7 +219,7 @@ test('U6: a message waits until its target has the version that sent it', () => 
   assert.equal(target.read(BOB, 'log'), fromAnn(1, 2));
 });
 
-test('U6: a backlog refuses the sends of callers retryably, and later those of handlers', () => {
+test('U6: a backlog refuses the sends of callers retryably, and in a log of release 0.6 later those of handlers', () => {
   const padding = 'x'.repeat(60_000);
   const flood = (state: StoreState, order: Order, context: StoreContext): void => {
     obey(state, order, context);
