@@ -1,4 +1,4 @@
-/** Loading libfabric and opening its endpoints leaves the application's signal handlers in place. */
+/** Loading libfabric and opening its endpoints leaves the application's signal handlers and variables in place. */
 import { spawnSync } from 'node:child_process';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -30,6 +30,23 @@ test('no handler is added or replaced', () => {
   const { link, before, after } = JSON.parse(stdout);
   if (link < 0) console.log('SKIPPED: the signal handlers of an endpoint (1): libfabric has no shm provider');
   assert.is(after, before);
+});
+
+test("the variables of libfabric are set once each, and the application's are kept", () => {
+  const { binding, reason: path } = loadNative('auto');
+  if (linuxPart(binding) === undefined) return;
+  const program = `const binding = require(process.argv[1]);
+    const alive = setTimeout(() => {}, 60_000);
+    const domain = binding.fabricOpen('shm', '', () => {
+      process.env.FI_LATER = 'added';
+      console.log(Object.entries(process.env).filter(([name]) => name.startsWith('FI_')).sort().join(' '));
+      binding.fabricClose(domain);
+      clearTimeout(alive);
+    });`;
+  const env = { FI_MR_CACHE_MAX_COUNT: '9', FI_UNIVERSE_SIZE: '16' };
+  const { stdout, stderr } = spawnSync(process.execPath, ['-e', program, path], { encoding: 'utf8', env });
+  const expected = 'FI_LATER,added FI_MR_CACHE_MAX_COUNT,0 FI_MR_CACHE_MONITOR,disabled FI_UNIVERSE_SIZE,16';
+  assert.is(stdout.trim(), expected, stderr);
 });
 
 test.run();
