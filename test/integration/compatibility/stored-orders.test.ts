@@ -1,4 +1,4 @@
-/** Releases 0.4 and 0.5 wrote these fixtures through stored-orders-main.ts. They must never be regenerated. */
+/** Releases 0.4 to 0.6 wrote these fixtures through stored-orders-main.ts. They must never be regenerated. */
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -6,6 +6,7 @@ import { queue } from '../../../src/client/recipes/index.ts';
 import { type Cluster, kv, type Node, type Opened, openCluster, openNode, restore } from '../../../src/index.ts';
 import { RedisListener } from '../../../src/server/resp/listener.ts';
 import { RespServer } from '../../../src/server/resp/server.ts';
+import { effort } from '../../support/effort.ts';
 import { MachineModules, type UntypedMachine } from '../../support/machine-modules.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { unpackFixture } from '../../support/stored-directory.ts';
@@ -21,7 +22,7 @@ const optionsFor = (folder: string, kind: Kind) => ({
   spinUs: 0,
 });
 
-const [RELEASE_04, RELEASE_05] = ['5b3e1354', '7886abf8'];
+const [RELEASE_04, RELEASE_05, RELEASE_06] = ['5b3e1354', '7886abf8', 'd1b3956e'];
 
 type Handle = Opened<Cluster | Node, UntypedMachine>;
 
@@ -76,23 +77,28 @@ async function openNodes(name: string, commit: string, change: object, check?: (
   }
 }
 
-const test = suite('data stored by releases 0.4 and 0.5');
+const test = suite('data stored by releases 0.4 to 0.6');
+const more = effort(test.skip, test);
 
 for (const end of ['closed', 'killed']) {
-  for (const commit of [RELEASE_04, RELEASE_05]) {
-    test(`a cluster of ${commit} that was ${end} opens with its state, ids, timers, time zone and Redis databases`, async () => {
-      using scratch = new MachineModules();
-      unpackFixture(`orders-cluster-${end}-${commit}.br`, scratch.data);
-      await using cluster = await openCluster<UntypedMachine>({
-        ...optionsFor(scratch.root, 'plain'),
-        directory: scratch.data,
-      });
-      await assertWhole(cluster, commit);
-    });
+  for (const commit of [RELEASE_04, RELEASE_05, RELEASE_06]) {
+    more(
+      `a cluster of ${commit} that was ${end} opens with its state, ids, timers, time zone and Redis databases`,
+      async () => {
+        using scratch = new MachineModules();
+        unpackFixture(`orders-cluster-${end}-${commit}.br`, scratch.data);
+        await using cluster = await openCluster<UntypedMachine>({
+          ...optionsFor(scratch.root, 'plain'),
+          directory: scratch.data,
+        });
+        await assertWhole(cluster, commit);
+      },
+    );
 
-    test(`nodes of ${commit} that were ${end} open whole`, () => openNodes(`nodes-${end}`, commit, {}));
+    const story = commit === RELEASE_06 && end === 'killed' ? test : more;
+    story(`nodes of ${commit} that were ${end} open whole`, () => openNodes(`nodes-${end}`, commit, {}));
 
-    test(`a backup of a node of ${commit} that was ${end} restores whole`, async () => {
+    more(`a backup of a node of ${commit} that was ${end} restores whole`, async () => {
       using scratch = new MachineModules();
       unpackFixture(`orders-backup-${end}-${commit}.br`, scratch.root);
       await restore(join(scratch.root, 'orders.synod'), scratch.data);
@@ -101,19 +107,26 @@ for (const end of ['closed', 'killed']) {
       await assertWhole(cluster, commit);
     });
   }
-
-  test(`nodes that were resharded and then ${end} open whole, with their later writes`, () =>
-    openNodes(`resharded-${end}`, RELEASE_05, { shards: NEW_SHARDS }, async (node) => {
-      for (const key of CUSTOMERS) assert.is((await kv(node).get(key))?.value, 'resharded');
-    }));
 }
 
-for (const step of SWITCH_STEPS) {
-  test(`nodes complete a switch that was interrupted at the step ${step}`, () =>
-    openNodes(`switch-${step}`, RELEASE_05, { shards: NEW_SHARDS, reshard: true }));
-}
+for (const commit of [RELEASE_05, RELEASE_06]) {
+  for (const end of ['closed', 'killed']) {
+    more(`nodes of ${commit} that were resharded and then ${end} open whole, with their later writes`, () =>
+      openNodes(`resharded-${end}`, commit, { shards: NEW_SHARDS }, async (node) => {
+        for (const key of CUSTOMERS) assert.is((await kv(node).get(key))?.value, 'resharded');
+      }),
+    );
+  }
 
-test('nodes abandon a switch that one had prepared if the request is removed', () =>
-  openNodes('switch-one-prepared', RELEASE_05, {}));
+  for (const step of SWITCH_STEPS) {
+    more(`nodes complete a switch of ${commit} that was interrupted at the step ${step}`, () =>
+      openNodes(`switch-${step}`, commit, { shards: NEW_SHARDS, reshard: true }),
+    );
+  }
+
+  more(`nodes abandon a switch that one had prepared under ${commit} if the request is removed`, () =>
+    openNodes('switch-one-prepared', commit, {}),
+  );
+}
 
 test.run();
