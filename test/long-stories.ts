@@ -2,8 +2,8 @@
  * Files that take more than about three CPU seconds even with short effort. `npm test` leaves them to `--long` and
  * `--all`. Unlike the `*.long.test.ts` files, they run with the runner's tuning of V8, which makes them cheaper.
  *
- * A few files of that size are not listed, so that `npm test` still covers the public API, three node processes and the
- * cases of the node simulator.
+ * No feature may be tested only here. The file with its plainest story stays off this list, and runs its variants only
+ * with long effort (support/effort.ts).
  */
 const BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   'faults/resharding': ['crashes'],
@@ -15,9 +15,9 @@ const BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   'integration/cli/commands': ['backup', 'cert'],
   'integration/client': ['contention', 'remote-events'],
   'integration/client/remote': ['machine-session'],
-  'integration/compatibility': ['kv-version-3', 'stored-nodes', 'stored-orders', 'stored-resharding'],
-  'integration/durability': ['kill9', 'private-data', 'snapshots'],
-  'integration/examples': ['examples', 'manual', 'quick-start', 'tutorial'],
+  'integration/compatibility': ['kv-version-3', 'stored-nodes', 'stored-resharding'],
+  'integration/durability': ['private-data', 'snapshots'],
+  'integration/examples': ['examples', 'tutorial'],
   'integration/host': ['host-limits', 'memory-budget', 'package'],
   'integration/machines': [
     'machine-environment',
@@ -36,11 +36,10 @@ const BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
     'reshard',
     'reshard-clients',
     'reshard-nodes',
-    'rolling',
     'rolling-machine',
     'stopped-relay',
   ],
-  'integration/server': ['http-ids', 'monitor', 'redis'],
+  'integration/server': ['http-ids'],
   'integration/server/resp': ['redis-connection', 'reply-budget', 'scripts'],
   'integration/storage/wal': ['open-device'],
   'integration/testing': ['simulate'],

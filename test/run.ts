@@ -100,11 +100,17 @@ async function main(): Promise<void> {
   };
   await Promise.all(Array.from({ length: options.jobs }, work));
   if (files.length > SLOWEST_SHOWN) showSlowest(totals.seconds);
+  if (options.scope === 'short') showLeftOut(options, files.length);
   process.stdout.write(Buffer.concat(totals.failureOutput));
   for (const file of totals.failing) console.log(`failed: ${file}`);
   const skipped = totals.skipped > 0 ? `, ${totals.skipped} skipped` : '';
   process.exitCode = totals.failed === 0 && totals.passed > 0 ? 0 : 1;
   console.log(`${totals.passed} passed, ${totals.failed} failed${skipped}`);
+}
+
+function showLeftOut(options: Options, ran: number): void {
+  const count = findFiles({ ...options, scope: 'all' }).length - ran;
+  if (count > 0) console.log(`\nlong files left out: ${count}; --all runs them, and the skipped variants`);
 }
 
 function showSlowest(seconds: ReadonlyMap<string, number>): void {

@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert';
 import { effort } from '../../support/effort.ts';
 import { killAgainAndAgain } from './kill9.ts';
 
-const KILLS = effort(2, 5);
+const KILLS = effort(1, 5);
 
 const test = suite('integration/durability/kill9');
 

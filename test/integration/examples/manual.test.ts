@@ -71,7 +71,7 @@ test("the README's programs print what their comments say, and its configuration
   for (const program of programs) assert.is(run(program), `${/console\.log\(.*\/\/ (.*)/.exec(program)?.[1]}\n`);
 });
 
-test('a migration is tried on a backup, and a step that throws fails only the trial', () => {
+more('a migration is tried on a backup, and a step that throws fails only the trial', () => {
   const [first, second] = compiledWallets();
   const trial = blocksOf('src/docs/changing-a-machine.md')[0].replace('wallet.ts', 'wallet.mjs');
   writeFileSync(join(home, 'wallet.mjs'), first);
@@ -93,7 +93,7 @@ more('the plain state of the manual passes its simulation and moves to another s
   assert.is(run(program), '2\n');
 });
 
-test('the raw machine of the manual keeps its counts across runs', () => {
+more('the raw machine of the manual keeps its counts across runs', () => {
   const [machine, program] = machineExample('tally.mjs');
   writeFileSync(join(home, 'tally.mjs'), machine);
   assert.is(run(program), '1\n');
@@ -112,7 +112,7 @@ more('the batch example gives the same replies through apply and applyBatch', ()
   assert.is(run(program), '7 9 12\n');
 });
 
-test('the first program of each page prints what its comments say', () => {
+more('the first program of each page prints what its comments say', () => {
   for (const page of ['src/docs/store.md', 'src/docs/recipes.md']) {
     const [program] = blocksOf(page) as [string];
     const printed = /console\.log\(.*\/\/ (.*)/.exec(program)?.[1];

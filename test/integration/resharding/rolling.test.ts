@@ -13,6 +13,7 @@ import { openClient } from '../../../src/client/index.ts';
 import { lock, queue } from '../../../src/client/recipes/index.ts';
 import { kv, type Node, type NodeOptions, openNode, type ReshardStatus } from '../../../src/index.ts';
 import { codeOf } from '../../support/code-of.ts';
+import { effort } from '../../support/effort.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { until } from '../../support/until.ts';
 
@@ -132,6 +133,7 @@ async function startCallers(nodes: Node[]): Promise<() => Promise<void>> {
 }
 
 const test = suite('integration: rolling resharding');
+const more = effort(test.skip, test);
 
 test('a deployment changes the count, and every kind of handle continues or says to open it again', async () => {
   await using cluster = await start(3, { closeTimeoutMs: 60_000 });
@@ -183,7 +185,7 @@ test('a deployment changes the count, and every kind of handle continues or says
   await checkCallers();
 });
 
-test('a single node adds workers, drops them again, and can be closed during the pause', async () => {
+more('a single node adds workers, drops them again, and can be closed during the pause', async () => {
   await using cluster = await start(1);
   await kv(cluster.nodes[0]).put('key', 'v');
   for (const workers of [2, 1]) {
@@ -201,7 +203,7 @@ test('a single node adds workers, drops them again, and can be closed during the
   assert.is((await kv(node).get('key'))?.value, 'v');
 });
 
-test('a machine that cannot be split is refused without a pause', async () => {
+more('a machine that cannot be split is refused without a pause', async () => {
   await using cluster = await start(1, { machine: 'counter' });
   const node = await cluster.deploy(0, ROLLING);
   await until(() => /exportByKey/.test(node.status().reshard?.detail ?? ''));

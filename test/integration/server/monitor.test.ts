@@ -3,11 +3,13 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Overview } from '../../../src/api/overview.ts';
 import { kv, openCluster, openNode } from '../../../src/index.ts';
+import { effort } from '../../support/effort.ts';
 import { freePorts } from '../../support/node-process.ts';
 
 const SMALL = { durability: 'memory', shards: 2, workers: 1, memoryLogBytes: 2 ** 25, monitorListen: 0 } as const;
 
 const test = suite('integration/server/monitor');
+const more = effort(test.skip, test);
 
 /** Reads overviews from the event stream until one satisfies `fits`. */
 async function newsUntil(url: string, fits: (overview: Overview) => boolean): Promise<Overview> {
@@ -63,7 +65,7 @@ test('the event stream reports commands, a crashed worker and the recovery', asy
   assert.instance(failure, Error);
 });
 
-test('a cut link is reported, commands continue, and the link can be restored', async () => {
+more('a cut link is reported, commands continue, and the link can be restored', async () => {
   const cluster = await openCluster(SMALL);
   const url = cluster.monitor?.url as string;
   try {
@@ -78,7 +80,7 @@ test('a cut link is reported, commands continue, and the link can be restored', 
   }
 });
 
-test('each node shows the status that its peers reported', async () => {
+more('each node shows the status that its peers reported', async () => {
   const ports = await freePorts(3);
   const members = ports.map((port, index) => ({ id: index + 1, host: '127.0.0.1', port }));
   const common = {
@@ -109,7 +111,7 @@ test('each node shows the status that its peers reported', async () => {
   }
 });
 
-test('an address in use fails the start with an error that names the setting', async () => {
+more('an address in use fails the start with an error that names the setting', async () => {
   const first = await openCluster(SMALL);
   try {
     const taken = Number(new URL(first.monitor?.url as string).port);

@@ -14,6 +14,7 @@ import { commandLine, exchange, HAS_REDIS, pipeline, startRedis } from '../../su
 import { until } from '../../support/until.ts';
 
 const test = suite('integration/server/redis');
+const more = effort(test.skip, test);
 const withRedis = HAS_REDIS ? test : test.skip;
 const DAY_MS = 86_400_000;
 const INCREMENTS = effort(300, 2000);
@@ -84,7 +85,7 @@ test('pipelines keep their order on every node, share keys with the store, and s
   }
 });
 
-test("the commands work beside a user's machine, and a token that leaves the access file is cut off", async () => {
+more("the commands work beside a user's machine, and a token that leaves the access file is cut off", async () => {
   const entry = (token: string): string => `app: { role: write, token: 'sha256:${digestOf(token)}' }`;
   const { clients, directory, close } = await openNodes(1, (place) => {
     writeFileSync(join(place, 'access.yaml'), entry('secret'));
@@ -135,7 +136,7 @@ EXPIRE k 216000 GT|EXPIRE k 302400 LT|TTL k|TTL k|COPY k k REPLACE|EXISTS k`.spl
   }
 });
 
-test("the store's first write to a shard can read its expiry date back", async () => {
+more("the store's first write to a shard can read its expiry date back", async () => {
   const { nodes, close } = await openNodes(1);
   try {
     const store = kv(nodes[0]);
@@ -146,7 +147,7 @@ test("the store's first write to a shard can read its expiry date back", async (
   }
 });
 
-test('a clean stop lets running scripts commit', async () => {
+more('a clean stop lets running scripts commit', async () => {
   const { nodes, clients, close } = await openNodes(1);
   try {
     const count = "return redis.call('INCR', KEYS[1])";

@@ -89,6 +89,7 @@ test('a compiled test whose source was deleted does not run', ({ root }) => {
 test('arguments filter by part of the path; long files run only when named', ({ root }) => {
   const fixtures = { 'one.test.js': PASSING, 'two.test.js': PASSING, 'three.long.test.js': PASSING };
   assert.is(run(root, fixtures).last, '2 passed, 0 failed');
+  assert.match(run(root, fixtures).output, 'long files left out: 1;');
   assert.is(run(root, fixtures, 'two').last, '1 passed, 0 failed');
   assert.is(run(root, fixtures, 'one', 'three').last, '2 passed, 0 failed');
 });
