@@ -8,7 +8,7 @@ import type { StateHashMessage } from './rollout/machine-state-comparison.ts';
 import type { SpreadMessage } from './workers/leader-placement.ts';
 
 export interface PeerMessages {
-  /** Tells a peer of release 0.4 that the cluster has left 0.3, which the handshake may not have said yet. */
+  /** Release 0.6 may send this. It is ignored. */
   kvVersion: { kvVersion: number };
   stateLimits: LimitsMessage;
   stateHash: StateHashMessage;

@@ -245,7 +245,7 @@ export class Peers implements StampedNode {
     const change = { node: this.#idOf(memberIndex), isUp, transport, reason };
     reporter.tell('link', change);
     this.availability.onLink(change);
-    if (isUp && rollout?.lacksKvVersion(change.node) === true) this.sendAt(memberIndex, { kvVersion: 4 });
+    rollout?.onLink(change.node, isUp);
     if (isUp) memoryLimit.announce(change.node);
     else memoryLimit.forget(change.node);
     if (isUp) this.onLinkUp();

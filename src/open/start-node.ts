@@ -89,6 +89,7 @@ function nodeParts(config: NodeConfig, directory: OpenedNodeDirectory, start: No
     epochStatus: () => epochStatus,
   });
   workerData.machine = machine;
+  machine.rulesStore = directory;
   const { memory } = workerData;
   for (const [shard, floor] of start.floors?.entries() ?? [])
     new StatusWriter(memory.status[0][shard]).inheritApplied(floor);

@@ -12,6 +12,7 @@ import { MUTATIONS } from './mutations.ts';
 import { OUTDATED_MUTATIONS } from './outdated-mutations.ts';
 import { RESHARD_MUTATIONS } from './reshard-mutations.ts';
 import { REST_MUTATIONS } from './rest-mutations.ts';
+import { RULES_MUTATIONS } from './rules-mutations.ts';
 import { STORY_MUTATIONS } from './story-mutations.ts';
 import { TRANSPORT_MUTATIONS } from './transport-mutations.ts';
 
@@ -26,6 +27,7 @@ export const EVERY_MUTATION: readonly Mutation[] = [
   ...OUTDATED_MUTATIONS,
   ...STORY_MUTATIONS,
   ...RESHARD_MUTATIONS,
+  ...RULES_MUTATIONS,
   ...COPY_MUTATIONS,
   ...INPUT_MUTATIONS,
   ...FOUND_MUTATIONS,

@@ -17,7 +17,6 @@ import { SynodError } from '../../base/errors.ts';
 import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
 import type { CommonConfig, Config, NodeConfig } from '../../config/index.ts';
 import { describeMachine, type HostingOptions, type MachineDescription } from '../../machine/hosting/load.ts';
-import { KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
 import { isAccessorProblem, VERSION_ADVICE } from '../../machine/plain-state/state-image.ts';
 import { processTimeZone } from '../../machine/time-zone.ts';
 import type { Agreement, MachineSetup } from '../../replica/worker/protocol.ts';
@@ -36,6 +35,9 @@ import {
   type Zone,
 } from './machine-file.ts';
 import { shareNewestSnapshots } from './machine-snapshot-sharing.ts';
+
+/** The kv version that release 0.6 expects in a handshake and in `machine.json`. */
+const ANNOUNCED_KV_VERSION = 4;
 
 /** Loads the machine and checks it against the directory. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH. */
 export async function prepareMachine(config: CommonConfig, isNode: boolean): Promise<MachineDeployment> {
@@ -56,11 +58,8 @@ export class MachineDeployment {
   #activeVersion: number;
   #isInstalled: boolean;
   #isStarted = false;
-  /**
-   * False until this node has been admitted by a cluster that has left release 0.3. If it announced or stored
-   * `kvVersion` before, release 0.4 would use that version while a member of 0.3 still replicates the log.
-   */
-  #hasLeft03: boolean;
+  /** Holds the highest level of rules that the cluster is known to have logged. A node puts its open directory here. */
+  rulesStore: { rules: number } = { rules: RULES_06 };
 
   constructor(config: CommonConfig, machine: MachineDescription, isNode: boolean) {
     const { machineOptions, acceptChangedReplies } = config;
@@ -79,7 +78,6 @@ export class MachineDeployment {
     const { bootstrap, lostReplicas } = config as Partial<NodeConfig>;
     const isJustRestored = isNode && directory !== '' && recorded === undefined && isRestored(directory);
     const isFounding = isJustRestored || (bootstrap === true && lostReplicas !== 'rejoin' && stored === undefined);
-    this.#hasLeft03 = !isNode || isFounding || recorded?.kvVersion !== undefined;
     if (machine.stateProblem !== undefined) {
       const text = `The machine's state does not survive a snapshot: ${machine.stateProblem}.`;
       // Existing data must stay accessible, and so must its cluster to a new member.
@@ -124,16 +122,11 @@ export class MachineDeployment {
       activeVersion,
       isInstalled,
       rules: LATEST_RULES,
+      activeRules: this.rulesStore.rules,
       ...this.#optionHashes,
-      ...(this.#hasLeft03 ? { kvVersion: KV_VERSION_LATEST } : { isNew: true }),
+      kvVersion: ANNOUNCED_KV_VERSION,
       ...this.#zone,
     };
-  }
-
-  /** Records that the cluster has left release 0.3. */
-  noteLeft03(): void {
-    this.#hasLeft03 = true;
-    if (this.#isStarted) this.record();
   }
 
   /** Records the time zone of the machine's code. Running workers keep their zone until they restart. */

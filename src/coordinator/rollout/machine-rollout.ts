@@ -9,6 +9,7 @@ import { type AnnouncedMachine, hasSameOptions, isSameMachine, machineLabel } fr
 import type { ProposeOptions } from '../../api/options.ts';
 import type { MachineStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
+import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
 import { CommandGate } from '../../machine/command-gate.ts';
 import { isRequest } from '../../machine/kv/protocol/request.ts';
 import { KV_OPCODES_END, startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
@@ -37,6 +38,8 @@ export interface RolloutPorts extends ComparisonPorts {
   /** True if no shard in this process has applied a command. */
   isEmpty(): boolean;
   workers(): readonly RolloutWorker[];
+  /** Keeps this node from leading any shard, or allows it again. */
+  barLeading(isBarred: boolean): void;
   warn(text: string): void;
 }
 
@@ -89,9 +92,24 @@ export class MachineRollout {
   }
 
   onHandshake(nodeId: number, machine: AnnouncedMachine): void {
+    const { rules = 0, activeRules = RULES_06 } = machine;
+    this.rules.onHandshake(nodeId, rules);
+    if (rules >= this.#deployment.rulesStore.rules && activeRules <= LATEST_RULES) {
+      this.#noteRules(activeRules);
+      this.#noteMachine(nodeId, machine);
+    } else this.#members.delete(nodeId);
+    this.update();
+    this.checks.onLink();
+  }
+
+  onLink(nodeId: number, isUp: boolean): void {
+    this.rules.onLink(nodeId, isUp);
+    this.update();
+  }
+
+  #noteMachine(nodeId: number, machine: AnnouncedMachine): void {
     const before = this.#members.get(nodeId);
     this.#members.set(nodeId, machine);
-    this.rules.onMember(nodeId, machine.rules);
     this.states.onLink(nodeId);
     const own = this.#deployment.announced;
     if (isSameMachine(machine, own)) {
@@ -100,8 +118,6 @@ export class MachineRollout {
       this.#zone.compare(nodeId, machine, before);
       this.#adopt(machine).catch((error) => this.#warnUnrecorded(error));
     }
-    this.update();
-    this.checks.onLink();
   }
 
   /**
@@ -137,13 +153,12 @@ export class MachineRollout {
    * the members may have changed.
    */
   update(): void {
-    const { setup, announced } = this.#deployment;
+    const { setup, announced, rulesStore } = this.#deployment;
     const others = this.#ports.others();
     const members = [...others, ...this.#ports.departing()];
     const isAgreed = members.every((id) => runsSameCode(this.#members.get(id), announced));
-    const rules = this.rules.supportedBy(members);
-    if (announced.kvVersion === undefined && (this.#members.size > 0 || others.length === 0))
-      this.#record(() => this.#deployment.noteLeft03());
+    const rules = Math.max(rulesStore.rules, this.rules.supportedBy(members));
+    this.#ports.barLeading(rules === RULES_06 && this.rules.mayReachRelease05(members));
     if (this.#zone.canSettle(others.map((id) => this.#members.get(id)))) this.#record(() => this.#zone.settle());
     const before = setup.agreement;
     if (isAgreed === before.isAgreed && rules === before.rules) return;
@@ -160,17 +175,23 @@ export class MachineRollout {
     this.#announce();
   }
 
-  /** True if the member did not know at its last handshake that the cluster has left release 0.3. */
-  lacksKvVersion(nodeId: number): boolean {
-    return this.#members.get(nodeId)?.kvVersion === undefined;
-  }
-
   notifyWorker(worker: RolloutWorker): void {
     worker.post({ kind: 'machineAgreed', agreement: this.#deployment.setup.agreement });
   }
 
   onRules(shard: number, level: number): void {
     this.rules.onApplied(shard, level);
+    if (this.#noteRules(level)) this.update();
+  }
+
+  /** Closes the way back once any shard has logged `level`. Returns true if that is news. */
+  #noteRules(level: number): boolean {
+    const { rulesStore } = this.#deployment;
+    if (level <= rulesStore.rules) return false;
+    this.#record(() => {
+      rulesStore.rules = level;
+    });
+    return true;
   }
 
   onActive(shard: number, version: number): void {
@@ -192,7 +213,9 @@ export class MachineRollout {
   }
 
   #warnUnrecorded(error: unknown): void {
-    this.#ports.warn(`The machine's version cannot be recorded in the data directory: ${String(error)}`);
+    this.#ports.warn(
+      `The version of the machine or of the rules cannot be recorded in the data directory: ${String(error)}`,
+    );
   }
 
   /**

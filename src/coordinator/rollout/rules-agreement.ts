@@ -3,11 +3,12 @@
  *
  *   all members connected with the level ─▶ leaders log it ─▶ a shard applies it ─▶ directory, later handshakes
  */
-import { LATEST_RULES, RULES_06 } from '../../base/rules.ts';
+import { LATEST_RULES, RULES_06, RULES_BEFORE_06 } from '../../base/rules.ts';
 
 export class RulesAgreement {
-  /** The highest level that each connected member supports, by node id. */
+  /** The level that each member announced at its last handshake, by node id. */
   readonly #supported = new Map<number, number>();
+  readonly #down = new Set<number>();
   readonly #shards: number[];
   #applied = RULES_06;
 
@@ -29,13 +30,28 @@ export class RulesAgreement {
     if (!this.#shards.includes(this.#applied)) this.#applied = Math.min(...this.#shards);
   }
 
-  /** `level` is undefined for a member that is down, because it may be returning to the previous release. */
-  onMember(nodeId: number, level: number | undefined): void {
-    this.#supported.set(nodeId, level ?? RULES_06);
+  onHandshake(nodeId: number, level = RULES_BEFORE_06): void {
+    this.#supported.set(nodeId, level);
+    this.#down.delete(nodeId);
   }
 
-  /** Returns the highest level that this node and all of `members` support. */
+  onLink(nodeId: number, isUp: boolean): void {
+    if (isUp) this.#down.delete(nodeId);
+    else this.#down.add(nodeId);
+  }
+
+  /** Returns the highest level that all support. A member that is down may be returning to the previous release. */
   supportedBy(members: readonly number[]): number {
-    return Math.min(LATEST_RULES, ...members.map((id) => this.#supported.get(id) ?? RULES_06));
+    return Math.min(LATEST_RULES, ...members.map((id) => (this.#down.has(id) ? RULES_06 : this.#levelOf(id))));
+  }
+
+  /** True if a member of release 0.5 could fetch this node's batches through one of 0.6, and would misread them. */
+  mayReachRelease05(members: readonly number[]): boolean {
+    const levels = members.map((id) => this.#levelOf(id));
+    return levels.includes(RULES_BEFORE_06) && levels.includes(RULES_06);
+  }
+
+  #levelOf(nodeId: number): number {
+    return this.#supported.get(nodeId) ?? RULES_06;
   }
 }

@@ -67,6 +67,7 @@ export class LeaderPlacement {
   #sentBasis = '';
   #timer: NodeJS.Timeout | undefined;
   #hasWarned = false;
+  #isBarred = false;
   #ports: PlacementPorts | undefined;
 
   /** `status` holds the shared-memory status of each local replica, indexed by replica and then by group. */
@@ -114,6 +115,13 @@ export class LeaderPlacement {
     if (this.#defers !== this.#hasOlderVoter) this.#update(this.#spreadTurns > 0);
   }
 
+  /** While barred, this node leads no shard, whatever `canLead` says. */
+  bar(isBarred: boolean): void {
+    if (isBarred === this.#isBarred) return;
+    this.#isBarred = isBarred;
+    this.#update(this.#spreadTurns > 0);
+  }
+
   onPeerMessage(from: MemberIndex, { spreadLeaders }: SpreadMessage): void {
     if (from !== firstVoter(this.#topology)) return;
     const wasSpread = this.#spreadTurns > 0;
@@ -153,7 +161,7 @@ export class LeaderPlacement {
   #update(wasSpread: boolean): void {
     const isSpread = this.#spreadTurns > 0;
     this.#defers = this.#hasOlderVoter;
-    const basis = `${this.#topology.voters} ${this.#defers} ${isSpread}`;
+    const basis = `${this.#topology.voters} ${this.#defers} ${isSpread} ${this.#isBarred}`;
     if (basis === this.#sentBasis && this.#config.canLead === undefined) return;
     this.#sentBasis = basis;
     const urgency = isSpread !== wasSpread && { isUrgent: true };
@@ -185,6 +193,7 @@ export class LeaderPlacement {
 
   /** Calls the user's `canLead`. An exception counts as false, so that another node leads the shard. */
   #mayLead(shard: GroupId, node: number): boolean {
+    if (this.#isBarred) return false;
     const { canLead } = this.#config;
     try {
       return canLead === undefined || canLead(shard, node) === true;

@@ -34,12 +34,13 @@ import { type Origin, REPLICA_STAMP, StampStore, timeOf } from './stamp-file.ts'
 import { readCounted, writeCounted } from './start-count.ts';
 import { completeShape } from './stored-formats.ts';
 
-const FORMAT = 1;
-/**
- * The format number of `cluster.json` while resharded data is not yet installed in every replica. Earlier releases
- * reject this format.
- */
-const FORMAT_SWITCHING = 2;
+/** The format of `cluster.json` once the logs may hold the rules of 0.7, which is from the first start with that release. */
+const FORMAT = 3;
+/** The format while resharded data is not yet installed in every replica. */
+const FORMAT_SWITCHING = 4;
+/** The same two formats, up to release 0.6. */
+const FORMAT_06 = 1;
+const FORMAT_SWITCHING_06 = 2;
 /** A replica that lost its state can rejoin only if the others can elect a leader without it. */
 const REPLICAS_TO_REJOIN = 3;
 
@@ -152,7 +153,7 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
             `The logs of replica ${replica} are older than the rest of its directory. It catches up from the ` +
               'other replicas before it votes.',
           );
-        settle(config.directory, { ...cluster, settledBoots: boots }, identities);
+        settle(config.directory, { ...cluster, format: FORMAT, settledBoots: boots }, identities);
       },
       lock: held.name,
       release: (ends = []) => {
@@ -209,10 +210,11 @@ function readCluster(directory: string): ClusterFile | undefined {
   const path = join(directory, 'cluster.json');
   if (!existsSync(path)) return undefined;
   const cluster = completeShape(readCounted<ClusterFile, 'settledBoots'>(path, 'settledBoots'));
-  if (cluster.format !== FORMAT && cluster.format !== FORMAT_SWITCHING)
+  const isSwitching = cluster.format === FORMAT_SWITCHING || cluster.format === FORMAT_SWITCHING_06;
+  if (cluster.format !== FORMAT && cluster.format !== FORMAT_06 && !isSwitching)
     throw mismatch(`${path} has format ${cluster.format}, this version reads ${FORMAT}: use the version that made it.`);
   try {
-    if (cluster.format === FORMAT_SWITCHING) return completeSwitch(directory, cluster);
+    if (isSwitching) return completeSwitch(directory, cluster);
     for (let replica = 0; replica < cluster.replicas; replica++) removeStages(replicaDirectoryOf(directory, replica));
     return cluster;
   } catch (error) {

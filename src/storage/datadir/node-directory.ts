@@ -18,6 +18,7 @@ import { createHash, randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { SynodError } from '../../base/errors.ts';
+import { RULES_06 } from '../../base/rules.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import { movedCluster, readReplica } from './convert-replica.ts';
 import { directoryState } from './directory-state.ts';
@@ -25,10 +26,9 @@ import { checkNotGivenUp } from './excluded-members.ts';
 import { hasSegments, makeDirectory, mismatch, prepareDirectory } from './files.ts';
 import { removeStages } from './generation-switch.ts';
 import { type HeldDirectory, lockDirectory } from './lock.ts';
+import { FORMAT_07, FORMAT_CHANGED, FORMAT_FIRST, ORDINARY_FORMATS } from './node-format.ts';
 import {
   FIRST_START,
-  FORMAT_CHANGED,
-  FORMAT_FIRST,
   type JoinedCluster,
   keyRuleOf,
   MEMBERS_TO_REJOIN,
@@ -163,6 +163,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
       return members;
     },
     former: [],
+    rules: RULES_06,
     noteMembers: (set) => {
       members = set;
     },
@@ -299,9 +300,9 @@ function refusedEmpty(what: string, members: number): SynodError {
 /** Reads `node.json` and checks it against the requested identity. */
 function checked(identity: NodeIdentity, path: string): NodeFile {
   const file = readNodeJson(path);
-  if (file.format !== FORMAT_FIRST && file.format !== FORMAT_CHANGED)
+  if (!ORDINARY_FORMATS.includes(file.format))
     throw mismatch(
-      `${path} has format ${file.format}, but this version reads format ${FORMAT_FIRST}. Use the version that created ` +
+      `${path} has format ${file.format}, but this version reads format ${FORMAT_07}. Use the version that created ` +
         'it.',
     );
   checkNotGivenUp(identity.directory, file.incarnation);

@@ -14,23 +14,18 @@ import { join } from 'node:path';
 import type { SynodError } from '../../base/errors.ts';
 import { mismatch, writeDurably } from './files.ts';
 import { installStage, removeStages, stageOf } from './generation-switch.ts';
-import { FORMAT_CHANGED, FORMAT_FIRST } from './node-metadata.ts';
+import { formatOf, RESHARDING_FORMATS } from './node-format.ts';
 import { type NodeFile, type PreparedGeneration, readNodeFile, readNodeJson } from './stored-formats.ts';
-
-/** The format of `node.json` while it is prepared or installing. Earlier releases would serve the old data. */
-export const FORMAT_RESHARDING = 3;
 
 const pathIn = (directory: string): string => join(directory, 'node.json');
 
 /** True if the node cannot open before it has completed or abandoned a change of the shard count. */
 export function isResharding(directory: string): boolean {
-  return readNodeFile(directory)?.format === FORMAT_RESHARDING;
+  return RESHARDING_FORMATS.includes(readNodeFile(directory)?.format ?? 0);
 }
 
 function write(directory: string, file: NodeFile): void {
-  const ordinary = file.members === undefined ? FORMAT_FIRST : FORMAT_CHANGED;
-  const format = file.prepared !== undefined || file.isInstalling === true ? FORMAT_RESHARDING : ordinary;
-  writeDurably(directory, pathIn(directory), { ...file, format });
+  writeDurably(directory, pathIn(directory), { ...file, format: formatOf(file) });
 }
 
 /** Promises to keep the complete build `prepared`, and not to serve the old data, until the members have decided. */

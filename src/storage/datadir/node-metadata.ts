@@ -9,6 +9,7 @@
 
 import { join } from 'node:path';
 import type { GenerationStamp } from '../../base/generation-stamp.ts';
+import { RULES_06 } from '../../base/rules.ts';
 import type { MemberEntry, MemberSet } from '../../paxos/member-set.ts';
 import { AtomicJsonFile } from './atomic-json-file.ts';
 import { forgetReplica, movedCluster } from './convert-replica.ts';
@@ -16,16 +17,11 @@ import { checkTransition, type DirectoryState, directoryState } from './director
 import type { Exclusion } from './exclusion.ts';
 import type { HeldDirectory } from './lock.ts';
 import type { LockOwner } from './lock-heartbeat.ts';
+import { formatOf } from './node-format.ts';
 import { dropSpareState } from './spare-state.ts';
 import { type Origin, StampStore, timeOf } from './stamp-file.ts';
 import type { NodeFile, SeenPeer } from './stored-formats.ts';
 
-export const FORMAT_FIRST = 1;
-/**
- * The format number of `node.json` once the membership has changed. Versions of Synod that do not support membership
- * changes reject it.
- */
-export const FORMAT_CHANGED = 2;
 export const SNAPSHOTS = 'snapshots';
 /**
  * The fewest members with which a node that lost its state can rejoin, because the others must be able to elect a
@@ -108,6 +104,8 @@ export interface OpenedNodeDirectory {
    * could confirm that its disk is current. Setting it writes `node.json`.
    */
   hasLedUnconfirmed?: boolean;
+  /** The highest level of rules that the cluster is known to have logged. Raising it locks earlier releases out. */
+  rules: number;
   /**
    * This node's index in the member table. If the node was removed from the cluster, this is the index that it last
    * had.
@@ -312,6 +310,16 @@ export class NodeMetadata implements OpenedNodeDirectory {
     this.#write();
   }
 
+  get rules(): number {
+    return this.#file.rules ?? RULES_06;
+  }
+
+  set rules(level: number) {
+    this.#file.rules = level;
+    this.#file.format = formatOf(this.#file);
+    this.#writeOrRetry();
+  }
+
   get place(): number {
     return this.#file.place ?? this.#file.memberIds.indexOf(this.#file.nodeId);
   }
@@ -330,7 +338,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
     this.#file.former = former;
     this.#file.place = set.members.find(({ id }) => id === nodeId)?.place ?? place ?? this.place;
     this.#file.members = set;
-    this.#file.format = FORMAT_CHANGED;
+    this.#file.format = formatOf(this.#file);
     this.#write();
   }
 
@@ -354,6 +362,11 @@ export class NodeMetadata implements OpenedNodeDirectory {
 
   notePeer(nodeId: number, seen: SeenPeer): void {
     this.#file.peers[nodeId] = seen;
+    this.#writeOrRetry();
+  }
+
+  /** If the write fails, each later `renew` repeats it. */
+  #writeOrRetry(): void {
     this.#isBehind = true;
     this.#write();
     this.#isBehind = false;

@@ -82,6 +82,8 @@ export interface NodeFile {
    * case no peer has confirmed that this node's disk was not rolled back.
    */
   hasLedUnconfirmed?: boolean;
+  /** The highest level of rules that the cluster is known to have logged. Absent until that of 0.7. */
+  rules?: number;
   /** True if the node joined an existing cluster, and so does not know the cluster's initial configuration. */
   isJoined?: boolean;
   /**

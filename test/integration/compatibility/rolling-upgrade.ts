@@ -3,9 +3,12 @@
  * every acknowledged key must exist at every node in the end. Clients of both releases also share recipes meanwhile.
  *
  *   three old nodes ─▶ load ─▶ for each: stop, start this build, wait until it serves ─▶ check all keys on all nodes
+ *
+ * One node returns to the earlier build before the last is upgraded. Afterwards, that build must be refused.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -14,6 +17,7 @@ import { type Client, kv, openClient } from '../../../src/client/index.ts';
 import { HttpClient } from '../../../src/client/remote/http-client.ts';
 import { sidecarPrefix } from '../../../src/machine/kv/protocol/layout.ts';
 import { freePorts } from '../../support/node-process.ts';
+import { until } from '../../support/until.ts';
 import { type ReleaseApi, THIS_RELEASE } from './release-api.ts';
 import { ordersFor, startOrders } from './rolling-upgrade-machine.ts';
 import { MixedRecipes } from './rolling-upgrade-recipes.ts';
@@ -58,8 +62,8 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   const members = IDS.map((id) => `${id}@127.0.0.1:${ports[id - 1]}`).join();
   const urls = IDS.map((id) => new URL(`http://127.0.0.1:${ports[IDS.length + id - 1]}`));
   const nodes: ChildProcess[] = [];
-  const start = (id: number, program: string): void => {
-    const place = ['--id', `${id}`, '--members', members, '--directory', join(directory, `${id}`), '--bootstrap'];
+  const start = (id: number, program: string, firstStart = '--bootstrap'): void => {
+    const place = ['--id', `${id}`, '--members', members, '--directory', join(directory, `${id}`), firstStart];
     if (machine !== undefined) place.push('--machine', ordersFor(program, directory, machine));
     const child = spawn(process.execPath, [program, 'node', ...place, '--client-listen', `${urls[id - 1]?.port}`], {
       stdio: ['ignore', 'ignore', 'pipe'],
@@ -71,6 +75,7 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   };
   const stop = async (id: number): Promise<void> => {
     const child = nodes[id - 1] as ChildProcess;
+    if (child.exitCode !== null) return;
     const gone = once(child, 'exit');
     child.kill('SIGTERM');
     await gone;
@@ -90,18 +95,35 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
     if (recipes !== undefined) onStep(`  ${await recipes.nextPhase()}`);
   };
   await settle();
-  for (const id of IDS) {
+  for (const [step, id] of [1, 2, 1, 1, 3].entries()) {
+    const isReturn = step === 2;
     await stop(id);
-    start(id, HERE);
+    start(id, isReturn ? earlier : HERE);
     await served(urls[id - 1] as URL);
-    onStep(`node ${id} is upgraded; ${load.acknowledged.length} commands acknowledged`);
+    onStep(
+      `node ${id} ${isReturn ? 'has returned' : 'is upgraded'}; ${load.acknowledged.length} commands acknowledged`,
+    );
     await settle();
   }
   await load.end();
   const recipeFaults = (await recipes?.end()) ?? [];
   const lost = (await Promise.all(urls.map((url) => missingAt(url, load.acknowledged, mark)))).flat();
   lost.push(...(await counter(onStep)), ...((await orders?.(onStep)) ?? []));
-  await Promise.all(IDS.map(stop));
+  try {
+    // Node 1 is at one end of its links, and node 3 at the other.
+    const id = machine === undefined ? 1 : 3;
+    await stop(id);
+    start(id, earlier);
+    await until(() => nodes[id - 1].exitCode !== null && said.some((line) => line.includes('node.json has format')));
+    rmSync(join(directory, `${id}`), { recursive: true });
+    start(id, earlier, '--lost-replicas=rejoin');
+    const hasRefused = (by: number): boolean =>
+      said.some((line) => line.startsWith(`node ${by}:`) && line.includes('upgrade that node'));
+    await until(() => IDS.every((by) => by === id || hasRefused(by)));
+    onStep('the earlier build is refused at its start, and with an empty directory at the handshake');
+  } finally {
+    await Promise.all(IDS.map(stop));
+  }
   return { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults, said };
 }
 

@@ -11,6 +11,7 @@ import { kv, openNode } from '../../../src/index.ts';
 import { readNodeFile } from '../../../src/storage/datadir/stored-formats.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { unpackFixture } from '../../support/stored-directory.ts';
+import { until } from '../../support/until.ts';
 
 const test = suite('a stored change of the shard count');
 
@@ -29,9 +30,10 @@ for (const [title, state, request, shards] of [
       await using node = await openNode({ id: 1, members, directory, spinUs: 0, timeoutMs: 60_000, ...request });
       assert.is(node.status().shards.length, shards);
       for (let i = 0; i < 20; i++) assert.is((await kv(node).get(`key-${i}`))?.value, `${i}`);
+      await until(() => readNodeFile(directory)?.rules !== undefined);
       const after = readNodeFile(directory);
       const generation = before?.prepared?.shards === shards ? before.prepared : before;
-      assert.equal([after?.format, after?.clusterId], [1, generation?.clusterId]);
+      assert.equal([after?.format, after?.clusterId], [4, generation?.clusterId]);
     } finally {
       rmSync(directory, { recursive: true });
     }

@@ -79,6 +79,19 @@ scripted('messages arrive once and in order through kills, power cuts and a depl
   assert.is(hosts[0].node?.status().machine?.activeVersion, 2);
 });
 
+test('shards without a command or a version send and receive while a member stays down', async () => {
+  const machine = machineOf('factor=1');
+  await loadHostedMachine(machine);
+  const script = async (operator: Operator): Promise<void> => {
+    const hosts = await startVoters(operator, 3);
+    for (const host of hosts) host.kill(false);
+    for (const host of hosts.slice(1)) await launch(operator, host);
+    await exchange(operator, hosts[1], 1);
+    await expectNotes(operator, hosts[1], [ANN, BOB], [1]);
+  };
+  await expectToPass(seedsFrom(1, effort(1, 8)), script, { shards: SHARDS, machine });
+});
+
 scripted('messages arrive once and in order while five members become three', async (operator) => {
   const hosts = await startVoters(operator, 5);
   let [n, isChanged] = [0, false];

@@ -1,12 +1,10 @@
 /** What a node derives from its members' handshakes. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { machineConflict } from '../../../../src/api/machine-identity.ts';
+import { type AnnouncedMachine, machineConflict } from '../../../../src/api/machine-identity.ts';
 import { typedProtocol } from '../../../../src/api/typed-protocol.ts';
+import { RULES_06, RULES_07 } from '../../../../src/base/rules.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
 import { prepareMachine } from '../../../../src/coordinator/rollout/machine-deployment.ts';
 import { MachineRollout } from '../../../../src/coordinator/rollout/machine-rollout.ts';
@@ -20,6 +18,7 @@ async function rolloutOf(settings = {}) {
   const deployment = await prepareMachine({ ...validateOptions({ durability: 'memory' }), ...settings }, true);
   deployment.record();
   const others = [1, 3];
+  const leading = { isBarred: false };
   const ignore = (): void => {};
   const rollout = new MachineRollout(deployment, {
     ...{
@@ -30,50 +29,81 @@ async function rolloutOf(settings = {}) {
       standbys: () => [],
       epoch: () => 1,
       workers: () => [],
+      barLeading: (isBarred: boolean) => void Object.assign(leading, { isBarred }),
     },
     ...{ isEmpty: () => false, send: ignore },
     ...{ stop: ignore, announce: ignore, warn: ignore, reportDivergence: ignore },
   });
   rollout.update();
-  return { rollout, others, deployment, setup: deployment.setup, announced: deployment.announced };
+  return { rollout, others, leading, deployment, setup: deployment.setup, announced: deployment.announced };
 }
 
-test('a peer of release 0.4 is refused while it may still replicate with release 0.3', async () => {
-  const { announced } = await rolloutOf({ bootstrap: true });
-  const judge = (fields: object) => {
-    const exchange = new MachineExchange(ownMachine(announced, () => {}));
-    const block = JSON.stringify({ ...announced, kvVersion: undefined, ...fields }).padEnd(640);
-    const stream = new PassThrough();
-    stream.write(block);
-    assert.ok(exchange.readAfter({ step: 2, refusal: undefined, machineFlags: 2 }, stream));
-    return exchange.judge({ nodeId: 3 });
-  };
-  assert.match(judge({}) ?? '', /node 3 .* finish the upgrade to 0.4 first/);
-  for (const fields of [{ kvVersion: 4 }, { beganLatest: true }, { isNew: true }]) assert.is(judge(fields), undefined);
-  assert.is(announced.kvVersion, 4, 'release 0.4 waits for this');
+const RELEASE_05 = { rules: undefined, activeRules: undefined };
+const RELEASE_06 = { rules: RULES_06, activeRules: undefined };
+
+/** Returns why a node that announces `own` refuses a peer that differs in `fields`, or '' if it accepts it. */
+function refusal(own: AnnouncedMachine, fields: object): string {
+  const exchange = new MachineExchange(ownMachine(own, () => {}));
+  const stream = new PassThrough();
+  stream.write(JSON.stringify({ ...own, ...fields }).padEnd(640));
+  assert.ok(exchange.readAfter({ step: 2, refusal: undefined, machineFlags: 2 }, stream));
+  return exchange.judge({ nodeId: 3 }) ?? '';
+}
+
+test('release 0.5 is always refused, and 0.6 once a shard has logged the rules of 0.7', async () => {
+  const { rollout, deployment, announced } = await rolloutOf();
+  assert.is(announced.kvVersion, 4, 'release 0.6 requires this');
+  assert.match(refusal(announced, RELEASE_05), /node 3 .* finish the upgrade to 0.6 first/);
+  for (const id of [1, 3]) rollout.onHandshake(id, announced);
+  assert.is(refusal(deployment.announced, RELEASE_06), '');
+  rollout.onRules(0, RULES_07);
+  assert.match(refusal(deployment.announced, RELEASE_06), /rules of Synod 0.7: upgrade that node/);
+  assert.is(refusal(deployment.announced, { activeRules: RULES_06 }), '');
 });
 
-test('a node that skipped release 0.4 claims the latest kv version only once it has met a peer or is alone', async () => {
-  for (const isAlone of [false, true]) {
-    const directory = mkdtempSync(join(tmpdir(), 'synod-rollout-'));
-    try {
-      const path = join(directory, 'machine.json');
-      writeFileSync(path, JSON.stringify({ kind: 'kv', version: 0 }));
-      const settings = { directory, durability: 'sync', bootstrap: true };
-      const { rollout, others, deployment, announced } = await rolloutOf(settings);
-      const claims = () => [deployment.announced.kvVersion, JSON.parse(readFileSync(path, 'utf8')).kvVersion];
-      assert.equal(claims(), [undefined, undefined]);
-      assert.ok(announced.isNew, 'peers that are upgraded together accept each other');
-      if (isAlone) others.length = 0;
-      else rollout.onHandshake(1, announced);
-      rollout.update();
-      assert.equal(claims(), [4, 4]);
-      assert.ok(rollout.lacksKvVersion(1), 'the peer is told once its link is up');
-      assert.is((await rolloutOf(settings)).announced.kvVersion, 4);
-    } finally {
-      rmSync(directory, { recursive: true });
-    }
+test('a later release is accepted until it has switched to its own rules', async () => {
+  const { rollout, setup, announced } = await rolloutOf();
+  assert.is(refusal(announced, { rules: 9 }), '');
+  assert.match(refusal(announced, { rules: 9, activeRules: 9 }), /upgrade this node/);
+  rollout.onHandshake(1, { ...announced, rules: 9, activeRules: 9 });
+  assert.is(setup.agreement.rules, RULES_06);
+});
+
+test('a level is agreed only while all members are connected and support it', async () => {
+  const { rollout, setup, announced } = await rolloutOf();
+  const after = (step: () => void): number | undefined => {
+    step();
+    return setup.agreement.rules;
+  };
+  const levels = [
+    after(() => rollout.onHandshake(1, announced)),
+    after(() => rollout.onHandshake(3, { ...announced, ...RELEASE_06 })),
+    after(() => rollout.onLink(1, false)),
+    after(() => rollout.onHandshake(3, announced)),
+    after(() => rollout.onLink(1, true)),
+  ];
+  assert.equal(levels, [RULES_06, RULES_06, RULES_06, RULES_06, RULES_07]);
+});
+
+test('a level that a local shard or a peer has logged stays agreed, whoever is absent or outdated', async () => {
+  for (const isLocal of [true, false]) {
+    const { rollout, deployment, setup, announced } = await rolloutOf();
+    if (isLocal) rollout.onRules(0, RULES_07);
+    else rollout.onHandshake(1, { ...announced, activeRules: RULES_07 });
+    rollout.onHandshake(3, { ...announced, ...RELEASE_06 });
+    assert.equal([setup.agreement.rules, deployment.rulesStore.rules], [RULES_07, RULES_07]);
+    assert.is(rollout.rules.applied, isLocal ? RULES_07 : RULES_06);
   }
+});
+
+test('a node does not lead while a member of 0.6 could pass its batches to one of 0.5', async () => {
+  const { rollout, leading, announced } = await rolloutOf();
+  rollout.onHandshake(1, { ...announced, ...RELEASE_06 });
+  assert.not.ok(leading.isBarred);
+  rollout.onHandshake(3, { ...announced, ...RELEASE_05 });
+  assert.ok(leading.isBarred);
+  rollout.onHandshake(3, { ...announced, ...RELEASE_06 });
+  assert.not.ok(leading.isBarred);
 });
 
 test('a command for an inactive version waits until the switch, its deadline, its abort or the close', async () => {

@@ -61,6 +61,14 @@ test('all shards prefer the first fit voter from the start, and the padding of W
   assert.equal(posted, []);
 });
 
+test('a bar takes effect at once, and so does its end', () => {
+  const { placement, places } = make();
+  for (const isBarred of [true, false]) {
+    placement.bar(isBarred);
+    for (const { mayLead } of places) assert.is(mayLead, !isBarred);
+  }
+});
+
 test('a worker starts with its eligibility, and is notified of changes', () => {
   let banned = 1;
   const { places, posted, run } = make({ canLead: (shard, node) => node === 10 && shard !== banned });

@@ -5,11 +5,13 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';
+import { RULES_06, RULES_07 } from '../../../../src/base/rules.ts';
 import {
   clusterIdOf,
   openNodeDirectory,
   volatileNodeDirectory,
 } from '../../../../src/storage/datadir/node-directory.ts';
+import { abandonGeneration, isResharding, prepareGeneration } from '../../../../src/storage/datadir/node-generation.ts';
 import type { NodeIdentity, OpenedNodeDirectory } from '../../../../src/storage/datadir/node-metadata.ts';
 
 const test = suite('storage/datadir/node-directory');
@@ -208,6 +210,23 @@ test('logs without their identity are refused', () => {
   mkdirSync(join(root, 'data', 'log-0'), { recursive: true });
   writeFileSync(join(root, 'data', 'log-0', '0.seg'), 'x');
   assert.match(refusal({ bootstrap: true }).message, /is missing/);
+});
+
+test('the format stays that of release 0.6 until the level of rules rises, and never returns to it', () => {
+  bootstrap();
+  const data = join(root, 'data');
+  const format = (): number => JSON.parse(readFileSync(join(data, 'node.json'), 'utf8')).format;
+  const first = open();
+  assert.equal([first.rules, format()], [RULES_06, 1]);
+  first.rules = RULES_07;
+  first.release();
+  assert.is(format(), 4);
+  prepareGeneration(data, { clusterId: 9, shards: 5, logs: 2, checksum: 0, about: '' });
+  assert.equal([isResharding(data), format()], [true, 5]);
+  abandonGeneration(data);
+  const second = open();
+  second.release();
+  assert.equal([second.rules, format()], [RULES_07, 4]);
 });
 
 test('a format of another version is refused', () => {

@@ -1,0 +1,22 @@
+/** The format numbers of `node.json`. A file has the lowest one that keeps out the releases that would misread it. */
+import { RULES_06, RULES_07 } from '../../base/rules.ts';
+import type { NodeFile } from './stored-formats.ts';
+
+export const FORMAT_FIRST = 1;
+/** The membership has changed. */
+export const FORMAT_CHANGED = 2;
+/** A change of the shard count is prepared or being installed, so the old data must not be served. */
+const FORMAT_RESHARDING = 3;
+/** The cluster has logged the rules of 0.7. */
+export const FORMAT_07 = 4;
+const FORMAT_07_RESHARDING = 5;
+
+export const ORDINARY_FORMATS: readonly number[] = [FORMAT_FIRST, FORMAT_CHANGED, FORMAT_07];
+export const RESHARDING_FORMATS: readonly number[] = [FORMAT_RESHARDING, FORMAT_07_RESHARDING];
+
+export function formatOf({ members, prepared, isInstalling, rules = RULES_06 }: NodeFile): number {
+  const isResharding = prepared !== undefined || isInstalling === true;
+  if (rules >= RULES_07) return isResharding ? FORMAT_07_RESHARDING : FORMAT_07;
+  if (isResharding) return FORMAT_RESHARDING;
+  return members === undefined ? FORMAT_FIRST : FORMAT_CHANGED;
+}
