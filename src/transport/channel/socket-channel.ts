@@ -28,6 +28,7 @@ import {
 } from './burst.ts';
 import { BurstReader } from './burst-reader.ts';
 import type { Channel, ChannelEvents } from './channel.ts';
+import { writeDirectly } from './direct-write.ts';
 import { readIntoOneBuffer } from './reused-buffer.ts';
 
 /**
@@ -41,8 +42,10 @@ const DATA_BURSTS_MAX = 112;
  */
 const LINGER_MS = 200;
 const PINGS_SKIPPED_MAX = 9;
-/** The largest burst that is copied. With its header it fits the pool of `Buffer.allocUnsafe`. */
-const COPIED_BYTES_MAX = 4000;
+/** The largest burst that is copied. Under TLS it is copied again, and should fit the pool of `Buffer.allocUnsafe`. */
+const COPIED_BYTES_MAX = { tcp: 1 << 15, tls: 4000 };
+/** The burst that is being sent. All channels of a thread share it. */
+const copied = new Uint8Array(new SharedArrayBuffer(BURST_HEADER_BYTES + COPIED_BYTES_MAX.tcp));
 
 export interface SocketEvents extends ChannelEvents {
   onNote(bytes: Uint8Array): void;
@@ -133,7 +136,7 @@ export class SocketChannel implements Channel {
     assert(size > 0 && size <= burstBytesMax(this.#lane), 'a burst must be within its size limits');
     assert(!this.#isClosed, 'a closed channel must not be used to send');
     this.#bytesInFlight += size;
-    if (size <= COPIED_BYTES_MAX && !this.#isCorked) {
+    if (size <= COPIED_BYTES_MAX[this.kind] && !this.#isCorked) {
       this.#sendCopy(bytes, offset, size);
       return;
     }
@@ -143,12 +146,15 @@ export class SocketChannel implements Channel {
   }
 
   #sendCopy(bytes: Uint8Array, offset: number, size: number): void {
-    const burst = Buffer.allocUnsafe(BURST_HEADER_BYTES + size);
+    const end = BURST_HEADER_BYTES + size;
     const at = this.#headers.write(BURST_DATA, size, this.#bulk.crc32c(bytes, offset, size), 0);
-    for (let i = 0; i < BURST_HEADER_BYTES; i++) burst[i] = this.#headers.bytes[at + i];
-    burst.set(bytes.subarray(offset, offset + size), BURST_HEADER_BYTES);
+    for (let i = 0; i < BURST_HEADER_BYTES; i++) copied[i] = this.#headers.bytes[at + i];
+    this.#bulk.copy(bytes, offset, copied, BURST_HEADER_BYTES, size);
+    // Ring space is released in order, so no earlier write may be unfinished.
+    const sent = this.#written.length === 0 ? writeDirectly(this.#stream, copied, end) : 0;
     this.#written.push(size);
-    this.#stream.write(burst, this.#onWritten);
+    if (sent === end) this.#onWritten();
+    else this.#stream.write(Buffer.from(copied.subarray(sent, end)), this.#onWritten);
   }
 
   flush(): void {

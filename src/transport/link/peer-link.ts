@@ -95,6 +95,8 @@ export class PeerLink {
   #connection: Connection | undefined = undefined;
   #fast: ChannelPair | undefined = undefined;
   #upgrades: Upgrade[] = [];
+  /** True while `turn` sends. A send that completes at once then need not wake the loop. */
+  #isSending = false;
   /** The channels that are paused because an inbound ring is full. */
   readonly #stalled = new Set<Channel>();
 
@@ -168,9 +170,11 @@ export class PeerLink {
     }
     let work = 0;
     for (const { session } of this.#upgrades) work += session.poll();
+    this.#isSending = true;
     for (let lane = STREAM_CONTROL; lane >= STREAM_BULK && this.#connection === connection; lane--) {
       work += this.#sender(lane).pump((this.#fast ?? connection.sockets)[lane] as Channel);
     }
+    this.#isSending = false;
     return work;
   }
 
@@ -271,7 +275,7 @@ export class PeerLink {
         this.#sender(lane).release(channelOf(), size);
         // Wake the loop if frames can be sent now. A stream switches to a new channel only once all sends on the old
         // channel have completed, so frames may have been waiting for this completion.
-        if (this.isDue()) this.#ports.wake();
+        if (!this.#isSending && this.isDue()) this.#ports.wake();
       },
       onClosed: () => {},
     };
