@@ -24,6 +24,7 @@ import type { GroupRunner } from './group-runner.ts';
 import { MultiWalScheduler } from './multi-wal-scheduler.ts';
 import { openHostedLog, readyMessage } from './open-wal.ts';
 import type { WorkerData, WorkerMessage } from './protocol.ts';
+import { RoundPacer } from './round-pacer.ts';
 import type { Scheduler } from './scheduler.ts';
 import { StartProgress } from './status-reporter.ts';
 
@@ -89,6 +90,12 @@ export async function buildWorker(
   });
   const logs = data.logs.map((hosted, index) => openHostedLog(data, hosted, index, binding, builder, transport, post));
   const hosts = logs.map(({ host }) => host);
+  for (const each of hosts) {
+    if (data.forwards) each.pacer = new RoundPacer(clock.ms);
+    each.beforeWrite = () => {
+      if (each.takeCompleted() > 0) ringClient();
+    };
+  }
   const verification = new VerificationMonitor(() => post({ kind: 'sure' }));
   const [only] = hosts;
   const host: Scheduler = hosts.length === 1 && only !== undefined ? only : new MultiWalScheduler(transport, hosts);
