@@ -21,6 +21,7 @@ import {
   M_BALLOT,
   M_COMMIT,
   M_FROM,
+  NO_ROUND,
   REPLY_BURDENED,
   REPLY_STAMP,
   TRANSFER,
@@ -105,6 +106,26 @@ export class LeaderHeartbeat {
     }
     this.#confirm(this.roundSerial);
     return this.roundSerial;
+  }
+
+  /**
+   * Sends the commit watermark to all members.
+   *
+   * ensures Q6: a commit notice belongs to no round and asks for no lease, so a response to it confirms nothing
+   */
+  sendNotice(): void {
+    const state = this.#state;
+    if (state.configuration.peers === 0) return;
+    const at = state.send(HEARTBEAT, state.configuration.peers, 0);
+    const words = state.outbox.words;
+    words[at + M_BALLOT] = state.promisedBallot;
+    words[at + M_COMMIT] = state.commitWatermark;
+    words[at + HEARTBEAT_ROUND] = NO_ROUND;
+    if (CONTRACTS)
+      ensures(
+        words[at + HEARTBEAT_ROUND] === NO_ROUND && words[at + HEARTBEAT_LEASE_MS] === 0,
+        'Q6: a commit notice must have no round and no lease',
+      );
   }
 
   /** Records that a member is alive. Any response in the leader's ballot counts. */

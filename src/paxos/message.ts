@@ -107,6 +107,7 @@ export const HEARTBEAT = 7;
  * leader may serve the reads that arrived before that round began (rule S20).
  */
 export const HEARTBEAT_ROUND = M_AUX;
+export const NO_ROUND = -1;
 /**
  * The length in milliseconds of the lease that the leader requests with this heartbeat, or 0 if it requests none (rule
  * S21).
@@ -321,6 +322,14 @@ export function bytesOfValue(length: number): number {
  */
 export function commandBytes(length: number): number {
   return length >= STOP_SIGN ? 0 : length;
+}
+
+/**
+ * Returns true for a HEARTBEAT without a round, which only announces the commit watermark and gets no response. Release
+ * 0.6 answers it, but that response confirms nothing.
+ */
+export function isCommitNotice(message: Float64Array): boolean {
+  return message[M_KIND] === HEARTBEAT && message[HEARTBEAT_ROUND] === NO_ROUND;
 }
 
 /** Returns true if frames of this kind carry a value. */

@@ -30,6 +30,7 @@ import {
   FETCH_VOTE,
   HEARTBEAT,
   HEARTBEAT_REPLY,
+  isCommitNotice,
   LEARNED,
   M_BALLOT,
   M_COMMIT,
@@ -283,6 +284,7 @@ export class Replica {
     }
     this.#follow(from, ballot);
     if (this.#state.isRejoining) this.#learner.maybeAdvance();
+    else if (isCommitNotice(message)) this.#followerHeartbeat.learnCommit(message);
     else this.#followerHeartbeat.answer(message);
   }
 
@@ -428,6 +430,12 @@ export class Replica {
     assert(this.isLeader, 'only a leader may confirm reads');
     this.quiescence.recordActivity();
     return this.#election.heartbeat();
+  }
+
+  /** Sends a commit notice to the other members. Only the leader may call this method. */
+  announceCommit(): void {
+    assert(this.isLeader, 'only a leader may announce commits');
+    this.#leaderHeartbeat.sendNotice();
   }
 
   /**

@@ -22,8 +22,6 @@ import { RingConsumer, RingProducer } from '../rings/ring.ts';
 import type { FrameHandler, Transport, WakeKind } from './transport.ts';
 
 const FRAME_ALIGNMENT = 64;
-/** A member counts as having callers of its own for this many ticks after it last sent a value. */
-const URGENT_TICKS = 100;
 /**
  * A stand-in for the shared link status memory that always reads as "up". It is used for links whose status is not
  * tracked.
@@ -65,11 +63,6 @@ class LinkEnds {
   isRingDue = false;
   /** True while frames that may wait are hidden in the outbound rings. */
   hasHeld = false;
-  /**
-   * The ticks left during which no frame is held, because this member has sent values. It forwards commands, and its
-   * callers wait until it has learned them.
-   */
-  urgentTicks = 0;
   /** The number of inbound control frames delivered in the current poll. */
   controlCount = 0;
   private readonly status: Int32Array;
@@ -154,7 +147,7 @@ export class RingTransport implements Transport {
       'a frame must be claimed before it is published',
     );
     const link = this.claimedLink;
-    if (mayWait && !link.isLocal && link.urgentTicks === 0) {
+    if (mayWait && !link.isLocal) {
       this.claimedRing.hold();
       link.hasHeld = true;
     } else {
@@ -186,9 +179,7 @@ export class RingTransport implements Transport {
     }
     for (let index = 0; index < this.links.length; index += 1) {
       const link = this.links[index];
-      const values = link.inBulk.poll(handler, limit - link.controlCount);
-      if (values > 0) link.urgentTicks = URGENT_TICKS;
-      count += values;
+      count += link.inBulk.poll(handler, limit - link.controlCount);
     }
     return count;
   }
@@ -219,7 +210,6 @@ export class RingTransport implements Transport {
     for (let index = 0; index < this.links.length; index += 1) {
       const link = this.links[index];
       if (link.hasHeld) link.isRingDue = true;
-      if (link.urgentTicks > 0) link.urgentTicks -= 1;
     }
   }
 

@@ -150,4 +150,19 @@ test("Q5: the leader keeps each member's newest vote payload, in whatever order 
   );
 });
 
+test('Q6: responses to commit notices confirm no round and give no lease', () => {
+  fc.assert(
+    fc.property(fc.array(fc.nat(MEMBERS - 1)), (senders) => {
+      const { state, contact } = make();
+      for (const from of senders) {
+        if (from === 0) contact.beginRound(BALLOT);
+        else contact.sendNotice();
+        const [{ aux }] = drain(state.outbox);
+        if (from > 0) contact.onAnswer(message(HEARTBEAT_REPLY, { from, aux }));
+        assert.equal([contact.confirmedRound, contact.lease.holds()], [0, false]);
+      }
+    }),
+  );
+});
+
 test.run();

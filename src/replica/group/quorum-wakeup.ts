@@ -5,7 +5,8 @@
  * Every member still gets each ACCEPT, but only those that completed the last slot's quorum are woken. The others find
  * several ACCEPTs when they next wake, and write the votes together. All members are woken again at each tick and after
  * SPARED_SLOTS_MAX slots. If the chosen follower stalls, another one answers at its next tick and takes its place. The
- * heartbeat rounds that confirm reads are treated alike. This affects only timing.
+ * heartbeat rounds that confirm reads are treated alike. A member that has forwarded commands is also woken by the
+ * message that announces their commit. This affects only timing.
  * @hot
  */
 import type { Tick } from '../../base/types.ts';
@@ -18,6 +19,8 @@ import type { ReplicaView } from '../../paxos/replica-view.ts';
  */
 export const SPARED_SLOTS_MAX = 15;
 export const SPARED_BYTES_MAX = 2048;
+/** A member counts as having callers of its own for at least this many ticks after it has forwarded a command. */
+export const CALLER_TICKS = 100;
 
 export type QuorumWakeupState = Pick<ReplicaView, 'tick' | 'commitWatermark' | 'configuration' | 'selfBit'>;
 
@@ -37,6 +40,35 @@ export class QuorumWakeup {
   #fullRound = -1;
   #roundTick: Tick = -1;
   #promptest = 0;
+  /** The members that have forwarded commands since the last ACCEPT, and those whose commands await their commit. */
+  #forwarded = 0;
+  #awaiting = 0;
+  /** The members that have forwarded commands since `#periodTick`, and in the period before. */
+  #callers = 0;
+  #earlierCallers = 0;
+  #periodTick: Tick = 0;
+  #noticeTick: Tick = -1;
+
+  /** Notes the sender of a FORWARD. */
+  recordForward(forward: Float64Array, { tick }: QuorumWakeupState): void {
+    if (tick - this.#periodTick >= CALLER_TICKS) {
+      this.#periodTick = tick;
+      this.#earlierCallers = this.#callers;
+      this.#callers = 0;
+    }
+    this.#forwarded |= 1 << forward[M_FROM];
+    this.#callers |= 1 << forward[M_FROM];
+  }
+
+  /**
+   * Like `spare`, but for a commit notice. The first one of each tick wakes all members, and the others wake those with
+   * callers, who may be waiting for each other's writes.
+   */
+  spareNotice({ configuration, tick }: QuorumWakeupState): number {
+    const isRecent = tick === this.#noticeTick;
+    this.#noticeTick = tick;
+    return isRecent ? configuration.peers & ~(this.#callers | this.#earlierCallers) : 0;
+  }
 
   /** Notes the sender of a HEARTBEAT_REPLY if it was needed to confirm the last round that woke all members. */
   recordReply(reply: Float64Array, state: QuorumWakeupState): void {
@@ -81,6 +113,9 @@ export class QuorumWakeup {
     this.#needed = 0;
     this.#tick = tick;
     this.#slots = maySpare ? this.#slots + 1 : 0;
-    return maySpare ? configuration.peers & ~needed : 0;
+    const awaiting = this.#awaiting;
+    this.#awaiting = this.#forwarded | (accept[M_SLOT] === state.commitWatermark ? 0 : awaiting);
+    this.#forwarded = 0;
+    return maySpare ? configuration.peers & ~(needed | awaiting) : 0;
   }
 }

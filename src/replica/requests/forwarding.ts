@@ -2,7 +2,7 @@
  * Command forwarding for one group of a node, in both roles.
  *
  *   leader     forwarded runs ─▶ sources of the next batch
- *              commit watermark ─▶ heartbeat, if no ACCEPT carries it
+ *              commit watermark ─▶ commit notice, if no ACCEPT carries it
  *   follower   local lanes ─▶ Forwarder ─▶ the leader, or a relay if the leader is unreachable
  *   relay      another member's runs ─▶ the leader, at most one hop
  * @hot
@@ -118,7 +118,7 @@ export class Forwarding {
   /**
    * Announces a new commit watermark to followers, which can answer their clients only once they learn that the
    * commands are chosen. The leader calls this after proposing `proposed` batches. An ACCEPT carries the watermark, so
-   * a heartbeat is sent only if nothing was proposed.
+   * a commit notice is sent only if nothing was proposed.
    */
   announce(proposed: number): void {
     const commit: Slot = this.#driver.replica.commitWatermark;
@@ -126,6 +126,6 @@ export class Forwarding {
     this.#served[ANNOUNCED] = commit;
     if (proposed > 0 || !this.#isAwaited) return;
     this.#isAwaited = this.#driver.replica.state.window.nextSlot > commit;
-    this.#driver.beginReadRound();
+    this.#driver.announceCommit();
   }
 }

@@ -69,6 +69,17 @@ test('Q5: the vote payload of a member comes from its newest reply', () => {
   assert.equal([...state.payloads.slice(0, 3)], [0, 0, 42]);
 });
 
+test('Q6: a commit notice begins no round, and the response of release 0.6 to it confirms none', () => {
+  const { state, contact } = make();
+  const round = contact.beginRound(5);
+  drain(state.outbox);
+  contact.sendNotice();
+  const [notice] = drain(state.outbox);
+  assert.equal([notice.kind, notice.ballot, notice.aux, contact.roundSerial], ['HEARTBEAT', 5, -1, round]);
+  contact.onAnswer(message(HEARTBEAT_REPLY, { from: 2, ballot: 5, aux: notice.aux }));
+  assert.ok(contact.confirmedRound < round);
+});
+
 test('Q3, I18: without answers for an election timeout there is no quorum', () => {
   const { state, contact } = make();
   contact.beginRound(5);

@@ -234,7 +234,7 @@ function linkedBy(wakeKind: 'thread' | 'eventLoop') {
       transport.claim(1, 64, bulk);
       transport.publish(mayWait);
     });
-  return { transport, peer: b.transport, after, send };
+  return { transport, after, send };
 }
 
 test('a frame that may wait does not wake a worker of this process', () => {
@@ -248,14 +248,6 @@ test('frames that may wait go to another node with the next urgent frame, or at 
     after(() => transport.tick()),
     [1, 2],
   );
-});
-
-test('no frame waits for a node that forwards commands', () => {
-  const { transport, peer, send } = linkedBy('eventLoop');
-  peer.claim(0, 64, true);
-  peer.publish();
-  transport.poll(() => {}, 10);
-  assert.equal(send(true), [1, 1]);
 });
 
 test.run();

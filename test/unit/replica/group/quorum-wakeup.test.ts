@@ -3,8 +3,13 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Configuration } from '../../../../src/paxos/configuration.ts';
-import { ACCEPT, ACCEPTED, HEARTBEAT, HEARTBEAT_REPLY } from '../../../../src/paxos/message.ts';
-import { QuorumWakeup, SPARED_BYTES_MAX, SPARED_SLOTS_MAX } from '../../../../src/replica/group/quorum-wakeup.ts';
+import { ACCEPT, ACCEPTED, FORWARD, HEARTBEAT, HEARTBEAT_REPLY } from '../../../../src/paxos/message.ts';
+import {
+  CALLER_TICKS,
+  QuorumWakeup,
+  SPARED_BYTES_MAX,
+  SPARED_SLOTS_MAX,
+} from '../../../../src/replica/group/quorum-wakeup.ts';
 import { message } from '../../../support/core.ts';
 import { batchOf, DriverKit } from '../../../support/driver-kit.ts';
 
@@ -23,7 +28,8 @@ function leaderOf(nodeIds = [1, 2, 3]) {
     state.commitWatermark += 1;
   };
   assert.is(send(), 0, 'nobody has answered yet');
-  return { state, send, answer, choose };
+  const forward = (from: number): void => thrift.recordForward(message(FORWARD, { from }), state);
+  return { state, send, answer, choose, forward, notify: () => thrift.spareNotice(state) };
 }
 
 test('the slowest member is not woken, until it is the one that responds in time', () => {
@@ -35,6 +41,27 @@ test('the slowest member is not woken, until it is the one that responds in time
   answer(1, 1);
   assert.is(send(), 0b010);
   assert.is(send(), 0, 'what is sent again wakes all');
+});
+
+test('a member that has forwarded commands is woken by the ACCEPT that announces their commit', () => {
+  const { send, choose, forward } = leaderOf();
+  forward(2);
+  const next = (): number => {
+    choose(1);
+    return send();
+  };
+  assert.equal([next(), next(), next()], [0b100, 0, 0b100]);
+});
+
+test('further commit notices of a tick wake only the members that have had callers recently', () => {
+  const { state, forward, notify } = leaderOf();
+  forward(2);
+  assert.equal([notify(), notify()], [0, 0b010]);
+  for (const spared of [0, 0b100]) {
+    state.tick += CALLER_TICKS;
+    forward(1);
+    assert.equal([notify(), notify()], [0, spared]);
+  }
 });
 
 test('further read rounds of a tick wake only those who answered its first round first', () => {
