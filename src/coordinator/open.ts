@@ -35,7 +35,7 @@ export function openWorkers(
 ): CoordinatorParts & { sharedThread: TaskThread | undefined } {
   const { config, topology, directories, memory, leading } = factory;
   // The group workers, unless this thread runs the only one, and the threads for the transport and for snapshots.
-  const isOwnWorker = hostThread.onOpen !== undefined && sharesThread(config, topology);
+  const isOwnWorker = hostThread.onOpen !== undefined && sharesThread(config, topology, factory.machine.machine);
   checkRoomForThreads((isOwnWorker ? 0 : topology.hosted.length * topology.workers) + 2);
   const load = loadNative(config.native);
   const { binding } = load;
@@ -140,8 +140,14 @@ function openPublisher({ config, directories }: WorkerDataFactory): SnapshotPubl
 }
 
 /** Returns the thread for a node's group worker and transport, or undefined if each task gets its own. */
-function openSharedThread({ config, topology, directories, memory }: WorkerDataFactory): TaskThread | undefined {
-  if (!sharesThread(config, topology)) return undefined;
+function openSharedThread({
+  config,
+  topology,
+  directories,
+  memory,
+  machine,
+}: WorkerDataFactory): TaskThread | undefined {
+  if (!sharesThread(config, topology, machine.machine)) return undefined;
   if (hostThread.onOpen === undefined)
     return new PoolThread(moduleUrl('workers/group-worker'), { tasks: 2, heapBytes: memory.plan.heapBytes });
   const { block, logs } = memory.workers[0][0];

@@ -2,15 +2,16 @@
  * Decides which parts of a node share a thread. Each hand-over between threads costs more than the work for a small
  * command, so a put is fastest if one thread takes it from the socket through Paxos and back.
  *
- *   user machine, or several workers   application │ group workers │ transport
- *   kv machine and one worker          application │ group worker and transport
- *   the same under `synod node`        client endpoint, group worker and transport
+ *   several workers, or a raw machine          application │ group workers │ transport
+ *   one worker                                 application │ group worker and transport
+ *   one worker and kv, under `synod node`      client endpoint, group worker and transport
  *
- * User code may block for long. On the transport's thread it would delay the pings, and so cause elections in quiesced
- * groups; on the worker's thread it would delay the heartbeats.
+ * While a machine or the disk blocks the transport, a stand-in keeps its links up (transport/worker/stand-in). A raw
+ * machine may keep its state in its module, so its worker must restart on a new thread.
  */
 import { KV_MACHINES } from '../../api/state-machine.ts';
 import type { CommonConfig, NodeConfig } from '../../config/index.ts';
+import type { MachineDescription } from '../../machine/hosting/load.ts';
 import type { LockOwner } from '../../storage/datadir/lock-heartbeat.ts';
 import { type Topology, workersAsked } from './topology.ts';
 
@@ -18,8 +19,13 @@ import { type Topology, workersAsked } from './topology.ts';
 const SERVING_SHARDS_MAX = 256;
 
 /** True if the group worker and the transport run on one thread. */
-export function sharesThread({ machine }: Pick<CommonConfig, 'machine'>, { isNode, workers }: Topology): boolean {
-  return isNode === true && workers === 1 && KV_MACHINES.includes(machine);
+export function sharesThread(
+  config: Pick<CommonConfig, 'machine'>,
+  topology: Pick<Topology, 'isNode' | 'workers'>,
+  machine: MachineDescription,
+): boolean {
+  const isRaw = !KV_MACHINES.includes(config.machine) && machine.definition === undefined;
+  return topology.isNode === true && topology.workers === 1 && !isRaw;
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * Keeps a node's links up while its transport is blocked, which any file call of a group worker on the same thread can
+ * Keeps a node's links up while its transport is blocked, which a file call or a machine on the same thread can
  * cause. Peers would otherwise take the missing pings for a dead node, and elect new leaders for its quiesced groups.
  *
  *   housekeeping ── report ──▶ stand-in thread ── no report for BLOCKED_MS ──▶ a probe to each linked peer, every PING_MS
@@ -19,6 +19,8 @@ export interface StandInReport {
   targets: Target[];
   credentials: Credentials | undefined;
   isInsecure: boolean;
+  /** The control block of the group worker on the reporting thread. */
+  workerBlock: SharedArrayBuffer;
 }
 
 export class StandIn {
@@ -63,6 +65,8 @@ export class StandIn {
   }
 
   #warn(error: unknown): void {
-    this.#onWarning(`The transport's stand-in thread failed, so a stalled disk may cause elections: ${String(error)}`);
+    this.#onWarning(
+      `The transport's stand-in thread failed, so a stalled disk or a slow machine may cause elections: ${String(error)}`,
+    );
   }
 }

@@ -4,6 +4,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import threads from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { WORKER_WORDS } from '../../../../src/rings/layout.ts';
 import { Handshake } from '../../../../src/transport/connection/handshake.ts';
 import type { Hello } from '../../../../src/transport/connection/hello.ts';
 import { Listener } from '../../../../src/transport/connection/listener.ts';
@@ -12,6 +13,7 @@ import { StandIn } from '../../../../src/transport/worker/stand-in.ts';
 import { TestCertificates } from '../../../support/certificates.ts';
 import { until } from '../../../support/until.ts';
 
+const workerBlock = new SharedArrayBuffer(4 * WORKER_WORDS);
 const test = suite('transport/worker/stand-in');
 
 test('once the reports stop, it sends signs of life again and again, authenticated by TLS', async () => {
@@ -32,7 +34,13 @@ test('once the reports stop, it sends signs of life again and again, authenticat
   const standIn = new StandIn(assert.unreachable);
   try {
     const targets = [{ nodeId: 2, ...(await listener.listen('127.0.0.1', 0)) }];
-    standIn.report({ self, targets, credentials: { options: own.options, clusterName: '' }, isInsecure: false });
+    standIn.report({
+      self,
+      workerBlock,
+      targets,
+      credentials: { options: own.options, clusterName: '' },
+      isInsecure: false,
+    });
     await until(() => signs.length >= 2);
     assert.equal([signs[1].nodeId, signs[1].incarnation, signs[1].bootCounter], [1, 50, 3]);
   } finally {
@@ -54,7 +62,8 @@ test('a thread that cannot be created causes one warning and no exception', asyn
   } as never;
   syncBuiltinESMExports();
   try {
-    for (let count = 0; count < 2; count++) standIn.report({ self, targets, credentials: undefined, isInsecure: true });
+    for (let count = 0; count < 2; count++)
+      standIn.report({ self, workerBlock, targets, credentials: undefined, isInsecure: true });
   } finally {
     threads.Worker = Worker;
     syncBuiltinESMExports();
