@@ -74,6 +74,8 @@ interface KvSource extends KvHead {
   /** For a base, all records of the snapshot, and those with an expiry that are not in `exact`. */
   all: RecordList;
   expiring: RecordList;
+  /** The expiry of each record in `expiring`. */
+  expiries: Float64Array;
   /** The leases and rate limiters. */
   exact: RecordList;
   messages: RecordList;
@@ -171,7 +173,16 @@ export class KvRepartition {
   *read(shard: number, logTimeMs: number, first: Uint8Array, rest: Iterator<Uint8Array>): Generator<void> {
     const { head, chunks } = yield* openKvImage(first, rest);
     const [all, expiring, exact, messages] = Array.from({ length: 4 }, () => new RecordList());
-    const source = { ...head, logTimeMs, shift: new TimeShift(0, 0), all, expiring, exact, messages };
+    const source = {
+      ...head,
+      logTimeMs,
+      shift: new TimeShift(0, 0),
+      all,
+      expiring,
+      expiries: new Float64Array(0),
+      exact,
+      messages,
+    };
     this.#sources.set(shard, source);
     const needed = (): number => this.#unroutedOf(shard).count + exact.count + messages.count;
     for (let left = head.keys; left > 0; yield) {
@@ -181,6 +192,10 @@ export class KvRepartition {
       if (this.#purpose === 'check' && needed() === before)
         [this.#bytes[chunk], this.#chunks[chunk]] = [NOTHING, wordsOf(NOTHING)];
     }
+    source.expiries = new Float64Array(expiring.count);
+    expiring.forEach((chunk, at, index) => {
+      source.expiries[index] = expiryOf(this.#chunks[chunk], at);
+    });
   }
 
   #addChunk(shard: number, bytes: Uint8Array): number {
@@ -301,10 +316,9 @@ export class KvRepartition {
     }
     if (!repeats) return;
     this.#endRuns();
-    source.expiring.forEach((chunk, at) => {
-      const expiry = expiryOf(this.#chunks[chunk], at);
-      if (shift.expiry(expiry, false) !== before.expiry(expiry, false)) this.#route(chunk, at);
-    });
+    const { references } = source.expiring;
+    for (const index of shift.differences(before, source.expiries))
+      this.#route(references[2 * index], references[2 * index + 1]);
   }
 
   *#liveRecords(list: RecordList): Generator<SourceRecord> {
@@ -407,7 +421,7 @@ export class KvRepartition {
     const { records } = index;
     const merge = new RecordMerge(this.#chunks, [this.#routed[shard], this.#unroutedOf(shard)]);
     const record = blankRecord();
-    const places = new OutputChunk();
+    const places: number[] = [];
     const output = this.#output;
     output.size = IMAGE_HEAD_BYTES / 4;
     for (let next = 0, count = 1; merge.current !== undefined; count++) {
@@ -421,16 +435,17 @@ export class KvRepartition {
         );
       }
       const { chunk, at, size, hash } = index.placeOf(first);
-      const [existed, exists] = [next > first, isLive(record.words, record.at)];
+      const existed = next > first;
+      const exists = isLive(record.words, record.at);
       if (!exists) output.appendTombstone(record.words, record.at);
       built.sum = (built.sum + (exists ? this.#write(record) : 0) - (existed ? hash : 0)) | 0;
       built.keys += Number(exists) - Number(existed);
-      places.append(Int32Array.of(headChunk + 1 + chunk, 4 * at, existed ? 4 * size : 0), 0, 3);
+      places.push(headChunk + 1 + chunk, 4 * at, existed ? 4 * size : 0);
       if (count % CHANGES_PER_STEP === 0) yield;
     }
     const changes = output.take();
     changes.set(this.#head(built.keys));
-    return { changes, edits: editsOf(changes, headChunk, places.words) };
+    return { changes, edits: editsOf(changes, headChunk, places) };
   }
 
   /** The checksum of a new shard, as of its image or its patch. */
@@ -527,7 +542,7 @@ function blockBytes(words: Int32Array, at: number): number {
 }
 
 /** `places` has the chunk, the offset and the removed bytes for each record of `changes`. */
-function* editsOf(changes: Uint8Array, headChunk: number, places: Int32Array): Generator<Edit> {
+function* editsOf(changes: Uint8Array, headChunk: number, places: readonly number[]): Generator<Edit> {
   yield { chunk: headChunk, offset: 0, removed: IMAGE_HEAD_BYTES, inserted: changes.subarray(0, IMAGE_HEAD_BYTES) };
   const words = wordsOf(changes);
   for (let at = IMAGE_HEAD_BYTES / 4, i = 0; at < words.length; at += recordWords(words, at), i += 3) {

@@ -82,8 +82,8 @@ export class RecordList {
     this.#source = -1;
   }
 
-  forEach(visit: (chunk: number, at: number) => void): void {
-    for (let i = 0; i < this.count; i++) visit(this.references[2 * i], this.references[2 * i + 1]);
+  forEach(visit: (chunk: number, at: number, index: number) => void): void {
+    for (let i = 0; i < this.count; i++) visit(this.references[2 * i], this.references[2 * i + 1], i);
   }
 
   /** Compares the key of the record at `index` with that of another record. The end of the list sorts last. */

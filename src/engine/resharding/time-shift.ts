@@ -55,6 +55,19 @@ export class TimeShift {
     if (expiry > 0 && expiry <= this.#fromMs) this.#expiredLeases.add(fromWords(words[id], words[id + 1]));
   }
 
+  /** Returns the indexes of the expiries for which an earlier shift had another result. It skips most of them quickly. */
+  differences(earlier: TimeShift, expiries: Float64Array): number[] {
+    const highest = this.#plannedMs === earlier.#plannedMs ? this.#fromMs + SOON_MS : Number.POSITIVE_INFINITY;
+    const lowest = this.#expiredLeases.size + earlier.#expiredLeases.size === 0 ? 0 : -LEASE_ID_MAX;
+    const indexes: number[] = [];
+    for (let i = 0; i < expiries.length; i++) {
+      const expiry = expiries[i];
+      if (expiry <= highest && expiry >= lowest && this.expiry(expiry, false) !== earlier.expiry(expiry, false))
+        indexes.push(i);
+    }
+    return indexes;
+  }
+
   /** Returns what a stored expiry becomes. */
   expiry(expiry: number, isExact: boolean): number {
     if (expiry > 0) return expiry + (isExact || expiry <= this.#fromMs + SOON_MS ? this.#exactMs : this.#plannedMs);

@@ -31,7 +31,11 @@ export function* encodeEdits(edits: Iterable<Edit>): Generator<Uint8Array> {
       bytes = new Uint8Array(Math.max(size, CHUNK_BYTES));
       words = new Int32Array(bytes.buffer);
     }
-    words.set([chunk, offset, removed, inserted.length], end / 4);
+    const at = end >> 2;
+    words[at] = chunk;
+    words[at + 1] = offset;
+    words[at + 2] = removed;
+    words[at + 3] = inserted.length;
     bytes.set(inserted, end + HEADER_BYTES);
     end += size;
   }
