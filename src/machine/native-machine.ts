@@ -74,6 +74,7 @@ export class NativeMachine implements HostedMachine, HostedStore {
   /** The serial number of the most recent snapshot. */
   #image = 0;
   #keepsRoutes = false;
+  #preloaded: NativeMachineState | undefined;
 
   constructor(addon: MachineBinding, state: NativeMachineState) {
     this.#addon = addon;
@@ -317,12 +318,18 @@ export class NativeMachine implements HostedMachine, HostedStore {
     return this.#addon.machineChanges(this.#state);
   }
 
-  /** Takes the state of another kv machine, and closes that one. */
-  adopt(other: NativeMachineState): void {
+  /**
+   * Makes the next restore end with the state of another kv machine, which is then closed. A store-backed machine is
+   * restored after its store, and must find the keys there.
+   */
+  adoptAtRestore(other: NativeMachineState): void {
+    this.#preloaded = other;
+  }
+
+  #adopt(other: NativeMachineState): void {
     this.#addon.machineAdopt(this.#state, other);
     this.#addon.machineClose(other);
     this.#addon.machineKeepRoutes(this.#state, this.#keepsRoutes);
-    this.#refresh();
   }
 
   snapshotBytesKept(): number {
@@ -351,6 +358,8 @@ export class NativeMachine implements HostedMachine, HostedStore {
       if (result === 0) break;
       yield;
     }
+    if (this.#preloaded !== undefined) this.#adopt(this.#preloaded);
+    this.#preloaded = undefined;
     this.#refresh();
   }
 

@@ -32,7 +32,7 @@ import {
 import { dueKey, leaseKey, parkedKey, timerKey } from '../../src/machine/kv/protocol/reserved-keys.ts';
 import { NativeMachine } from '../../src/machine/native-machine.ts';
 import { loadNative, type NativeMachineState } from '../../src/platform/addon/binding.ts';
-import { storeChunks } from '../../src/replica/apply/preloaded-store.ts';
+import { storeChunks, withoutKeys } from '../../src/replica/apply/preloaded-store.ts';
 import { applyEdits, decodeEdits, encodeEdits } from '../../src/storage/snapshot/edits.ts';
 import { effort } from '../support/effort.ts';
 import { copyChunks, finish, imageOf, lent, TestShard } from '../support/shard-set.ts';
@@ -225,7 +225,8 @@ class World {
       addon.machineOffer(opened[opened.length - 1], changes, 'property');
       const claimed = addon.machineClaim('property');
       assert.ok(claimed);
-      adopting.adopt(claimed);
+      adopting.adoptAtRestore(claimed);
+      finish(adopting.restore(storeChunks(withoutKeys(edited))));
       assert.ok(whole(adopting.snapshot()).equals(expected), 'the store that was loaded early');
     }
     assert.is(early.repartition.checksum, final.repartition.checksum);

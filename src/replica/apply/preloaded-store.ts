@@ -8,7 +8,7 @@ import { IMAGE_HEAD_BYTES } from '../../machine/kv/protocol/layout.ts';
 import type { SnapshotName } from '../../storage/snapshot/format.ts';
 
 /** A new shard's image begins with its head and a table without sessions. */
-export const LEADING_CHUNKS = 2;
+const LEADING_CHUNKS = 2;
 const KEY_COUNT_AT = IMAGE_HEAD_BYTES - 8;
 
 /** `snapshots` is the replica's directory of snapshots. */
@@ -22,10 +22,10 @@ export function* storeChunks(image: Iterable<Uint8Array>): Generator<Uint8Array>
   for (const chunk of image) if (index++ >= LEADING_CHUNKS && !isMark(chunk)) yield chunk;
 }
 
-/** Yields the image of a new shard as if its store had no keys. */
-export function* withoutKeys(image: Iterable<Uint8Array>): Generator<Uint8Array> {
+/** Returns the image of a new shard as if its store had no keys. */
+export function withoutKeys(image: Iterable<Uint8Array>): Uint8Array[] {
   const chunks: Uint8Array[] = [];
   for (const chunk of image) if (chunks.push(chunk.slice()) > LEADING_CHUNKS && !isMark(chunk)) break;
   chunks[chunks.length - 1].fill(0, KEY_COUNT_AT);
-  yield* chunks;
+  return chunks;
 }

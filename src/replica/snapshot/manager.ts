@@ -226,8 +226,7 @@ export class SnapshotManager {
       onRestoring?.(bytes, total);
     };
     const adoptKeys = this.#options.claimKeys?.(watermark);
-    for (const _step of restoreSnapshot(store, clusterId, watermark, driver, crc, onBytes, adoptKeys !== undefined));
-    adoptKeys?.();
+    for (const _step of restoreSnapshot(store, clusterId, watermark, driver, crc, onBytes, adoptKeys));
     driver.startFrom(watermark, size, members, tail);
     driver.restored(watermark);
     this.#lowerSwitchEnd();

@@ -336,7 +336,7 @@ export function readMachine(store: SnapshotStore, name: SnapshotName, crc: Crc):
 
 /**
  * Replaces a group's state with a published snapshot. Each step restores one chunk of about 256 KiB, which takes about
- * half a millisecond. `onBytes` reports progress.
+ * half a millisecond. `onBytes` reports progress. With `adoptKeys`, the keys are not read (apply/preloaded-store).
  *
  * @throws {SynodError} `ERR_SYNOD_SNAPSHOT_DAMAGED` if the file is corrupt. The state is then unusable until another
  * restore.
@@ -348,12 +348,14 @@ export function* restoreSnapshot(
   driver: GroupDriver,
   crc: Crc,
   onBytes: (bytes: number, size: number) => void = () => {},
-  skipsKeys = false,
+  adoptKeys?: () => void,
 ): Generator<void> {
   const source = store.open(watermark);
   try {
     const chunks = readSnapshot(source, { clusterId, group: driver.groupId, watermark }, crc);
-    yield* driver.applier.restore(counted(skipsKeys ? withoutKeys(chunks) : chunks, source.size, onBytes));
+    const image = adoptKeys === undefined ? chunks : withoutKeys(chunks);
+    adoptKeys?.();
+    yield* driver.applier.restore(counted(image, source.size, onBytes));
   } finally {
     source.close();
   }

@@ -487,7 +487,7 @@ export class GroupBuilder {
     const store = this.#machines.get(name.group)?.store;
     if (!(store instanceof NativeMachine)) return undefined;
     const loaded = this.#addon?.machineClaim(preloadName(this.#data.snapshots.directory, name));
-    return loaded && (() => store.adopt(loaded));
+    return loaded && (() => store.adoptAtRestore(loaded));
   }
 
   #observer(groupId: GroupId, block: SharedArrayBuffer): StatusObserver {
