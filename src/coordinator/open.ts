@@ -35,7 +35,7 @@ export function openWorkers(
 ): CoordinatorParts & { sharedThread: TaskThread | undefined } {
   const { config, topology, directories, memory, leading } = factory;
   // The group workers, unless this thread runs the only one, and the threads for the transport and for snapshots.
-  const isOwnWorker = hostThread.onOpen !== undefined && sharesThread(config, topology, factory.machine.machine);
+  const isOwnWorker = hostThread.onOpen !== undefined && sharesThread(config, topology, factory.machine?.machine);
   checkRoomForThreads((isOwnWorker ? 0 : topology.hosted.length * topology.workers) + 2);
   const load = loadNative(config.native);
   const { binding } = load;
@@ -147,7 +147,7 @@ function openSharedThread({
   memory,
   machine,
 }: WorkerDataFactory): TaskThread | undefined {
-  if (!sharesThread(config, topology, machine.machine)) return undefined;
+  if (!sharesThread(config, topology, machine?.machine)) return undefined;
   if (hostThread.onOpen === undefined)
     return new PoolThread(moduleUrl('workers/group-worker'), { tasks: 2, heapBytes: memory.plan.heapBytes });
   const { block, logs } = memory.workers[0][0];

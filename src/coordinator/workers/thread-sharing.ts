@@ -22,9 +22,9 @@ const SERVING_SHARDS_MAX = 256;
 export function sharesThread(
   config: Pick<CommonConfig, 'machine'>,
   topology: Pick<Topology, 'isNode' | 'workers'>,
-  machine: MachineDescription,
+  machine: MachineDescription | undefined,
 ): boolean {
-  const isRaw = !KV_MACHINES.includes(config.machine) && machine.definition === undefined;
+  const isRaw = !KV_MACHINES.includes(config.machine) && machine?.definition === undefined;
   return topology.isNode === true && topology.workers === 1 && !isRaw;
 }
 
