@@ -1,2 +1,2 @@
 /** The entry point of a group worker. The build replaces this file with its bundle. */
-export { run } from '../src/replica/worker/task.ts';
+export { preload, run } from '../src/replica/worker/task.ts';

@@ -152,12 +152,13 @@ export class Coordinator implements DispatcherHost, PeersHost {
   async start(settle: (short: readonly number[]) => void = () => {}): Promise<void> {
     const { machine, memory } = this.parts;
     // The workers are held until every step that can refuse the start has passed.
-    await this.workers.start(async () => {
+    const complete = async (): Promise<void> => {
       machine?.record();
       for (const text of machine?.warnings ?? []) this.reporter.warn(text);
       settle(this.workers.slots.filter(({ ready }) => ready?.isShort === true).map(({ replica }) => replica));
       await this.peers?.start();
-    });
+    };
+    await this.workers.start(complete, () => this.peers?.firstLinks());
     this.#hasStarted = true;
     this.calls.completionLoop.start();
     this.memoryLimit.start();

@@ -72,7 +72,7 @@ export function openWorkers(
         memory.workers.map((row) => row.map(({ block }) => block)),
         {
           entry: moduleUrl('workers/group-worker'),
-          sharedThread,
+          ...{ sharedThread, spares: factory.spares },
           startupData: (replica, worker) =>
             factory.of(replica, worker, (place, group) => coordinator.lanesOf(place, group)),
           wakerOf: (block) => wakerOf(block, binding, runsWorkers),
@@ -146,10 +146,11 @@ function openSharedThread({
   directories,
   memory,
   machine,
+  spares,
 }: WorkerDataFactory): TaskThread | undefined {
   if (!sharesThread(config, topology, machine?.machine)) return undefined;
-  if (hostThread.onOpen === undefined)
-    return new PoolThread(moduleUrl('workers/group-worker'), { tasks: 2, heapBytes: memory.plan.heapBytes });
+  const [entry, options] = [moduleUrl('workers/group-worker'), { tasks: 2, heapBytes: memory.plan.heapBytes }];
+  if (hostThread.onOpen === undefined) return spares?.take(entry, options) ?? new PoolThread(entry, options);
   const { block, logs } = memory.workers[0][0];
   hostThread.onOpen({
     lock: directories.lock,

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AnnouncedMachine } from '../api/machine-identity.ts';
 import { type LinkStatus, type NodeStatus, ROLES } from '../api/status.ts';
-import { HAND_OVER_MS } from '../base/limits.ts';
+import { ASK_MS_MAX, HAND_OVER_MS } from '../base/limits.ts';
 import type { NodeConfig } from '../config/index.ts';
 import { ROLE_LEADER } from '../rings/layout.ts';
 import type { StatusReader } from '../rings/status-block.ts';
@@ -44,6 +44,8 @@ export interface PeersParts {
   config: NodeConfig;
   linkStatus: SharedArrayBuffer;
   negotiation: FeatureNegotiation;
+  /** True if all members start at this moment, as they do after a pause. */
+  startsWithPeers?: boolean | undefined;
   /**
    * True while the data directory may be a stale copy. The node's vote then counts only in an election in which all
    * members take part (rule I24).
@@ -103,6 +105,19 @@ export class Peers implements StampedNode {
     await this.#transport.start();
     this.stamps.startWarnings();
     this.#host.rollout?.update();
+  }
+
+  /**
+   * If all members start together, resolves when the links are up or overdue. Workers that start then elect the preferred
+   * leaders in their first tick, whereas an earlier pre-vote would be lost and repeated only after a timeout.
+   */
+  firstLinks(): Promise<void> | undefined {
+    const deadline = performance.now() + ASK_MS_MAX;
+    const wait = async (): Promise<void> => {
+      const isPending = (): boolean => !this.#host.calls.isClosing && this.links.some(({ state }) => state !== 'up');
+      while (isPending() && performance.now() < deadline) await delay(2);
+    };
+    return this.#parts.startsWithPeers === true ? wait() : undefined;
   }
 
   // --- status -------------------------------------------------------------------------------------------------------

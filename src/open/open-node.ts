@@ -115,7 +115,7 @@ async function openWithLayout(
         material,
         reopen: (extra) => {
           keepThreadResponsive(storedStateBytes(directory, storedShards(directory) ?? 0));
-          return start(extra);
+          return start({ ...extra, startsWithPeers: true });
         },
       },
       config.reshard === false ? undefined : held,

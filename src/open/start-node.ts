@@ -12,6 +12,7 @@ import { MemberTable } from '../coordinator/membership/member-table.ts';
 import { openWorkers, startCoordinator } from '../coordinator/open.ts';
 import type { PeersParts } from '../coordinator/peers.ts';
 import type { MachineDeployment } from '../coordinator/rollout/machine-deployment.ts';
+import type { SpareThreads } from '../coordinator/workers/spare-threads.ts';
 import { TransportSupervisor } from '../coordinator/workers/supervisor.ts';
 import { hostingOf, workersAsked } from '../coordinator/workers/topology.ts';
 import { WorkerDataFactory } from '../coordinator/workers/worker-data.ts';
@@ -39,6 +40,8 @@ export interface NodeStart {
   probes?: StartProbes | undefined;
   /** For each shard, the slot that the node's handles may have seen before a pause. */
   floors?: readonly number[];
+  spares?: SpareThreads | undefined;
+  startsWithPeers?: boolean;
 }
 
 export async function startNode(given: NodeConfig, start: NodeStart): Promise<NodeCoordinator> {
@@ -90,6 +93,7 @@ function nodeParts(config: NodeConfig, directory: OpenedNodeDirectory, start: No
   });
   workerData.machine = machine;
   machine.rulesStore = directory;
+  workerData.spares = start.spares;
   const { memory } = workerData;
   for (const [shard, floor] of start.floors?.entries() ?? [])
     new StatusWriter(memory.status[0][shard]).inheritApplied(floor);
@@ -100,6 +104,7 @@ function nodeParts(config: NodeConfig, directory: OpenedNodeDirectory, start: No
     config,
     linkStatus: memory.linkStatus,
     negotiation: features,
+    startsWithPeers: start.startsWithPeers,
     isUnverified: () => directory.isUnverified,
     makeStamps: (node) =>
       new StampExchange(config.id, memberTable.topology.nodeIds, directory, node, memory.workers[0]),
@@ -107,6 +112,7 @@ function nodeParts(config: NodeConfig, directory: OpenedNodeDirectory, start: No
       new TransportSupervisor({
         entry: moduleUrl('workers/transport-worker'),
         sharedThread: parts.sharedThread,
+        spares: start.spares,
         block: memory.transportBlock,
         linkStatus: memory.linkStatus,
         members: MEMBERS_MAX,

@@ -25,6 +25,7 @@ import {
   WORKER_STOP_WORD,
   WORKER_THREAD_ID_WORD,
 } from '../../rings/layout.ts';
+import type { SpareThreads } from './spare-threads.ts';
 import { CLOSE_MS_MAX, PoolThread, type TaskThread } from './task-thread.ts';
 
 const BACKOFF_MS_MIN = 100;
@@ -73,6 +74,7 @@ export interface TaskOptions<Data extends TaskStartupData, Message extends { kin
   heapBytes?: number | undefined;
   /** The thread, if the task shares it with another. */
   sharedThread?: TaskThread | undefined;
+  spares?: SpareThreads | undefined;
   /**
    * True if the thread's other task may block it for long, as a group worker does during recovery. That task's
    * supervisor watches the thread, so this one has no watchdog, and no time limit for a restart.
@@ -124,7 +126,8 @@ export class SupervisedTask<Data extends TaskStartupData, Message extends { kind
     this.#options = options;
     this.words = new Int32Array(options.block);
     this.doorbell = new Doorbell(options.block, WORKER_DOORBELL_WORD, options.waker);
-    this.#thread = options.sharedThread ?? new PoolThread(options.entry, { heapBytes: options.heapBytes });
+    const { sharedThread, spares, entry, heapBytes } = options;
+    this.#thread = sharedThread ?? spares?.take(entry, { heapBytes }) ?? new PoolThread(entry, { heapBytes });
     this.#thread.join((error) => this.#onPoolError(error));
     if (options.isGuest !== true)
       this.#watch = setInterval(() => this.#checkHeartbeat(), options.watchMs ?? WATCH_MS).unref();

@@ -9,6 +9,7 @@ import { WORKER_HOLD_WORD } from '../../rings/layout.ts';
 import { StageTimes } from '../../rings/stage-times.ts';
 import type { TransportControl, TransportData, TransportMessage } from '../../transport/link/worker-protocol.ts';
 import { LinkStatusWriter } from '../../transport/link-status.ts';
+import type { SpareThreads } from './spare-threads.ts';
 import { SupervisedTask, type TaskOptions, WORKER_SILENT_BEATS } from './supervised-task.ts';
 import type { TaskThread } from './task-thread.ts';
 
@@ -52,6 +53,7 @@ export interface SupervisorOptions {
   entry: URL;
   /** The thread that a node's only group worker shares with the transport. */
   sharedThread?: TaskThread | undefined;
+  spares?: SpareThreads | undefined;
   /** Returns a worker's startup data, except for `ownerEpoch` and `control`, which are added at each launch. */
   startupData(replica: number, worker: number): Omit<WorkerData, 'ownerEpoch' | 'control'>;
   wakerOf(block: SharedArrayBuffer): Waker;
@@ -76,6 +78,7 @@ export class Supervisor {
           name: `Worker ${worker} of replica ${replica}`,
           entry: options.entry,
           sharedThread: options.sharedThread,
+          spares: options.spares,
           block,
           waker: options.wakerOf(block),
           startTimeoutMs: options.startTimeoutMs,
@@ -100,8 +103,9 @@ export class Supervisor {
    * leaves the data to the previous code. After a failure, the caller must call `close`.
    *
    * @param complete The caller's own steps that may refuse the start. They run after the workers' checks.
+   * @param hold If it returns a promise, the workers stay held until that resolves, although this call has returned.
    */
-  async start(complete?: () => Promise<void> | void): Promise<void> {
+  async start(complete?: () => Promise<void> | void, hold?: () => Promise<void> | undefined): Promise<void> {
     for (const { words } of this.slots) Atomics.store(words, WORKER_HOLD_WORD, 1);
     try {
       await Promise.all(this.slots.map((slot) => slot.launch()));
@@ -111,6 +115,12 @@ export class Supervisor {
       for (const slot of this.slots) slot.abandon();
       throw error;
     }
+    const held = hold?.();
+    if (held === undefined) this.#release();
+    else void held.then(() => this.#release());
+  }
+
+  #release(): void {
     for (const { words, doorbell } of this.slots) {
       Atomics.store(words, WORKER_HOLD_WORD, 0);
       doorbell.ring();
@@ -132,7 +142,15 @@ export class Supervisor {
 export interface TransportHostOptions
   extends Pick<
     TaskOptions<TransportData, TransportMessage>,
-    'entry' | 'block' | 'startTimeoutMs' | 'startupData' | 'onMessage' | 'onWarning' | 'watchMs' | 'sharedThread'
+    | 'entry'
+    | 'block'
+    | 'startTimeoutMs'
+    | 'startupData'
+    | 'onMessage'
+    | 'onWarning'
+    | 'watchMs'
+    | 'sharedThread'
+    | 'spares'
   > {
   linkStatus: SharedArrayBuffer;
   members: number;

@@ -28,6 +28,11 @@ export interface TaskThread {
   leave(hasEnded: boolean): Promise<void>;
 }
 
+export interface ThreadOptions {
+  tasks?: number;
+  heapBytes?: number | undefined;
+}
+
 export class PoolThread implements TaskThread {
   readonly #pool: ThreadPool;
   /** The pool's threads that have not exited yet, by thread id, including those that the pool has discarded. */
@@ -35,10 +40,7 @@ export class PoolThread implements TaskThread {
   #tasks = 0;
 
   /** `entry` is loaded as soon as the thread starts. */
-  constructor(
-    entry: URL,
-    { tasks = 1, heapBytes = HEAP_BYTES_DEFAULT }: { tasks?: number; heapBytes?: number | undefined },
-  ) {
+  constructor(entry: URL, { tasks = 1, heapBytes = HEAP_BYTES_DEFAULT }: ThreadOptions) {
     this.#pool = makeThreadPool({
       filename: threadFile(entry),
       minThreads: 1,
@@ -50,6 +52,20 @@ export class PoolThread implements TaskThread {
       resourceLimits: { maxOldGenerationSizeMb: Math.ceil(heapBytes / 2 ** 20) },
     });
     this.#pool.on('workerCreate', () => this.#noteThreads());
+  }
+
+  /** Calls the `preload` function of each module, before any task has joined. */
+  preload(entries: readonly URL[], data: object): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      this.#pool.on('error', reject);
+      const loads = entries.map((entry) => this.#pool.run(data, { filename: threadFile(entry), name: 'preload' }));
+      Promise.all(loads).then(resolve, reject);
+    });
+  }
+
+  /** Ends a thread that no task has joined. */
+  discard(): Promise<void> {
+    return endThreads(() => this.#pool.destroy());
   }
 
   join(onError: (error: unknown) => void): void {

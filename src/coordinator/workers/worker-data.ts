@@ -9,6 +9,7 @@ import type { MachineDeployment } from '../rollout/machine-deployment.ts';
 import { LeaderPlacement, type PlacementPorts } from './leader-placement.ts';
 import { SaturationMonitor } from './saturation-monitor.ts';
 import { type LogMemory, SharedMemory, type WorkerMemory } from './shared-memory.ts';
+import type { SpareThreads } from './spare-threads.ts';
 import { groupsOfLog, isWhole, type Topology, workerOfGroup } from './topology.ts';
 
 /**
@@ -35,6 +36,7 @@ export class WorkerDataFactory {
   readonly leading: LeaderPlacement;
   readonly #saturation: SaturationMonitor;
   machine: MachineDeployment | undefined;
+  spares: SpareThreads | undefined;
 
   constructor(config: CommonConfig, topology: Topology, directories: WorkerDirectories) {
     this.config = config;

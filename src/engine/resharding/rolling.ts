@@ -49,7 +49,7 @@ export interface RollingHost {
 export interface RollingPorts {
   material: TlsCertificates | undefined;
   /** Opens the directory again with the layout that it now has. */
-  reopen(start: Pick<Pause, 'floors'>): Promise<NodeCoordinator>;
+  reopen(start: Pick<Pause, 'floors'> & Pick<Preparation, 'spares'>): Promise<NodeCoordinator>;
 }
 
 export class RollingResharding {
@@ -64,6 +64,8 @@ export class RollingResharding {
   #attempt: NodeResharding | undefined;
   #host: RollingHost | undefined;
   #preparation: Preparation | undefined;
+  /** Resolves when the earlier preparations have freed their threads and files. */
+  #discarded: Promise<unknown> | undefined;
   readonly #retries: Retries;
   readonly #run = mintId();
   /** The result of checking that the machine's state can be split. */
@@ -131,11 +133,11 @@ export class RollingResharding {
   /** Resolves once a running attempt has ended. A prepared one stays in the directory, and continues at the next start. */
   async close(): Promise<void> {
     this.#closing.abort();
-    this.#endPreparation();
     this.#host?.pause()?.abort();
     this.#wake();
-    if (!this.#isPaused) return;
-    await this.#running;
+    if (this.#isPaused) await this.#running;
+    this.#endPreparation();
+    await this.#discarded;
     if (this.#isPaused) this.#held?.release();
   }
 
@@ -182,7 +184,7 @@ export class RollingResharding {
     if (this.#closing.signal.aborted) return;
     this.#publish(coordinator, { obstacle, isWilling: this.#isWilling });
     const { isAlike = false, isClear = false } = judge() ?? {};
-    if (isClear) this.#preparation ??= new Preparation(coordinator, () => this.#wake());
+    if (isClear) this.#preparation ??= new Preparation(coordinator, this.#config, () => this.#wake());
     else if (!isAlike) this.#endPreparation();
     this.#publish(coordinator, { pending: this.#preparation === undefined ? CATCHING_UP : this.#preparation.pending });
     const before = this.#verdict;
@@ -195,7 +197,7 @@ export class RollingResharding {
   }
 
   #endPreparation(): void {
-    this.#preparation?.stop();
+    this.#discarded = Promise.allSettled([this.#discarded, this.#preparation?.discard()]);
     this.#preparation = undefined;
   }
 
@@ -249,7 +251,8 @@ export class RollingResharding {
     const pause = new Pause();
     const ports = { material: this.#ports.material, show: (): void => {}, pause, signal, wish: () => this.#wish };
     const attempt = new NodeResharding(this.#config, ports, this.#held as HeldDirectory, mintId(), old.config.shards);
-    this.#endPreparation();
+    const preparation = this.#preparation as Preparation;
+    preparation.stop();
     pause.limit(this.#config.maxPauseMs);
     await host.drain(pause);
     pause.enter('moving');
@@ -274,10 +277,11 @@ export class RollingResharding {
     this.#verdict &&= { ...this.#verdict, detail: 'opening the shards' };
     // The old shards must be gone from memory before the workers load the new ones.
     freeDeadBuffers();
-    const next = await this.#ports.reopen({ floors: pause.floors });
+    const next = await this.#ports.reopen({ floors: pause.floors, spares: preparation.spares });
     if (outcome === true) this.#verdict = undefined;
     this.#hasNewLink = true;
     host.resume(next);
+    this.#endPreparation();
   }
 }
 

@@ -3,8 +3,10 @@
  * stop. This is one long piscina task. If it throws, the supervisor starts a replacement.
  */
 import { isMainThread, receiveMessageOnPort } from 'node:worker_threads';
+import { KV_MACHINES } from '../../api/state-machine.ts';
 import { SynodError } from '../../base/errors.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
+import { loadHostedMachine } from '../../machine/hosting/load.ts';
 import { markWorkerThread } from '../../machine/import-cycle.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { BindingScope } from '../../platform/addon/scoped-binding.ts';
@@ -24,6 +26,12 @@ import { ControlHandler } from './control-handler.ts';
 import { WorkerLoop } from './event-loop.ts';
 import type { WorkerData, WorkerMessage } from './protocol.ts';
 import { SharedLoop } from './shared-loop.ts';
+
+/** Loads code on a spare thread. A user's machine must wait for the environment that `run` installs. */
+export async function preload({ machine, native }: Pick<WorkerData, 'machine' | 'native'>): Promise<void> {
+  loadNative(native);
+  if (KV_MACHINES.includes(machine)) await loadHostedMachine(machine);
+}
 
 /** Runs a group worker until it is told to stop. The piscina thread pool calls this function as a single long task. */
 export async function run(data: WorkerData & { onProgress?: () => void }): Promise<void> {

@@ -175,9 +175,16 @@ export class RespServer implements RespContext {
   }
 
   /** Like `close`, but lasts only until `resume`. Clients keep the shard count for as long as their connection. */
-  suspend(withinMs: number): Promise<void> {
+  async suspend(withinMs: number): Promise<void> {
     this.#isSuspended = true;
-    return this.#close(withinMs);
+    // A client that has all its replies may be slow to close its side, which must not lengthen the pause.
+    const answered = [...this.#connections].map(({ socket }) =>
+      socket.writableFinished
+        ? undefined
+        : new Promise((resolve) => socket.once('finish', resolve).once('close', resolve)),
+    );
+    void this.#close(withinMs);
+    await Promise.all(answered);
   }
 
   resume(): void {

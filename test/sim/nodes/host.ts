@@ -29,7 +29,7 @@ export type Stop = 'close' | 'kill' | 'power cut';
 
 /** The part of a command line that differs between nodes and starts. */
 export interface CommandLine
-  extends Pick<NodeOptions, 'bootstrap' | 'join' | 'lostReplicas' | 'shards' | 'workers' | 'reshard'> {
+  extends Pick<NodeOptions, 'bootstrap' | 'join' | 'lostReplicas' | 'shards' | 'workers' | 'reshard' | 'maxPauseMs'> {
   members: readonly number[];
 }
 

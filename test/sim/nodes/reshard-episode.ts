@@ -7,6 +7,7 @@
  *
  * With `reshard: 'rolling'`, the nodes restart one at a time and keep their callers, and may first be rolled back.
  */
+import { STALL_MS } from '../../../src/engine/pause.ts';
 import type { Entry } from './disk.ts';
 import { interrupt } from './episodes.ts';
 import { type CommandLine, DIRECTORY, type Host } from './host.ts';
@@ -25,18 +26,27 @@ export const STEPS = {
 export const OLD_COPY = /old copy from before the cluster was resharded/;
 
 export type Step = keyof typeof STEPS;
-export type Request = Pick<CommandLine, 'shards' | 'workers' | 'reshard'>;
+export type Request = Pick<CommandLine, 'shards' | 'workers' | 'reshard' | 'maxPauseMs'>;
 
 const FAULTS = ['kill', 'power cut', 'kill of all', 'power cut of all', 'absence', 'removed request'] as const;
 /** The manual repairs these only if the other voters are a majority. */
 const DISK_FAULTS = ['old copy', 'lost disk'] as const;
-type Fault = (typeof FAULTS)[number] | (typeof DISK_FAULTS)[number];
+/** The node's other threads keep running, so it may still answer probes and vote. */
+const HOLD_UPS = ['stuck application', 'stuck builder', 'slow node'] as const;
+export type HoldUp = (typeof HOLD_UPS)[number];
+type Fault = HoldUp | (typeof FAULTS)[number] | (typeof DISK_FAULTS)[number];
 
 /** A step changes the disk at most about this often, and lasts at most about this long. */
 const STEP_WRITES = 24;
 const STEP_MS = 250;
 const ABSENCE_MS = 2000;
 const DELAYS_MAX = 4;
+/** Most episodes set this limit, because waiting for the default one takes long. */
+const MAX_PAUSE_MS = 4000;
+/** The time in which a node that gives up has opened its old shards again. */
+const REOPEN_MS = 3000;
+/** A slow node's application and builder run for a moment at this interval. */
+const SLOW_MS = 120;
 /** A fault is left out if its step has not begun after this time, because an earlier fault has ended the attempt. */
 const STRIKE_MS = 6000;
 
@@ -62,6 +72,19 @@ export function onStep(host: Host, step: Step, action: () => void): void {
   };
 }
 
+/** Holds up some threads of the host's present process for `ms`. It has no effect on a real process. */
+export function holdUp({ around }: Operator, { id, process }: Host, how: HoldUp, ms: number): void {
+  if (process === undefined) return;
+  const end = around.world.now + ms;
+  around.trace(`${how} for ${Math.round(ms)} ms: node ${id}`);
+  process.blockedUntil = (thread, now) => {
+    const isHit = thread.isBuilder ? how !== 'stuck application' : thread === process.main && how !== 'stuck builder';
+    if (!isHit || now >= end - 1) return 0;
+    if (how !== 'slow node') return end;
+    return now % SLOW_MS < 3 ? 0 : now - (now % SLOW_MS) + SLOW_MS + 1;
+  };
+}
+
 class Resharding {
   readonly #operator: Operator;
   readonly #from: number;
@@ -81,6 +104,7 @@ class Resharding {
     const shards = addsWorker ? this.#from : prng.pick([1, 2, 3].filter((count) => count !== this.#from));
     if (addsWorker) operator.count('resharding adds a worker');
     this.#request = { shards, reshard, ...(addsWorker && { workers: 2 }) };
+    if (this.#isRolling && prng.chance(0.8)) this.#request.maxPauseMs = operator.allow(MAX_PAUSE_MS);
     this.#fragile = prng.pick(members);
   }
 
@@ -188,7 +212,7 @@ class Resharding {
   }
 
   #set(host: Host, request: Request): void {
-    const { shards: _shards, workers: _workers, reshard: _reshard, ...rest } = host.commandLine;
+    const { shards: _shards, workers: _workers, reshard: _reshard, maxPauseMs: _limit, ...rest } = host.commandLine;
     host.commandLine = { ...rest, ...request };
   }
 
@@ -207,17 +231,20 @@ class Resharding {
   async #strike(): Promise<void> {
     const operator = this.#operator;
     const { prng, members, around } = operator;
-    const fault = prng.pick<Fault>(operator.voters.length >= 3 ? [...FAULTS, ...DISK_FAULTS] : FAULTS);
+    const fault = prng.pick<Fault>([...FAULTS, ...HOLD_UPS, ...(operator.voters.length >= 3 ? DISK_FAULTS : [])]);
+    const how = HOLD_UPS.find((one) => one === fault);
     const isDiskFault = fault === 'old copy' || fault === 'lost disk';
     const victim = isDiskFault ? this.#fragile : prng.pick(members);
     const step = prng.pick(Object.keys(STEPS) as Step[]);
     // The fault may follow the step of another member, so that it also meets a victim that is ahead or behind.
     const witness = prng.chance(0.7) ? victim : prng.pick(members);
-    const isCut = fault !== 'absence' && fault !== 'kill' && fault !== 'kill of all' && prng.chance(0.6);
+    const isCut =
+      how === undefined && fault !== 'absence' && fault !== 'kill' && fault !== 'kill of all' && prng.chance(0.6);
     const cutAt = isCut && witness === victim ? prng.range(1, STEP_WRITES) : Infinity;
     if (!(await this.#reach(witness, step, cutAt))) return;
     operator.count(`${fault} during resharding`);
     operator.count(`fault in resharding step ${step}`);
+    if (how !== undefined) return this.#holdUp(victim, how);
     if (fault === 'absence') {
       const end = interrupt(operator, victim, prng.pick(['pause', 'isolate']));
       await operator.idle(ABSENCE_MS);
@@ -231,6 +258,22 @@ class Resharding {
     if (fault === 'old copy' && this.#copies.length > 0) victim.putBack(prng.pick(this.#copies), false);
     if (fault === 'lost disk') this.#wipe(victim);
     if (fault === 'removed request') await this.#removeRequest(victim);
+  }
+
+  /** Requires that no other member stays paused beyond its deadline, unless it has prepared. */
+  async #holdUp(victim: Host, how: HoldUp): Promise<void> {
+    const operator = this.#operator;
+    const { world } = operator.around;
+    const allowedMs = (this.#request.maxPauseMs ?? STALL_MS + REOPEN_MS) + operator.allow(REOPEN_MS);
+    const ms = this.#isRolling && operator.prng.chance(0.5) ? allowedMs + 500 : ABSENCE_MS * operator.prng.float();
+    holdUp(operator, victim, how, ms);
+    const freeAt = new Map(operator.members.filter((host) => host !== victim).map((host) => [host, world.now]));
+    for (const end = world.now + ms; world.now < end; await world.sleep(100))
+      for (const [host, time] of freeAt) {
+        const { isPaused = false, detail = '' } = host.node?.status().reshard ?? {};
+        if (!isPaused || /the switch|outcome is unknown/.test(detail)) freeAt.set(host, world.now);
+        else if (world.now > time + allowedMs) world.fail(`node ${host.id} is paused beyond its deadline: ${detail}`);
+      }
   }
 
   /** Resolves with true during `step` of `host` or soon after, or once the power has failed at its `cutAt`th write. */
@@ -286,11 +329,16 @@ class Resharding {
   /** Starts the members that are down, and follows the advice of one that is refused as an old copy. */
   async #repair(except?: Host): Promise<void> {
     const { members, around } = this.#operator;
-    // A node gives up after three failed attempts.
-    const halted = members.filter(({ id, node }) =>
-      node?.status().reshard?.detail.includes(`node ${id} waits for its restart`),
-    );
-    if (halted.length > 0) await this.#operator.stop(halted.slice(0, 1));
+    // After a deadline or three failed attempts, the status says which node to restart.
+    const named = members.flatMap(({ id, node }) => {
+      const advice = new RegExp(`node ${id} waits for (?:its restart|the restart of nodes? (\\d+))`);
+      const found = advice.exec(node?.status().reshard?.detail ?? '');
+      return found === null ? [] : [Number(found[1] ?? id)];
+    });
+    // The others need a moment to notice a restart.
+    const isSettled = around.world.now > around.lastStepMs + this.#operator.allow(REOPEN_MS);
+    const halted = members.filter(({ id }) => isSettled && named.includes(id));
+    if (halted.length > 0) await this.#operator.stop(halted);
     for (const host of members.filter((one) => one.process === undefined && one !== except)) {
       if (OLD_COPY.test(host.failure?.message ?? '')) {
         if (host !== this.#fragile || !this.#isDamaged) around.world.fail(`node ${host.id} is refused as an old copy`);

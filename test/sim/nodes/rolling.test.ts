@@ -3,12 +3,13 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeOptions } from '../../../src/config/index.ts';
 import type { Node } from '../../../src/engine/node.ts';
+import { kv } from '../../../src/index.ts';
 import { loadHostedMachine } from '../../../src/machine/hosting/load.ts';
 import { interrupt } from './episodes.ts';
 import { expectToPass } from './expect.ts';
 import type { Host } from './host.ts';
 import { idsOf, type Operator } from './operator.ts';
-import { onStep, type Request, STEPS } from './reshard-episode.ts';
+import { holdUp, onStep, type Request, STEPS } from './reshard-episode.ts';
 import { type Script, seedsFrom } from './simulate.ts';
 
 const THROWING = new URL('./unsplit-machine.js?throws', import.meta.url).href;
@@ -59,10 +60,12 @@ for (const step of ['recover', 'write'] as const)
       const pauses = countPauses(first);
       await deploy(operator, [first, second, third], ROLLING);
       await operator.until('node 3 is lost', () => third.process === undefined);
+      const lostAt = operator.around.world.now;
       await operator.until('node 1 says whom it waits for', () => {
         const { isPaused, detail = '' } = statusOf(first)?.reshard ?? {};
         return isPaused === false && detail.includes('node 3 has not answered yet');
       });
+      assert.ok(operator.around.world.now < lostAt + 10_000, 'a silent member does not use up the deadline');
       await operator.expectService(first);
       const before = pauses();
       await operator.around.world.sleep(30_000);
@@ -72,6 +75,69 @@ for (const step of ['recover', 'write'] as const)
       await operator.expectService(third);
     },
   );
+
+for (const [how, limit, warning] of [
+  [
+    'stuck application',
+    {},
+    /no progress for 20 s .* waiting for node 3 to capture.* set maxPauseMs .* restart node 3\.$/,
+  ],
+  ['stuck builder', { maxPauseMs: 3000 }, /reached maxPauseMs \(3000\) .* waiting for node 3 to write/],
+] as const)
+  scripted(`the pause ends despite a ${how}, and is repeated only after that node's restart`, async (operator) => {
+    const { world } = operator.around;
+    const [first, second, third] = await operator.bootstrap([1, 2, 3]);
+    await deploy(operator, [first, second], { ...ROLLING, ...limit });
+    await operator.ready();
+    const warnings: string[] = [];
+    for (const host of [first, second])
+      host.onLog = (text) => void (text.startsWith('Resharding has failed') && warnings.push(text));
+    onStep(third, 'recover', () => holdUp(operator, third, how, 600_000));
+    await deploy(operator, [third], ROLLING);
+    await operator.until('the others give up', () => warnings.length === 2);
+    assert.match(warnings.find((text) => text.includes('maxPauseMs')) ?? String(warnings), warning);
+    const pauses = countPauses(first);
+    await operator.expectService(first);
+    await world.sleep(25_000);
+    assert.equal([pauses(), statusOf(first)?.shards.length], [0, 2]);
+    assert.match(String(statusOf(first)?.reshard?.detail), 'waits for the restart of node 3');
+    third.kill();
+    third.start();
+    await switched(operator, 3);
+  });
+
+scripted('session and stale reads do not go backward when the old shards open again', async (operator) => {
+  const hosts = await operator.bootstrap([1, 2, 3]);
+  const [first, , third] = hosts;
+  await deploy(operator, hosts.slice(0, 2), ROLLING);
+  await operator.ready();
+  // Without its peers, node 1 cannot learn again that its last votes were chosen.
+  onStep(first, 'recover', () => interrupt(operator, first, 'isolate'));
+  const node = first.node as Node;
+  const reading = first.execute(async () => {
+    let count = 0;
+    for (; node.status().reshard?.isPaused !== true; await operator.around.world.sleep(100))
+      count = await kv(node).increment('own');
+    const reads = (['session', 'stale'] as const).map((consistency) => kv(node).get('own', { consistency }));
+    return { count, values: (await Promise.all(reads)).map((entry) => Number(entry?.value)) };
+  });
+  await deploy(operator, [third], ROLLING);
+  await operator.until('node 1 pauses', () => operator.network.isolated.has(1));
+  await operator.until('node 1 gives up', () => statusOf(first)?.reshard?.isPaused === false);
+  await operator.around.world.sleep(3000);
+  operator.network.isolated.clear();
+  const { count, values } = await reading;
+  assert.equal(values, [count, count]);
+});
+
+scripted('a canLead that knows only the new shards leaves no old one without a leader', async (operator) => {
+  const hosts = await operator.bootstrap([1, 2, 3]);
+  operator.around.settings.canLead = (shard, node) => [[2]][shard].includes(node);
+  await deploy(operator, hosts, { shards: 1, reshard: 'rolling' });
+  await switched(operator, 1);
+  await operator.ready();
+  assert.is(statusOf(hosts[0])?.shards[0].leader, 2);
+});
 
 scripted('prepared members wait for a missing one, and say so', async (operator) => {
   const hosts = await operator.bootstrap([1, 2, 3]);

@@ -173,6 +173,7 @@ export class SimPool extends EventEmitter {
   }
 
   run(task: unknown, { filename = this.#entry, name = '' } = {}): Promise<void> {
+    if (name === 'preload') return this.#world.sleep(1);
     if (this.#isShared) return this.#runShared(task, filename);
     const world = this.#world;
     const data = clone(task) as { block?: SharedArrayBuffer };
@@ -183,6 +184,7 @@ export class SimPool extends EventEmitter {
         else reject(error);
       });
       this.threads.push(worker);
+      worker.thread.isBuilder = this.#entry.includes('reshard-worker');
       const { process } = world.current;
       if (this.#entry.includes('snapshot-worker') && process.failsThreadStart) {
         process.failsThreadStart = false;

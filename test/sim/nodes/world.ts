@@ -41,6 +41,10 @@ export class Thread {
   isDead = false;
   /** The shard count of the group worker that runs on this thread. */
   shards = 0;
+  /** True if the thread builds the new shards of a resharding. */
+  isBuilder = false;
+  /** The events that became due while only this thread was blocked, in their order. */
+  readonly blocked: SimEvent[] = [];
 
   constructor(process: Process) {
     this.process = process;
@@ -64,6 +68,8 @@ export class Process {
   beforeWrite: (() => void) | undefined;
   /** True if the next thread that is started on demand fails to load. */
   failsThreadStart = false;
+  /** Returns the time until which a thread of this process cannot run, while the others can. */
+  blockedUntil: ((thread: Thread, now: number) => number) | undefined;
 
   constructor(host: number, disk: Disk) {
     this.host = host;
@@ -86,6 +92,7 @@ export class World {
   /** The operator's latest wait, and the time by which the next one must begin. It ends a run in which a call hangs. */
   deadline = { wait: '', time: Infinity };
   readonly #heap: SimEvent[] = [];
+  readonly #operator: Thread;
   #serial = 0;
   #eventsAtInstant = 0;
   #isOver = false;
@@ -93,6 +100,7 @@ export class World {
   constructor(seed: number, operator: Process) {
     this.prng = new Prng(seed).fork('world');
     this.current = operator.main;
+    this.#operator = operator.main;
   }
 
   schedule(thread: Thread, delayMs: number, run: () => void): SimEvent {
@@ -169,11 +177,23 @@ export class World {
       if (event === undefined) this.fail('nothing is left to run');
       else if (event.run === undefined || event.thread.isDead) continue;
       else if (event.thread.process.backlog !== undefined) event.thread.process.backlog.push(event);
-      else {
+      else if (!this.#holdBack(event)) {
         this.#execute(event, event.run);
         return;
       }
     }
+  }
+
+  /** Returns true if the event's thread is blocked. The event then runs when the block ends. */
+  #holdBack(event: SimEvent): boolean {
+    const { thread } = event;
+    const until = thread.process.blockedUntil?.(thread, event.time) ?? 0;
+    if (until <= event.time && thread.blocked.length === 0) return false;
+    if (thread.blocked.push(event) > 1) return true;
+    this.schedule(this.#operator, until - this.now, () => {
+      for (const held of thread.blocked.splice(0)) this.schedule(thread, 0, () => held.run?.()).timer = held.timer;
+    });
+    return true;
   }
 
   #execute({ time, thread }: SimEvent, run: () => void): void {
