@@ -331,6 +331,8 @@ export interface ReshardStatus {
   awaited: number[];
   /** Says in words why it waits for them, or which step is running. */
   detail: string;
+  /** Why this node builds the new shards inside the pause, which then grows with the state. Absent if it builds ahead. */
+  buildsInPause?: string;
 }
 
 /** The latency of a handle's calls. */

@@ -45,6 +45,8 @@ export interface ReshardWish {
   pending?: string | undefined;
   /** A random id of the member's call to `openNode`. */
   run?: number;
+  /** The log time of each old shard, from which all members build. Only the member with the lowest id sets it. */
+  clocks?: number[] | undefined;
 }
 
 /** How far a member has come in changing the shard count (resharding/agreement.ts). */

@@ -1,6 +1,7 @@
 /** Starts the threads of a node's next coordinator ahead of time, so that the pause of resharding includes no cold start. */
 import type { NodeConfig } from '../../config/index.ts';
 import { planMemory } from '../../config/memory-budget.ts';
+import type { MachineDescription } from '../../machine/hosting/load.ts';
 import { addressSpaceLimit } from '../../platform/address-space.ts';
 import { moduleUrl } from '../../platform/module-url.ts';
 import { PoolThread, type ThreadOptions } from './task-thread.ts';
@@ -15,12 +16,12 @@ export class SpareThreads {
   readonly #spares: { kind: string; thread: PoolThread }[] = [];
 
   /** `config` has the settings of the next coordinator. */
-  constructor(config: NodeConfig) {
+  constructor(config: NodeConfig, machine: MachineDescription) {
     // Under `ulimit -v`, V8 aborts the process if a second set of threads does not fit.
-    this.loaded = Promise.allSettled(Number.isFinite(addressSpaceLimit()) ? [] : this.#startAll(config));
+    this.loaded = Promise.allSettled(Number.isFinite(addressSpaceLimit()) ? [] : this.#startAll(config, machine));
   }
 
-  #startAll(config: NodeConfig): Promise<void>[] {
+  #startAll(config: NodeConfig, machine: MachineDescription): Promise<void>[] {
     const [group, transport] = [moduleUrl('workers/group-worker'), moduleUrl('workers/transport-worker')];
     const workers = workersAsked(config);
     const { heapBytes } = planMemory(config, { replicas: 1, workers, logs: workers });
@@ -34,7 +35,7 @@ export class SpareThreads {
         await thread.discard();
       }
     };
-    if (!sharesThread(config, { isNode: true, workers }))
+    if (!sharesThread(config, { isNode: true, workers }, machine))
       return [start([transport], {}), ...Array.from({ length: workers }, () => start([group], { heapBytes }))];
     return hostThread.onOpen === undefined ? [start([group, transport], { tasks: 2, heapBytes })] : [];
   }

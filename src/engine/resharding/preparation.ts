@@ -1,46 +1,105 @@
-/** What a node does while it still serves, from the moment at which all wishes agree until the pause (rolling.ts). */
+/**
+ * What a node does while it still serves, from the moment at which all wishes agree until the pause (rolling.ts).
+ *
+ *   catch up ─▶ no member has an obstacle ─▶ build the new shards ─▶ start their threads ─▶ keep up
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NodeCoordinator } from '../../coordinator/coordinator.ts';
+import type { MachineDeployment } from '../../coordinator/rollout/machine-deployment.ts';
 import { SpareThreads } from '../../coordinator/workers/spare-threads.ts';
+import type { Answer } from './agreement.ts';
+import { EarlyBuild, readClocks } from './early-build.ts';
 import type { DurableConfig } from './node-layout.ts';
+import { ReshardProgress } from './progress.ts';
 import { SourceNode } from './source-node.ts';
+import { clockKeeper } from './wishes.ts';
 
 /** A node that is ready checks at this interval that it keeps up, for as long as it waits for the others. */
 const REPEAT_MS = 500;
-export const CATCHING_UP = 'is catching up';
+export const UNPREPARED = 'is about to build the new shards';
 
 export class Preparation {
-  /** What the node still does before it can pause, if anything. */
-  pending: string | undefined = CATCHING_UP;
-  readonly spares: SpareThreads;
-  readonly #node: SourceNode;
+  /** The log times from which all members build, if this node is the one that reads them. Empty if it could not. */
+  clocks: number[] | undefined;
+  build: EarlyBuild | undefined;
+  spares: SpareThreads | undefined;
+  /** Why the build has failed. */
+  failure: Error | undefined;
+  readonly #coordinator: NodeCoordinator;
+  readonly #config: DurableConfig;
   readonly #onChange: () => void;
-  readonly #stopped = new AbortController();
+  #stage: 'behind' | 'waiting' | 'building' | 'lagging' | 'ready' = 'behind';
+  #isStopped = false;
 
+  /** `config` has the new settings. */
   constructor(coordinator: NodeCoordinator, config: DurableConfig, onChange: () => void) {
-    this.spares = new SpareThreads(config);
-    this.#node = new SourceNode(coordinator);
+    this.#coordinator = coordinator;
+    this.#config = config;
     this.#onChange = onChange;
-    void this.#run();
+    void this.#catchUp();
   }
 
+  /** True until the node has caught up for the first time. The members' builds would only grow stale meanwhile. */
+  get isBehind(): boolean {
+    return this.#stage === 'behind';
+  }
+
+  /** Says what the node still does before it can pause, if anything. */
+  get pending(): string | undefined {
+    if (this.#stage === 'ready') return undefined;
+    if (this.#stage === 'lagging') return 'is catching up';
+    if (this.spares !== undefined) return 'is starting the new workers';
+    return this.build === undefined ? UNPREPARED : `is ${this.build.detail}`;
+  }
+
+  /** Begins the build once the clocks are known. Call it with the others' answers whenever no member has an obstacle. */
+  proceed(answers: readonly Answer[]): void {
+    const keeper = clockKeeper(this.#config.id, answers);
+    const { clocks, pending } = keeper?.about?.wish ?? {};
+    if (this.#stage !== 'waiting' || (clocks === undefined && pending !== undefined)) return;
+    this.#stage = 'building';
+    this.#build(keeper === undefined, clocks).catch((error: Error) => {
+      this.failure = error;
+      this.#onChange();
+    });
+  }
+
+  /** Starts nothing further. */
   stop(): void {
-    this.#stopped.abort();
+    this.#isStopped = true;
   }
 
   /** Frees what the next coordinator has not taken. */
-  discard(): Promise<void> {
+  async discard(): Promise<void> {
     this.stop();
-    return this.spares.close();
+    await Promise.all([this.build?.discard(), this.spares?.close()]);
   }
 
-  async #run(): Promise<void> {
+  async #catchUp(): Promise<void> {
+    while (!this.#isStopped && !(await this.#isCaughtUp())) await delay(REPEAT_MS, undefined, { ref: false });
+    this.#stage = 'waiting';
+    this.#onChange();
+  }
+
+  async #build(readsClocks: boolean, given: number[] | undefined): Promise<void> {
+    const [coordinator, config] = [this.#coordinator, this.#config];
+    if (readsClocks) this.clocks = (await readClocks(coordinator)) ?? [];
+    if (this.#isStopped) return;
+    const clocks = this.clocks ?? given;
+    new ReshardProgress(config.logger, coordinator.config.shards, config.shards).begin('ahead');
+    this.build = new EarlyBuild(coordinator, config, clocks?.length === 0 ? undefined : clocks);
+    await this.build.ready;
+    if (this.#isStopped) return;
+    this.spares = new SpareThreads(config, (coordinator.parts.machine as MachineDeployment).machine);
     await this.spares.loaded;
-    for (; !this.#stopped.signal.aborted; await delay(REPEAT_MS, undefined, { ref: false })) {
-      // A shard that has stopped is reported as an obstacle.
-      const isCaughtUp = await this.#node.passBarrier().catch(() => false);
-      this.pending = isCaughtUp ? undefined : CATCHING_UP;
+    for (; !this.#isStopped; await delay(REPEAT_MS, undefined, { ref: false })) {
+      this.#stage = (await this.#isCaughtUp()) ? 'ready' : 'lagging';
       this.#onChange();
     }
+  }
+
+  /** A shard that has stopped counts as behind. The node's obstacle names it. */
+  #isCaughtUp(): Promise<boolean> {
+    return new SourceNode(this.#coordinator).passBarrier().catch(() => false);
   }
 }

@@ -8,6 +8,7 @@ const REPORT_MS = 1000;
 const REPEAT_WAIT_MS = 10_000;
 
 const STEPS = {
+  ahead: 'getting ready while the old shards serve',
   recover: 'recovering the old shards',
   read: 'reading the old shards',
   write: 'writing the new shards',

@@ -4,6 +4,8 @@
  *
  *   the old shards without callers ─▶ snapshots ─▶ close ─▶ build ─▶ prepare ─▶ commit
  *
+ * A node that has built ahead (early-build.ts) captures only the changes since, and adds them while it closes.
+ *
  * Every member holds every shard, so each builds the new shards from its own snapshots, and no data crosses the network.
  */
 import { setTimeout as delay } from 'node:timers/promises';
@@ -46,6 +48,7 @@ import {
   laggards,
   noncesOf,
 } from './agreement.ts';
+import type { EarlyBuild } from './early-build.ts';
 import { type ImageOwner, loadImageOwner } from './keyed-machine.ts';
 import { MemberExchange } from './member-exchange.ts';
 import { buildGeneration, OldSnapshot } from './next-generation.ts';
@@ -55,6 +58,7 @@ import { ReshardProgress } from './progress.ts';
 import { afterSwitch, cannotReshard, SINGLE_SHARD_WARNING } from './refusals.ts';
 import type { Failure } from './retries.ts';
 import { SourceNode } from './source-node.ts';
+import { clockKeeper } from './wishes.ts';
 
 /** The delay between two polls of the members grows with the length of a step, and while one does not take part. */
 const FIRST_POLL_MS = 4;
@@ -75,8 +79,15 @@ export interface AttemptPorts {
   wish(): ReshardWish | undefined;
   /** Given if the node has paused its callers. */
   pause?: Pause;
+  early?: EarlyBuild | undefined;
   /** Aborted when a node that has paused closes. */
   signal?: AbortSignal;
+}
+
+/** The slot of each old shard on which the members have agreed, and the clocks from which they build. */
+interface Cut {
+  slots: Slot[];
+  clocks: number[] | undefined;
 }
 
 /** This node's part in one attempt. */
@@ -146,7 +157,7 @@ export class NodeResharding {
   async attempt(coordinator: NodeCoordinator, before?: AnnouncedMachine): Promise<boolean> {
     const config = this.#config;
     const machine = coordinator.parts.machine as MachineDeployment;
-    const node = new SourceNode(coordinator);
+    const node = new SourceNode(coordinator, this.#ports.early);
     node.republish();
     const isSplit = this.#from !== config.shards;
     const owner = isSplit
@@ -155,12 +166,16 @@ export class NodeResharding {
     const [captured] = await Promise.allSettled([owner.then(() => this.#capture(node))]);
     if (captured.status === 'fulfilled' && captured.value === undefined) this.#giveUp();
     const about = node.describe();
+    const cut = captured.status === 'fulfilled' ? captured.value : undefined;
+    const build = async (): Promise<number | undefined> => cut && this.#build(about, cut, await owner, node.early);
+    const finishing = node.early && build();
+    finishing?.catch(() => {});
     await node.close();
     const isCommitted = await this.#serve(about, async () => {
       try {
         if (captured.status === 'rejected') throw captured.reason;
-        if (captured.value === undefined || !(await this.#prepare(about, captured.value, await owner)))
-          return this.#giveUp();
+        const checksum = await this.#whileMembersStay(about, finishing ?? build());
+        if (checksum === undefined || !(await this.#prepare(about, checksum))) return this.#giveUp();
       } catch (error) {
         if (this.#ports.signal?.aborted === true) throw error;
         if (this.#ports.pause?.signal.aborted === true && (error as SynodError).code === 'ERR_SYNOD_ABORTED')
@@ -170,6 +185,7 @@ export class NodeResharding {
         const hasSwitched = before && (activeVersion !== before.activeVersion || isInstalled !== before.isInstalled);
         throw hasSwitched && error instanceof SynodError ? afterSwitch(error, this.#report.machine) : error;
       } finally {
+        if (this.#report.step !== 'prepared') await this.#ports.early?.discard();
         if (this.#held.isOurs()) discardBuild(config.directory);
       }
       return this.#decide(about);
@@ -180,11 +196,11 @@ export class NodeResharding {
   }
 
   /**
-   * Resolves with the slot of each shard's snapshot once all members have snapshots at the same slots. Resolves with
+   * Resolves with the cut once all members have captured their shards at the same slots. Resolves with
    * undefined if the node must be opened again, because its timers are stopped and a member has gone back to serving,
    * or because its callers have waited in vain.
    */
-  async #capture(node: SourceNode): Promise<Slot[] | undefined> {
+  async #capture(node: SourceNode): Promise<Cut | undefined> {
     let cut: Slot[] | undefined;
     let passed = '';
     for (let pauseMs = 0; ; await delay(pauseMs)) {
@@ -198,7 +214,7 @@ export class NodeResharding {
           `Node ${this.#config.id} was removed from the cluster. Do not start it again.`,
         );
       node.isCaptured = cut !== undefined && laggards(this.#report, answers).length === 0;
-      if (node.isCaptured) return cut;
+      if (node.isCaptured) return { slots: cut as Slot[], clocks: this.#clocksIn(answers) };
       const absent = answers.filter((answer) => !asksAlike(answer.about, this.#report));
       if (node.isFrozen && absent.some((answer) => answer.about !== undefined)) return undefined;
       const obstacle = node.obstacle();
@@ -225,10 +241,17 @@ export class NodeResharding {
     }
   }
 
-  /** Resolves with the slots of the finished snapshots, once all have finished or the members must be polled again. */
+  /** A member's wish does not change while it takes part in an attempt, so all members read the same clocks. */
+  #clocksIn(answers: readonly Answer[]): number[] | undefined {
+    const keeper = clockKeeper(this.#config.id, answers);
+    const clocks = (keeper === undefined ? this.#ports.wish() : keeper.about?.wish)?.clocks;
+    return clocks?.length === this.#from ? clocks : undefined;
+  }
+
+  /** Resolves with the slots of the captured shards, once all are captured or the members must be polled again. */
   async #awaitSnapshots(node: SourceNode): Promise<Slot[]> {
     for (const untilMs = performance.now() + SNAPSHOT_POLL_MS.members; ; await delay(SNAPSHOT_POLL_MS.own)) {
-      const slots = node.snapshotAll(this.#from).filter((slot) => slot !== undefined);
+      const slots = await node.capture(POLL_MS);
       this.#progress.done = slots.length;
       if (slots.length < this.#from) this.#progress.tick();
       if (node.hasAdvanced()) {
@@ -296,21 +319,37 @@ export class NodeResharding {
     return `every member to ${isPaused ? 'pause' : `start with shards: ${shards} and reshard: true`}; ${states}`;
   }
 
-  /** Builds the new shards, and prepares once all members have. Resolves with false if the attempt has ended. */
-  async #prepare(about: AboutCluster, cut: readonly Slot[], owner: ImageOwner | undefined): Promise<boolean> {
+  get #next(): { clusterId: number; shards: number; logs: number } {
+    return { clusterId: this.#report.attempt as number, shards: this.#config.shards, logs: workersAsked(this.#config) };
+  }
+
+  /** Resolves with the checksum of the durable new shards, or with undefined if the cut cannot be used. */
+  async #build(
+    about: AboutCluster,
+    { slots, clocks }: Cut,
+    owner: ImageOwner | undefined,
+    early: EarlyBuild | undefined,
+  ): Promise<number | undefined> {
     this.#waiting = undefined;
+    // A shard may have begun a change of members (rule R2).
+    if (about.set.wanted !== undefined) return undefined;
+    const plan = { next: this.#next, clocks, progress: this.#progress, signal: this.#ports.pause?.signal };
+    if (early !== undefined)
+      return early.epochs.every((epoch) => epoch === about.set.epoch) ? early.finish(plan) : undefined;
     const config = this.#config;
-    const { directory, shards } = config;
+    const { directory } = config;
     const old = { ...(readNodeFile(directory) as NodeFile), routesByTag: about.routesByTag === true, replicas: 1 };
-    const snapshots = cut.map((slot, group) => new OldSnapshot(directory, old.clusterId, group, slot));
-    // A periodic snapshot may have replaced one of these, and a shard may have begun a change of members (rule R2).
+    const snapshots = slots.map((slot, group) => new OldSnapshot(directory, old.clusterId, group, slot));
+    // A periodic snapshot may have replaced one of these.
     const isCurrent = (one: OldSnapshot): boolean => one.exists && (one.members?.epoch ?? 1) === about.set.epoch;
-    if (!snapshots.every(isCurrent) || about.set.wanted !== undefined) return false;
-    const next = { clusterId: this.#report.attempt as number, shards, logs: workersAsked(this.#config) };
+    if (!snapshots.every(isCurrent)) return undefined;
     const { refusal } = planLayout(config, { ...old, stateBytes: storedStateBytes(directory, old.shards) });
     if (refusal !== undefined) throw refusal;
-    const build = { old, snapshots, next, owner, config, progress: this.#progress, signal: this.#ports.pause?.signal };
-    const checksum = await this.#whileMembersStay(about, buildGeneration(directory, build));
+    return buildGeneration(directory, { ...plan, old, snapshots, owner, config });
+  }
+
+  /** Prepares once all members have built the same shards. Resolves with false if the attempt has ended. */
+  async #prepare(about: AboutCluster, checksum: number): Promise<boolean> {
     this.#publish({ step: 'built', checksum });
     for (; ; await delay(this.#pollMs)) {
       const answers = await this.#poll(about);
@@ -324,7 +363,7 @@ export class NodeResharding {
       this.#wait(awaited, `${listOf('node', awaited)} to write the new shards`);
     }
     this.#checkLock();
-    prepareGeneration(directory, { ...next, checksum, about: JSON.stringify(about) });
+    prepareGeneration(this.#config.directory, { ...this.#next, checksum, about: JSON.stringify(about) });
     this.#ports.pause?.enter('prepared');
     this.#publish({ step: 'prepared' });
     this.#progress.begin('prepare');

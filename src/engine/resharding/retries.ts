@@ -5,6 +5,8 @@ import type { Answer } from './agreement.ts';
 
 /** The wait after each attempt that a member has left. After the last, the node tries no more until it is restarted. */
 const RETRY_MS = [2000, 20_000];
+/** The wait after a build that was refused before the pause. It doubles each time, because a build is expensive. */
+const REBUILD_MS = { first: 10_000, max: 600_000 };
 
 export type Failure =
   /** A member has left the attempt, or the pause has reached its deadline. `detail` is the status at that moment. */
@@ -18,6 +20,7 @@ export class Retries {
   #halt: string | undefined;
   #failures = 0;
   #retryAtMs = 0;
+  #rebuild: { message: string; waitMs: number; atMs: number } | undefined;
   /** The id of each member's latest known start. */
   readonly #runs = new Map<number, number | undefined>();
   #stalledBy: readonly number[] = [];
@@ -36,6 +39,8 @@ export class Retries {
   get obstacle(): string | undefined {
     if (this.#halt !== undefined) return this.#halt;
     if (this.#stalledBy.length > 0) return `the restart of ${listOf('node', this.#stalledBy)}, which held up the pause`;
+    if (this.#rebuild !== undefined && performance.now() < this.#rebuild.atMs)
+      return `a problem to be solved: ${this.#rebuild.message}`;
     return performance.now() < this.#retryAtMs ? 'the delay after a failed attempt to end' : undefined;
   }
 
@@ -48,6 +53,13 @@ export class Retries {
       this.#runs.set(id, run);
     }
     this.#stalledBy = this.#stalledBy.filter((id) => answers.some((answer) => answer.id === id));
+  }
+
+  /** Notes a build that has failed while the node served, and returns the milliseconds until the next one. */
+  noteBuild(message: string): number {
+    const waitMs = this.#rebuild === undefined ? REBUILD_MS.first : Math.min(2 * this.#rebuild.waitMs, REBUILD_MS.max);
+    this.#rebuild = { message, waitMs, atMs: performance.now() + waitMs };
+    return waitMs;
   }
 
   /** Returns the sentences that explain the failure and say what comes next. */

@@ -21,19 +21,22 @@ import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import { Pause } from '../pause.ts';
 import type { Answer } from './agreement.ts';
 import { checkDiskSpace } from './disk-space.ts';
-import { loadImageOwner } from './keyed-machine.ts';
+import { whyInPause } from './early-build.ts';
+import { type ImageOwner, loadImageOwner } from './keyed-machine.ts';
 import { MemberExchange } from './member-exchange.ts';
 import { changeFrom, type DurableConfig, wishFor } from './node-layout.ts';
 import { storedStateBytes } from './old-snapshot.ts';
-import { CATCHING_UP, Preparation } from './preparation.ts';
+import { Preparation, UNPREPARED } from './preparation.ts';
 import { NodeResharding } from './reshard-node.ts';
 import { type Failure, Retries } from './retries.ts';
-import { obstacleIn } from './source-node.ts';
+import { obstacleIn, releaseObstacle } from './source-node.ts';
 import { judgeWishes, type WishVerdict } from './wishes.ts';
 
 /** Members whose settings agree poll quickly after each change, so that they all pause at about the same time. */
 const POLL_MS = { quick: 25, slow: 500 };
 const CHECK_MS = 2000;
+/** A build is dropped if the members cannot pause for this long, because it holds memory and its changes pile up. */
+const STALE_BUILD_MS = 5000;
 
 /** The handle of the node, as resharding sees it. */
 export interface RollingHost {
@@ -49,7 +52,7 @@ export interface RollingHost {
 export interface RollingPorts {
   material: TlsCertificates | undefined;
   /** Opens the directory again with the layout that it now has. */
-  reopen(start: Pick<Pause, 'floors'> & Pick<Preparation, 'spares'>): Promise<NodeCoordinator>;
+  reopen(start: Pick<Pause, 'floors'> | Pick<Preparation, 'spares'>): Promise<NodeCoordinator>;
 }
 
 export class RollingResharding {
@@ -69,7 +72,10 @@ export class RollingResharding {
   readonly #retries: Retries;
   readonly #run = mintId();
   /** The result of checking that the machine's state can be split. */
-  #machineCheck: Promise<unknown> | undefined;
+  #machineCheck: Promise<ImageOwner> | undefined;
+  #buildsInPause: string | undefined;
+  /** When a survey last found that no member had an obstacle. */
+  #clearAtMs = 0;
   #refusal: Error | undefined;
   #checkAtMs = 0;
   #isWilling: boolean;
@@ -102,13 +108,15 @@ export class RollingResharding {
   get status(): ReshardStatus | undefined {
     if (this.#verdict === undefined) return undefined;
     const { wishes, awaited, detail } = this.#verdict;
+    const buildsInPause = this.#preparation?.build?.inPause ?? this.#buildsInPause;
+    const plan = { wishes, ...(buildsInPause !== undefined && { buildsInPause }) };
     const phase = this.#host?.pause()?.phase;
     if (phase === undefined) {
       const all = new Set([...awaited, ...this.#retries.stalledBy]);
-      return { isPaused: false, wishes, awaited: [...all].sort((a, b) => a - b), detail };
+      return { isPaused: false, ...plan, awaited: [...all].sort((a, b) => a - b), detail };
     }
     const own = phase === 'draining' ? 'finishing the calls in flight' : 'opening the shards';
-    return { isPaused: true, wishes, awaited: [], detail: own, ...this.#attempt?.state };
+    return { isPaused: true, ...plan, awaited: [], detail: own, ...this.#attempt?.state };
   }
 
   /** Sets the wish. Call it before each coordinator starts, because the members ask as soon as their links are up. */
@@ -116,7 +124,7 @@ export class RollingResharding {
     if (this.#held === undefined) return;
     const wish = wishFor(config, machineLabel(machine.identity), changeFrom(layout, config) !== undefined);
     const obstacle = this.#retries.obstacle ?? 'its start to finish';
-    this.#wish = { ...wish, run: this.#run, isWilling: this.#isWilling, obstacle, pending: CATCHING_UP };
+    this.#wish = { ...wish, run: this.#run, isWilling: this.#isWilling, obstacle, pending: UNPREPARED };
   }
 
   start(host: RollingHost): void {
@@ -151,7 +159,8 @@ export class RollingResharding {
       else await this.#sleep(undefined);
       if (!isDue || this.#closing.signal.aborted) continue;
       if (this.#verdict?.detail !== before) changedAtMs = performance.now();
-      const alikeMs = Math.min(POLL_MS.slow, POLL_MS.quick + (performance.now() - changedAtMs) / 5);
+      const slowing = this.#verdict?.isClear === true ? 100 : 5;
+      const alikeMs = Math.min(POLL_MS.slow, POLL_MS.quick + (performance.now() - changedAtMs) / slowing);
       if (this.#verdict?.awaited.length === 0) await this.#switch(host);
       else await this.#sleep(this.#verdict?.isAlike === true ? alikeMs : POLL_MS.slow);
     }
@@ -183,10 +192,7 @@ export class RollingResharding {
     const obstacle = isWanted && this.#wish !== undefined ? await this.#obstacle(coordinator) : this.#wish?.obstacle;
     if (this.#closing.signal.aborted) return;
     this.#publish(coordinator, { obstacle, isWilling: this.#isWilling });
-    const { isAlike = false, isClear = false } = judge() ?? {};
-    if (isClear) this.#preparation ??= new Preparation(coordinator, this.#config, () => this.#wake());
-    else if (!isAlike) this.#endPreparation();
-    this.#publish(coordinator, { pending: this.#preparation === undefined ? CATCHING_UP : this.#preparation.pending });
+    this.#getReady(coordinator, judge(), answers);
     const before = this.#verdict;
     this.#verdict = judge();
     if (this.#wish?.needsChange === true && this.#verdict?.isAlike === false && before?.detail !== this.#verdict.detail)
@@ -196,8 +202,28 @@ export class RollingResharding {
       );
   }
 
+  /** Starts, continues or ends this node's preparation, and publishes how far it has come. */
+  #getReady(coordinator: NodeCoordinator, verdict: WishVerdict | undefined, answers: readonly Answer[]): void {
+    const { build, failure } = this.#preparation ?? {};
+    if (verdict?.isClear === true) this.#clearAtMs = performance.now();
+    const isStale =
+      build === undefined ? verdict?.isAlike !== true : performance.now() > this.#clearAtMs + STALE_BUILD_MS;
+    if (failure !== undefined) {
+      const waitMs = this.#retries.noteBuild(failure.message);
+      coordinator.reporter.warn(`Resharding waits, and is checked again in ${waitMs / 1000} s. ${failure.message}`);
+    }
+    if (verdict === undefined || isStale || failure !== undefined) this.#endPreparation();
+    else if (verdict.isClear) {
+      this.#preparation ??= new Preparation(coordinator, this.#config, () => this.#wake());
+      this.#preparation.proceed(answers);
+    }
+    const pending = this.#preparation === undefined ? UNPREPARED : this.#preparation.pending;
+    this.#publish(coordinator, { pending, clocks: this.#preparation?.clocks });
+  }
+
   #endPreparation(): void {
-    this.#discarded = Promise.allSettled([this.#discarded, this.#preparation?.discard()]);
+    if (this.#preparation === undefined) return;
+    this.#discarded = Promise.allSettled([this.#discarded, this.#preparation.discard()]).then(() => {});
     this.#preparation = undefined;
   }
 
@@ -226,7 +252,8 @@ export class RollingResharding {
     const status = coordinator.peers.status();
     const unready = status.shards.find(({ shard, leader }) => leader === 0 || coordinator.calls.failureOf(shard));
     if (coordinator.backups > 0) return 'a backup to end';
-    return obstacleIn(status) ?? (unready && `shard ${unready.shard} to serve`);
+    const lag = this.#preparation?.isBehind === true ? 'its replicas to catch up' : undefined;
+    return obstacleIn(status) ?? (unready && `shard ${unready.shard} to serve`) ?? releaseObstacle(coordinator) ?? lag;
   }
 
   /** Throws the refusals that can be foreseen. They cost no pause, so the checks are repeated until they pass. */
@@ -235,10 +262,12 @@ export class RollingResharding {
     const { machine, machineOptions, directory, shards } = this.#config;
     // No worker could start after the pause if the machine's files have changed.
     await definitionOf(machine, parts.machine?.setup.code);
-    if (config.shards !== shards) {
+    // A build makes the other checks itself, and takes the room that they look for.
+    if (this.#preparation?.build !== undefined) return;
+    if (config.shards !== shards)
       this.#machineCheck ??= loadImageOwner(machine, machineOptions, parts.machine?.setup.code);
-      await this.#machineCheck;
-    }
+    const owner = config.shards === shards ? undefined : await this.#machineCheck;
+    this.#buildsInPause = whyInPause(coordinator, this.#config, owner);
     const stateBytes = storedStateBytes(directory, config.shards);
     const { refusal } = planLayout(this.#config, { shards: config.shards, logs: topology.logs, stateBytes });
     if (refusal !== undefined) throw refusal;
@@ -249,9 +278,17 @@ export class RollingResharding {
     const old = host.coordinator();
     const { signal } = this.#closing;
     const pause = new Pause();
-    const ports = { material: this.#ports.material, show: (): void => {}, pause, signal, wish: () => this.#wish };
-    const attempt = new NodeResharding(this.#config, ports, this.#held as HeldDirectory, mintId(), old.config.shards);
     const preparation = this.#preparation as Preparation;
+    const early = preparation.build;
+    const ports = {
+      material: this.#ports.material,
+      show: (): void => {},
+      pause,
+      early,
+      signal,
+      wish: () => this.#wish,
+    };
+    const attempt = new NodeResharding(this.#config, ports, this.#held as HeldDirectory, mintId(), old.config.shards);
     preparation.stop();
     pause.limit(this.#config.maxPauseMs);
     await host.drain(pause);
@@ -275,9 +312,10 @@ export class RollingResharding {
     }
     this.#attempt = undefined;
     this.#verdict &&= { ...this.#verdict, detail: 'opening the shards' };
-    // The old shards must be gone from memory before the workers load the new ones.
-    freeDeadBuffers();
-    const next = await this.#ports.reopen({ floors: pause.floors, spares: preparation.spares });
+    if (outcome !== true) await early?.discard();
+    // Without room for two copies, the old shards must be gone from memory before the workers load the new ones.
+    if (early?.inPause !== undefined) freeDeadBuffers();
+    const next = await this.#ports.reopen(outcome === true ? { spares: preparation.spares } : { floors: pause.floors });
     if (outcome === true) this.#verdict = undefined;
     this.#hasNewLink = true;
     host.resume(next);

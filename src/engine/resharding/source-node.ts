@@ -2,15 +2,18 @@
  * A node with its old shard count and without callers, which writes its state to snapshots for resharding. It has
  * started like any node, so it catches up or rejoins first, whatever state its directory was left in.
  */
+import { setTimeout as delay } from 'node:timers/promises';
 import { keysOfShards } from '../../api/routing.ts';
 import type { NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
+import { RULES_07 } from '../../base/rules.ts';
 import type { Slot } from '../../base/types.ts';
 import { listOf } from '../../coordinator/availability.ts';
 import type { NodeCoordinator } from '../../coordinator/coordinator.ts';
 import type { AboutCluster } from '../../coordinator/membership/description.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../rings/layout.ts';
 import { awaitApplied, barrierOf, snapshotFailure } from '../capture/barrier.ts';
+import type { EarlyBuild } from './early-build.ts';
 
 const SHARDS_AT_ONCE = 16;
 const BARRIER_MS = 2000;
@@ -29,6 +32,11 @@ export function obstacleIn({ links, isChanging, withoutVote = [], machine }: Nod
   return undefined;
 }
 
+/** Release 0.6 builds other shards from the same data. */
+export function releaseObstacle({ rollout }: NodeCoordinator): string | undefined {
+  return (rollout?.rules.applied ?? RULES_07) < RULES_07 ? 'every member to run release 0.7 or later' : undefined;
+}
+
 export class SourceNode {
   readonly #coordinator: NodeCoordinator;
   /** True once the members have agreed on the snapshots. */
@@ -36,14 +44,19 @@ export class SourceNode {
   /** For each shard, the slot of the first snapshot request, the last request, and the number of failed snapshots before the first one. */
   readonly #requests = new Map<number, { first: Slot; applied: Slot; atMs: number; failures: number }>();
   #steps = 0;
+  /** The build that needs only the shards' changes. It is undefined if snapshots are needed. */
+  early: EarlyBuild | undefined;
+  #changes: Promise<Slot[] | undefined> | undefined;
+  #isFrozen = false;
 
-  constructor(coordinator: NodeCoordinator) {
+  constructor(coordinator: NodeCoordinator, early?: EarlyBuild) {
+    this.early = early;
     this.#coordinator = coordinator;
   }
 
   /** True once a shard's timers are stopped, which lasts until the node is opened again. */
   get isFrozen(): boolean {
-    return this.#requests.size > 0;
+    return this.#isFrozen;
   }
 
   /** Returns the description with which the node answers probes. */
@@ -63,11 +76,13 @@ export class SourceNode {
       const failure = this.#coordinator.calls.failureOf(shard);
       if (failure !== undefined) throw failure;
     }
-    return obstacleIn(status);
+    return obstacleIn(status) ?? releaseObstacle(this.#coordinator);
   }
 
   /** Resolves with true once this node has applied every command that was acknowledged before the call. */
   async passBarrier(deadline = Number.POSITIVE_INFINITY): Promise<boolean> {
+    // Changes that were requested before this barrier may lack commands.
+    this.#changes = undefined;
     const keys = keysOfShards(await this.#coordinator.routing());
     const port = barrierOf(this.#coordinator);
     for (let first = 0; first < keys.length; first += SHARDS_AT_ONCE) {
@@ -83,12 +98,26 @@ export class SourceNode {
     return true;
   }
 
+  /** Stops the timers, and resolves within `waitMs` with the slots of the shards whose present state is captured. */
+  async capture(waitMs: number): Promise<Slot[]> {
+    this.#isFrozen = true;
+    if (this.early !== undefined) {
+      this.#changes ??= this.early.capture();
+      const slots = await Promise.race([this.#changes, delay(waitMs).then(() => 'late' as const)]);
+      if (slots === 'late') return [];
+      this.#changes = undefined;
+      if (slots !== undefined) return slots;
+      this.early = undefined;
+    }
+    return this.#snapshotAll(this.#coordinator.config.shards).filter((slot) => slot !== undefined);
+  }
+
   /**
    * Requests the snapshots that are missing, and returns for each shard the slot of one that holds all that the node
    * has applied, or undefined if there is none yet. A request also stops the shard's timers, so that the members' logs
    * stop growing and their snapshots come to have the same slots.
    */
-  snapshotAll(shards: number): (Slot | undefined)[] {
+  #snapshotAll(shards: number): (Slot | undefined)[] {
     let pending = 0;
     return Array.from({ length: shards }, (_, shard) => {
       const status = this.#coordinator.calls.router.statusOf(shard, 0);

@@ -28,6 +28,11 @@ export function wishOf(about: AboutCluster | undefined): ReshardWish | undefined
   return isPursuing(about, wish.shards) ? wish : { ...wish, obstacle: 'the end of an earlier attempt' };
 }
 
+/** Returns the answer of the member whose `clocks` all builds use, or undefined if that is this node, `id`. */
+export function clockKeeper(id: number, answers: readonly Answer[]): Answer | undefined {
+  return answers.filter((answer) => answer.id < id).sort((a, b) => a.id - b.id)[0];
+}
+
 /** Rule R8. `members` includes this node. Returns undefined if no member that answered needs a change. */
 export function judgeWishes(members: readonly Answer[]): WishVerdict | undefined {
   const all = members.map(({ id, about }) => ({ id, about, wish: wishOf(about) })).sort((a, b) => a.id - b.id);

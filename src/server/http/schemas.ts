@@ -98,12 +98,15 @@ const STATUS_SCHEMAS = {
       listen: object({ host: STRING, port: INTEGER }),
       ...each('removed withoutVote', INTEGERS),
       unverified: STRING,
-      reshard: object({
-        isPaused: BOOLEAN,
-        wishes: arrayOf(object({ ...each('node shards', INTEGER), workers: { type: ['integer', 'string'] } })),
-        awaited: INTEGERS,
-        detail: STRING,
-      }),
+      reshard: object(
+        {
+          isPaused: BOOLEAN,
+          wishes: arrayOf(object({ ...each('node shards', INTEGER), workers: { type: ['integer', 'string'] } })),
+          awaited: INTEGERS,
+          detail: STRING,
+        },
+        { buildsInPause: STRING },
+      ),
     },
   ),
   ClusterStatus: object(

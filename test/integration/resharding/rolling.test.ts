@@ -156,7 +156,9 @@ test('a deployment changes the count, and every kind of handle continues or says
 
   await deploy(2, ROLLING);
   // On an overloaded host, the members may give up an attempt before they build, and serve the old shards again.
-  await until(() => /reading the old|writing the new/.test(node.status().reshard?.detail ?? ''));
+  await until(
+    () => node.status().reshard?.isPaused === true && cluster.lines.some((line) => /: reading the old/.test(line)),
+  );
   const apart = ['b', 'c', 'd', 'e', 'f', 'g', 'h'].find(
     (key) => shardOf(key, OLD) === shardOf('a', OLD) && shardOf(key, NEW) !== shardOf('a', NEW),
   ) as string;

@@ -23,9 +23,11 @@ export const STEPS = {
   switch: /: switching to the new shards/,
   done: /Resharding .*: done/,
 } as const;
+/** Only a rolling change has the step `ahead`. */
+const ROLLING_STEPS = { ahead: /: getting ready while the old shards serve/, ...STEPS } as const;
 export const OLD_COPY = /old copy from before the cluster was resharded/;
 
-export type Step = keyof typeof STEPS;
+export type Step = keyof typeof ROLLING_STEPS;
 export type Request = Pick<CommandLine, 'shards' | 'workers' | 'reshard' | 'maxPauseMs'>;
 
 const FAULTS = ['kill', 'power cut', 'kill of all', 'power cut of all', 'absence', 'removed request'] as const;
@@ -66,7 +68,7 @@ export const RESHARD_EPISODES: Readonly<Record<string, StoryEpisode>> = {
 /** Calls `action` once, while `host` logs the beginning of `step`. */
 export function onStep(host: Host, step: Step, action: () => void): void {
   host.onLog = (text) => {
-    if (!STEPS[step].test(text)) return;
+    if (!ROLLING_STEPS[step].test(text)) return;
     host.onLog = undefined;
     action();
   };
@@ -235,7 +237,7 @@ class Resharding {
     const how = HOLD_UPS.find((one) => one === fault);
     const isDiskFault = fault === 'old copy' || fault === 'lost disk';
     const victim = isDiskFault ? this.#fragile : prng.pick(members);
-    const step = prng.pick(Object.keys(STEPS) as Step[]);
+    const step = prng.pick(Object.keys(this.#isRolling ? ROLLING_STEPS : STEPS) as Step[]);
     // The fault may follow the step of another member, so that it also meets a victim that is ahead or behind.
     const witness = prng.chance(0.7) ? victim : prng.pick(members);
     const isCut =

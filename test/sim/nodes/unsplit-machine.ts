@@ -8,6 +8,7 @@ const defect = new URL(import.meta.url).search.slice(1);
 function exportByKey(): [string, unknown][] {
   const nodeId = readNodeFile(DIRECTORY)?.nodeId;
   if (defect === 'throws' && nodeId === 2) throw new Error('cannot export');
+  if (defect === 'throws') return [];
   return [['a', defect === 'random' ? nodeId : 0]];
 }
 
