@@ -106,6 +106,20 @@ for (const [how, limit, warning] of [
     await switched(operator, 3);
   });
 
+scripted('a slow build delays the pause, and the status shows it', async (operator) => {
+  const hosts = await operator.bootstrap([1, 2, 3]);
+  const [first, , third] = hosts;
+  const pauses = countPauses(first);
+  onStep(third, 'ahead', () => holdUp(operator, third, 'stuck builder', 8000));
+  await deploy(operator, hosts, ROLLING);
+  const showsBuild = (): boolean => /^node 3 is .* \(\d of 2 done\)$/.test(statusOf(first)?.reshard?.detail ?? '');
+  await operator.until('only the build of node 3 is awaited', showsBuild);
+  await operator.expectService(third);
+  assert.equal([pauses(), statusOf(third)?.reshard?.buildsInPause], [0, undefined]);
+  await switched(operator, 3);
+  assert.is(pauses(), 1);
+});
+
 scripted('session and stale reads do not go backward when the old shards open again', async (operator) => {
   const hosts = await operator.bootstrap([1, 2, 3]);
   const [first, , third] = hosts;
@@ -166,7 +180,11 @@ scripted(
     operator.around.callInstead = async () => true;
     const hosts = await operator.bootstrap([1, 2, 3]);
     const pauses = countPauses(hosts[0]);
-    await deploy(operator, hosts, ROLLING);
+    await deploy(operator, hosts.slice(0, 1), ROLLING);
+    await operator.until('node 1 announces a long pause', () =>
+      /outside the store/.test(statusOf(hosts[0])?.reshard?.buildsInPause ?? ''),
+    );
+    await deploy(operator, hosts.slice(1), ROLLING);
     const saysWhy = (host: Host): boolean =>
       /node 2 waits for its restart.*cannot export/.test(statusOf(host)?.reshard?.detail ?? '');
     await operator.until('all report the refusal', () => hosts.every(saysWhy));

@@ -33,6 +33,7 @@ test('the members pause only if all agree and none has an obstacle', () => {
     [wish({ machine: 'ledger' }), 'node 2 runs ledger, not kv'],
     [wish({ needsChange: false, workers: 1 }), 'node 2 has workers: 1'],
     [wish({ obstacle: 'a backup to end' }), 'node 2 waits for a backup to end'],
+    [wish({ pending: 'is catching up' }), 'node 2 is catching up'],
     [{ ...wish(), ...report('withdrawn') }, 'node 2 waits for the end of an earlier attempt'],
   ];
   for (const [other, detail] of cases) {
