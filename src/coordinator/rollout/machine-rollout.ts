@@ -40,7 +40,6 @@ export interface RolloutPorts extends ComparisonPorts {
   workers(): readonly RolloutWorker[];
   /** Keeps this node from leading any shard, or allows it again. */
   barLeading(isBarred: boolean): void;
-  warn(text: string): void;
 }
 
 const NOT_INSTALLED = -1;
@@ -82,7 +81,7 @@ export class MachineRollout {
     const stopsIfDifferent = definition !== undefined && identity.kind === 'user' && identity.version > 0;
     this.checks = new StateChecks({
       shards: ports.shards,
-      canCompare: () => stopsIfDifferent && ports.others().length > 0,
+      canCompare: () => stopsIfDifferent && ports.others().length > 0 && deployment.announced.isInstalled,
       askLocally: (groupId) => {
         for (const worker of ports.workers()) worker.post({ kind: 'hash', groupId });
       },

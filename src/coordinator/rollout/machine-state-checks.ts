@@ -11,7 +11,7 @@ import type { ComparisonListener } from './machine-state-comparison.ts';
 
 export interface StateCheckPorts {
   shards: number;
-  /** False if a difference would stop no replica, or if a member runs release 0.5, which ignores requests. */
+  /** False if a difference would stop no replica, or if the machine is still being added to kv data. */
   canCompare(): boolean;
   askLocally(shard: number): void;
   askOthers(shard: number): void;

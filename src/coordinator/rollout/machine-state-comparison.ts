@@ -9,6 +9,7 @@
  * operator may be deploying new code node by node. A difference that stops no replica is shown in the status.
  *
  * A difference shows nondeterminism only between members that applied the same commands, so each hash names its log.
+ * A replica without a hash confirms no other: it may merely be empty, or hold a value that only its code creates.
  */
 import { SEE_SAFE_CODE } from '../../machine/mistakes.ts';
 import type { StateReport } from '../../replica/worker/protocol.ts';
@@ -25,7 +26,7 @@ interface HashRequest {
 
 /** Learns the results of comparisons, and the requests of other nodes. */
 export interface ComparisonListener {
-  /** The local state at `watermark` was compared without being outvoted, or it cannot be compared. */
+  /** The local state at `watermark` was compared without being outvoted, or neither it nor a majority has a hash. */
   onCompared(shard: number, watermark: number): void;
   onRequest(shard: number): void;
 }
@@ -40,6 +41,7 @@ export interface ComparisonPorts {
   send(nodeId: number, message: StateHashMessage): void;
   stop(shard: number, replica: number, watermark: number): void;
   reportDivergence(shard: number, text: string): void;
+  warn(text: string): void;
 }
 
 /** The number of recent reports that are kept per shard and member, so that lagging replicas can still be compared. */
@@ -53,6 +55,9 @@ export class StateComparison {
   readonly #readsNotes: (nodeId: number) => boolean;
   /** By shard and node id, the newest report first. */
   readonly #reports = new Map<number, Map<number, StateReport[]>>();
+  /** By shard and node id, the watermark of the member's latest report, if that had no hash. */
+  readonly #unhashed = new Map<number, Map<number, number>>();
+  #hasWarned = false;
   /** The shards whose divergence was reported. */
   readonly #reported = new Set<number>();
   /** By shard, the watermark of the latest difference that no majority has settled. */
@@ -107,12 +112,35 @@ export class StateComparison {
 
   #add(nodeId: number, report: StateReport): void {
     const { groupId: shard, watermark } = report;
+    const unhashed = this.#unhashed.get(shard) ?? new Map<number, number>();
+    if (report.hash === undefined) this.#unhashed.set(shard, unhashed.set(nodeId, watermark));
+    else {
+      // A member that is asked repeats its last hash, which may be older.
+      if (watermark >= (unhashed.get(nodeId) ?? 0)) unhashed.delete(nodeId);
+      this.#addHash(nodeId, report);
+    }
+    if (unhashed.size > 0) this.#judgeUnhashed(shard, unhashed);
+  }
+
+  /** There is nothing to compare only if this replica and most voters lack a hash. */
+  #judgeUnhashed(shard: number, unhashed: ReadonlyMap<number, number>): void {
+    const voters = this.#voters;
+    const own = unhashed.get(this.#ports.localIds[0]);
+    if (own !== undefined && 2 * voters.filter((id) => unhashed.has(id)).length > voters.length)
+      this.listener?.onCompared(shard, own);
+    const hashedAt = Array.from(this.#reports.get(shard)?.values() ?? [], ([latest]) => latest.watermark);
+    const lacking = [...unhashed].find(([, watermark]) => hashedAt.includes(watermark));
+    if (lacking === undefined || this.#hasWarned) return;
+    this.#hasWarned = true;
+    this.#ports.warn(
+      `The state of shard ${shard} at node ${lacking[0]} cannot be compared with that of other members, which can keep a node from becoming ready. Look for a function or a class instance that only its code stores.`,
+    );
+  }
+
+  #addHash(nodeId: number, report: StateReport): void {
+    const { groupId: shard, watermark } = report;
     const { localIds, others } = this.#ports;
     const members = [...localIds, ...others()];
-    if (report.hash === undefined) {
-      if (localIds.includes(nodeId) || this.#voters.includes(nodeId)) this.listener?.onCompared(shard, watermark);
-      return;
-    }
     const byNode = this.#reports.get(shard) ?? new Map<number, StateReport[]>();
     this.#reports.set(shard, byNode.set(nodeId, [report, ...(byNode.get(nodeId) ?? [])].slice(0, REPORTS_KEPT)));
     const reports = new Map<number, StateReport>();

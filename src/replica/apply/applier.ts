@@ -132,7 +132,6 @@ export class Applier {
    * JavaScript value (`plainState`). No slots are applied while such a scan is in progress.
    */
   readonly scanner: StateScanner | undefined;
-  #isFromVersionedImage = false;
   queryLength = 0;
   queryStatus = REPLY_OK;
 
@@ -183,12 +182,10 @@ export class Applier {
 
   /**
    * True if this replica's state can be compared with that of other replicas. Before the first command, replicas may
-   * hold the results of different `init` functions. So may they while a version switch is pending, unless the state
-   * comes from the snapshot of a versioned machine.
+   * hold the results of different `init` functions.
    */
   get isComparable(): boolean {
-    if (this.commands === 0 || this.isRestoring || this.isMigrating) return false;
-    return !this.version.isBehind || this.#isFromVersionedImage;
+    return this.commands > 0 && !this.isRestoring && !this.isMigrating && this.version.isInstalled;
   }
 
   get logTimeMs(): number {
@@ -571,7 +568,6 @@ export class Applier {
     this.#logTime[0] = head[0];
     this.digest = head[1];
     this.commands = head[2];
-    this.#isFromVersionedImage = this.version.active > 0;
     this.isRestoring = false;
   }
 

@@ -139,6 +139,7 @@ export class StateScanner {
     } catch {
       // reason: a proxy in the machine's state threw. The next snapshot will hit and report the same error, so this
       // hash is simply skipped.
+      this.isHashable = false;
     } finally {
       this.hashedAt = watermark;
       // A scan that a snapshot has displaced does not get here, and so is repeated.

@@ -16,11 +16,14 @@ function comparison(version = 1, standbys: number[] = []) {
   const ports = {
     ...{ localIds: [1], others: () => others, standbys: () => standbys, send: (id: number) => sent.push(id) },
     ...{ stop: () => events.push('stop'), reportDivergence: () => events.push('report') },
+    warn: () => events.push('warn'),
   };
   const states = new StateComparison(ports, version, () => true);
+  const compared: number[] = [];
+  states.listener = { onCompared: (_shard, watermark) => compared.push(watermark), onRequest() {} };
   const hear = (id: number, fields: Partial<StateReport>) =>
     states.onPeerMessage(id, { stateHash: { ...OWN, ...fields } });
-  return { states, sent, events, others, hear, hashOwnState: () => states.onLocal(0, OWN) };
+  return { states, compared, sent, events, others, hear, hashOwnState: () => states.onLocal(0, OWN) };
 }
 
 test('a replica stops if the majority has another state after the same log, or after an unknown one', () => {
@@ -88,6 +91,27 @@ test('a node that connects gets the latest hash again', () => {
   hashOwnState();
   states.onLink(3);
   assert.equal(sent, [2, 3, 3]);
+});
+
+test('members without a hash confirm no state', () => {
+  const { compared, events, hear, hashOwnState } = comparison();
+  hashOwnState();
+  hear(2, { hash: undefined, watermark: 0 });
+  assert.equal([compared, events], [[], []]);
+  hear(3, { hash: undefined });
+  assert.equal([compared, events], [[], ['warn']]);
+  hear(2, {});
+  assert.equal(compared, [60]);
+});
+
+test('a replica without a hash is confirmed only while most voters have none', () => {
+  const { states, compared, hear } = comparison();
+  hear(2, { hash: undefined, watermark: 1 });
+  hear(2, {});
+  states.onLocal(0, { groupId: 0, watermark: 2, hash: undefined });
+  assert.equal(compared, []);
+  hear(3, { hash: undefined, watermark: 1 });
+  assert.equal(compared, [2]);
 });
 
 test.run();

@@ -257,4 +257,14 @@ test("a raw machine's async migrate is refused only if it awaits", () => {
   );
 });
 
+test('a plain state with commands is comparable while a switch is pending, with or without a snapshot', () => {
+  const till = (version: number) => defineMachine({ version, init: () => ({}), apply() {}, query() {} });
+  const replica = new AppliedMachine(till(1));
+  assert.not(replica.applier.isComparable);
+  replica.propose('a', 1);
+  assert.ok(replica.applier.isComparable);
+  replica.restart(till(1));
+  assert.ok(replica.applier.version.isBehind && replica.applier.isComparable);
+});
+
 test.run();
