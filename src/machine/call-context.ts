@@ -15,7 +15,7 @@ import { describeUnixTime, looksLikeUnixTime } from '../base/durations.ts';
 import { RULES_06, RULES_07 } from '../base/rules.ts';
 import { isShortAscii } from '../base/utf8.ts';
 import { emptyCommand } from './command-batch.ts';
-import { CommandRandom, deterministicSources, WideRandom } from './determinism.ts';
+import { CommandRandom, deterministicSources, refuseDeferred, WideRandom } from './determinism.ts';
 import type { Migration } from './hosting/hosted-machine.ts';
 import type { AnyDefinition, ApplyContext, MachineContext, QueryContext, StoreContext } from './machine-definition.ts';
 import type { Drafts, Origin } from './messages/drafts.ts';
@@ -107,6 +107,7 @@ export class CallContext implements Origin {
   }
 
   get key(): string {
+    refuseDeferred(this.#sources, 'context.key');
     return readUtf8(this.#bytes, this.keyAt, this.#keyEnd);
   }
 

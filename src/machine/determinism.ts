@@ -24,6 +24,8 @@ interface Sources {
   random: (() => number) | undefined;
   /** Reports a mistake in the machine's code. Only a thread of Synod has it. */
   readonly warn?: ((text: string) => void) | undefined;
+  /** True while the worker has left the thread to Node's event loop (replica/worker/deferred-work). */
+  isDeferred?: boolean;
   uninstall?: () => void;
 }
 
@@ -33,13 +35,19 @@ const globals = globalThis as typeof globalThis & { [SOURCES]?: Sources };
 /** Returns the object whose fields control `Date` and `Math.random` in this thread. */
 export const deterministicSources = (): Sources => globals[SOURCES] ?? new BorrowedSources();
 
+/** Throws in a deferred callback, where `what` would belong to whichever call came last. */
+export function refuseDeferred(sources: Sources, what: string): void {
+  if (sources.isDeferred === true)
+    throw new Error(`${what} can only be used inside the call that received it. Copy what a callback needs.`);
+}
+
 /**
  * Replaces the globals of this thread, which must belong to Synod, and returns a function that puts them back. Local
  * times use `timeZone`, if it is given. `warn` receives the mistakes that are noticed in the machine's code.
  */
 export function installEnvironment(timeZone: string | undefined, warn?: (text: string) => void): () => void {
   globals[SOURCES]?.uninstall?.();
-  const sources: Sources = { nowMs: 0, random: undefined, warn };
+  const sources: Sources = { nowMs: 0, random: undefined, warn, isDeferred: false };
   const isForeign = timeZone !== undefined && !isProcessZone(timeZone);
   const restore = replaceGlobals(sources, isForeign ? new TimeZone(timeZone) : undefined);
   globals[SOURCES] = sources;

@@ -1,6 +1,6 @@
 /**
- * Carries the standard output of a thread that never returns to Node's event loop. Node.js waits there for the
- * acknowledgement of each write, so it would print only the first line and keep all others in memory.
+ * Carries the standard output of a thread that seldom returns to Node's event loop. Node.js waits there for the
+ * acknowledgement of each write, so it would fall behind and keep the waiting lines in memory.
  */
 import { isMainThread } from 'node:worker_threads';
 

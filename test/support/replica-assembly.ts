@@ -5,6 +5,7 @@ import type { StateMachine } from '../../src/api/state-machine.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
 import type { GroupId } from '../../src/base/types.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
+import { finishSteps } from '../../src/machine/plain-state/state-walk.ts';
 import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
 import type { SessionTable } from '../../src/replica/apply/session-table.ts';
 import type { GroupDriver } from '../../src/replica/group/driver.ts';
@@ -80,6 +81,6 @@ export class ReplicaAssembly {
 
   /** Ends the recovery of a group, and returns its runner. */
   start(index: number, log: Wal): GroupRunner {
-    return this.#builder.makeHost(this.#groups[index], this.drivers[index], log, this.#log);
+    return finishSteps(this.#builder.makeHost(this.#groups[index], this.drivers[index], log, this.#log));
   }
 }

@@ -3,6 +3,7 @@
  * or to an earlier slot.
  */
 
+import { setImmediate as turn } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { timeZoneOf } from '../../coordinator/rollout/machine-deployment.ts';
@@ -78,7 +79,7 @@ function stoppedSource(
       );
     },
     requestSnapshot: () => {},
-    image: async (shard, end) => imageOf(member, shard, end, crc, channels),
+    image: (shard, end) => imageOf(member, shard, end, crc, channels),
     failure: () => undefined,
   };
 }
@@ -87,16 +88,17 @@ function stoppedSource(
  * Replays a shard up to `watermark` and returns its snapshot. A backup states a snapshot's size before its bytes, so
  * the state is serialized twice: once to measure it and once to write it.
  */
-function imageOf(
+async function imageOf(
   member: OfflineReplica,
   group: number,
   watermark: Slot,
   crc: Crc,
   channels: MessageChannels,
-): OpenImage {
+): Promise<OpenImage> {
   const steps = member.replay(group, watermark);
   let step = steps.next();
-  while (step.done !== true) step = steps.next();
+  // The callbacks that a machine's logger defers would otherwise pile up.
+  for (; step.done !== true; step = steps.next()) await turn();
   const applier = step.value;
   const name = { clusterId: member.home.clusterId, group, watermark };
   const chunks = (): Iterable<Uint8Array> => ({ [Symbol.iterator]: () => applier.image() });

@@ -606,6 +606,7 @@ export class Applier {
   query(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): void {
     assert(!this.isRestoring, 'V6: a query must not run during a restore');
     heartbeat.beat();
+    if (this.scanner !== undefined) this.scanner.isRead = true;
     const query = this.#query;
     query.bytes = bytes;
     query.words = words;

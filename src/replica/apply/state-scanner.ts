@@ -55,6 +55,12 @@ export class StateScanner {
   isHashable = true;
   /** True while a member waits for a hash of this state. */
   isAsked = false;
+  /** True if a query has seen the state since its last hash. */
+  isRead = false;
+  /** Set if the state has changed without a slot, as through a deferred callback. */
+  hasDrifted = false;
+  /** The hash at `hashedAt`, unless the state has been replaced since. */
+  #lastHash: number | undefined;
 
   constructor(state: PlainState) {
     this.#state = state;
@@ -82,6 +88,7 @@ export class StateScanner {
 
   cancel(): void {
     this.unlogged = undefined;
+    this.#lastHash = undefined;
     this.#scan = undefined;
   }
 
@@ -112,6 +119,25 @@ export class StateScanner {
     return true;
   }
 
+  /**
+   * Hashes an idle state again if queries read it, because no comparison would notice a change before the next command.
+   * Call it on every tick, once the state at the applied watermark has been shared.
+   */
+  recheck(clockMs: Float64Array): void {
+    if (!this.isRead || this.isBusy || clockMs[0] - this.#idle[2] < this.#periodMs) return;
+    this.#idle[2] = clockMs[0];
+    this.isRead = false;
+    if (this.#lastHash !== undefined) this.#begin(this.#recheck());
+  }
+
+  *#recheck(): Generator<void> {
+    try {
+      if ((yield* this.#state.fingerprint()).hash !== this.#lastHash) this.hasDrifted = true;
+    } catch {
+      this.hasDrifted = true;
+    }
+  }
+
   /** Starts hashing the state. The hash of a small state is complete when this call returns. */
   hash(watermark: Slot): void {
     this.isAsked = false;
@@ -127,8 +153,13 @@ export class StateScanner {
   }
 
   *#hash(watermark: Slot, isShared: boolean): Generator<void> {
+    const before = watermark === this.hashedAt ? this.#lastHash : undefined;
+    this.#lastHash = undefined;
+    this.isRead = false;
     try {
       const { hash, cost } = yield* this.#state.fingerprint();
+      this.hasDrifted ||= before !== undefined && hash !== before;
+      this.#lastHash = hash;
       this.cost = cost;
       this.#periodMs = 2 ** Math.ceil(Math.log2(Math.max(PERIOD_MS_MIN, cost * PERIOD_MS_PER_VALUE)));
       this.isHashable = hash !== undefined;

@@ -4,9 +4,11 @@
  */
 
 import { isMainThread } from 'node:worker_threads';
+import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { installEnvironment } from '../../machine/determinism.ts';
 import { loadHostedMachine } from '../../machine/hosting/load.ts';
+import { finishSteps } from '../../machine/plain-state/state-walk.ts';
 import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
 import { makeNativeBulk, NativeWaker } from '../../platform/addon/memory.ts';
 import { SpinningWaker } from '../../platform/addon/spinning-waker.ts';
@@ -18,11 +20,12 @@ import { LockHeartbeat, type LockOwner } from '../../storage/datadir/lock-heartb
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { RingTransport } from '../../transport/ring-transport.ts';
 import type { PeerLinkData, WakeKind } from '../../transport/transport.ts';
+import { DeferredWork } from './deferred-work.ts';
 import { type AgentPorts, CLOCK_INDEX } from './event-loop.ts';
 import { GroupBuilder, type Post, type WorkerClock } from './group-builder.ts';
 import type { GroupRunner } from './group-runner.ts';
 import { MultiWalScheduler } from './multi-wal-scheduler.ts';
-import { openHostedLog, readyMessage } from './open-wal.ts';
+import { type OpenedLog, openHostedLog, readyMessage } from './open-wal.ts';
 import type { WorkerData, WorkerMessage } from './protocol.ts';
 import { RoundPacer } from './round-pacer.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -33,12 +36,19 @@ export interface BuiltWorker {
   /** True if this replica forwards its clients' commands to the leader (see `WorkerData.forwards`). */
   forwards: boolean;
   ports: Omit<AgentPorts, 'onControl'>;
+  /** Set if the worker hosts a user's code. */
+  deferred?: DeferredWork | undefined;
   ready: WorkerMessage;
   /** Adds the transport links to a member that joined after this worker started. */
   addPeer(peer: PeerLinkData): void;
   close(): void;
   /** Closes the files of a worker that has failed, without recording a clean end. */
   abandon(): void;
+}
+
+/** True if the worker runs a user's machine on a thread of Synod. */
+export function hostsUserCode({ machine }: WorkerData): boolean {
+  return !isMainThread && !Object.hasOwn(BUILTIN_MACHINES, machine);
 }
 
 /**
@@ -88,7 +98,12 @@ export async function buildWorker(
     checksum: snapshotChecksum(binding),
     addon: binding,
   });
-  const logs = data.logs.map((hosted, index) => openHostedLog(data, hosted, index, binding, builder, transport, post));
+  const deferred = hostsUserCode(data) ? new DeferredWork(data.block, clock.ms, clock.read) : undefined;
+  const logs: OpenedLog[] = [];
+  for (const [index, hosted] of data.logs.entries()) {
+    const steps = openHostedLog(data, hosted, index, binding, builder, transport, post);
+    logs.push(deferred === undefined ? finishSteps(steps) : await deferred.runSteps(steps));
+  }
   const hosts = logs.map(({ host }) => host);
   for (const each of hosts) {
     if (data.forwards) each.pacer = new RoundPacer(clock.ms);
@@ -101,6 +116,7 @@ export async function buildWorker(
   const host: Scheduler = hosts.length === 1 && only !== undefined ? only : new MultiWalScheduler(transport, hosts);
   return {
     host,
+    deferred,
     forwards: data.forwards,
     ports: {
       block: data.block,
@@ -120,6 +136,12 @@ export async function buildWorker(
       // The transport may already know this peer, if the worker restarted after the peer was added.
       if (!transport.knows(peer.memberIndex)) transport.add(peer);
     },
+    ...closers(data, host, logs),
+  };
+}
+
+function closers(data: WorkerData, host: Scheduler, logs: OpenedLog[]): Pick<BuiltWorker, 'abandon' | 'close'> {
+  return {
     abandon: () => {
       for (const { snapshots } of host.groups) snapshots?.stop();
       for (const { close } of logs) close();

@@ -46,6 +46,8 @@ export interface AgentPorts {
  * time out its leader and start an election.
  */
 const TICKS_PER_TURN = 2;
+/** The end of a machine's file write rings no doorbell, so the worker looks for it after this time. */
+const BRIEF_PARK_US = 1000;
 
 export class WorkerLoop {
   readonly #host: Scheduler;
@@ -68,6 +70,15 @@ export class WorkerLoop {
   run(): void {
     this.start();
     while (Atomics.load(this.#words, WORKER_STOP_WORD) === 0) if (this.turn() === 0) this.#park();
+  }
+
+  /** Like `run`, but returns at the end of a slice (deferred-work.ts). Returns false once the worker must stop. */
+  runSlice(slice: { readonly isDue: boolean; readonly isBehind: boolean }): boolean {
+    do {
+      if (Atomics.load(this.#words, WORKER_STOP_WORD) !== 0) return false;
+      if (this.turn() === 0) this.#park(slice.isBehind);
+    } while (!slice.isDue);
+    return true;
   }
 
   /** Schedules the first tick. */
@@ -126,7 +137,7 @@ export class WorkerLoop {
    * Sleeps until another thread wakes this one or a tick is due. To avoid a lost wake-up, it first marks itself as
    * asleep and then checks for work once more.
    */
-  #park(): void {
+  #park(isBrief = false): void {
     const ports = this.#ports;
     ports.sleeper.prepare();
     if (this.#isHeld ? this.#leaveHold() : this.#host.doWork() > 0 || this.#takesControl()) {
@@ -138,7 +149,7 @@ export class WorkerLoop {
     const { isQuiet } = this;
     const dueUs = (this.#nextTickMs[0] - ports.clockMs[0]) * 1000;
     const timeoutUs = dueUs < 100 ? 100 : dueUs > PARK_US_MAX ? PARK_US_MAX : dueUs;
-    ports.sleeper.park(isQuiet ? IDLE_MS * 1000 : Math.floor(timeoutUs));
+    ports.sleeper.park(isBrief ? BRIEF_PARK_US : isQuiet ? IDLE_MS * 1000 : Math.floor(timeoutUs));
     if (isQuiet) this.runMissedTicks();
   }
 

@@ -292,7 +292,7 @@ export class GroupBuilder {
    * Creates a group's runner after WAL recovery. Serial numbers of leaderships continue from the value in the group's
    * shared status block, so that clients never mistake a leadership from before a worker restart for a new one.
    */
-  makeHost(group: GroupData, driver: GroupDriver, log: Wal, logData: LogData): GroupRunner {
+  *makeHost(group: GroupData, driver: GroupDriver, log: Wal, logData: LogData): Generator<void, GroupRunner> {
     const { tuning } = this.#data;
     this.progress.goOn();
     const serial = new StatusReader(group.status).leadership;
@@ -307,7 +307,7 @@ export class GroupBuilder {
     const snapshots = this.#simulation.snapshotsOf?.(driver) ?? this.#makeSnapshots(group, driver, logData, log);
     snapshots?.start();
     const setup = this.#data.machineSetup ?? {};
-    const replayFailure = this.#replay(driver, snapshots);
+    const replayFailure = yield* this.#replay(driver, snapshots);
     status.setDoubt(
       driver.divergence.isInDoubt || replayFailure instanceof DivergenceError ? DOUBT_UNCONFIRMED : DOUBT_NONE,
     );
@@ -343,13 +343,13 @@ export class GroupBuilder {
    * Replays the log and compares the results with the checkpoints stored in the WAL. An error that stops only this
    * group is returned: the machine has thrown, or the replica had diverged and still has the same state.
    */
-  #replay(driver: GroupDriver, snapshots: SnapshotManager | undefined): Error | undefined {
+  *#replay(driver: GroupDriver, snapshots: SnapshotManager | undefined): Generator<void, Error | undefined> {
     const record = this.#openDivergenceRecord(driver);
     const isAccepted = this.#data.machineSetup?.acceptChangedReplies === true;
     // The snapshot keeps the next start from replaying those commands and finding the mismatch again.
     if (isAccepted) snapshots?.request();
     try {
-      if (!isAccepted) verifyReplay(driver, () => this.progress.goOn());
+      if (!isAccepted) yield* verifyReplay(driver, () => this.progress.goOn());
       return record?.resume(isAccepted);
     } catch (error) {
       if (error instanceof MachineFailure) return error;

@@ -12,6 +12,8 @@ import type { WorkerMessage } from './protocol.ts';
 
 const UNSTORABLE =
   'contains a function, a getter or a class instance. Until a command removes it, snapshots and backups fail or are incomplete.';
+const DRIFTED =
+  'has changed outside apply, so its replicas diverge. Look for a query, or a callback of setTimeout or of a promise, that changes it.';
 
 export class MachineReporter {
   readonly #driver: GroupDriver;
@@ -24,6 +26,7 @@ export class MachineReporter {
   #version: number;
   #level = RULES_06;
   #wasHashable = true;
+  #hadDrifted = false;
   readonly #idle: IdleSnapshots | undefined;
 
   constructor(
@@ -45,8 +48,8 @@ export class MachineReporter {
     const { scanner } = applier;
     if (this.#idle?.isPending === true || applier.version.level > this.#level) return true;
     if (scanner === undefined) return false;
-    if (scanner.isAsked || scanner.result !== undefined) return true;
-    return applier.isComparable && !scanner.hasShared(appliedWatermark);
+    if (scanner.isAsked || scanner.result !== undefined || scanner.hasDrifted !== this.#hadDrifted) return true;
+    return applier.isComparable && (scanner.isRead || scanner.isBusy || !scanner.hasShared(appliedWatermark));
   }
 
   /**
@@ -70,6 +73,10 @@ export class MachineReporter {
       plainState.loss = undefined;
     }
     if (applier.isComparable && scanner.hasFallenIdle(appliedWatermark, clockMs)) scanner.hash(appliedWatermark);
+    if (applier.isComparable && scanner.hasShared(appliedWatermark)) scanner.recheck(clockMs);
+    if (scanner.hasDrifted && !this.#hadDrifted)
+      this.#post({ kind: 'warning', message: `The state of shard ${groupId} ${DRIFTED}` });
+    this.#hadDrifted = scanner.hasDrifted;
     // What cannot be hashed cannot be stored by a built-in codec either, and the next snapshot may be hours away.
     if (this.#wasHashable && !scanner.isHashable && (plainState.keepsOnlyData ?? plainState.mustBeExact))
       this.#post({ kind: 'warning', message: `The state of shard ${groupId} ${UNSTORABLE}` });

@@ -26,6 +26,7 @@ import type { GroupDriver } from '../group/driver.ts';
 import { recoverLoss, recoverRecord } from '../group/recovery.ts';
 import { volumeWarning } from '../snapshot/volume.ts';
 import type { GroupBuilder } from './group-builder.ts';
+import type { GroupRunner } from './group-runner.ts';
 import type { HostedLog, WorkerData, WorkerMessage } from './protocol.ts';
 import { GroupScheduler } from './scheduler.ts';
 
@@ -49,9 +50,9 @@ export interface OpenedLog {
 
 /**
  * Opens and recovers one WAL, and builds the groups that write to it. `index` is the WAL's position in the worker's
- * list of WALs.
+ * list of WALs. It yields between the slots that it replays.
  */
-export function openHostedLog(
+export function* openHostedLog(
   data: WorkerData,
   hosted: HostedLog,
   index: number,
@@ -59,7 +60,7 @@ export function openHostedLog(
   builder: GroupBuilder,
   transport: Transport,
   post: (message: WorkerMessage) => void,
-): OpenedLog {
+): Generator<void, OpenedLog> {
   const { durability, directory, chunks } = hosted.log;
   const opened = openDevice({ durability, directory, chunks, block: data.block, index, binding });
   const isFirst = data.laneReplica === 0 && hosted.log.logNumber === 0;
@@ -79,9 +80,9 @@ export function openHostedLog(
       'vote until it has recovered the rest from the other replicas.';
     post({ kind: 'warning', message });
   }
-  const groups = hosted.groups.map((group) =>
-    builder.makeHost(group, drivers.get(group.groupId) as GroupDriver, log.log, hosted.log),
-  );
+  const groups: GroupRunner[] = [];
+  for (const group of hosted.groups)
+    groups.push(yield* builder.makeHost(group, drivers.get(group.groupId) as GroupDriver, log.log, hosted.log));
   const reporter = builder.makeLogReporter(hosted);
   const host = new GroupScheduler(
     log.log,

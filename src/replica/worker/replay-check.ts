@@ -23,7 +23,6 @@ import type { Checkpoint } from '../group/recovery.ts';
  * crash.
  */
 const INTERVAL_MS = 50;
-const SLOTS_PER_STEP = 32;
 
 export class CheckpointWriter {
   readonly #driver: GroupDriver;
@@ -124,13 +123,14 @@ export class ReplayCheck {
 const REMEDY = `Start the previous code once, with its machineOptions, time zone, locale and release of Node.js, and close it cleanly, or set acceptChangedReplies to keep the new outcome. If nothing has changed, the machine is not deterministic. ${SEE_SAFE_CODE}`;
 
 /** Replays the log at startup, up to its last checkpoint. Throws ERR_SYNOD_REPLAY_DIFFERS at the first mismatch. */
-export function verifyReplay(driver: GroupDriver, onStep: () => void): void {
+export function* verifyReplay(driver: GroupDriver, onStep: () => void): Generator<void> {
   const { groupId, checkpoints, appliedWatermark, replica } = driver;
   const check = new ReplayCheck(groupId, checkpoints, appliedWatermark, replica.commitWatermark, REMEDY);
   for (let watermark = check.next; watermark !== undefined; watermark = check.next) {
     while (driver.appliedWatermark < watermark) {
-      if (driver.applyChosen(Math.min(SLOTS_PER_STEP, watermark - driver.appliedWatermark)) === 0) return;
+      if (driver.applyChosen(1) === 0) return;
       onStep();
+      yield;
     }
     for (const _step of check.compare(driver.applier)) onStep();
   }

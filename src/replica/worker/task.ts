@@ -2,6 +2,7 @@
  * The task of a group worker. It opens its WALs, recovers its groups and runs the event loop until it is told to
  * stop. This is one long piscina task. If it throws, the supervisor starts a replacement.
  */
+
 import { isMainThread, receiveMessageOnPort } from 'node:worker_threads';
 import { KV_MACHINES } from '../../api/state-machine.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -21,9 +22,11 @@ import {
 } from '../../rings/layout.ts';
 import { beginTask, noteLoaded } from '../../rings/task-startup.ts';
 import { longCall } from '../apply/long-call.ts';
-import { type BuiltWorker, buildWorker } from './build.ts';
+import { type BuiltWorker, buildWorker, hostsUserCode } from './build.ts';
 import { ControlHandler } from './control-handler.ts';
+import type { DeferredWork } from './deferred-work.ts';
 import { WorkerLoop } from './event-loop.ts';
+import { announceExit, guardThread } from './machine-thread.ts';
 import type { WorkerData, WorkerMessage } from './protocol.ts';
 import { SharedLoop } from './shared-loop.ts';
 
@@ -51,8 +54,10 @@ export async function run(data: WorkerData & { onProgress?: () => void }): Promi
   heartbeat.beat = () => {
     words[WORKER_HEARTBEAT_WORD] = (words[WORKER_HEARTBEAT_WORD] + 1) | 0;
   };
-  const restoreOutput =
-    data.isThreadShared === true ? undefined : postOutput((output) => data.control.postMessage(output));
+  const isGuarded = hostsUserCode(data);
+  if (isGuarded) guardThread((message) => post({ kind: 'warning', message }));
+  const postsOutput = data.isThreadShared !== true || isGuarded;
+  const restoreOutput = postsOutput ? postOutput((output) => data.control.postMessage(output)) : undefined;
   let scope: BindingScope | undefined;
   let built: BuiltWorker | undefined;
   try {
@@ -69,9 +74,14 @@ export async function run(data: WorkerData & { onProgress?: () => void }): Promi
     const loop = new WorkerLoop(worker.host, { ...worker.ports, onControl: () => controlHandler.handleAll() });
     Atomics.store(words, WORKER_READY_WORD, 1);
     post(worker.ready);
-    if (data.isThreadShared === true) await new SharedLoop(loop, worker.ports, data.ownerEpoch, scope?.binding).run();
-    else loop.run();
+    const { deferred } = worker;
+    if (data.isThreadShared === true)
+      await new SharedLoop(deferred?.around(loop) ?? loop, worker.ports, data.ownerEpoch, scope?.binding).run();
+    else if (deferred === undefined) loop.run();
+    else await runInSlices(loop, deferred);
     worker.close();
+    await deferred?.finish();
+    if (isGuarded) announceExit();
   } catch (error) {
     post(describe(error));
     if (data.isThreadShared === true) built?.abandon();
@@ -82,6 +92,12 @@ export async function run(data: WorkerData & { onProgress?: () => void }): Promi
     restoreOutput?.();
     data.control.close();
   }
+}
+
+async function runInSlices(loop: WorkerLoop, deferred: DeferredWork): Promise<void> {
+  const runSlice = (): boolean => loop.runSlice(deferred);
+  loop.start();
+  while (deferred.admit(runSlice)) await deferred.pause();
 }
 
 function describe(error: unknown): WorkerMessage {

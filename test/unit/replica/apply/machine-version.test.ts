@@ -267,4 +267,20 @@ test('a plain state with commands is comparable while a switch is pending, with 
   assert.ok(replica.applier.version.isBehind && replica.applier.isComparable);
 });
 
+test('a plain state that changes between two slots is noticed once a query has read it', () => {
+  let kept = { n: 0 };
+  const replica = new AppliedMachine(
+    defineMachine({ init: () => ({ n: 0 }), apply: (state) => (kept = state), query() {} }),
+  );
+  replica.propose('a', 1);
+  const { scanner } = replica.applier;
+  scanner?.hash(2);
+  for (const n of [0, 1]) {
+    kept.n = n;
+    replica.read('a');
+    scanner?.recheck(Float64Array.of(2000 * n));
+    assert.is(scanner?.hasDrifted, n === 1);
+  }
+});
+
 test.run();

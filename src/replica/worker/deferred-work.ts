@@ -1,0 +1,119 @@
+/**
+ * Gives Node's event loop time for the callbacks that a user's machine defers, as most loggers do. They run between the
+ * worker's iterations, and so never within a command.
+ *
+ *   iterations or replay, for one slice ─▶ Node's event loop, until the file writes have caught up ─▶ next slice
+ *
+ * A file stream moves only a few kilobytes per pass of that loop, so one pass per slice would let its queue grow without
+ * bound. The time that writes may take follows the work of the slice, so a stalled disk hardly delays a single call.
+ */
+import { setImmediate as nextPass } from 'node:timers/promises';
+import { deterministicSources } from '../../machine/determinism.ts';
+import { WORKER_HEARTBEAT_WORD } from '../../rings/layout.ts';
+import type { Iterations } from './shared-loop.ts';
+
+const SLICE_MS = 10;
+/** Each call of the machine and each iteration is one beat of the worker's heartbeat. */
+const WAIT_MS_PER_BEAT = 0.05;
+/** It is well below an election timeout. */
+const WAIT_MS_MAX = 50;
+const CLOSING_WAIT_MS = 2000;
+
+const hasFileRequests = (): boolean => process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'));
+
+export class DeferredWork {
+  /** True if file writes were left at the end of the last pause. The next slice then has only one step. */
+  isBehind = false;
+  readonly #sources = deterministicSources();
+  readonly #words: Int32Array;
+  readonly #clockMs: Float64Array;
+  readonly #readClock: () => void;
+  #beats: number;
+  #dueMs = 0;
+
+  constructor(block: SharedArrayBuffer, clockMs: Float64Array, readClock: () => void) {
+    this.#words = new Int32Array(block);
+    this.#beats = this.#words[WORKER_HEARTBEAT_WORD];
+    this.#clockMs = clockMs;
+    this.#readClock = readClock;
+  }
+
+  /** True if the slice had ended when the worker last read its clock. */
+  get isDue(): boolean {
+    return this.isBehind || this.#clockMs[0] >= this.#dueMs;
+  }
+
+  /** Returns the result of `work`, which may call the machine. All other code on this thread counts as deferred. */
+  admit<Result>(work: () => Result): Result {
+    this.#sources.isDeferred = false;
+    try {
+      return work();
+    } finally {
+      this.#sources.isDeferred = true;
+    }
+  }
+
+  /** Runs the deferred callbacks, and begins the next slice. */
+  pause(): Promise<void> {
+    const beats = (this.#words[WORKER_HEARTBEAT_WORD] - this.#beats) >>> 0;
+    return this.#drain(Math.min(WAIT_MS_MAX, beats * WAIT_MS_PER_BEAT));
+  }
+
+  /** Lets the last writes finish before the thread ends. */
+  finish(): Promise<void> {
+    return this.#drain(CLOSING_WAIT_MS);
+  }
+
+  async #drain(waitMs: number): Promise<void> {
+    const endMs = performance.now() + waitMs;
+    do {
+      await nextPass();
+      // The end of one write may start the next from an immediate that comes after ours.
+      if (this.isBehind) await nextPass();
+      this.isBehind = hasFileRequests();
+    } while (this.isBehind && performance.now() < endMs);
+    this.#readClock();
+    this.#beginSlice();
+  }
+
+  #beginSlice(): void {
+    this.#beats = this.#words[WORKER_HEARTBEAT_WORD];
+    this.#dueMs = this.#clockMs[0] + SLICE_MS;
+  }
+
+  /** Runs a replay to its end, with a pause after each slice. */
+  async runSteps<Result>(steps: Generator<void, Result>): Promise<Result> {
+    for (;;) {
+      const step = this.admit(() => steps.next());
+      if (step.done === true) return step.value;
+      this.#readClock();
+      if (this.isDue) await this.pause();
+    }
+  }
+
+  /** Wraps a worker that runs from Node's event loop anyway, and so has to pause only for file writes. */
+  around(loop: Iterations): Iterations {
+    let isPaused = false;
+    const [turn, runMissedTicks] = [() => loop.turn(), () => loop.runMissedTicks()];
+    const resume = (): void => {
+      isPaused = false;
+    };
+    return {
+      get isQuiet() {
+        return loop.isQuiet;
+      },
+      start: () => loop.start(),
+      runMissedTicks: () => this.admit(runMissedTicks),
+      turn: () => {
+        // Reporting work keeps the loop from sleeping.
+        if (isPaused) return 1;
+        const work = this.admit(turn);
+        if (work === 0 || !this.isDue) return work;
+        isPaused = this.isBehind = hasFileRequests();
+        if (isPaused) void this.pause().then(resume);
+        else this.#beginSlice();
+        return work;
+      },
+    };
+  }
+}

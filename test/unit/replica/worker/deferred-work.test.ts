@@ -1,0 +1,31 @@
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { DeferredWork } from '../../../../src/replica/worker/deferred-work.ts';
+import { isThrownOnlyBy } from '../../../../src/replica/worker/machine-thread.ts';
+
+const test = suite('replica/worker/deferred-work');
+
+test('a replay runs the deferred callbacks after each slice', async () => {
+  const clockMs = new Float64Array(1);
+  let [waiting, most] = [0, 0];
+  function* replay(): Generator<void, string> {
+    for (let slot = 0; slot < 100; slot++) {
+      most = Math.max(most, ++waiting);
+      setImmediate(() => waiting--);
+      clockMs[0] += 1;
+      yield;
+    }
+    return 'done';
+  }
+  assert.is(await new DeferredWork(new SharedArrayBuffer(4096), clockMs, () => {}).runSteps(replay()), 'done');
+  assert.ok(most <= 10, `${most} callbacks waited`);
+});
+
+test("an uncaught error is Synod's own only if no other code is on its stack", () => {
+  const isOurs = (...files: string[]): boolean =>
+    isThrownOnlyBy(['/synod/'], { stack: files.map((file) => `\n    at f (${file}:1:2)`).join('') });
+  assert.ok(isOurs('/synod/link.js', 'node:events'));
+  assert.not(isOurs('/synod/store.js', '/app/machine.js') || isOurs('node:fs') || isOurs());
+});
+
+test.run();
