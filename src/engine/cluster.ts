@@ -35,7 +35,7 @@ export class Cluster extends Engine {
    */
   transferLeadership(shard: number, replica: number, last?: Uint8Array): void {
     if (!this.#exists(shard, replica)) throw noSuch(shard, replica);
-    checkBytes(last, this.#config);
+    checkBytes(last, this.#config, this.calls.isForged);
     const leader = this.calls.router.leaderOf(shard);
     if (leader < 0) throw new SynodError('ERR_SYNOD_NO_LEADER', `Shard ${shard} currently has no leader. Try again.`);
     this.coordinator.slot(leader, shard).post({ kind: 'transfer', groupId: shard, memberIndex: replica, last });

@@ -58,6 +58,8 @@ const parked = new KeyBuffer(parkedKey(PARKED_TIMER, NOTHING));
 const taken = new KeyBuffer(NOTHING);
 const PARKED_PREFIX_BYTES = parked.length;
 const TIME_BYTES = 8;
+/** Only a damaged record has a later date. */
+const DATE_MS_MAX = 2 ** 51;
 
 /** The value of a timer key: the due time in log time, and the date if the timer has one. */
 const times = new Float64Array(2);
@@ -163,7 +165,7 @@ export class Timers {
       port.commit();
       if (parts === undefined) continue;
       // The kv machine derives the date from log time, so it can be ahead of the calendar that the handler would see.
-      if (dateMs <= calendarMs) yield { ...parts, value };
+      if (dateMs <= calendarMs || dateMs > DATE_MS_MAX) yield { ...parts, value };
       else this.change({ ...parts, value, delayMs: dateMs - calendarMs, isDate: true }, { logTimeMs, calendarMs });
     }
   }

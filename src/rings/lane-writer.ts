@@ -272,13 +272,11 @@ export class LaneWriter {
   }
 
   /** Returns true if `test` is true for the payload of any record that is reserved and not yet published. */
-  hasClaimed(test: (payload: Uint8Array) => boolean): boolean {
+  hasClaimed(test: (bytes: Uint8Array, from: number, end: number) => boolean): boolean {
     for (let position = this.tail; position !== this.cursor; position = this.afterRecord(position)) {
       const word = this.wordOf(this.pastPadding(position));
       const from = 4 * word + COMMAND_HEADER_BYTES;
-      // reason: allocating a view is acceptable, because this runs only when the state machine's memory is nearly full
-      const payload = this.bytes.subarray(from, 4 * word + this.words[word]);
-      if (test(payload)) return true;
+      if (test(this.bytes, from, 4 * word + this.words[word])) return true;
     }
     return false;
   }

@@ -167,10 +167,10 @@ export class StatusWriter {
     const { pending } = figures.outbox;
     words[STATUS_MESSAGES_WORD] = 1;
     storeNumber(words, STATUS_MESSAGES_PENDING_WORD, pending);
-    if (pending > 0) storeNumber(words, STATUS_MESSAGES_OLDEST_WORD, figures.outbox.oldestMs);
+    if (pending > 0) storeNumber(words, STATUS_MESSAGES_OLDEST_WORD, storable(figures.outbox.oldestMs));
     storeNumber(words, STATUS_MESSAGES_FAILED_WORD, figures.failed);
-    storeNumber(words, STATUS_MESSAGES_LOST_WORD, figures.lost);
-    storeNumber(words, STATUS_MESSAGES_ORPHANED_WORD, figures.orphaned);
+    storeNumber(words, STATUS_MESSAGES_LOST_WORD, storable(figures.lost));
+    storeNumber(words, STATUS_MESSAGES_ORPHANED_WORD, storable(figures.orphaned));
   }
 
   setLog(flushes: number, bytes: number): void {
@@ -446,4 +446,9 @@ export class StatusReader {
  */
 export function windowIdOf(block: SharedArrayBuffer): Int32Array {
   return new Int32Array(block, 4 * STATUS_WINDOW_WORD, 2);
+}
+
+/** These figures come from records that callers could overwrite before release 0.7. */
+function storable(figure: number): number {
+  return figure >= 0 && figure <= Number.MAX_SAFE_INTEGER ? figure : 0;
 }

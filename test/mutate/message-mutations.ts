@@ -44,7 +44,13 @@ export const MESSAGE_MUTATIONS: readonly Mutation[] = [
     'messages: a delivery is applied beside release 0.5 (U8)',
     UNIT,
   ),
-  m('coordinator/calls/dispatcher', 'isInternal(command)', 'false', 'messages: a caller may forge one (U8)', CLUSTER),
+  m(
+    'coordinator/calls/dispatcher',
+    'this.isForged(command, 0, command.length)',
+    'false',
+    'messages: a caller may forge one (U8)',
+    CLUSTER,
+  ),
   m(
     'replica/worker/courier',
     '!driver.confirmation.isConfirmed',

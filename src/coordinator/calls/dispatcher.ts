@@ -4,6 +4,7 @@
  *
  *   send ─▶ Proposals ─▶ lane ─▶ worker (chosen by the router) ─▶ completion ring ─▶ receiver
  */
+
 import type { Receiver } from '../../api/calls.ts';
 import type { EngineEvents } from '../../api/events.ts';
 import type { LaneOptions, ProposeOptions, SessionOptions } from '../../api/options.ts';
@@ -12,7 +13,6 @@ import { SynodError } from '../../base/errors.ts';
 import { KV_COMMAND_BYTES_MAX } from '../../base/limits.ts';
 import type { GroupId } from '../../base/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
-import { isInternal } from '../../machine/kv/protocol/message-commands.ts';
 import { startsWithMark } from '../../machine/kv/protocol/sidecar-mark.ts';
 import { lacksKey, type MachineForm, withKey } from '../../machine/kv/protocol/with-key.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
@@ -31,6 +31,7 @@ import { isWhole, type Topology, workerOfGroup } from '../workers/topology.ts';
 import { ApplySignals } from './apply-signals.ts';
 import { CompletionLoop, type SequentialSpin } from './completion-loop.ts';
 import { closed, forged, interruptedByPause, publishedBefore, unknown, unknownAtPause } from './errors.ts';
+import { type ForgeryTest, forgeryTest } from './forgery.ts';
 import { Lane, type LaneHost } from './lane.ts';
 import type { LaneClient } from './lane-client.ts';
 import { LaneRegistry } from './lane-registry.ts';
@@ -121,6 +122,7 @@ export class Dispatcher implements LaneHost, SessionHost {
   readonly applySignals: ApplySignals;
   readonly tracer: CallTracer;
   sink: EventSink | undefined;
+  readonly isForged: ForgeryTest;
   readonly #machineForm: MachineForm | undefined;
   readonly #isKvBeside: boolean;
   /**
@@ -146,6 +148,7 @@ export class Dispatcher implements LaneHost, SessionHost {
     this.host = host;
     this.#shared = new Int32Array(changeCounter ?? clientDoorbell);
     this.#machineForm = parts.machineForm;
+    this.isForged = forgeryTest(parts.config.machine, parts.machineForm);
     this.#isKvBeside = routing.isKvBeside === true;
     this.tracer = new CallTracer(routing.isKvBeside);
     this.applySignals = new ApplySignals(status);
@@ -333,13 +336,9 @@ export class Dispatcher implements LaneHost, SessionHost {
     return this.router.growthRefusalOf(shard, command);
   }
 
-  get hasMessages(): boolean {
-    return this.#machineForm?.kind === 'store';
-  }
-
   /** Returns an error if a caller may not send this command yet, or at all. */
   versionRefusalOf(command: Uint8Array): SynodError | undefined {
-    if (this.hasMessages && ArrayBuffer.isView(command) && isInternal(command)) return forged();
+    if (ArrayBuffer.isView(command) && this.isForged(command, 0, command.length)) return forged();
     return this.host.versionRefusalOf?.(command);
   }
 

@@ -11,7 +11,7 @@ import {
 export function forged(): SynodError {
   return new SynodError(
     'ERR_SYNOD_VALUE',
-    'Only Synod itself may send the commands that deliver messages. Call context.send inside the machine instead.',
+    "Only Synod itself may deliver messages, or write the keys of messages, timers and ids, which begin with the bytes ff 'synod' 00. Use another key, or context.send inside the machine.",
   );
 }
 

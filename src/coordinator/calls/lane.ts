@@ -3,10 +3,11 @@
  * payload there, sends it (`publish`) and polls for replies. No promise is created per command. Each lane that carries
  * commands has its own session in the shard.
  */
+
 import { SynodError } from '../../base/errors.ts';
-import { isInternal } from '../../machine/kv/protocol/message-commands.ts';
 import { REPLY_SESSIONS_FULL } from '../../rings/layout.ts';
 import { forged, resharded, sessionsFull } from './errors.ts';
+import type { ForgeryTest } from './forgery.ts';
 import type { LaneClient, OnCompleted } from './lane-client.ts';
 import { invalidOption } from './validate.ts';
 
@@ -14,8 +15,7 @@ export interface LaneHost {
   /** True once resharding has begun. Replies still arrive until `isEvicted`. */
   readonly isRetired: boolean;
   readonly isEvicted: boolean;
-  /** True for a store-backed machine. */
-  readonly hasMessages?: boolean;
+  readonly isForged: ForgeryTest;
   nextWake(): Promise<void>;
   closeLane(lane: LaneClient): void;
   failureOf(shard: number, kind: number): SynodError | undefined;
@@ -99,7 +99,7 @@ export class Lane {
       this.#client.abandon();
       throw refusal;
     }
-    if (this.#host.hasMessages === true && this.#client.writer.hasClaimed(isInternal)) {
+    if (!this.#client.isReads && this.#client.writer.hasClaimed(this.#host.isForged)) {
       this.#client.abandon();
       throw forged();
     }
@@ -139,7 +139,9 @@ export class Lane {
   }
 
   #adds(): boolean {
-    return this.#client.writer.hasClaimed((command) => this.#host.growthRefusalOf(this.shard, command) !== undefined);
+    return this.#client.writer.hasClaimed(
+      (bytes, from, end) => this.#host.growthRefusalOf(this.shard, bytes.subarray(from, end)) !== undefined,
+    );
   }
 
   #checkAlive(): void {

@@ -3,13 +3,14 @@
  * `SynodError` and does not affect other calls. The checks avoid `instanceof`, which fails for byte arrays and signals
  * from another realm, such as a `vm` context.
  */
+
 import { inspect, types } from 'node:util';
 import { refuseTooLarge } from '../../api/command-size.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
-import { isInternal } from '../../machine/kv/protocol/message-commands.ts';
 import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../../rings/layout.ts';
 import { forged } from './errors.ts';
+import type { ForgeryTest } from './forgery.ts';
 
 /** Returns an error unless `bytes` is a Uint8Array that fits (api/command-size). */
 export function validatePayload(bytes: unknown, bytesMax: number, recordBytesMax?: number): SynodError | undefined {
@@ -24,10 +25,14 @@ export function validatePayload(bytes: unknown, bytesMax: number, recordBytesMax
  * Throws if `bytes` is given but is not a valid payload. It checks commands that bypass the normal call path, such as
  * the last command of a leadership transfer.
  */
-export function checkBytes(bytes: Uint8Array | undefined, { payloadBytesMax }: { payloadBytesMax: number }): void {
+export function checkBytes(
+  bytes: Uint8Array | undefined,
+  { payloadBytesMax }: { payloadBytesMax: number },
+  isForged: ForgeryTest,
+): void {
   const refusal = bytes === undefined ? undefined : validatePayload(bytes, payloadBytesMax, payloadBytesMax);
   if (refusal !== undefined) throw refusal;
-  if (bytes !== undefined && isInternal(bytes)) throw forged();
+  if (bytes !== undefined && isForged(bytes, 0, bytes.length)) throw forged();
 }
 
 /** Returns an error if the options are invalid. Null counts as absent. */

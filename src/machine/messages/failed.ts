@@ -35,7 +35,8 @@ export class FailedMessages {
   }
 
   #note(record: Uint8Array, sign: 1 | -1): void {
-    this.count += sign;
+    // Before release 0.7, a caller could store a record that was never counted.
+    this.count = Math.max(0, this.count + sign);
     this.bytes += sign * (record.length + MESSAGE_OVERHEAD_BYTES);
   }
 }

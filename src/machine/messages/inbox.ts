@@ -5,11 +5,13 @@
  *   command ─▶ apply ─ throws ─▶ a return to the sender ─▶ onReturn ─ absent or throws ─▶ failed          job ─▶ queue
  *                └─ sends while the backlog is full ─▶ discarded and deferred ─▶ resume, before a later batch
  */
+
 import { readUtf8 } from '../../api/calls.ts';
 import { json } from '../../api/codecs.ts';
 import type { Command } from '../../api/state-machine.ts';
 import { decodeAt } from '../../api/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
+import { SynodError } from '../../base/errors.ts';
 import { RULES_07 } from '../../base/rules.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { emptyCommand } from '../command-batch.ts';
@@ -48,7 +50,7 @@ import type { Backlog } from './backlog.ts';
 import { DeferredMessages } from './deferred.ts';
 import type { Drafts } from './drafts.ts';
 import type { FailedMessages } from './failed.ts';
-import type { ReservedStore } from './reserved-store.ts';
+import { MalformedWrite, type ReservedStore } from './reserved-store.ts';
 
 /** The user's machine, as the inbox calls it. */
 export interface Recipient {
@@ -248,13 +250,24 @@ export class Inbox {
     return 1;
   }
 
-  #addJob({ bytes, toAt, extraAt, bodyAt, end }: RecordReader): number {
+  #addJob(message: RecordReader): number {
+    try {
+      this.#storeJob(message);
+      return 0;
+    } catch (error) {
+      // `enqueue` has checked every job, so a caller wrote this one before release 0.7. The kv machine refuses it whole.
+      if (!(error instanceof SynodError || error instanceof TypeError || error instanceof MalformedWrite)) throw error;
+      this.#parts.recipient.warn('job', () => `the damaged record of a job was dropped: ${error.message}`);
+      return 3;
+    }
+  }
+
+  #storeJob({ bytes, toAt, extraAt, bodyAt, end }: RecordReader): void {
     const [id, delayMs] = decodeAt(json, bytes, extraAt, bodyAt) as [string, number];
     const queue = readUtf8(bytes, toAt, extraAt);
     // These are the keys of `recipeKeys` in client/store/keyspace.
     const keyOf = (key: string): Uint8Array => Buffer.concat([RECIPE_PREFIX, encodeUtf8(`queue\0${queue}\0${key}`)]);
     this.#parts.store.write(addJob(keyOf, { id, payload: bytes.subarray(bodyAt, end), delayMs }));
-    return 0;
   }
 }
 

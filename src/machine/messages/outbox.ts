@@ -23,7 +23,6 @@ import {
   encodeNumbers,
   encodePosition,
   isAfter,
-  MESSAGE_KEY_BYTES,
   messageKey,
   type Position,
   RESERVED_MESSAGE,
@@ -85,6 +84,7 @@ export class Outbox {
     this.deferredRank = Number.POSITIVE_INFINITY;
     for (const { key, value } of this.#store.list(rangeOfKind(RESERVED_TRIMMED))) {
       const { number, atMs } = readCursor(value);
+      if (!Number.isSafeInteger(number) || number < 0) continue;
       this.#channelTo(shardOfKey(key)).trimmed = { number, atMs };
       this.sent += number;
       this.#noteDeferred(shardOfKey(key), readReport(value, 2));
@@ -240,7 +240,7 @@ export class Outbox {
     for (let number = first; number < end && this.#store.readPage(messageKey(target, number), to); number += words[1]) {
       for (let left = words[1], word = PAGE_HEADER_BYTES >> 2; left > 0; left--) {
         const size = words[word + 1];
-        word += (ENTRY_HEADER_BYTES + MESSAGE_KEY_BYTES) >> 2;
+        word += (ENTRY_HEADER_BYTES + align(words[word], 4)) >> 2;
         command[at++] = size;
         for (let i = 0; i < size; i += 4) command[at++] = words[word++];
       }

@@ -9,6 +9,9 @@ import { KeyBuffer, KvPort } from '../kv-port.ts';
 
 const key = new KeyBuffer(new Uint8Array(0));
 
+/** The kv machine has refused a transaction, and changed nothing. */
+export class MalformedWrite extends Error {}
+
 export class ReservedStore {
   readonly port: KvPort;
   /** The log time at which keys are read and written. */
@@ -52,6 +55,6 @@ export class ReservedStore {
     this.port.requireVersion(KV_VERSION_REQUIRED);
     this.port.call('apply', encodeAtomic([], operations));
     if (reply.words[0] !== KV_OK)
-      throw new Error(`The kv machine answered a transaction with status ${reply.words[0]}.`);
+      throw new MalformedWrite(`The kv machine answered a transaction with status ${reply.words[0]}.`);
   }
 }

@@ -1,4 +1,5 @@
 /** Messages and jobs of a store-backed machine in an in-process cluster. */
+
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -6,7 +7,11 @@ import { renderMetrics, samplesOf } from '../../../src/api/prometheus.ts';
 import { openClient } from '../../../src/client/index.ts';
 import { queue } from '../../../src/client/recipes/index.ts';
 import { failedMessages, kv, openNode } from '../../../src/index.ts';
+import { encodeAtomic, item } from '../../../src/machine/kv/protocol/encode.ts';
+import { sidecarPrefix } from '../../../src/machine/kv/protocol/layout.ts';
 import { encodeHold, encodeTrim } from '../../../src/machine/kv/protocol/message-commands.ts';
+import { RESERVED_FAILED } from '../../../src/machine/kv/protocol/message-format.ts';
+import { reservedKey } from '../../../src/machine/kv/protocol/reserved-keys.ts';
 import { openTestCluster } from '../../../src/testing/test-cluster.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { freePorts } from '../../support/node-process.ts';
@@ -132,6 +137,8 @@ test('a remote client manages failed messages, and cannot send the commands of t
   const command = encodeTrim(0, { number: 9, atMs: 9 });
   for (const options of [{}, { id: 'x' }])
     assert.is(await codeOf(client.propose('ann', command, options)), 'ERR_SYNOD_VALUE');
+  const put = Buffer.concat([sidecarPrefix(), encodeAtomic([], [item.put(reservedKey(RESERVED_FAILED, 24), command)])]);
+  assert.is(await codeOf(client.propose('ann', put)), 'ERR_SYNOD_VALUE');
 });
 
 test('U6: a full store still fires its timers and delivers its messages, and the status shows those that wait', () =>

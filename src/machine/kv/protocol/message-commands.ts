@@ -14,7 +14,6 @@
  *   report    the fields of DeferredReport, from RULES_07 on
  */
 import { type Cursor, encodeNumbers, type Position, readCursor, readNumbers } from './message-format.ts';
-import { isRequest, REQUEST_HEADER_BYTES } from './request.ts';
 
 export const MESSAGE_COMMAND_BYTE = 0xfc;
 const PREFIX = Uint8Array.of(MESSAGE_COMMAND_BYTE, 0x73, 0x79, 0x6e, 0x6d, 0, 0);
@@ -50,13 +49,6 @@ export function operationOf(bytes: Uint8Array, offset = 0, length = bytes.length
   if (bytes[offset] !== MESSAGE_COMMAND_BYTE || length < OPERATION_BYTES) return 0;
   for (let i = 1; i < PREFIX.length; i++) if (bytes[offset + i] !== PREFIX[i]) return 0;
   return bytes[offset + OPERATION_BYTES - 1];
-}
-
-/** True for a command that no caller may send, because it could forge a sender or drop messages. */
-export function isInternal(payload: Uint8Array): boolean {
-  const at = isRequest(payload) ? REQUEST_HEADER_BYTES : 0;
-  const operation = operationOf(payload, at, payload.length - at);
-  return operation > 0 && operation < OP_RETRY;
 }
 
 export function encodeOperation(operation: number, numbers: number[], bytes?: Uint8Array): Uint8Array {

@@ -1,0 +1,30 @@
+/**
+ * Recognizes the commands that no caller may send, because they could forge or drop a message, a timer or the record of an
+ * id. Every route to the log passes this test: calls, sessions, lanes, and so also the servers.
+ */
+import { IDEMPOTENT_HEADER_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { OP_RETRY, operationOf } from '../../machine/kv/protocol/message-commands.ts';
+import { afterMarks, writesProtectedKey } from '../../machine/kv/protocol/protected-keys.ts';
+import { KV_REQUEST } from '../../machine/kv/protocol/request.ts';
+import type { MachineForm } from '../../machine/kv/protocol/with-key.ts';
+
+/** Tests the payload `bytes[from, end)`. */
+export type ForgeryTest = (bytes: Uint8Array, from: number, end: number) => boolean;
+
+/** `machine` is the setting of that name. `form` is set for a `defineMachine` machine. */
+export function forgeryTest(machine: string, form: MachineForm | undefined): ForgeryTest {
+  const hasMessages = form?.kind === 'store';
+  // Such a machine leaves unmarked kv commands to the kv machine if it was added to kv data, and has none like them.
+  const takesUnmarked = machine === 'kv' || hasMessages || typeof form?.codec === 'string';
+  return (bytes, from, end) => {
+    const at = afterMarks(bytes, from, end);
+    if (hasMessages && movesMessages(bytes, at, end)) return true;
+    return (takesUnmarked || at > from) && writesProtectedKey(bytes, at, end);
+  };
+}
+
+function movesMessages(bytes: Uint8Array, from: number, end: number): boolean {
+  const at = bytes[from] === KV_REQUEST ? from + IDEMPOTENT_HEADER_BYTES : from;
+  const operation = operationOf(bytes, at, end - at);
+  return operation > 0 && operation < OP_RETRY;
+}
