@@ -33,7 +33,7 @@ type Listed = { key: AnyKey; value?: unknown; revision: number };
 
 /** The largest value that fits in the `limit` field of a range query, in which 0 means no limit. */
 const LIMIT_MAX = 2 ** 31 - 1;
-const SHARE_DEVIATIONS = 1.5;
+const SHARE_DEVIATIONS = 2;
 
 /** Returns one routing key for each shard that may hold some of `keys`. */
 export function routesOf(store: StoreContext, keys: Keys<AnyKey>, routing: Routing): string[] {
@@ -52,8 +52,9 @@ function rest({ from, to }: KeyRange, after: Uint8Array, isReverse: boolean): Ke
 const isEmpty = ({ from, to }: KeyRange): boolean => to.length > 0 && Buffer.compare(from, to) >= 0;
 
 /**
- * The number of entries that a listing first asks of each shard. Keys are spread by their hash, so a shard rarely holds
- * more than its share of the first `limit` keys plus a few standard deviations. If it does, it is asked for the rest.
+ * The number of entries that `toArray` first asks of each shard. Keys are spread by their hash, so a shard rarely holds
+ * more than its share of the first `limit` keys plus a few standard deviations. If it does, the listing starts again
+ * with the whole limit, because a second query would see that shard at a later moment.
  */
 function firstPageLimit(limit: number, shards: number): number {
   const share = limit / shards;
@@ -68,6 +69,7 @@ class Pages {
   /** The key ranges that remain to be listed. The first is the range that the current page came from. */
   #ranges: readonly KeyRange[];
   #page: RangePage | undefined;
+  taken = 0;
 
   constructor(store: StoreContext, route: string, ranges: readonly KeyRange[], options: Options) {
     this.#store = store;
@@ -102,6 +104,7 @@ class Pages {
 
   take(): void {
     const page = this.#page as RangePage;
+    this.taken += 1;
     if (page.isLast) this.#leave(page);
     else page.next();
   }
@@ -156,15 +159,24 @@ class Merged {
    * Fetches the next page of every shard whose current page is used up. Returns undefined if no shard needs a page.
    *
    * @param left The number of entries that the listing may still deliver.
+   * @param share The number of entries that each shard is first asked for.
    */
-  fill(left: number, next: Steps): Promise<unknown> | undefined {
+  fill(left: number, next: Steps, share = left): Promise<unknown> | undefined {
     const shards = this.#shards;
-    if (this.#tree.length === 0 && shards.length > 1) {
-      const limit = firstPageLimit(left, shards.length);
-      return Promise.all(shards.map((pages) => pages.fill(limit, next)));
-    }
+    if (this.#tree.length === 0 && shards.length > 1)
+      return Promise.all(shards.map((pages) => pages.fill(share, next)));
     const taken = shards[this.#tree.length === 0 ? 0 : this.#tree[1]];
     return taken.isDue ? taken.fill(left, next) : undefined;
+  }
+
+  get shardCount(): number {
+    return this.#shards.length;
+  }
+
+  /** True if the shard whose entry was taken last has delivered exactly `share` entries, and may have more. */
+  hasUsedUp(share: number): boolean {
+    const pages = this.#shards[this.#tree[1]];
+    return pages.isDue && pages.taken === share;
   }
 
   /** Plays all matches at first, and later only those of the shard whose entry was taken last. */
@@ -248,9 +260,17 @@ export class MergedListing implements AsyncIterable<Listed> {
     const next = calls.steps(this.#options.reading);
     const opened = this.#open(undefined, next);
     let merged = isPromise(opened) ? await opened : opened;
+    const { limit } = this.#options;
+    let share = firstPageLimit(limit, merged.shardCount);
     const entries: Listed[] = [];
-    for (let left = this.#options.limit; left > 0; left--) {
-      for (let pages = merged.fill(left, next); pages !== undefined; pages = merged.fill(left, next)) {
+    while (entries.length < limit) {
+      if (entries.length > 0 && merged.hasUsedUp(share)) {
+        entries.length = 0;
+        share = limit;
+        merged = await this.#open(undefined, next);
+      }
+      const left = limit - entries.length;
+      for (let pages = merged.fill(left, next, share); pages !== undefined; pages = merged.fill(left, next)) {
         await pages;
         if (!isRerouted(calls.host, merged.routing)) break;
         merged = await this.#open(entries.at(-1), next);

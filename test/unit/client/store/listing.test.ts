@@ -32,7 +32,7 @@ test('list merges the pages of all shards in key order, in both directions', asy
   }
 });
 
-test('a listing with a limit copies little more than that, also if one shard has all its keys', async () => {
+test('a listing with a limit copies less than twice as many values, also if one shard has all its keys', async () => {
   const host = new KvCluster(4).process();
   const store = kv(host);
   const value = 'v'.repeat(1000);
@@ -45,8 +45,8 @@ test('a listing with a limit copies little more than that, also if one shard has
     return reply;
   };
   for (const [prefix, copiedMax] of [
-    ['', 80],
-    ['{one}', 52],
+    ['', 84],
+    ['{one}', 21 + 52],
   ] as const) {
     copied = 0;
     const entries = await store.list({ from: prefix + name(9), to: `${prefix}l` }, { limit: 50 }).toArray();
@@ -56,6 +56,25 @@ test('a listing with a limit copies little more than that, also if one shard has
     );
     assert.ok(copied <= copiedMax, `${copied} values`);
   }
+});
+
+test('a list that fits one page sees each shard at one moment', async () => {
+  const host = new KvCluster(4).process();
+  const store = kv(host);
+  await store.putMany(Array.from({ length: 10 }, (_, at) => [`a/{t}/${at}`, '100']));
+  const read = host.read.bind(host);
+  host.read = async (...query) => {
+    const reply = await read(...query);
+    await store.atomic().increment('a/{t}/0', -1).increment('a/{t}/9', 1).commit();
+    return reply;
+  };
+  for (const keys of ['a/', { from: 'a/{t}/', to: 'a/{t}0' }])
+    for (const options of [{ limit: 10 }, { limit: 12, reverse: true }, {}])
+      for (const entries of [store.list(keys, options), await store.list(keys, options).toArray()]) {
+        let total = 0;
+        for await (const { value } of entries) total += Number(value);
+        assert.is(total, 1000);
+      }
 });
 
 test('an invalid limit is rejected', () => {
