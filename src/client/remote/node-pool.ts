@@ -240,7 +240,11 @@ class PoolCall<T> {
     const isOpenWrite = this.#request.kind !== 'read' && this.#attempts.size > 0;
     const unknown = this.#unknown ?? (isOpenWrite ? outcomeUnknown(this.#waitingFor(), reason) : undefined);
     this.#settle();
-    this.#outcome.reject(unknown ?? reason);
+    if (unknown !== undefined && this.#lastError !== undefined && 'isOtherCluster' in this.#lastError)
+      this.#outcome.reject(
+        new SynodError(unknown.code, `${unknown.message} ${this.#lastError.message}`, { cause: unknown }),
+      );
+    else this.#outcome.reject(unknown ?? reason);
   }
 
   #giveUp(): void {

@@ -19,6 +19,7 @@ test('a client moves only to a descendant of the same name, and never back', asy
     ['a stranger', orders(9), false],
     ['its origin', orders(1), false],
     ['the same backup under another name', { ...orders(2, 1), name: 'trial' }, false],
+    ['a renamed copy', { ...orders(8, 1, 2), name: 'trial' }, false],
     ['a grandchild', orders(4, 1, 2, 3), true],
     ['the skipped child', orders(3, 1, 2), false],
     ['another backup of the first', orders(5, 1, 2), true],
