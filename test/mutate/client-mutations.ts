@@ -12,6 +12,15 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     'a transaction commits without its late writes',
     ['client/store/transaction'],
   ),
+  m('client/store/listing', 'merged.hasUsedUp(share)', 'false', 'a short list reads a shard twice', [
+    'client/store/listing',
+  ]),
+  m('client/store/update-chain', 'this.#window >> 1', 'this.#window', 'a broken chain resends everything', [
+    'client/store/update',
+  ]),
+  m('client/remote/cluster-guard', 'found.name !== own.name', 'false', 'a client follows a renamed copy', [
+    'cluster-guard',
+  ]),
   m(
     'client/store/update',
     'base.sentAt > this.#startedAt',

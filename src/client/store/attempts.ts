@@ -1,5 +1,8 @@
-/** The time limits and the conflict count of one `update` or transaction, across all its attempts. */
-import { type Limits, onAbort, optionsWithin, timedOutUnsent } from '../../api/deadline.ts';
+/**
+ * The time limits and the conflict count of one `update` or transaction, across all its attempts. If the call has no
+ * timeout, each read and write has the handle's default, and so have its waits and repetitions together.
+ */
+import { type Limits, onAbort, optionsWithin, timedOutUnsent, waitWithin } from '../../api/deadline.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
@@ -9,27 +12,45 @@ import { type KvCalls, limitOptions } from './kv-calls.ts';
 import type { Lock } from './types.ts';
 
 const PAUSE_MS_MAX = 64;
-const NO_LIMITS: Limits = { deadline: Number.POSITIVE_INFINITY };
+/** One run of the function uses at most this share of the default timeout, so that a slow one can be repeated. */
+const RUN_SHARE_MAX = 1 / 10;
 
 export class Attempts {
   conflicts = 0;
-  /** The call's own deadline and signal. A call without a timeout has no deadline, but each of its steps has. */
-  readonly limits: Limits;
+  #limits: Limits | undefined;
   readonly #calls: KvCalls;
   readonly #options: ProposeOptions | undefined;
   readonly #hasClock: boolean;
   /** The deadline of the current attempt. It moves back while no step waits, because the application's function runs. */
-  #deadline: number;
+  #deadline = 0;
   #waits = 0;
   #idleSince = 0;
 
   constructor(calls: KvCalls, options: ProposeOptions | undefined) {
     this.#calls = calls;
     this.#options = limitOptions(options);
-    this.limits = this.#options === undefined ? NO_LIMITS : calls.limits(options, Number.POSITIVE_INFINITY);
-    this.#deadline = this.limits.deadline;
     this.#hasClock = (options?.timeout ?? 0) > 0;
-    if (this.#hasClock) this.#idleSince = performance.now();
+    if (!this.#hasClock) return;
+    this.#deadline = this.limits.deadline;
+    this.#idleSince = performance.now();
+  }
+
+  /** The call's deadline and signal. The default timeout starts at the first use, when the call waits or repeats. */
+  get limits(): Limits {
+    this.#limits ??= this.#calls.limits(this.#options);
+    return this.#limits;
+  }
+
+  /** Records how long the application's function has run. */
+  recordRun(ms: number): void {
+    if (this.#limits === undefined || typeof this.#options?.timeout === 'number') return;
+    this.#limits.deadline += Math.max(0, ms - RUN_SHARE_MAX * (this.#calls.host.timeoutMs ?? 0));
+  }
+
+  /** Waits for something other than the call's own write, and then resumes. */
+  async waitFor(work: Promise<unknown>): Promise<void> {
+    await waitWithin(work, this.limits);
+    this.resume();
   }
 
   /** True if the call has neither a timeout nor a signal, so that its steps need not go through `wait`. */

@@ -1,10 +1,13 @@
 /**
  * Keeps handles that compete for one key from starving each other. The handle at the leader has the shortest path from
  * a read to its write, so it would otherwise win every race. A handle that keeps losing claims the key's turn, which is
- * a reserved key with a short time to live. The contended writes of other handles are conditional on its absence.
+ * a reserved key with a short time to live. Updates and transactions are conditional on its absence, and plain writes ignore
+ * it. A turn belongs to one attempt, and ends with it.
  *
  * A turn affects only fairness. Each write still has the condition that makes it safe.
  */
+
+import { waitWithin } from '../../api/deadline.ts';
 import { groupOfKey, HASH_RANGE, keysOfShards, type Routing } from '../../api/routing.ts';
 import { StagingBuffer } from '../../api/staging-buffer.ts';
 import { type Item, item } from '../../machine/kv/protocol/encode.ts';
@@ -38,54 +41,71 @@ export function turnIsFree(calls: KvCalls, route: string): Item {
   return itemOf(CHECK_REVISION, staging.view(end));
 }
 
+/** Like `turnIsFree`, but the check has its own copy of the key. */
+export function copyOfTurnCheck(calls: KvCalls, route: string): Item {
+  const check = turnIsFree(calls, route);
+  const key = Buffer.allocUnsafe(check.key.length);
+  key.set(check.key);
+  return itemOf(CHECK_REVISION, key);
+}
+
+/** The turns of some keys of one shard. They are claimed in one command, so two calls never wait for each other. */
 export class KeyTurn {
   readonly #calls: KvCalls;
-  readonly #route: string;
-  /** The key of this handle's claim. */
-  #key: Uint8Array = NOTHING;
-  /** The revision of this handle's claim, or 0 if it has none. */
+  readonly #attempts: Attempts;
+  readonly #routes: readonly string[];
+  readonly #checks: readonly Item[];
+  /** The revision of the claim, or 0 if there is none. */
   #revision = 0;
-  #claimedAtMs = 0;
+  #ended: Promise<unknown> | undefined;
 
-  /** `route` is the routing key of the contended key. The handle's routing must be known before the turn is used. */
-  constructor(calls: KvCalls, route: string) {
+  /** `routes` are the routing keys of the contended keys. The handle's routing must be known. */
+  constructor(calls: KvCalls, attempts: Attempts, routes: readonly string[]) {
     this.#calls = calls;
-    this.#route = route;
+    this.#attempts = attempts;
+    this.#routes = routes;
+    this.#checks = routes.map((route) => copyOfTurnCheck(calls, route));
   }
 
-  get isHeld(): boolean {
-    return this.#revision !== 0;
-  }
-
-  get heldMs(): number {
-    return this.isHeld ? performance.now() - this.#claimedAtMs : 0;
+  holds(route: string): boolean {
+    return this.#revision !== 0 && this.#routes.includes(route);
   }
 
   /**
-   * Waits until this handle has the turn. If a claim fails with an error, as it does in a full store, the call goes on
+   * Waits until the call has the turn. If a claim fails with an error, as it does in a full store, the call goes on
    * without the turn, and its next step reports any error that concerns it.
    */
-  async claim(attempts: Attempts): Promise<void> {
-    const key = turnIsFree(this.#calls, this.#route).key.slice();
-    const command = { checks: [item.revision(key, 0)], operations: [item.put(key, NOTHING, TURN_MS)] };
-    while (!this.isHeld) {
-      const answer = await attempts.wait((step) => this.#calls.atomic(this.#route, command, step)).catch(() => {});
-      if (answer?.status === KV_OK) {
-        this.#key = key;
-        this.#revision = answer.revision;
-        this.#claimedAtMs = performance.now();
-      }
-      if (answer?.status !== KV_CONFLICT) return;
-      await attempts.backOff(2);
+  async claim(): Promise<void> {
+    const checks = this.#checks;
+    const command = { checks, operations: checks.map(({ key }) => item.put(key, NOTHING, TURN_MS)) };
+    for (;;) {
+      const claimed = this.#calls.atomic(this.#routes[0], command).then(
+        ({ status, revision }) => {
+          if (status === KV_OK) this.#revision = revision;
+          return status;
+        },
+        () => {},
+      );
+      await this.#attempts.waitFor(claimed).catch((error) => {
+        void claimed.then(() => this.end());
+        throw error;
+      });
+      if ((await claimed) !== KV_CONFLICT) return;
+      await this.#attempts.backOff(2);
     }
   }
 
-  /** The deletion is ordered before the handle's later writes. If it fails, the turn expires. */
-  release(): void {
-    if (!this.isHeld) return;
-    const key = this.#key;
-    const command = { checks: [item.revision(key, this.#revision)], operations: [item.delete(key)] };
+  /**
+   * Deletes the turn, in order with the handle's other writes. If that fails, the turn expires. A call waits for the
+   * result, which never rejects, because its caller may close the handle or exit next.
+   */
+  end(): Promise<unknown> | undefined {
+    if (this.#revision === 0) return this.#ended;
+    const checks = [item.revision(this.#checks[0].key, this.#revision)];
+    const operations = this.#checks.map(({ key }) => item.delete(key));
     this.#revision = 0;
-    this.#calls.atomic(this.#route, command, { timeout: TURN_MS }).catch(() => {});
+    const deleted = this.#calls.atomic(this.#routes[0], { checks, operations }, { timeout: TURN_MS });
+    this.#ended = waitWithin(deleted, this.#attempts.limits).catch(() => {});
+    return this.#ended;
   }
 }

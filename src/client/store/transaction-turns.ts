@@ -4,14 +4,17 @@
  *
  *   attempt ─ conflict ─▶ the key's queue ─▶ attempt ─ conflicts with other handles ─▶ the key's turn (key-turn.ts)
  *
- * A transaction is in at most one queue, so two of them never wait for each other.
+ * A function that runs much longer than it last did loses its place and its turn. It may be waiting for a nested call that
+ * needs them.
  */
 import type { Field } from '../../api/staging-buffer.ts';
+import type { SynodError } from '../../base/errors.ts';
 import { ProcessWarnings } from '../../base/process-warnings.ts';
+import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { Attempts } from './attempts.ts';
 import type { StoreContext } from './context.ts';
-import { KeyTurn, LOSSES_BEFORE_CLAIM, turnIsFree } from './key-turn.ts';
+import { copyOfTurnCheck, KeyTurn, LOSSES_BEFORE_CLAIM, TURN_MS } from './key-turn.ts';
 import { idOfKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import { BufferedTransaction, TransactionAttempt } from './transaction.ts';
@@ -24,69 +27,102 @@ import type { GuardOptions } from './types.ts';
  * because the readers of a key do not conflict with each other.
  */
 const READER_CONFLICTS_MAX = 4;
-/** A queue passes its claim of the key's turn from one transaction to the next for this long. */
-const TURN_SHARED_MS = 20;
+/** Other calls wait for a function this much longer than twice its last run, and at most for `TURN_MS`. */
+const GRACE_MS = 100;
+/** A transaction whose function is faster than this stays at the head of its queue until it has had a turn. */
+const QUICK_MS = 20;
+/** After it has met another handle's turn, a queue pauses for up to 2^this ms, so that few commits need a claim. */
+const YIELD_EXPONENT = 5;
+const TURNS_MAX = 16;
 /** A writer that loses among more admitted transactions than this returns to the end of the queue. */
 const RIVALS_MAX = 4;
 const CONFLICTS_BEFORE_WARNING = 50;
-const OWN_WRITES =
-  'A function that reads a key with tx.get and writes it with store.put conflicts with itself, and repeats that write in every attempt. Use tx.put.';
+const CAUSES =
+  'Other callers may change its keys faster than its function runs. Also, a function that reads a key with tx.get and writes it with store.put conflicts with itself, and repeats that write in every attempt. Use tx.put.';
 
 const warnings = new ProcessWarnings();
 
 interface ContendedKey {
   readonly id: string;
-  readonly route: string;
+  readonly name: Field;
   readonly queue: TurnQueue;
-  readonly turn: KeyTurn;
   members: number;
 }
 
 const keysOfHandles = new WeakMap<KvCalls, Map<string, ContendedKey>>();
 
-/** One transaction's place in the queue of a contended key. */
-class Place {
-  readonly key: ContendedKey;
+/** A transaction that has had a conflict: its place in a key's queue, and its turn among the handles. */
+class Contender {
+  /** The turn of the current attempt. */
+  turn: KeyTurn | undefined;
+  readonly #calls: KvCalls;
+  readonly #attempts: Attempts;
   readonly #keys: Map<string, ContendedKey>;
-  readonly #name: Field;
-  /** True if the latest attempt since the transaction joined the queue has written the key. */
+  /** The routing keys of the keys on which it has lost. */
+  readonly #routes = new Set<string>();
+  #place: ContendedKey | undefined;
+  /** True if the latest attempt has written the key of `#place`. */
   #isWriter = false;
-  /** The conflicts since the transaction was admitted. */
-  losses = 0;
+  /** The conflicts that the queue did not prevent. */
+  #losses = 0;
+  #wasAdmitted = false;
+  #overrun: NodeJS.Timeout | undefined;
 
-  constructor(calls: KvCalls, { key, route }: ReadCheck) {
+  constructor(calls: KvCalls, attempts: Attempts) {
+    this.#calls = calls;
+    this.#attempts = attempts;
     this.#keys = keysOfHandles.get(calls) ?? new Map();
     keysOfHandles.set(calls, this.#keys);
-    this.#name = key;
-    const id = idOfKey(key);
-    this.key = this.#keys.get(id) ?? { id, route, queue: new TurnQueue(), turn: new KeyTurn(calls, route), members: 0 };
-    this.#keys.set(id, this.key);
-    this.key.members += 1;
   }
 
-  record(attempt: TransactionAttempt): void {
-    this.#isWriter = attempt.hasWritten(this.#name);
-  }
-
-  /** Waits until another attempt is worthwhile. `isTurnTaken` is true if another handle has the key's turn. */
-  async afterLoss(attempts: Attempts, isTurnTaken: boolean): Promise<void> {
-    const { queue } = this.key;
-    if (this.#isWriter && queue.admittedCount > RIVALS_MAX) {
-      queue.leave(this);
-      await queue.enter(this, attempts.limits);
-      return attempts.resume();
+  /** Waits until another attempt is worthwhile. The last one has lost on the key `cause`, and ran for `runMs`. */
+  async prepare(cause: ReadCheck, isTurnTaken: boolean, runMs: number): Promise<void> {
+    const attempts = this.#attempts;
+    const isCrowded = this.#isWriter && (this.#place?.queue.admittedCount ?? 0) > RIVALS_MAX;
+    if (this.#wasAdmitted && !isCrowded) this.#losses += 1;
+    if (this.#routes.size < TURNS_MAX) this.#routes.add(cause.route);
+    if (isCrowded || this.turn !== undefined || runMs > QUICK_MS) this.leave();
+    this.turn = undefined;
+    if (this.#losses > LOSSES_BEFORE_CLAIM) await attempts.backOff(this.#losses - LOSSES_BEFORE_CLAIM);
+    // A turn that a first attempt has met is over by the time that the queue admits the next.
+    const isDisplaced = isTurnTaken && this.#wasAdmitted;
+    if (this.#place === undefined) await this.#enter(cause.key);
+    else if (isDisplaced) await attempts.backOff(YIELD_EXPONENT);
+    const fitsTurn = runMs < TURN_MS;
+    if (fitsTurn && (isDisplaced || this.#losses >= LOSSES_BEFORE_CLAIM)) {
+      this.turn = new KeyTurn(this.#calls, attempts, [...this.#routes]);
+      await this.turn.claim();
     }
-    this.losses += 1;
-    if (this.losses > LOSSES_BEFORE_CLAIM) await attempts.backOff(this.losses - LOSSES_BEFORE_CLAIM);
-    if (isTurnTaken || this.losses >= LOSSES_BEFORE_CLAIM) await this.key.turn.claim(attempts);
+    const allowedMs = fitsTurn ? Math.min(Math.ceil(2 * runMs) + GRACE_MS, TURN_MS) : GRACE_MS;
+    this.#isWriter = false;
+    this.#overrun = setTimeout(() => this.leave(), allowedMs);
+  }
+
+  async #enter(name: Field): Promise<void> {
+    const id = idOfKey(name);
+    const place = this.#keys.get(id) ?? { id, name, queue: new TurnQueue(), members: 0 };
+    this.#keys.set(id, place);
+    place.members += 1;
+    this.#place = place;
+    await place.queue.enter(this, this.#attempts.limits);
+    this.#wasAdmitted = true;
+    this.#attempts.resume();
+  }
+
+  /** Call it as soon as the function has returned or thrown. */
+  endRun(attempt: TransactionAttempt): void {
+    clearTimeout(this.#overrun);
+    this.#isWriter = this.#place !== undefined && attempt.hasWritten(this.#place.name);
   }
 
   leave(): void {
-    const { key } = this;
-    key.members -= 1;
-    if (key.members === 0) this.#keys.delete(key.id);
-    if (key.members === 0 || key.turn.heldMs > TURN_SHARED_MS) key.turn.release();
-    key.queue.leave(this, this.#isWriter);
+    void this.turn?.end();
+    const place = this.#place;
+    if (place === undefined) return;
+    this.#place = undefined;
+    place.members -= 1;
+    if (place.members === 0) this.#keys.delete(place.id);
+    place.queue.leave(this, this.#isWriter);
   }
 }
 
@@ -111,52 +147,73 @@ export async function runTransaction<Result>(
   const { calls } = store;
   const held = options?.held;
   const attempts = new Attempts(calls, options);
-  let place: Place | undefined;
+  let contender: Contender | undefined;
   try {
     for (;;) {
       const attempt = new TransactionAttempt(store, attempts);
       const { reads } = attempt;
+      const turn = contender?.turn;
+      const startMs = performance.now();
+      let runMs = 0;
       let isTurnTaken = false;
       try {
-        const result = await work(new BufferedTransaction(attempt));
-        do await attempt.finish();
-        while (!attempt.isIdle);
-        if (place === undefined) reads.outdated ??= queuedKeyOf(calls, attempt);
+        let result: Result;
+        try {
+          result = await work(new BufferedTransaction(attempt));
+          do await attempt.finish();
+          while (!attempt.isIdle);
+        } finally {
+          runMs = performance.now() - startMs;
+          attempts.recordRun(runMs);
+          contender?.endRun(attempt);
+        }
+        // A slow function is not run again for the sake of the queue alone.
+        if (contender === undefined && runMs < TURN_MS) reads.outdated ??= queuedKeyOf(calls, attempt);
         if (reads.outdated === undefined) {
-          const turnCheck = place?.key.turn.isHeld === false ? turnIsFree(calls, place.key.route) : undefined;
-          const answer = await attempt.commit(held, turnCheck);
+          const changed = reads.checks.filter(({ key, route }) => attempt.hasWritten(key) && !turn?.holds(route));
+          const committed = attempt.commit(
+            held,
+            changed.map(({ route }) => copyOfTurnCheck(calls, route)),
+          );
+          void turn?.end();
+          let answer: AtomicAnswer | undefined;
+          try {
+            answer = await committed;
+          } catch (error) {
+            if ((error as SynodError)?.code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE') throw error;
+            answer = await attempt.commit(held, []);
+          }
           if (answer === undefined || answer.status === KV_OK) return result;
-          reads.outdated = causeOf(attempt, answer.failed);
-          isTurnTaken = answer.failed.includes(reads.checks.length);
+          const taken = answer.failed.find((index) => index >= reads.checks.length);
+          isTurnTaken = taken !== undefined;
+          reads.outdated = taken === undefined ? causeOf(attempt, answer.failed) : changed[taken - reads.checks.length];
         }
       } catch (error) {
         if (reads.outdated === undefined) throw error;
       } finally {
         attempt.close();
-        place?.record(attempt);
+        if (turn !== undefined) await turn.end();
       }
       attempts.conflicts += 1;
       if (attempts.conflicts === CONFLICTS_BEFORE_WARNING)
-        warnings.emit(`A transaction has had ${attempts.conflicts} conflicts in a row. ${OWN_WRITES}`);
+        warnings.emit(`A transaction has had ${attempts.conflicts} conflicts in a row. ${CAUSES}`);
       attempts.resume();
       const { outdated } = reads;
-      if (place !== undefined) {
-        await place.afterLoss(attempts, isTurnTaken);
-        if (place.losses <= LOSSES_BEFORE_CLAIM || outdated === undefined || idOfKey(outdated.key) === place.key.id)
-          continue;
-        place.leave();
-        place = undefined;
+      if (
+        outdated !== undefined &&
+        (contender !== undefined || shouldQueue(calls, attempt, outdated, attempts.conflicts))
+      ) {
+        contender ??= new Contender(calls, attempts);
+        await contender.prepare(outdated, isTurnTaken, runMs);
+      } else if (attempts.conflicts > 1) {
+        contender?.leave();
+        await attempts.backOff(attempts.conflicts);
       }
-      if (outdated !== undefined && shouldQueue(calls, attempt, outdated, attempts.conflicts)) {
-        place = new Place(calls, outdated);
-        await place.key.queue.enter(place, attempts.limits);
-        attempts.resume();
-      } else if (attempts.conflicts > 1) await attempts.backOff(attempts.conflicts);
     }
   } catch (error) {
-    throw attempts.explain(error, `The transaction wrote nothing. ${OWN_WRITES}`);
+    throw attempts.explain(error, `The transaction wrote nothing. ${CAUSES}`);
   } finally {
-    place?.leave();
+    contender?.leave();
   }
 }
 

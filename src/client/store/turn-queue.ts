@@ -1,15 +1,11 @@
 /**
  * Admits the calls of one handle that compete for a key one at a time, in the order of their arrival. The queue only
- * avoids conflicts, and the conditions of the writes keep them safe. It may therefore admit further calls if the
- * admitted one is stuck, for example in a slow function, in a nested transaction on the same key, or in an outage.
+ * avoids conflicts, and the conditions of the writes keep them safe.
  *
  * Calls that only read the key do not conflict with each other, but that shows only when they have run. Each one that
  * ends without writing the key therefore admits two more, and the next writer reduces the queue to one call at a time.
  */
 import { abortedUnsent, type Limits, onLimit } from '../../api/deadline.ts';
-
-/** How long the queue waits for an admitted call. Each further stall admits twice as many calls. */
-export const STALL_MS = 500;
 
 interface Waiter {
   /** Undefined once the call has given up. */
@@ -19,14 +15,12 @@ interface Waiter {
 }
 
 export class TurnQueue {
-  /** The calls that have been admitted since the last stall, and have not left. */
+  /** The calls that have been admitted, and have not left. */
   readonly #admitted = new Set<object>();
   /** The number of calls that may be admitted at once. */
   #width = 1;
   #first: Waiter | undefined;
   #last: Waiter | undefined;
-  #timer: NodeJS.Timeout | undefined;
-  #stalls = 0;
 
   get admittedCount(): number {
     return this.#admitted.size;
@@ -52,21 +46,14 @@ export class TurnQueue {
       if (this.#last === undefined) this.#first = waiter;
       else this.#last.next = waiter;
       this.#last = waiter;
-      this.#timer ??= setTimeout(() => this.#onStall(), STALL_MS);
     });
   }
 
   /** Does nothing unless it is still the turn of `caller`. */
   leave(caller: object, isWriter = true): void {
     if (!this.#admitted.delete(caller)) return;
-    this.#stalls = 0;
     this.#width = isWriter ? 1 : this.#width + 1;
     this.#admit(this.#width - this.#admitted.size);
-  }
-
-  #onStall(): void {
-    this.#admitted.clear();
-    this.#admit(2 ** this.#stalls++);
   }
 
   #admit(count: number): void {
@@ -78,9 +65,6 @@ export class TurnQueue {
       admit();
       left -= 1;
     }
-    if (this.#first !== undefined) return void this.#timer?.refresh();
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
-    this.#last = undefined;
+    if (this.#first === undefined) this.#last = undefined;
   }
 }

@@ -14,6 +14,13 @@ import { fieldAt } from './value-fields.ts';
 
 /** A longer value is not repeated as a condition. Its successor waits for its revision instead. */
 const CONDITION_LENGTH_MAX = 1 << 16;
+/** The writes that a new chain may have in flight. A lost race halves its window, and each success widens it again. */
+const WINDOW_FIRST = 1024;
+const WINDOW_MAX = 16_384;
+/** Handles that compete may lose twice for each turn that they get, which must not close their windows. */
+const WINDOW_STEP = 3;
+/** A chain that has had no answer for this long sends nothing, so that an outage leaves few outcomes unknown. */
+export const OVERDUE_MS = 100;
 
 /** A value of the key, which was either read or sent in a write. */
 export class Version {
@@ -40,7 +47,7 @@ const chainsOfHandles = new WeakMap<KvCalls, Map<string, Chain>>();
 export class Chain {
   readonly #all: Map<string, Chain>;
   readonly #id: string;
-  /** Undefined until the chain first claims the key's turn. */
+  /** The latest turn that one of the calls has claimed. The writes that follow its write use it too. */
   turn: KeyTurn | undefined;
   #members = 0;
   /** Orders the starts of calls, reads and writes. */
@@ -50,8 +57,13 @@ export class Chain {
   /** The number of times in a row that another writer has broken the chain. */
   losses = 0;
   conditionLengthMax = CONDITION_LENGTH_MAX;
-  /** The calls that wait for the turn or for a revision. */
+  /** The calls that wait for the turn, a revision or room in the window. */
   queue: TurnQueue | undefined;
+  #window = WINDOW_FIRST;
+  #inFlight = 0;
+  /** The time since which writes have been in flight without any outcome. */
+  #silentSince = 0;
+  #onOutcome: (() => void) | undefined;
 
   private constructor(all: Map<string, Chain>, id: string) {
     this.#all = all;
@@ -81,17 +93,57 @@ export class Chain {
     this.#all.delete(this.#id);
     // The map's earlier tables keep the chain alive until a full garbage collection, so it must hold nothing else.
     this.tip = undefined;
-    this.turn?.release();
   }
 
   get isContested(): boolean {
     return this.losses >= LOSSES_BEFORE_CLAIM;
   }
 
-  /** True if a write can name the tip in its condition. */
+  get hasQueue(): boolean {
+    return this.queue !== undefined && this.queue.admittedCount > 0;
+  }
+
+  /** True if the window has room for a write, and its condition can name the tip. */
   get isReady(): boolean {
     const { tip } = this;
-    return tip !== undefined && (tip.revision !== undefined || (tip.value as Field).length <= this.conditionLengthMax);
+    if (tip === undefined || this.#inFlight >= this.#window) return false;
+    if (this.#inFlight > 0 && performance.now() - this.#silentSince > OVERDUE_MS) return false;
+    return tip.revision !== undefined || (tip.value as Field).length <= this.conditionLengthMax;
+  }
+
+  /** Makes a write the tip. Either `confirm`, `lose` or `breakAt` must follow. */
+  extend(write: Version, isExpired: boolean): void {
+    write.sentAt = ++this.clock;
+    // An expired write leaves no key. That guess has no `sentAt`, so a function that throws for it runs again.
+    this.tip = isExpired ? Object.assign(new Version(undefined, 0), { origin: write.origin }) : write;
+    if (this.#inFlight++ === 0) this.#silentSince = performance.now();
+  }
+
+  /** Resolves when a write in flight has ended. Only the call at the head of the queue waits for it. */
+  nextOutcome(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onOutcome = resolve;
+    });
+  }
+
+  #endWrite(): void {
+    if (--this.#inFlight > 0) this.#silentSince = performance.now();
+    this.#onOutcome?.();
+    this.#onOutcome = undefined;
+  }
+
+  confirm(write: Version, revision: number): void {
+    write.revision = revision;
+    this.losses = 0;
+    this.#window = Math.min(this.#window + WINDOW_STEP, WINDOW_MAX);
+    this.#endWrite();
+  }
+
+  /** Records that a write has met another writer's value or turn. */
+  lose(write: Version, isTurnTaken: boolean): void {
+    if (!this.breakAt(write)) return;
+    this.losses = Math.max(this.losses + 1, isTurnTaken ? LOSSES_BEFORE_CLAIM : 0);
+    this.#window = Math.max(1, this.#window >> 1);
   }
 
   /** Starts again from a read that was sent at `sentAt`, unless the tip was sent at `freshAfter` or later. */
@@ -104,6 +156,7 @@ export class Chain {
 
   /** Abandons the versions that were built on a failed write. Returns false if an earlier failure has done so. */
   breakAt(failed: Version): boolean {
+    this.#endWrite();
     if (this.tip?.origin !== failed.origin) return false;
     this.tip = undefined;
     return true;

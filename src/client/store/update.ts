@@ -6,7 +6,8 @@
  *
  * A write succeeds only if the key holds the bytes that its function saw, so each update is correct whatever happens to
  * the others. If another writer breaks the chain, the remaining writes fail and their calls start a new one. A chain
- * that keeps losing claims the key's turn (key-turn.ts). A write with an unknown outcome is never repeated.
+ * that keeps losing claims the key's turn (key-turn.ts). A window bounds the writes in flight, and with them the work
+ * that a break wastes. A write with an unknown outcome is never repeated.
  *
  * An attempt is a sequence of steps instead of an async function, whose frame would double the memory that the garbage
  * collector copies for each pending call. The application's function runs in a promise callback, never in a receiver,
@@ -17,7 +18,6 @@
 
 import { limitOptions, newPromise, type Receiver, type Resolve, takeResolve } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
-import { waitWithin } from '../../api/deadline.ts';
 import type { Field } from '../../api/staging-buffer.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { isPromise } from '../../base/promises.ts';
@@ -66,6 +66,8 @@ export class Update {
   /** A call without a timeout or signal has none until it needs to wait or repeat. */
   #ownAttempts: Attempts | undefined;
   #isQueued = false;
+  /** The turn that the current attempt has claimed. */
+  #turn: KeyTurn | undefined;
   /** True once the command has proved too large to carry anything but the value and its revision. */
   #isBare = false;
   /** Resolves when the current attempt has ended. */
@@ -104,9 +106,9 @@ export class Update {
   }
 
   #begin(): void {
-    const { tip, isContested } = this.#chain;
+    const { tip, isContested, hasQueue } = this.#chain;
     try {
-      const needsRead = tip === undefined ? !isContested : tip.sentAt < this.#freshAfter;
+      const needsRead = tip === undefined ? !isContested && !hasQueue : tip.sentAt < this.#freshAfter;
       const reading = needsRead ? this.#read(this.#freshAfter) : undefined;
       if (reading !== undefined) this.#after(reading, this.#apply);
       // The function never runs before `update` has returned, so this also waits if there is nothing to wait for.
@@ -143,11 +145,12 @@ export class Update {
 
   /** Runs the function on the chain's tip, and sends its result. */
   #apply(): void {
-    if (!this.#chain.isReady) {
+    if ((this.#chain.hasQueue && !this.#isQueued) || !this.#chain.isReady) {
       this.#after(this.#prepareTip(), this.#apply);
       return;
     }
     const base = this.#chain.tip as Version;
+    const startMs = this.#ownAttempts?.conflicts || this.#isQueued ? performance.now() : undefined;
     let field: Field;
     try {
       field = encodeChanged(this.#codec, base.value, this.#change);
@@ -157,6 +160,7 @@ export class Update {
       this.#after(this.#confirmThrow(base, error), this.#begin);
       return;
     }
+    if (startMs !== undefined) this.#attempts.recordRun(performance.now() - startMs);
     try {
       this.#write(base, field);
     } catch (error) {
@@ -167,7 +171,8 @@ export class Update {
   /** Throws the function's error if the key really had the value of `base` at some time during this call. */
   async #confirmThrow(base: Version, error: unknown): Promise<void> {
     this.#leaveQueue();
-    if (base.revision === undefined) await this.#settled(base);
+    await this.#endTurn();
+    if (base.revision === undefined) await this.#attempts.waitFor(base.written as Promise<unknown>);
     if (base.revision !== undefined && base.sentAt > this.#startedAt) throw error;
     this.#freshAfter = this.#startedAt;
   }
@@ -182,13 +187,16 @@ export class Update {
       this.#isQueued = true;
       return attempts.resume();
     }
-    if (chain.tip !== undefined) return this.#settled(chain.tip);
+    if (chain.tip !== undefined) return attempts.waitFor(chain.nextOutcome());
+    await this.#endTurn();
     if (chain.losses > LOSSES_BEFORE_CLAIM) await attempts.backOff(chain.losses - LOSSES_BEFORE_CLAIM);
     if (chain.isContested) {
-      chain.turn ??= new KeyTurn(this.#store.calls, this.#route);
-      await chain.turn.claim(attempts);
+      this.#turn = new KeyTurn(this.#store.calls, attempts, [this.#route]);
+      chain.turn = this.#turn;
+      await this.#turn.claim();
     }
-    await this.#read(0);
+    const reading = this.#read(chain.clock + 1);
+    if (reading !== undefined) await attempts.waitFor(reading);
   }
 
   #leaveQueue(): void {
@@ -196,9 +204,10 @@ export class Update {
     this.#isQueued = false;
   }
 
-  /** Waits for the outcome of another call's write. */
-  async #settled({ written }: Version): Promise<void> {
-    await this.#attempts.wait((step) => waitWithin(written as Promise<unknown>, this.#store.calls.limits(step)));
+  #endTurn(): Promise<unknown> | undefined {
+    const turn = this.#turn;
+    this.#turn = undefined;
+    return turn?.end();
   }
 
   #write(base: Version, value: Field): void {
@@ -211,13 +220,13 @@ export class Update {
       base.revision === undefined
         ? itemOf(CHECK_EQUALS, name, base.value)
         : itemOf(CHECK_REVISION, name, undefined, base.revision);
-    const checks = this.#isBare || chain.turn?.isHeld ? [condition] : [condition, turnIsFree(calls, this.#route)];
+    const checks =
+      this.#isBare || chain.turn?.holds(this.#route) ? [condition] : [condition, turnIsFree(calls, this.#route)];
     const version = new Version(value, undefined);
-    version.sentAt = ++chain.clock;
     version.origin = base.origin;
     version.written = this.#ended;
     this.#version = version;
-    chain.tip = version;
+    chain.extend(version, Boolean(options?.expiresAt) && Number(options?.expiresAt) <= Date.now());
     try {
       if (options?.held !== undefined || options?.lease !== undefined) this.#commitGuarded({ checks, operations });
       else {
@@ -244,15 +253,12 @@ export class Update {
   }
 
   #onWritten(revision: number): void {
-    this.#chain.losses = 0;
-    (this.#version as Version).revision = revision;
+    this.#chain.confirm(this.#version as Version, revision);
     this.#end?.(this);
   }
 
   #onConflict({ failed }: AtomicAnswer): void {
-    const chain = this.#chain;
-    if (chain.breakAt(this.#version as Version))
-      chain.losses = Math.max(chain.losses + 1, failed.includes(TURN_CHECK_INDEX) ? LOSSES_BEFORE_CLAIM : 0);
+    this.#chain.lose(this.#version as Version, failed.includes(TURN_CHECK_INDEX));
     this.#attempts.conflicts += 1;
     this.#end?.(this);
   }
@@ -274,10 +280,11 @@ export class Update {
   }
 
   #conclude(): Entry<unknown> | Promise<Entry<unknown>> {
+    const ending = this.#endTurn();
+    if (ending !== undefined) return ending.then(() => this.#conclude());
     const revision = this.#version?.revision;
     try {
       if (this.#failure !== undefined) throw this.#failure.error;
-      this.#chain.turn?.release();
       if (revision === undefined) {
         this.#attempts.resume();
         return this.attempt();

@@ -8,8 +8,10 @@ import { lock } from '../../../../src/client/recipes/lock.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { canReroute } from '../../../../src/client/store/rerouting.ts';
 import type { Store } from '../../../../src/client/store/types.ts';
+import { OVERDUE_MS } from '../../../../src/client/store/update-chain.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
+import { until } from '../../../support/until.ts';
 
 type Numbers = Store<{ [key: string]: number }>;
 
@@ -156,7 +158,11 @@ test('a distant handle is not starved by a near one that never pauses', async ()
   const byTransaction = (store: Numbers, key: string) =>
     store.transaction(async (tx) => tx.put(key, add((await tx.get(key))?.value)));
   for (const raise of [byUpdate, byTransaction])
-    for (const key of ['n', 'with\0zero']) {
+    for (const [key, loops] of [
+      ['n', 1],
+      ['n', 4],
+      ['with\0zero', 4],
+    ] as const) {
       const cluster = new KvCluster(4);
       const distant = cluster.process();
       const propose = distant.propose.bind(distant);
@@ -166,7 +172,7 @@ test('a distant handle is not starved by a near one that never pauses', async ()
       };
       const near = numbers(cluster.process());
       let [count, isOver] = [0, false];
-      const busy = times(4, async () => {
+      const busy = times(loops, async () => {
         for (; !isOver && count < 5000; count++) await raise(near, key);
       });
       for (let i = 0; i < 3; i++) await raise(numbers(distant), key);
@@ -181,6 +187,41 @@ test('a distant handle is not starved by a near one that never pauses', async ()
         [count + 3],
       );
     }
+});
+
+test('a chain that keeps breaking sends less and less', async () => {
+  const cluster = new KvCluster();
+  const host = cluster.process();
+  const store = numbers(host);
+  const read = host.read.bind(host);
+  let runs = 0;
+  const updates = times(400, () => store.update('n', (n) => ++runs && add(n)));
+  const seen = new Set<number>();
+  // Another writer follows the reads of the next 20 rounds.
+  host.read = async (...query) => {
+    const reply = await read(...query);
+    if (seen.add(runs).size <= 20) await store.increment('n', 1000);
+    return reply;
+  };
+  await store.increment('n', 1000);
+  await updates;
+  assert.is(((await store.get('n'))?.value ?? 0) % 1000, 400);
+  assert.ok(seen.size > 20 && runs <= 5 * 400, `${runs} runs in ${seen.size} rounds`);
+});
+
+test('a chain sends nothing behind a write that is overdue', async () => {
+  const host = new KvCluster().process();
+  const store = numbers(host);
+  await store.put('n', 0);
+  beforeNextCommand(host, () => Object.assign(host, { isCut: true }));
+  const first = store.update('n', add, { timeout: 60_000 });
+  await until(() => host.isCut);
+  const overdueAt = performance.now() + OVERDUE_MS;
+  await until(() => performance.now() > overdueAt);
+  let runs = 0;
+  assert.equal([await codeOf(store.update('n', () => ++runs, { timeout: 20 })), runs], ['ERR_SYNOD_TIMEOUT', 0]);
+  host.isCut = false;
+  assert.is((await first).value, 1);
 });
 
 test('the write of an update can follow a binary or long key to its new shard', async () => {
