@@ -43,6 +43,7 @@ async function bundle(entries: readonly string[]): Promise<void> {
     // Replace the global timers and `process.nextTick` with ones that a test's fake timers do not affect.
     inject: ['./src/platform/real-timers.js'],
     define: { 'process.nextTick': 'nextTick' },
+    alias: { 'node:timers/promises': './src/platform/real-timer-promises.js' },
     plugins: [shipLua(joined), constants],
     logLevel: 'warning',
   });

@@ -39,6 +39,11 @@ function checkHosts(project: string): void {
   steps.check("the example and a test cluster work under Vitest's fake timers", () =>
     node('node_modules/vitest/vitest.mjs', 'run', 'timers.vitest'),
   );
+  for (const library of ['zone.js', 'bluebird', 'sinon', 'sinon-without-ticks'])
+    for (const when of ['before', 'after'])
+      steps.check(`every kind of call works with ${library}, installed ${when} the import`, () =>
+        assert.equal(node('globals.mjs', library, when), 'done\n'),
+      );
   steps.check("webpack leaves out every entry point with the manual's settings", () => {
     node('webpack.mjs');
     assert.equal(node('out/example.cjs'), 'hello\n');

@@ -1,10 +1,13 @@
 // The test that Jest and Vitest share. `runner` is `jest` or `vi`.
 export function testFakeTimers(test, expect, runner) {
-  test('the example runs if the timers are faked before Synod is imported', async () => {
+  test('the example and every kind of call work if the timers are faked before Synod is imported', async () => {
     runner.useFakeTimers();
     const log = runner.spyOn(console, 'log').mockImplementation(() => {});
     await import('./example.mjs');
     expect(log).toHaveBeenCalledWith('hello');
+    const { callEmbedded, callRemote } = await import('./calls.mjs');
+    await callEmbedded();
+    await callRemote();
   }, 60_000);
 
   test('a test cluster, a lock and close work under fake timers', async () => {
