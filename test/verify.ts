@@ -58,6 +58,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: 'upgrades an earlier build node by node under load',
     command: ['integration/compatibility/rolling-upgrade-main.js'],
   },
+  compare: {
+    summary: 'runs the same concurrent programs on an earlier build and on this one',
+    command: ['integration/compatibility/compare-main.js'],
+  },
   events: {
     summary: 'resumes an EventSource over 16,384 shards; needs nginx and 8 GiB',
     command: ['integration/client/remote-events.test.js'],
