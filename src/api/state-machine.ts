@@ -31,15 +31,6 @@ export interface Command {
   /** The position in the shard's log. All commands of one batch share it. */
   slot: number;
   /**
-   * @internal The leader's wall-clock time in Unix milliseconds, as recorded in the command's log batch. It is 0 or
-   * absent if the batch carries no such time.
-   */
-  calendarMs?: number;
-  /** @internal True if the leader recorded in the batch that every member supports commands with an id. */
-  allowsRequests?: boolean;
-  /** @internal The level of rules that the leader recorded in the batch (base/rules). */
-  rules?: number;
-  /**
    * The version of the user's machine that is active in this shard; 0 until the shard first switches to a version. The
    * engine always sets this field.
    */
@@ -61,12 +52,6 @@ export interface Reply {
    * writing it, and the caller gets an error. Do not throw, because a throw in `apply` stops the shard.
    */
   length: number;
-  /** @internal If positive, replicas compare only this many leading bytes of the reply. */
-  digestedLength?: number;
-  /** @internal A digest of the writes that the command made. Replicas compare it in addition to the reply. */
-  writesDigest?: number;
-  /** @internal True if the command had no effect and may succeed later, so its id must not be recorded. */
-  isRetryable?: boolean;
 }
 
 /** Commands to apply in order. Their memory is valid only during the call. */
@@ -85,8 +70,6 @@ export interface CommandBatch {
   sessions: Int32Array;
   /** Each command's request number within its session. */
   numbers: Float64Array;
-  /** @internal The level of rules, as in a command. */
-  rules?: number;
   /** The log time of the whole batch, as in a `Command`. */
   logTimeMs: number;
   /** The batch's position in the shard's log. */
@@ -205,8 +188,6 @@ export interface StateMachine {
 export interface MachineOptions {
   /** The number of the shard that this instance serves, from 0. */
   groupId: number;
-  /** @internal The number of shards. A machine needs it to send messages. */
-  shards?: number;
   /** The index of this instance's replica. It differs between replicas, so it must not affect the state. */
   replicaIndex: number;
   /** The value of the `machineOptions` setting, if it is set. */

@@ -9,14 +9,14 @@ import { inspect, types } from 'node:util';
 import { readUtf8 } from '../api/calls.ts';
 import { type Codec, json } from '../api/codecs.ts';
 import { refuseJsonLoss } from '../api/json-loss.ts';
-import type { Command, MachineOptions } from '../api/state-machine.ts';
+import type { MachineOptions } from '../api/state-machine.ts';
 import { decodeAt, EXTENDED_BYTES, isExtended, KEYED_HEADER_BYTES, keyEnd } from '../api/typed-protocol.ts';
 import { describeUnixTime, looksLikeUnixTime } from '../base/durations.ts';
 import { RULES_06, RULES_07 } from '../base/rules.ts';
 import { isShortAscii } from '../base/utf8.ts';
 import { emptyCommand } from './command-batch.ts';
 import { CommandRandom, deterministicSources, refuseDeferred, WideRandom } from './determinism.ts';
-import type { Migration } from './hosting/hosted-machine.ts';
+import type { HostedCommand, Migration } from './hosting/hosted-machine.ts';
 import type { AnyDefinition, ApplyContext, MachineContext, QueryContext, StoreContext } from './machine-definition.ts';
 import type { Drafts, Origin } from './messages/drafts.ts';
 import { isJsonCodec } from './plain-state/state-image.ts';
@@ -70,7 +70,7 @@ export class CallContext implements Origin {
    */
   readonly #mathRandom = new WideRandom();
   /** The command or timer whose function is running. */
-  #call: Command | undefined;
+  #call: HostedCommand | undefined;
   #changes: TimerChange[] | undefined;
   #migrationCalls = 0;
   /**
@@ -119,7 +119,7 @@ export class CallContext implements Origin {
     return this.#keyEnd;
   }
 
-  get call(): Command | undefined {
+  get call(): HostedCommand | undefined {
     return this.#call;
   }
 
@@ -132,7 +132,7 @@ export class CallContext implements Origin {
   }
 
   /** Begins a command or query. Returns the offset at which its routing key ends, or -1 if it has none. */
-  begin({ bytes, offset, length }: Command): number {
+  begin({ bytes, offset, length }: HostedCommand): number {
     this.isExtended = isExtended(bytes, offset, length);
     const at = this.isExtended ? offset + EXTENDED_BYTES : offset;
     const end = this.isExtended || this.#isStore ? keyEnd(bytes, at, offset + length) : -1;
@@ -173,12 +173,12 @@ export class CallContext implements Origin {
     return value.length === 0 ? undefined : decodeAt(this.#codec, value, 1, value.length);
   }
 
-  ofQuery({ logTimeMs, version = 0 }: Command): QueryContext {
+  ofQuery({ logTimeMs, version = 0 }: HostedCommand): QueryContext {
     return new Proxy({ logTimeMs, version, options: this.options, key: '' }, this.#handler) as QueryContext;
   }
 
   /** Fixes the clock and the random numbers until `leave`, and returns the context for a command or timer. */
-  enter(call: Command): ApplyContext {
+  enter(call: HostedCommand): ApplyContext {
     const { session, number, slot, logTimeMs, version = 0, rules = 0 } = call;
     this.#contextRandom.seed = Math.imul(session ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(number | 0, 0xc2b2ae35) ^ slot;
     this.#fixSources(call);
@@ -201,7 +201,7 @@ export class CallContext implements Origin {
     return new Proxy(fields, this.#handler) as ApplyContext;
   }
 
-  #fixSources(call: Command): void {
+  #fixSources(call: HostedCommand): void {
     this.#mathRandom.seed(call, this.#groupId);
     this.#sources.nowMs = call.calendarMs ?? 0;
     this.#sources.random = this.#mathRandom.next;
@@ -277,7 +277,7 @@ export class CallContext implements Origin {
   }
 
   /** Stores the timer changes of the current call. Returns their checksum, which is 0 if there are none. */
-  commitTimers(call: Command): number {
+  commitTimers(call: HostedCommand): number {
     if (this.#changes === undefined) return 0;
     // The sort is stable, so the changes of one timer keep their order.
     if ((call.rules ?? 0) >= RULES_06 && this.#changes.length > 1)

@@ -5,7 +5,7 @@
  * @hot
  */
 
-import type { Command, CommandBatch, Replies, Reply } from '../api/state-machine.ts';
+import type { CommandBatch, Replies } from '../api/state-machine.ts';
 import { assert } from '../base/assert.ts';
 import { align, fromWords } from '../base/bits.ts';
 import { BATCH_COMMANDS_MAX, REPLY_BYTES_MAX, RUN_REPLY_BYTES } from '../base/limits.ts';
@@ -24,6 +24,7 @@ import {
   REPLY_TOO_LARGE,
   TYPE_COMMAND,
 } from '../rings/layout.ts';
+import type { HostedCommand, HostedReply } from './hosting/hosted-machine.ts';
 
 export class GatheredCommands implements CommandBatch {
   bytes: Uint8Array = new Uint8Array(0);
@@ -46,7 +47,7 @@ export class GatheredCommands implements CommandBatch {
   }
 
   /** Replaces the batch's contents with this single command. */
-  take({ bytes, words, offset, length, session, number, logTimeMs, slot, rules = 0 }: Command): void {
+  take({ bytes, words, offset, length, session, number, logTimeMs, slot, rules = 0 }: HostedCommand): void {
     this.bytes = bytes;
     this.words = words;
     this.offsets[0] = offset;
@@ -171,7 +172,7 @@ export function mixReply(digest: number, words: Int32Array, word: number, length
   return hash ^ (hash >>> 13) ^ length;
 }
 
-export function emptyCommand(): Command {
+export function emptyCommand(): HostedCommand {
   const bytes = new Uint8Array(8);
   return {
     bytes,
@@ -186,10 +187,11 @@ export function emptyCommand(): Command {
     version: 0,
     allowsRequests: false,
     rules: 0,
+    hasCurrentRules: false,
   };
 }
 
-export function emptyReply(bytes: Uint8Array): Reply {
+export function emptyReply(bytes: Uint8Array): HostedReply {
   return {
     bytes,
     words: new Int32Array(bytes.buffer),

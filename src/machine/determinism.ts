@@ -7,10 +7,11 @@
  * only during `apply`. The shared state is stored under a global symbol, because a user's module may import another copy
  * of this package than the worker does.
  */
+
 import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { types } from 'node:util';
-import type { Command } from '../api/state-machine.ts';
+import type { HostedCommand } from './hosting/hosted-machine.ts';
 import { framesOf, SEE_SAFE_CODE, withStacks } from './mistakes.ts';
 import { isProcessZone, type Replace, TimeZone } from './time-zone.ts';
 
@@ -181,7 +182,7 @@ export class WideRandom {
   readonly #state = new Int32Array(4);
   #isMixed = false;
 
-  seed({ session, number, slot, calendarMs = 0 }: Command, groupId: number): void {
+  seed({ session, number, slot, calendarMs = 0 }: HostedCommand, groupId: number): void {
     const state = this.#state;
     state[0] = session ^ Math.imul(groupId, 0x9e3779b1);
     state[1] = number;

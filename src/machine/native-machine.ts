@@ -19,7 +19,7 @@ import {
   REPLY_STATUS_WORD,
 } from '../rings/layout.ts';
 import { GatheredCommands, ReplyRun } from './command-batch.ts';
-import type { HostedMachine, HostedStore } from './hosting/hosted-machine.ts';
+import type { HostedBatch, HostedMachine, HostedStore } from './hosting/hosted-machine.ts';
 
 /** The maximum size of one snapshot chunk. It must equal SYNOD_CHUNK_BYTES_MAX in the C header. */
 const CHUNK_BYTES = 1 << 21;
@@ -304,7 +304,7 @@ export class NativeMachine implements HostedMachine, HostedStore {
   }
 
   /** Tells the kv machine whether the records of ids keep their routing hashes in this batch. */
-  #followRules({ rules = 0 }: CommandBatch): void {
+  #followRules({ rules = 0 }: HostedBatch): void {
     const keepsRoutes = rules >= RULES_07;
     if (keepsRoutes !== this.#keepsRoutes) this.#addon.machineKeepRoutes(this.#state, keepsRoutes);
     this.#keepsRoutes = keepsRoutes;

@@ -6,13 +6,13 @@
 import { types } from 'node:util';
 import { readUtf8 } from '../api/calls.ts';
 import { json } from '../api/codecs.ts';
-import type { Command, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
+import type { StateMachine } from '../api/state-machine.ts';
 import { type CallerDefinition, decodeAt, TYPED_BACKLOG, TYPED_REJECTED } from '../api/typed-protocol.ts';
 import { heartbeat } from '../base/heartbeat.ts';
 import { isPromise } from '../base/promises.ts';
 import { RULES_06, RULES_07 } from '../base/rules.ts';
 import { setStackLimit } from '../base/stack-limit.ts';
-import type { Migrated, Migration } from './hosting/hosted-machine.ts';
+import type { HostedCommand, HostedOptions, HostedReply, Migrated, Migration } from './hosting/hosted-machine.ts';
 import { OP_SUMMARY, operationOf } from './kv/protocol/message-commands.ts';
 import { MESSAGE_RETURN, type RecordReader } from './kv/protocol/message-format.ts';
 import type { AnyDefinition } from './machine-definition.ts';
@@ -30,10 +30,10 @@ export class StoreMachine extends ValueMachine implements StateMachine {
   #transaction = undefined as unknown as StoreTransaction;
   /** False if the current command is unreadable or of an unknown type, which is the caller's mistake. */
   #hasHandler = false;
-  readonly #options: Partial<MachineOptions>;
+  readonly #options: Partial<HostedOptions>;
   messages = undefined as unknown as Messaging;
 
-  constructor(definition: AnyDefinition, options: Partial<MachineOptions> = {}) {
+  constructor(definition: AnyDefinition, options: Partial<HostedOptions> = {}) {
     super(definition, options);
     this.#options = options;
   }
@@ -68,7 +68,7 @@ export class StoreMachine extends ValueMachine implements StateMachine {
     this.#transaction.prefetch(words, payloads, count);
   }
 
-  apply(command: Command, reply: Reply): void {
+  apply(command: HostedCommand, reply: HostedReply): void {
     reply.isRetryable = false;
     const operation = operationOf(command.bytes, command.offset, command.length);
     if (operation !== 0 && (command.rules ?? 0) >= RULES_06) {
@@ -102,13 +102,13 @@ export class StoreMachine extends ValueMachine implements StateMachine {
   }
 
   /** Stores the writes, timers and messages of a call, and returns their checksum. */
-  #commit(call: Command): number {
+  #commit(call: HostedCommand): number {
     const digest = this.#transaction.commit((call.rules ?? 0) >= RULES_06) ^ this.context.commitTimers(call);
     return digest ^ this.messages.drafts.commit(call);
   }
 
   /** Runs a command and writes its reply. Its writes and timers have no effect unless they are committed. */
-  #attempt(command: Command, reply: Reply): void {
+  #attempt(command: HostedCommand, reply: HostedReply): void {
     this.#hasHandler = false;
     const value = this.#begin(command, true);
     const handler = this.applierOf(value, command);
@@ -119,7 +119,7 @@ export class StoreMachine extends ValueMachine implements StateMachine {
   }
 
   /** Runs a message or a return. Returns the code of its refusal, or undefined if it may be committed. */
-  #receive(message: RecordReader, call: Command): string | number | undefined {
+  #receive(message: RecordReader, call: HostedCommand): string | number | undefined {
     const stackLimit = setStackLimit(0);
     try {
       this.#attemptMessage(message, call);
@@ -136,7 +136,7 @@ export class StoreMachine extends ValueMachine implements StateMachine {
     }
   }
 
-  #attemptMessage({ kind, bytes, fromAt, toAt, extraAt, bodyAt, end }: RecordReader, call: Command): void {
+  #attemptMessage({ kind, bytes, fromAt, toAt, extraAt, bodyAt, end }: RecordReader, call: HostedCommand): void {
     // One command of the log delivers many messages.
     heartbeat.beat();
     const from = readUtf8(bytes, fromAt, toAt);
@@ -154,14 +154,14 @@ export class StoreMachine extends ValueMachine implements StateMachine {
   }
 
   /** Handles a timer, and returns a digest of the outcome. */
-  fire(timer: StoredTimer, batch: Command): number {
+  fire(timer: StoredTimer, batch: HostedCommand): number {
     const transaction = this.#transaction;
     transaction.begin(timer.route, 0, timer.route.length, batch, true);
     if (!this.runTimer(transaction, timer, batch, () => transaction.prepare())) return 0;
     return 1 ^ this.#commit(batch);
   }
 
-  query(query: Command, reply: Reply): void {
+  query(query: HostedCommand, reply: HostedReply): void {
     if (operationOf(query.bytes, query.offset, query.length) === OP_SUMMARY) this.messages.summarize(reply);
     else this.runQuery(this.#transaction, this.#begin(query, false), query, reply);
   }
@@ -195,7 +195,7 @@ export class StoreMachine extends ValueMachine implements StateMachine {
   }
 
   /** Starts a transaction on the command's routing key and returns the decoded command. */
-  #begin(command: Command, isWritable: boolean): unknown {
+  #begin(command: HostedCommand, isWritable: boolean): unknown {
     const end = this.context.begin(command);
     if (end < 0) throw new Error('The call has no routing key. Send it through a typed handle or client.');
     this.#transaction.begin(command.bytes, this.context.keyAt, end, command, isWritable);

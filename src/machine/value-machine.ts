@@ -7,13 +7,13 @@ import { types } from 'node:util';
 import { type Codec, json } from '../api/codecs.ts';
 import { refuseJsonLoss } from '../api/json-loss.ts';
 import { writeSmallJson } from '../api/small-json.ts';
-import type { Command, MachineOptions, Reply } from '../api/state-machine.ts';
+import type { MachineOptions, Reply } from '../api/state-machine.ts';
 import { encodeBriefly } from '../api/structured-codec.ts';
 import { decodeAt, TYPED_OK, TYPED_UNDEFINED } from '../api/typed-protocol.ts';
 import { isPromise } from '../base/promises.ts';
 import { RULES_06 } from '../base/rules.ts';
 import { CallContext } from './call-context.ts';
-import type { Migrated, Migration } from './hosting/hosted-machine.ts';
+import type { HostedCommand, Migrated, Migration } from './hosting/hosted-machine.ts';
 import {
   type AnyDefinition,
   type ApplyContext,
@@ -87,13 +87,18 @@ export abstract class ValueMachine {
   }
 
   /** Returns the function that handles a command, or undefined if the shard's active version has none. */
-  protected applierOf(value: unknown, command: Command): Handler<unknown, ApplyContext> | undefined {
+  protected applierOf(value: unknown, command: HostedCommand): Handler<unknown, ApplyContext> | undefined {
     const handler = this.handlerOf(this.definition.apply, value);
     if (handler === undefined || (command.rules ?? 0) < RULES_06) return handler;
     return this.#newCommands.isEarly(value, command.version ?? 0) ? undefined : handler;
   }
 
-  protected run(handler: Handler<unknown, ApplyContext> | undefined, state: unknown, value: unknown, at: Command) {
+  protected run(
+    handler: Handler<unknown, ApplyContext> | undefined,
+    state: unknown,
+    value: unknown,
+    at: HostedCommand,
+  ) {
     if (handler === undefined) throw new TypeError(UNKNOWN_TYPE);
     const context = this.context.enter(at);
     try {
@@ -103,7 +108,7 @@ export abstract class ValueMachine {
     }
   }
 
-  protected runQuery(state: unknown, value: unknown, query: Command, reply: Reply): void {
+  protected runQuery(state: unknown, value: unknown, query: HostedCommand, reply: Reply): void {
     const handler = this.handlerOf(this.definition.query, value);
     if (handler === undefined) throw new TypeError(UNKNOWN_TYPE);
     try {
@@ -121,7 +126,7 @@ export abstract class ValueMachine {
   }
 
   /** Calls `onTimer`. Returns false if it threw. */
-  protected runTimer(state: unknown, timer: StoredTimer, batch: Command, finish = (): void => {}): boolean {
+  protected runTimer(state: unknown, timer: StoredTimer, batch: HostedCommand, finish = (): void => {}): boolean {
     let name = '';
     try {
       name = this.context.beginTimer(timer);
@@ -137,7 +142,7 @@ export abstract class ValueMachine {
     }
   }
 
-  protected decode({ bytes, offset, length }: Command, from: number): unknown {
+  protected decode({ bytes, offset, length }: HostedCommand, from: number): unknown {
     return decodeAt(this.codec, bytes, Math.max(from, offset), offset + length);
   }
 

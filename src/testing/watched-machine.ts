@@ -5,10 +5,16 @@
 
 import { json } from '../api/codecs.ts';
 import type { MachineIdentity } from '../api/machine-identity.ts';
-import type { Command, MachineModule, MachineOptions, Reply } from '../api/state-machine.ts';
+import type { Command, MachineModule, MachineOptions } from '../api/state-machine.ts';
 import { TYPED_REFUSED, TYPED_REJECTED } from '../api/typed-protocol.ts';
 import type { Machine } from '../machine/define-machine.ts';
-import type { HostedFactory, HostedMachine, MessageSource, UserMachine } from '../machine/hosting/hosted-machine.ts';
+import type {
+  HostedFactory,
+  HostedMachine,
+  HostedReply,
+  MessageSource,
+  UserMachine,
+} from '../machine/hosting/hosted-machine.ts';
 import { KvSidecar } from '../machine/hosting/sidecar.ts';
 import { IMAGE_HEAD_BYTES, IMAGE_VERSION, SIDECAR_PREFIX_BYTES } from '../machine/kv/protocol/layout.ts';
 import { operationOf } from '../machine/kv/protocol/message-commands.ts';
@@ -153,7 +159,7 @@ export class WatchedMachines {
    * Throws if a reply differs from the first reply that any replica gave to the same command. `version` is the machine
    * version that the replying replica has loaded.
    */
-  #compare(number: number, { bytes, offset, length, writesDigest = 0 }: Reply, version: number): void {
+  #compare(number: number, { bytes, offset, length, writesDigest = 0 }: HostedReply, version: number): void {
     const reply = bytes.slice(offset, offset + length);
     const first = this.#replies.get(number) ?? { reply, writesDigest, version };
     this.#replies.set(number, first);

@@ -1,8 +1,10 @@
 /** One replica's applier with a `defineMachine` machine, fed with batches as a leader would write them. */
+
 import type { MachineIdentity } from '../../src/api/machine-identity.ts';
-import type { MachineModule, MachineOptions } from '../../src/api/state-machine.ts';
+import type { MachineModule } from '../../src/api/state-machine.ts';
 import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../src/api/typed-protocol.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
+import type { HostedOptions } from '../../src/machine/hosting/hosted-machine.ts';
 import { KvSidecar } from '../../src/machine/hosting/sidecar.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { ALLOWS_REQUESTS, stampBatch } from '../../src/replica/apply/calendar-stamp.ts';
@@ -37,10 +39,10 @@ export class AppliedMachine {
   #slot = 0;
   #number = 0;
 
-  readonly #options: MachineOptions;
+  readonly #options: HostedOptions;
   readonly #identity: Omit<MachineIdentity, 'version'>;
 
-  constructor(machine: Defined, options: Partial<MachineOptions> = {}, identity: Partial<MachineIdentity> = {}) {
+  constructor(machine: Defined, options: Partial<HostedOptions> = {}, identity: Partial<MachineIdentity> = {}) {
     this.#identity = { kind: 'user', ...identity };
     this.#options = { groupId: 0, replicaIndex: 0, ...options };
     this.protocol = typedProtocol(machine.definition as CallerDefinition);

@@ -5,6 +5,7 @@
  *
  *   release 0.1      no `contract`; `dueMs` and `elapse` count only if they look like the documented ones
  *   before 0.4       `defineMachine` has `isDistinctFromKv`, but no timers, and reads no extended payload
+ *   release 0.6      it reads `hasCurrentRules`, defers no messages, and knows only its oldest message of all
  */
 
 import type { Command, StateMachine } from '../../api/state-machine.ts';
@@ -52,6 +53,8 @@ export interface AdaptedMachine {
 export function adaptMachine(own: OwnMachine, hasVersion: boolean, openKv: () => StateMachine): AdaptedMachine {
   own.attachStore?.(openKv());
   const isTyped = own.usesCalendar === true && own.attachTimers !== undefined;
+  const outbox = isTyped ? own.messages?.outbox : undefined;
+  if (outbox !== undefined) outbox.oldestMsTo ??= () => outbox.oldestMs;
   return {
     calls: own.isDistinctFromKv !== undefined && !isTyped ? withoutExtension(own) : own,
     typed: isTyped ? own : undefined,

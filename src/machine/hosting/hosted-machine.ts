@@ -3,13 +3,14 @@
  * every user's machine to it. Its members are required, so that a wrapper cannot forget one.
  */
 import type { MachineIdentity } from '../../api/machine-identity.ts';
-import type { Command, MachineOptions, StateMachine } from '../../api/state-machine.ts';
+import type { Command, CommandBatch, MachineOptions, Reply, StateMachine } from '../../api/state-machine.ts';
 
-type Methods = 'apply' | 'query' | 'dueMs' | 'elapse' | 'memoryShare' | 'snapshot' | 'snapshotBytesKept' | 'restore';
+type Methods = 'query' | 'dueMs' | 'elapse' | 'memoryShare' | 'snapshot' | 'snapshotBytesKept' | 'restore';
 /** These affect only the speed, so a machine may lack them. */
 type Shortcuts = 'applyBatch' | 'prefetch';
 
 export interface HostedMachine extends Required<Pick<StateMachine, Methods>>, Pick<StateMachine, Shortcuts> {
+  apply(command: HostedCommand, reply: HostedReply): void;
   /** Undefined if the shard runs only the kv machine. */
   readonly user: UserMachine | undefined;
   /** Undefined while the shard has no kv state. It may change with any batch or restore. */
@@ -18,7 +19,40 @@ export interface HostedMachine extends Required<Pick<StateMachine, Methods>>, Pi
   readonly setCalendar: ((unixMs: number, logTimeMs: number) => void) | undefined;
 }
 
-export type HostedFactory = (options: MachineOptions) => HostedMachine;
+export interface HostedCommand extends Command {
+  /**
+   * The leader's wall-clock time in Unix milliseconds, as recorded in the command's log batch. It is 0 or
+   * absent if the batch carries no such time.
+   */
+  calendarMs?: number;
+  /** True if the leader recorded in the batch that every member supports commands with an id. */
+  allowsRequests?: boolean;
+  /** The level of rules that the leader recorded in the batch (base/rules). */
+  rules?: number;
+  /** The `defineMachine` of release 0.6 reads this instead of `rules`. */
+  hasCurrentRules?: boolean;
+}
+
+export interface HostedReply extends Reply {
+  /** If positive, replicas compare only this many leading bytes of the reply. */
+  digestedLength?: number;
+  /** A digest of the writes that the command made. Replicas compare it in addition to the reply. */
+  writesDigest?: number;
+  /** True if the command had no effect and may succeed later, so its id must not be recorded. */
+  isRetryable?: boolean;
+}
+
+export interface HostedOptions extends MachineOptions {
+  /** The number of shards. A machine needs it to send messages. */
+  shards?: number;
+}
+
+export interface HostedBatch extends CommandBatch {
+  /** The level of rules, as in a command. */
+  rules?: number;
+}
+
+export type HostedFactory = (options: HostedOptions) => HostedMachine;
 
 /** The kv state of a shard. */
 export interface HostedStore {
@@ -64,7 +98,7 @@ export interface UserMachine {
    * Called with the times and the slot of each batch, before its commands. Handles the timers that are due, and returns
    * a digest of what they did, or 0 if none was due.
    */
-  beginBatch(batch: Command): number;
+  beginBatch(batch: HostedCommand): number;
   /** Converts the state to another version. No command or query arrives until it has finished. */
   migrateInSteps(migration: Migration): Generator<void, Migrated>;
   /**
@@ -99,7 +133,7 @@ export interface MessageSource {
   /** What the backlog allows the next deferred message, or 'wait' if there is none. */
   readonly nextAdmission: Admission;
   /** Runs deferred messages while the backlog allows it, the first of them with `granted`. Returns their checksum. */
-  resume(batch: Command, granted: Admission): number;
+  resume(batch: HostedCommand, granted: Admission): number;
 }
 
 /** What becomes of a message whose handler sends (machine/messages/backlog). */

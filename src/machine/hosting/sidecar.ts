@@ -14,9 +14,9 @@
  * @hot
  */
 
-import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
+import type { MachineOptions, Replies, StateMachine } from '../../api/state-machine.ts';
 import { heartbeat } from '../../base/heartbeat.ts';
-import { RULES_07 } from '../../base/rules.ts';
+import { RULES_06, RULES_07 } from '../../base/rules.ts';
 import { emptyCommand } from '../command-batch.ts';
 import { createMachine as createKv } from '../kv/builtin.ts';
 import { kvImageChunks } from '../kv/image-chunks.ts';
@@ -28,7 +28,16 @@ import { applyRequest, holdsRequest, prefetchRecords, startsRequest } from '../r
 import { stepsOf } from '../restore-steps.ts';
 import { Timers } from '../timers.ts';
 import { type AdaptedMachine, adaptMachine, type OwnMachine } from './adapt-machine.ts';
-import type { HostedMachine, HostedStore, Migrated, Migration, UserMachine } from './hosted-machine.ts';
+import type {
+  HostedBatch,
+  HostedCommand,
+  HostedMachine,
+  HostedReply,
+  HostedStore,
+  Migrated,
+  Migration,
+  UserMachine,
+} from './hosted-machine.ts';
 
 /** A due time that is never reached. While a due time is finite, the leader logs the time once a second. */
 const KEEP_TIME_MS = Number.MAX_SAFE_INTEGER;
@@ -67,7 +76,7 @@ export class KvSidecar implements HostedMachine, UserMachine {
   #port: KvPort | undefined;
   readonly #timers = new Timers((mayCreate) => (mayCreate || this.#kv !== undefined ? this.#openPort() : undefined));
   /** What a timer's handler gets in place of a command. It has session 0, which no command has. */
-  #timerCall: Command | undefined;
+  #timerCall: HostedCommand | undefined;
   /** Whether a due timer waits for the next batch, or undefined if that has not been looked up since the last one. */
   #hasDueTimer: boolean | undefined;
   readonly #logTimeMs = new Float64Array(1);
@@ -149,26 +158,28 @@ export class KvSidecar implements HostedMachine, UserMachine {
    * Returns true if the payload is for the kv machine rather than the user's machine. If it has the kv routing prefix,
    * the prefix is removed.
    */
-  #routesToKv(command: Command): boolean {
+  #routesToKv(command: HostedCommand): boolean {
     if (!this.#isInstalled || skipMark(command)) return true;
     return this.#takesUnmarkedKv && command.length > 0 && command.bytes[command.offset] < KV_OPCODES_END;
   }
 
   /** True if the payload is certainly not for the kv machine. */
-  #isForOwn({ bytes, words, offset, length }: Command): boolean {
+  #isForOwn({ bytes, words, offset, length }: HostedCommand): boolean {
     return this.#takesUnmarkedKv && bytes[offset] >= KV_OPCODES_END && !isMarked(words, offset >> 2, length);
   }
 
-  apply(command: Command, reply: Reply): void {
+  apply(command: HostedCommand, reply: HostedReply): void {
     if (!this.#routesToKv(command)) this.#toOwn.apply(command, reply);
     else if (this.#allowsRequests && this.#isInstalled && holdsRequest(command))
       applyRequest(this.#openPort(), this.#toOwn, command, reply);
     else this.#openKv().apply(command, reply);
   }
 
-  beginBatch(batch: Command): number {
+  beginBatch(batch: HostedCommand): number {
     const { calendarMs = 0, allowsRequests = false, rules = 0 } = batch;
     this.#allowsRequests = allowsRequests;
+    // The applier passes this same object as each command of the batch.
+    batch.hasCurrentRules = rules >= RULES_06;
     // A batch without the leader's wall clock, such as a version switch, has no `Date` for the handlers.
     if (!this.#isInstalled || calendarMs === 0) return 0;
     const messages = rules >= RULES_07 ? this.messages : undefined;
@@ -180,7 +191,7 @@ export class KvSidecar implements HostedMachine, UserMachine {
   }
 
   /** Fires due timers until `messages` delays them. The others stay due. */
-  #fireTimers(batch: Command, messages: UserMachine['messages']): number {
+  #fireTimers(batch: HostedCommand, messages: UserMachine['messages']): number {
     const { logTimeMs, calendarMs = 0, slot, version = 0, rules = 0 } = batch;
     if (delaysTimers(messages) || !this.#timers.hasDue(logTimeMs)) return 0;
     let [digest, number] = [0, 0];
@@ -189,6 +200,7 @@ export class KvSidecar implements HostedMachine, UserMachine {
       number += 1;
       this.#timerCall ??= emptyCommand();
       const call = Object.assign(this.#timerCall, { logTimeMs, calendarMs, slot, version, number, rules });
+      call.hasCurrentRules = rules >= RULES_06;
       digest = Math.imul(digest ^ number, 0x9e3779b1) ^ (this.own.fire?.(timer, call) ?? 0);
       if (delaysTimers(messages)) break;
     }
@@ -199,7 +211,7 @@ export class KvSidecar implements HostedMachine, UserMachine {
    * If every command in the batch is for the user's machine, passes the whole batch to that machine's `applyBatch`.
    * Otherwise routes and applies the commands one by one.
    */
-  #applyBatch(batch: CommandBatch, replies: Replies): void {
+  #applyBatch(batch: HostedBatch, replies: Replies): void {
     const { bytes, words, count, offsets, lengths, sessions, numbers, logTimeMs, slot, version = 0, rules = 0 } = batch;
     let isOwn = this.#isInstalled;
     for (let i = 0; i < count && isOwn; i++) isOwn = !isMarked(words, offsets[i] >> 2, lengths[i]);
@@ -221,7 +233,7 @@ export class KvSidecar implements HostedMachine, UserMachine {
     }
   }
 
-  query(query: Command, reply: Reply): void {
+  query(query: HostedCommand, reply: HostedReply): void {
     if (!this.#isInstalled && this.#isForOwn(query)) throw new Error('The machine is not installed on every node yet.');
     if (!this.#routesToKv(query)) this.#toOwn.query(query, reply);
     else if (this.#kv !== undefined) this.#kv.query(query, reply);

@@ -7,7 +7,6 @@ import { inspect } from 'node:util';
 import { json } from '../../api/codecs.ts';
 import { refuseJsonLoss } from '../../api/json-loss.ts';
 import { groupOfKey, tagOf } from '../../api/routing.ts';
-import type { Command } from '../../api/state-machine.ts';
 import {
   type CallerDefinition,
   EXTENDED_BYTES,
@@ -21,6 +20,7 @@ import { SynodError } from '../../base/errors.ts';
 import { RULES_06, RULES_07 } from '../../base/rules.ts';
 import { encodeUtf8, isShortAscii } from '../../base/utf8.ts';
 import { mixReply } from '../command-batch.ts';
+import type { HostedCommand } from '../hosting/hosted-machine.ts';
 import {
   DEPTH_AT,
   DEPTH_MAX,
@@ -48,7 +48,7 @@ export const isBacklog = (thrown: unknown): boolean => backlogErrors.has(thrown 
 
 /** The command, timer or message whose function is running. Its routing key is `bytes[keyAt, keyEnd)`. */
 export interface Origin {
-  readonly call: Command | undefined;
+  readonly call: HostedCommand | undefined;
   readonly bytes: Uint8Array;
   readonly keyAt: number;
   readonly keyEnd: number;
@@ -133,7 +133,7 @@ export class Drafts {
   }
 
   /** Moves the messages to the outbox, and returns their checksum, which is 0 if there are none. */
-  commit(call: Command): number {
+  commit(call: HostedCommand): number {
     if (this.#count === 0) return 0;
     const calendarMs = call.calendarMs ?? 0;
     const digest = mixReply(this.#count, words, 0, this.#end, 0);
@@ -184,7 +184,7 @@ export class Drafts {
     return groupOfKey(tagOf(key), shards);
   }
 
-  #currentCall(method: string): Command {
+  #currentCall(method: string): HostedCommand {
     const { call } = this.#parts.origin;
     if (call === undefined) throw new Error(`${method} can only be called inside apply, onTimer and onReturn.`);
     if ((call.rules ?? 0) >= RULES_06) return call;
@@ -192,7 +192,7 @@ export class Drafts {
   }
 
   /** Begins a record that comes from the current routing key, and returns the offset of its part `to`. */
-  #beginFromOrigin(call: Command, kind: number, target: number, to: number, extra: number, body: number): number {
+  #beginFromOrigin(call: HostedCommand, kind: number, target: number, to: number, extra: number, body: number): number {
     const { origin } = this.#parts;
     const from = origin.keyEnd - origin.keyAt;
     const drafted = this.#end + from + to + extra + body + (this.#count + 1) * MESSAGE_OVERHEAD_BYTES;
@@ -201,7 +201,7 @@ export class Drafts {
     return copy(at, origin.bytes, origin.keyAt, origin.keyEnd);
   }
 
-  #checkLimits({ session, rules = 0 }: Command, drafted: number): void {
+  #checkLimits({ session, rules = 0 }: HostedCommand, drafted: number): void {
     const { backlog, outbox, failed, shard } = this.#parts;
     if (drafted > backlog.limit)
       throw new RangeError(`The command sends more than ${backlog.limit} bytes of messages and jobs. Split it.`);

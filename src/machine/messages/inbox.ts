@@ -8,14 +8,13 @@
 
 import { readUtf8 } from '../../api/calls.ts';
 import { json } from '../../api/codecs.ts';
-import type { Command } from '../../api/state-machine.ts';
 import { decodeAt } from '../../api/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import { RULES_07 } from '../../base/rules.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
 import { emptyCommand } from '../command-batch.ts';
-import type { Admission } from '../hosting/hosted-machine.ts';
+import type { Admission, HostedCommand } from '../hosting/hosted-machine.ts';
 import { item } from '../kv/protocol/encode.ts';
 import { ONCE_KEY } from '../kv/protocol/layout.ts';
 import {
@@ -55,9 +54,9 @@ import { MalformedWrite, type ReservedStore } from './reserved-store.ts';
 /** The user's machine, as the inbox calls it. */
 export interface Recipient {
   /** Runs `apply` or `onReturn` for a message. Returns the code of its refusal, or undefined if it may be committed. */
-  attempt(message: RecordReader, call: Command): string | number | undefined;
+  attempt(message: RecordReader, call: HostedCommand): string | number | undefined;
   /** Stores the writes, timers and messages of the last attempt, and returns their checksum. */
-  commit(call: Command): number;
+  commit(call: HostedCommand): number;
   warn(kind: string, describe: () => string): void;
 }
 
@@ -86,7 +85,7 @@ const NO_CURSOR = new Uint8Array(0);
 /** What a message's handler gets in place of a command. Its session is negative, which that of no command is. */
 const call = emptyCommand();
 
-function prepareCall({ logTimeMs, calendarMs, slot, version = 0, rules = 0 }: Command, source: number): void {
+function prepareCall({ logTimeMs, calendarMs, slot, version = 0, rules = 0 }: HostedCommand, source: number): void {
   Object.assign(call, { logTimeMs, calendarMs, slot, version, rules, session: -1 - source });
 }
 
@@ -116,7 +115,7 @@ export class Inbox {
   }
 
   /** `payload` is the DELIVER command of `batch`. */
-  deliver(payload: Uint8Array, batch: Command): Delivery {
+  deliver(payload: Uint8Array, batch: HostedCommand): Delivery {
     const { store, shard } = this.#parts;
     const [source, target, first, previousMs] = readNumbers(payload.subarray(OPERATION_BYTES), 4);
     const key = channelKey(RESERVED_DELIVERED, source);
@@ -153,7 +152,7 @@ export class Inbox {
     return next === undefined ? 'wait' : this.#parts.backlog.admit(next.depth, next.atMs);
   }
 
-  resume(batch: Command, granted: Admission): number {
+  resume(batch: HostedCommand, granted: Admission): number {
     let digest = 0;
     for (let count = 1; count <= RESUMED_PER_BATCH; count++) {
       const [turn, admission] = [this.#deferred.next, count === 1 ? granted : this.nextAdmission];

@@ -17,10 +17,10 @@
  */
 
 import { readUtf8 } from '../../api/calls.ts';
-import type { Command, MachineOptions, Reply, StateMachine } from '../../api/state-machine.ts';
+import type { StateMachine } from '../../api/state-machine.ts';
 import type { CallerDefinition } from '../../api/typed-protocol.ts';
 import { RULES_07 } from '../../base/rules.ts';
-import type { Admission, MessageSource } from '../hosting/hosted-machine.ts';
+import type { Admission, HostedCommand, HostedOptions, HostedReply, MessageSource } from '../hosting/hosted-machine.ts';
 import { item } from '../kv/protocol/encode.ts';
 import {
   ABSENT,
@@ -60,7 +60,7 @@ const HOLD_ID_BYTES_MAX = 64;
 const HOLD_MS_MAX = 2 ** 40;
 const NOTHING = new Uint8Array(0);
 
-export interface MessagingParts extends Partial<Pick<MachineOptions, 'groupId' | 'shards'>> {
+export interface MessagingParts extends Partial<Pick<HostedOptions, 'groupId' | 'shards'>> {
   kv: StateMachine;
   definition: CallerDefinition;
   origin: Origin;
@@ -99,7 +99,7 @@ export class Messaging implements MessageSource {
     return this.#inbox.nextAdmission;
   }
 
-  resume(batch: Command, granted: Admission): number {
+  resume(batch: HostedCommand, granted: Admission): number {
     return this.#inbox.resume(batch, granted);
   }
 
@@ -137,7 +137,7 @@ export class Messaging implements MessageSource {
     this.#inbox.rebuild();
   }
 
-  apply(operation: number, command: Command, reply: Reply): void {
+  apply(operation: number, command: HostedCommand, reply: HostedReply): void {
     const payload = command.bytes.subarray(command.offset, command.offset + command.length);
     const rest = payload.subarray(OPERATION_BYTES);
     this.drafts.discard();
@@ -164,7 +164,7 @@ export class Messaging implements MessageSource {
     } else answer(reply, MALFORMED);
   }
 
-  summarize(reply: Reply): void {
+  summarize(reply: HostedReply): void {
     answer(reply, DONE, encodeNumbers(this.outbox.sent, this.outbox.pending, this.failed));
   }
 
@@ -200,7 +200,7 @@ export class Messaging implements MessageSource {
   }
 }
 
-function answer(reply: Reply, status: number, numbers: Uint8Array = NOTHING): void {
+function answer(reply: HostedReply, status: number, numbers: Uint8Array = NOTHING): void {
   const { bytes, offset } = reply;
   reply.length = OPERATION_BYTES + numbers.length;
   if (reply.length > reply.capacity) return;

@@ -1,11 +1,11 @@
 /** A machine defined with `init`, whose state is a plain JavaScript value. */
 
 import { inspect } from 'node:util';
-import type { Command, Reply, StateMachine } from '../../api/state-machine.ts';
+import type { StateMachine } from '../../api/state-machine.ts';
 import { TYPED_REFUSED } from '../../api/typed-protocol.ts';
 import { RULES_07 } from '../../base/rules.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
-import type { Migrated, Migration, PlainState } from '../hosting/hosted-machine.ts';
+import type { HostedCommand, HostedReply, Migrated, Migration, PlainState } from '../hosting/hosted-machine.ts';
 import { initialState } from '../initial-state.ts';
 import { refuseAsync } from '../migration-result.ts';
 import type { StoredTimer } from '../timers.ts';
@@ -62,7 +62,7 @@ export class TypedMachine extends ValueMachine implements StateMachine {
     return { digest: 0, ignoredVersion: watched.isIgnored && !isUnchanged };
   }
 
-  apply(command: Command, reply: Reply): void {
+  apply(command: HostedCommand, reply: HostedReply): void {
     // A later version may decode and handle a command that is refused here.
     reply.isRetryable = (command.rules ?? 0) >= RULES_07;
     let value: unknown;
@@ -91,11 +91,11 @@ export class TypedMachine extends ValueMachine implements StateMachine {
   failedCommand: string | undefined;
 
   /** Handles a timer, and returns a digest of the outcome. A throw cannot undo changes, so it keeps the timers too. */
-  fire(timer: StoredTimer, batch: Command): number {
+  fire(timer: StoredTimer, batch: HostedCommand): number {
     return Number(this.runTimer(this.state, timer, batch)) ^ this.context.commitTimers(batch);
   }
 
-  query(query: Command, reply: Reply): void {
+  query(query: HostedCommand, reply: HostedReply): void {
     const from = this.context.begin(query);
     const before = this.#queryCheck?.before(this.state);
     try {

@@ -6,7 +6,6 @@
  * @hot
  */
 
-import type { Command, Reply } from '../../api/state-machine.ts';
 import { assert } from '../../base/assert.ts';
 import { align, fromWords } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -24,7 +23,7 @@ import {
   type ReplyMemory,
   ReplyRun,
 } from '../../machine/command-batch.ts';
-import type { HostedMachine, UserMachine } from '../../machine/hosting/hosted-machine.ts';
+import type { HostedCommand, HostedMachine, HostedReply, UserMachine } from '../../machine/hosting/hosted-machine.ts';
 import { NativeMachine } from '../../machine/native-machine.ts';
 import { stepsOf } from '../../machine/restore-steps.ts';
 import {
@@ -93,10 +92,10 @@ export class Applier {
   readonly #machine: HostedMachine;
   readonly #user: UserMachine | undefined;
   readonly #sessions: SessionTable;
-  readonly #command: Command;
-  readonly #reply: Reply;
-  readonly #query: Command;
-  readonly #queryReply: Reply;
+  readonly #command: HostedCommand;
+  readonly #reply: HostedReply;
+  readonly #query: HostedCommand;
+  readonly #queryReply: HostedReply;
   readonly #batch = new GatheredCommands();
   /** Passes whole batches to the addon. It is set only if the machine is native. */
   readonly #runs: NativeBatch | undefined;
@@ -420,7 +419,7 @@ export class Applier {
     }
   }
 
-  #applyOne(command: Command, place: number): void {
+  #applyOne(command: HostedCommand, place: number): void {
     heartbeat.beat();
     const reply = this.#reply;
     reply.length = 0;
