@@ -3,6 +3,8 @@ import { type Mutation, m } from './mutation.ts';
 
 const HOLD = ['unit/engine/backup/message-hold'];
 const IMAGES = ['unit/engine/resharding/message-repartition'];
+const CHANGES = ['property/reshard-changes'];
+const IDS = ['unit/engine/resharding/placement'];
 const SIM = ['sim/nodes/message-copies'];
 
 export const COPY_MUTATIONS: readonly Mutation[] = [
@@ -54,4 +56,27 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     'copies: recover does not report the loss of messages (B3)',
     SIM,
   ),
+  m(
+    'engine/resharding/kv-repartition',
+    '(existed ? hash : 0)',
+    '0',
+    'copies: the checksum depends on the base',
+    CHANGES,
+  ),
+  m(
+    'engine/resharding/kv-repartition',
+    'retire(this.#chunks[chunk], 0);',
+    '',
+    "copies: a patch keeps the base's messages",
+    CHANGES,
+  ),
+  m('engine/resharding/time-shift', 'lateMs >= 0 &&', '', 'copies: a planned shift shortens a time to live', CHANGES),
+  m(
+    'machine/request-records',
+    'rules >= RULES_07 ? words',
+    'true ? words',
+    'copies: an old log stores routed ids',
+    IDS,
+  ),
+  m('engine/resharding/repartition', 'needed <= storeBytesMax', 'true', 'copies: copied ids may fill the store', IDS),
 ];
