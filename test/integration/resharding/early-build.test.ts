@@ -6,6 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, type Node, type NodeOptions, openNode } from '../../../src/index.ts';
 import { loadNative } from '../../../src/platform/addon/binding.ts';
+import { MachineModules, type UntypedMachine } from '../../support/machine-modules.ts';
 import { freePorts } from '../../support/node-process.ts';
 import { until } from '../../support/until.ts';
 
@@ -66,6 +67,31 @@ test('writes during the build reach both the stores that the new workers adopt a
     await node.close();
     rmSync(root, { recursive: true, force: true });
   }
+});
+
+test('a message that is pending in an adopted store is delivered once', async () => {
+  using modules = new MachineModules();
+  // One message circles through eight keys, and each checks that it has missed no round.
+  const machine =
+    modules.define(`state: 'store', query: (state) => [state.get('rounds') ?? 0, state.get('wrong') ?? false],
+    apply(state, hop, { send }) {
+      const rounds = state.get('rounds') ?? 0;
+      if (rounds !== hop >> 3) state.put('wrong', true);
+      state.put('rounds', rounds + 1);
+      send('key-' + ((hop + 1) % 8), hop + 1);
+    }`);
+  const members = `1@127.0.0.1:${(await freePorts(1))[0]}`;
+  const settings = { id: 1, members, directory: modules.data, machine, workers: 1, timeoutMs: 60_000 };
+  {
+    await using first = await openNode<UntypedMachine>({ ...settings, shards: 2, bootstrap: true });
+    await first.propose('key-0', 0);
+  }
+  await using node = await openNode<UntypedMachine>({ ...settings, shards: 3, reshard: 'rolling' });
+  const read = async (key: string) => (await node.read(key, null)) as [rounds: number, isWrong: boolean];
+  await until(() => node.status().shards.length === 3);
+  const [rounds] = await read('key-0');
+  await until(async () => (await read('key-0'))[0] > rounds + 2);
+  for (const key of KEYS.slice(0, 8)) assert.is((await read(key))[1], false);
 });
 
 test.run();
